@@ -76,7 +76,7 @@ pub struct Settings {
     /// set from the first start on. The default is false.
     ///
     /// A damaged log that cannot be repaired then moves to a folder `damaged-<number>`, and the
-    /// member starts empty, unless it is the only founder.
+    /// member starts empty, unless it is the only founder. It founds no cluster beside that folder.
     pub replaces_itself: bool,
     /// Certificates for members and clients, which are read at the start. Without TLS, every
     /// process that reaches the port can read and change the state.

@@ -1,5 +1,6 @@
 //! Starting a member: as a founder, as a newcomer, or with what its directory has.
 
+use std::ffi::OsString;
 use std::panic::resume_unwind;
 use std::sync::Arc;
 
@@ -31,8 +32,8 @@ impl<A: Stored> Member<A> {
     /// reason.
     pub async fn start(settings: Settings) -> Result<Self, Error> {
         let gate = Gate::new(settings.is_founder());
-        let (node, calls, link) =
-            on_tcp(settings.clone(), gate.clone(), State::of::<A>, A::VERSION).await?;
+        let (settings, node, calls, link) =
+            on_tcp(settings, gate.clone(), State::of::<A>, A::VERSION).await?;
         let member = Self::joined(node, link, gate, &settings, SessionLimits::default());
         let serve = calls.serve(answerer(&member));
         member.local().link.env.spawn(Box::pin(serve));
@@ -86,11 +87,11 @@ fn take_part(
 }
 
 fn on_tcp(
-    settings: Settings,
+    mut settings: Settings,
     gate: Gate,
     state: fn() -> State,
     version: u32,
-) -> Boxed<'static, Result<(AnyNode, quorate_tcp::TcpCalls, Link), Error>> {
+) -> Boxed<'static, Result<(Settings, AnyNode, quorate_tcp::TcpCalls, Link), Error>> {
     Box::pin(async move {
         let Port {
             thread,
@@ -106,7 +107,7 @@ fn on_tcp(
                 let _inside = thread.runtime().enter();
                 let log = LogOptions::default();
                 open(
-                    &settings,
+                    &mut settings,
                     node_env,
                     log,
                     gate.around(transport),
@@ -115,10 +116,10 @@ fn on_tcp(
                 )?
             };
             on_node!(&node, |node| thread.end_with(node.failed()));
-            Ok(node)
+            Ok((settings, node, calls, link))
         });
         match opened.await {
-            Ok(node) => node.map(|node| (node, calls, link)),
+            Ok(opened) => opened,
             Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
             Err(error) => Err(Error::Start(error.to_string())),
         }
@@ -153,7 +154,7 @@ pub fn start<A: Stored>(
         }
         in_memory => in_memory,
     };
-    let env = Arc::clone(&world.env);
+    let (env, settings) = (Arc::clone(&world.env), &mut settings.clone());
     let gate = Gate::new(settings.is_founder());
     let node = open(
         settings,
@@ -173,7 +174,7 @@ pub fn start<A: Stored>(
 }
 
 fn open(
-    settings: &Settings,
+    settings: &mut Settings,
     env: Arc<dyn Env>,
     log: LogOptions,
     transport: impl Transport<Message = Message> + Send + 'static,
@@ -202,6 +203,16 @@ fn open(
     if is_lost && log.identity().is_ok_and(|identity| identity.is_empty()) {
         return Err(nobody_to_ask());
     }
+    // Damaged files show that a cluster has existed. Founding again would hide its data.
+    let is_kept = |name: &OsString| name.to_string_lossy().starts_with("damaged-");
+    if settings.sets_damage_aside()
+        && env
+            .files()
+            .list(data)
+            .is_ok_and(|it| it.iter().any(is_kept))
+    {
+        settings.founding = Founding::Never;
+    }
     let founder = Config::new(id, settings.founders.keys().copied());
     let saved = log.founders(id, &Membership::default());
     let saved = saved.map_err(|error| Error::of_start(error.into()))?;
@@ -210,8 +221,9 @@ fn open(
         let newest = opened.recovered.memberships.last();
         newest.is_some_and(|(_, members)| members.contains(id) || members.removed().contains(&id))
     };
-    let gives_addresses =
-        settings.founders.len() > 1 && settings.founders.keys().copied().all(is_known);
+    // A repaired log may lack the members.
+    let gives_addresses = log.disk_record().is_ok_and(|it| it.lost().is_some())
+        || settings.founders.len() > 1 && settings.founders.keys().copied().all(is_known);
     if !saved.members().is_empty()
         && !gives_addresses
         && !settings.founders.is_empty()

@@ -292,3 +292,39 @@ async fn a_member_that_has_joined_by_itself_can_still_replace_another() {
     replace(2).await.unwrap();
     await_voters(&new, &[1, 3, 4]).await;
 }
+
+#[tokio::test]
+async fn founders_that_have_set_damage_aside_found_no_second_cluster() {
+    let cluster = Cluster::of(3);
+    for member in cluster.found_all().await {
+        stop(&member).await;
+        fs::write(cluster.settings(member.id().0).data.join("disk"), "rot").unwrap();
+    }
+    let itself =
+        |it: &mut Settings| (it.replaces_itself, it.timeout) = (true, 6 * ELECTION_TIMEOUT);
+    for _start in 0..2 {
+        let members = [
+            cluster.start_with(1, itself).await,
+            cluster.start_with(2, itself).await,
+        ];
+        fails_with("waits for its cluster", async || members[0].ready().await).await;
+        for member in &members {
+            stop(member).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_repaired_founder_accepts_later_members_in_its_list() {
+    let cluster = Cluster::of(3);
+    let members = cluster.found_all().await;
+    let _fourth = join(&cluster, 4, 1, None).await;
+    await_voters(&members[0], &[1, 2, 3, 4]).await;
+    stop(&members[0]).await;
+    let segment = format!("segment-{:020}.log", 1);
+    fs::write(cluster.settings(1).data.join(segment), "rot").unwrap();
+    let first = cluster.start_with(1, |it| {
+        it.founders.extend([(NodeId(4), cluster.address(4))])
+    });
+    assert_eq!(sum(&first.await).await, 100);
+}

@@ -19,6 +19,8 @@ pub(super) struct Store {
     pub(super) damaged: Mutex<Option<NodeId>>,
     /// The host in the newest process of each computer.
     pub(super) hosts: Mutex<BTreeMap<NodeId, Groups<Range>>>,
+    /// The addresses in the settings of that process.
+    pub(super) addresses: Mutex<BTreeMap<NodeId, BTreeMap<NodeId, String>>>,
     /// The keys that were written since this was cleared.
     pub(super) written: Mutex<BTreeSet<u64>>,
 }
@@ -40,8 +42,11 @@ pub(super) async fn host(
         .listen(&computer, &network, settings.founders.clone());
     let (groups, answerer) = match seam::open_groups(&settings, site.world(&computer), transport) {
         Ok(opened) => opened,
-        // The version in this file has no checksum, so the operator must move the files aside.
-        Err(error) if *lock(&store.damaged) == Some(id) && has_newer_tombstones(&computer) => {
+        // The version in this file has no checksum, so the operator must empty the directory.
+        Err(error)
+            if *lock(&store.damaged) == Some(id)
+                && error.to_string().contains("tombstones: a newer version") =>
+        {
             computer.note(|| error.to_string());
             quorate_raft_log::set_aside(Arc::clone(computer.env().files()), &settings.data)
                 .unwrap();
@@ -51,6 +56,7 @@ pub(super) async fn host(
     };
     site.ports
         .serve_at(site.addresses.of(id), computer.clone(), answerer);
+    lock(&store.addresses).insert(id, settings.founders);
     lock(&store.hosts).insert(id, groups.clone());
     while let Some((group, event)) = groups.next_event().await {
         computer.note(|| format!("event of {group}: {:?}", event.as_ref().map(drop)));
@@ -64,11 +70,6 @@ pub(super) async fn host(
             Err(error) => return crash(&computer, &format!("{group}: {error}")),
         }
     }
-}
-
-fn has_newer_tombstones(computer: &Computer) -> bool {
-    let (disk, path) = (computer.disk(), std::path::Path::new("/data/tombstones"));
-    disk.sizes().contains_key(path) && disk.bytes(path).get(8) > Some(&1)
 }
 
 /// Appends to one key for ever, and follows it to its child.

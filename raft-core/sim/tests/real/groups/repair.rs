@@ -25,7 +25,9 @@ impl Operator<'_, '_> {
         // To delete the empty copy of an abandoned move, a host needs a current address.
         for host in HOSTS.map(|id| self.host(id)).into_iter().flatten() {
             let mut copies = host.ids().into_iter().filter_map(|group| host.get(group));
-            if copies.any(|copy| !copy.status().raft.is_admitted) {
+            let is_outdated =
+                lock(&self.store.addresses)[&host.id()] != self.store.site.addresses.table(HOSTS);
+            if is_outdated && copies.any(|copy| !copy.status().raft.is_admitted) {
                 self.hands.lab.cut_power(host.id());
             }
         }
