@@ -49,7 +49,9 @@ impl Wreck<'_> {
     pub(crate) fn copy_entries(&self, opening: Opening) -> io::Result<()> {
         let (mut segment, active) = begin(self.disk, opening, None)?;
         let (mut index, mut sequence) = (LogIndex::new(opening.last, SPAN_BYTES), opening.sequence);
-        let batch = sequence.saturating_add(1);
+        // A later batch would prove a record beyond `end`. If this repair is interrupted and that
+        // record is damaged, the next repair would take it for an unknown promise.
+        let batch = sequence;
         self.each_record(|_, record| {
             let Some((previous, entries)) = record.map(|record| after(record, opening.last)) else {
                 return Ok(());

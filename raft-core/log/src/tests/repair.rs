@@ -124,6 +124,17 @@ fn a_power_failure_at_any_step_of_a_repair_changes_nothing_about_its_result() {
             assert_eq!(log.last(), at(2, 29), "{steps}");
             assert_promises_are_kept(log);
         }
+        // The new segment is damaged before the next start.
+        let is_new = |name: &String| name.ends_with(".log") && !damaged.files().contains_key(name);
+        let disk = disk.copy();
+        if let Some(new) = disk
+            .files()
+            .into_keys()
+            .find(|it| it.starts_with("segment") && is_new(it))
+        {
+            disk.damage(&new, |bytes| bytes[..SEGMENT_HEADER_BYTES].fill(0));
+            assert_promises_are_kept(repair(&disk).unwrap().0);
+        }
         if is_done {
             break;
         }
