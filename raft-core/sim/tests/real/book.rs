@@ -18,6 +18,8 @@ pub(super) type SharedBook = Arc<Mutex<Book>>;
 
 #[derive(Default)]
 pub(super) struct Book {
+    /// The member whose snapshots the script has damaged.
+    pub(super) damaged: Option<NodeId>,
     /// The command at each index, and the hash of the state after it.
     applied: BTreeMap<Index, (u64, u64)>,
     places: BTreeMap<u64, Index>,

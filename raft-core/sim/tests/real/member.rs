@@ -29,6 +29,15 @@ pub(super) enum End {
 /// Uses a node until it ends, or should.
 pub(super) async fn attend<S: State>(node: &Node<S>, seat: &Seat) -> End {
     seat.member(|member| member.status = None);
+    // A repair would hide a missing sync.
+    let is_damaged = seat.book().damaged == Some(seat.computer.id());
+    if let Some(lost) = node.status().raft.lost.filter(|_| !is_damaged) {
+        seat.check(|_| {
+            Err(format!(
+                "repaired: a sound disk has lost entries up to {lost}"
+            ))
+        });
+    }
     let (mut failed, mut used) = (pin!(node.failed()), pin!(use_node(node, seat)));
     poll_fn(|cx| match failed.as_mut().poll(cx) {
         Poll::Ready(fault) => Poll::Ready(judge_fault(seat, fault)),

@@ -171,6 +171,7 @@ impl Script<'_> {
             }
         }
         if self.plan.faults.has(Fault::BitRot) {
+            lock(book).damaged = Some(leader);
             damage_snapshots(lab.disk(leader).expect("it runs"), directory);
         }
         if self.plan.faults.has(Fault::Crashes) {
