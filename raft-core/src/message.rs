@@ -92,12 +92,6 @@ impl Message {
     pub const fn is_for_driver(&self) -> bool {
         matches!(self, any!(Transfer(_)) | any!(Digest(_)))
     }
-
-    /// Whether this message asks its receiver to take over the leadership.
-    #[doc(hidden)]
-    pub const fn is_hand_over(&self) -> bool {
-        matches!(self, any!(TimeoutNow(_)))
-    }
 }
 
 /// A short description of a member's state, so that the leader notices when members differ.

@@ -109,17 +109,7 @@ async fn a_leader_whose_state_machine_hangs_hands_over_once_another_one_works() 
     cluster
         .wait_status(2, "the hand-over", |it| it.raft.role == Role::Leader)
         .await;
-    // The stalled member gets the leadership back only when it works again.
-    let back = tokio::spawn(cluster.node(2).transfer_leadership(NodeId(0)));
-    let heard = cluster.node(0).status().counters.messages_received;
-    cluster
-        .wait_status(0, "requests", |it| {
-            it.counters.messages_received > heard + 20
-        })
-        .await;
-    assert_eq!(cluster.node(0).status().counters.elections_started, 1);
     held.clear();
-    soon("the hand-over", back).await.unwrap().unwrap();
     cluster
         .wait_status(0, "the end of the stall", |it| it.stall.is_none())
         .await;

@@ -65,7 +65,10 @@ fn a_leader_whose_disk_hangs_hands_over_and_waits_twice_as_long_the_next_time() 
 #[test]
 fn the_leadership_stays_if_all_disks_are_slow() {
     for period in [5, 10, 20, 50] {
-        assert_eq!(work(&mut led_by_one(), [period; 3], 400), None, "{period}");
+        let mut cluster = led_by_one();
+        assert_eq!(work(&mut cluster, [period; 3], 400), None, "{period}");
+        // Even a transfer that fails stops proposals.
+        assert_eq!(cluster.raft(1).counters().transfers, 0, "{period}");
     }
     assert!(work(&mut led_by_one(), [50, 0, 0], 400).is_some());
 }

@@ -103,8 +103,6 @@ impl<S: Replicated> Driver<'_, S> {
                 Some(Message::Digest(theirs)) => self.handle_digest(from, theirs),
                 _ => {}
             },
-            // A stalled member would only stop the cluster until it has handed over again.
-            _ if self.member.stalls.found.is_some() && message.is_hand_over() => {}
             _ => self.raft.handle_message(from, message, self.now),
         }
         self.publish_role(Cause::Message { kind, from });

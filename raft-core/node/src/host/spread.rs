@@ -19,14 +19,11 @@ const AT_ONCE: usize = 256;
 /// Proposals fail during an attempt, and a host that shuts down must not get its groups back.
 const PATIENCE: u32 = 10;
 
-/// A stalled host refuses to lead. So each attempt doubles the patience, up to this factor.
-const MAX_BACKOFF: u32 = 64;
-
 pub(super) struct Spread {
     interval: Duration,
     patience: Duration,
-    /// The groups that are led here, when each may hand over, and the factor of its patience.
-    led: BTreeMap<GroupId, (Instant, u32)>,
+    /// The groups that are led here, and when each may hand over.
+    led: BTreeMap<GroupId, Instant>,
     /// The next check begins here.
     from: Bound<GroupId>,
     next_at: Instant,
@@ -46,7 +43,7 @@ impl Spread {
     /// The member of a group has begun or ceased to lead.
     pub(super) fn note(&mut self, group: GroupId, leads: bool, now: Instant) {
         if leads {
-            self.led.insert(group, (now + self.patience, 1));
+            self.led.insert(group, now + self.patience);
         } else {
             self.led.remove(&group);
         }
@@ -63,8 +60,8 @@ impl Spread {
         self.next_at = now + self.interval;
         let from = std::mem::replace(&mut self.from, Bound::Unbounded);
         let led = self.led.range_mut((from, Bound::Unbounded));
-        let due = led.filter(|(_, (at, _))| *at <= now);
-        for (count, (&group, (at, backoff))) in due.enumerate() {
+        let due = led.filter(|(_, at)| **at <= now);
+        for (count, (&group, at)) in due.enumerate() {
             if count == AT_ONCE {
                 self.from = Bound::Included(group);
                 return;
@@ -72,11 +69,7 @@ impl Spread {
             *at = now + self.patience;
             // Reading does not wake the group. A refused transfer is tried again later.
             let _ = cores.with(group, now, |member| {
-                if preferred(group, member).is_some_and(|to| member.transfer_leadership(to).is_ok())
-                {
-                    *at = now + self.patience.saturating_mul(*backoff);
-                    *backoff = MAX_BACKOFF.min(*backoff * 2);
-                }
+                preferred(group, member).map(|to| member.transfer_leadership(to))
             });
         }
     }

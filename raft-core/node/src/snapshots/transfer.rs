@@ -152,7 +152,14 @@ impl TransferFiles {
             } => {
                 let opened = Outgoing::open(&self.folder, files_of, &snapshot);
                 if let (Err(error), FilesOf::Snapshot) = (&opened, files_of)
-                    && error.kind() == io::ErrorKind::InvalidData
+                    && matches!(
+                        error.kind(),
+                        io::ErrorKind::InvalidData | io::ErrorKind::NotFound
+                    )
+                    && self
+                        .folder
+                        .exists(&self.folder.of(snapshot.position))
+                        .unwrap_or(false)
                 {
                     self.damaged = Some(snapshot.position);
                 }
