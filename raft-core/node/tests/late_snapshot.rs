@@ -15,13 +15,13 @@ use crate::common::{AnyState, Cluster, no_elections};
 const SLOW: usize = 1;
 
 #[derive(Default)]
-struct Gate {
+pub(super) struct Gate {
     is_writing: AtomicBool,
     /// The member may not finish its snapshot.
-    is_held: AtomicBool,
+    pub(super) is_held: AtomicBool,
 }
 
-struct Nothing(Arc<Gate>);
+pub(super) struct Nothing(pub(super) Arc<Gate>);
 
 impl StateMachine for Nothing {
     type Response = ();

@@ -3,18 +3,20 @@
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
 use quorate_raft_core::Config;
-use quorate_raft_node::{Frozen, Index, Node, NodeOptions, RestoreError, StateMachine};
+use quorate_raft_node::{Node, NodeOptions};
 use quorate_test_kit::{soon, until};
 use tracing::Dispatch;
 use tracing::subscriber::NoSubscriber;
 
 use crate::common::{Ledger, alone};
+use crate::late_snapshot::{Gate, Nothing};
 
 static OUTPUT: Mutex<Vec<u8>> = Mutex::new(Vec::new());
 
@@ -96,43 +98,19 @@ async fn a_torn_end_and_a_damaged_snapshot_cause_warnings() {
     }
 }
 
-/// Its snapshots wait for the lock.
-struct Braked(Arc<tokio::sync::Mutex<()>>);
-
-impl StateMachine for Braked {
-    type Response = ();
-
-    fn apply(&mut self, _: Index, _: &Bytes) {}
-
-    fn snapshot(&self) -> Bytes {
-        Bytes::new()
-    }
-
-    fn restore(&mut self, _: &Bytes) -> Result<(), RestoreError> {
-        Ok(())
-    }
-
-    fn freeze(&self) -> Frozen {
-        let brake = Arc::clone(&self.0);
-        Frozen::new(move |out| {
-            drop(brake.blocking_lock());
-            out.write_all(b"state")
-        })
-    }
-}
-
 #[tokio::test]
 async fn a_snapshot_that_hangs_causes_a_warning() {
     let (_listening, directory, id) = (listen(), tempfile::tempdir().unwrap(), NodeId(1));
     let mut options = NodeOptions::new(Config::new(id, [id]));
     options.raft.stall_timeout = Duration::from_millis(10);
     options.snapshot_every = 1;
-    let state = Braked(Arc::default());
-    let held = Arc::clone(&state.0).lock_owned().await;
+    let gate = Arc::<Gate>::default();
+    gate.is_held.store(true, Ordering::Relaxed);
+    let state = Nothing(Arc::clone(&gate));
     let node = Node::open(directory.path(), options, alone(id), state).unwrap();
     soon("a leader", node.leader()).await.unwrap();
     soon("an answer", node.propose("a".into())).await.unwrap();
     until("the warning", || output().contains("still being written")).await;
-    drop(held);
+    gate.is_held.store(false, Ordering::Relaxed);
     soon("a shutdown", node.shutdown()).await.unwrap();
 }

@@ -1,7 +1,5 @@
 //! The cluster to which a disk belongs (rule 4).
 
-use alloc::vec::Vec;
-
 use quorate_clocks::NodeId;
 
 use super::peers::Said;
@@ -63,11 +61,7 @@ impl Raft {
             return false;
         }
         // A damaged log is repaired only if its record names peers, also before the first commit.
-        let others = founders
-            .members()
-            .iter()
-            .filter(|id| **id != self.config.id);
-        let seats = Vec::from_iter(others.filter_map(|&id| Some((id, founders.seat(id)?))));
+        let seats = founders.other_seats(self.config.id);
         self.note(|record| {
             (record.lineage, record.founders) = (cluster, founders);
             record.others.extend(seats);

@@ -6,7 +6,6 @@ use alloc::vec::Vec;
 
 use quorate_clocks::{Instant, NodeId};
 
-use super::Disks;
 use crate::membership::{Lineage, Records};
 use crate::{Contact, DiskId, Index, Membership, Payload, Raft};
 
@@ -146,10 +145,7 @@ impl Raft {
         } else {
             self.now + self.config.election_timeout * SPARED_FOR
         };
-        let others = committed.members().iter().filter(|id| **id != me);
-        let seats: Disks = others
-            .filter_map(|&id| Some((id, committed.seat(id)?)))
-            .collect();
+        let seats = committed.other_seats(me);
         if committed.cluster().is_none() {
             self.forget_removed_disks(before);
         } else if own.record.others != seats {

@@ -2,12 +2,21 @@
 
 use quorate_clocks::NodeId;
 
+use super::Disks;
 use crate::{DiskId, Membership, Raft, Role};
 
 impl Membership {
     /// The disk of a member. `None` if its seat is open, or if it is no member.
     pub(crate) fn seat(&self, id: NodeId) -> Option<DiskId> {
         self.contact(id)?.disk
+    }
+
+    /// The bound seats of all members except `me`.
+    pub(super) fn other_seats(&self, me: NodeId) -> Disks {
+        let others = self.members().iter().filter(|id| **id != me);
+        others
+            .filter_map(|&id| Some((id, self.seat(id)?)))
+            .collect()
     }
 
     /// Whether `counter` may count the answer of `id` on `disk` (rule 1).

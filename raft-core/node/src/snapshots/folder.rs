@@ -89,10 +89,9 @@ impl Folder {
             _ => return None,
         };
         self.checked = checked.is_ok().then_some(position);
-        let is_damage = |kind| matches!(kind, io::ErrorKind::InvalidData | io::ErrorKind::NotFound);
         checked
             .err()
-            .filter(|error| is_damage(error.kind()))
+            .filter(is_damage)
             .map(|error| error.to_string())
     }
 
@@ -341,7 +340,7 @@ impl Folder {
         })
     }
 
-    /// Gives a snapshot that the log no longer names a name that nothing reads or removes.
+    /// Renames a damaged snapshot, so that `clean` keeps it. A newer snapshot must be durable.
     pub(super) fn keep_damaged(&self, position: Position) -> io::Result<()> {
         let kept = self.path.join(format!("damaged-{}", name(position)));
         self.files().rename(&self.of(position), &kept)?;
@@ -394,6 +393,14 @@ impl Folder {
             removed => removed.map_err(about(path)),
         }
     }
+}
+
+/// Whether a file of a snapshot has wrong bytes, or is missing.
+pub(super) fn is_damage(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::InvalidData | io::ErrorKind::NotFound
+    )
 }
 
 /// A parsed name in the folder.

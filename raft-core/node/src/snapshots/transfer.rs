@@ -11,6 +11,7 @@ use quorate_raft_core::{Index, Position, Snapshot};
 use quorate_transport::bulk::{BulkWrite, Manifest, TransferId};
 use quorate_transport::{Receipt, Write};
 
+use super::folder::is_damage;
 use super::incoming::{Incoming, check_room};
 use super::outgoing::Outgoing;
 use super::{FilesOf, Folder, Pace};
@@ -152,10 +153,7 @@ impl TransferFiles {
             } => {
                 let opened = Outgoing::open(&self.folder, files_of, &snapshot);
                 if let (Err(error), FilesOf::Snapshot) = (&opened, files_of)
-                    && matches!(
-                        error.kind(),
-                        io::ErrorKind::InvalidData | io::ErrorKind::NotFound
-                    )
+                    && is_damage(error)
                     && self
                         .folder
                         .exists(&self.folder.of(snapshot.position))
