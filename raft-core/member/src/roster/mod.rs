@@ -9,8 +9,8 @@ pub mod steps;
 mod tests;
 
 use std::fmt;
-use std::sync::atomic::AtomicU32;
-use std::sync::{Mutex, OnceLock};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use quorate_raft_node::{
@@ -33,28 +33,50 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// The part of a member that does not depend on your application: its status, its end, and changes
 /// of the members.
 pub struct Roster {
-    node: Box<dyn Handle>,
+    node: Arc<dyn Handle>,
     link: Link,
     /// Addresses of other members, from the settings.
     contacts: Vec<String>,
     /// Why the cluster has refused to add this member.
-    refusal: OnceLock<String>,
-    delay: Mutex<Option<Delay>>,
+    refusal: Arc<OnceLock<String>>,
+    delay: Arc<Mutex<Option<Delay>>>,
     /// The [`App::VERSION`](crate::App::VERSION) that the cluster has reached, while this member
     /// leads.
-    pub(crate) needed_version: AtomicU32,
+    pub(crate) needed_version: Arc<AtomicU32>,
+    needs_format_2: Arc<AtomicBool>,
 }
 
 impl Roster {
     pub(crate) fn new<S: Replicated>(node: &Node<S>, link: Link, contacts: Vec<String>) -> Self {
         Self {
-            node: Box::new(node.clone()),
+            node: Arc::new(node.clone()),
             link,
             contacts,
-            refusal: OnceLock::new(),
-            delay: Mutex::default(),
-            needed_version: AtomicU32::new(0),
+            refusal: Arc::default(),
+            delay: Arc::default(),
+            needed_version: Arc::default(),
+            needs_format_2: Arc::default(),
         }
+    }
+
+    /// The same roster, whose calls retry for `timeout`.
+    pub(crate) fn with_timeout(&self, timeout: Duration) -> Self {
+        let mut link = self.link.clone();
+        link.timeout = timeout;
+        Self {
+            node: Arc::clone(&self.node),
+            link,
+            contacts: self.contacts.clone(),
+            refusal: Arc::clone(&self.refusal),
+            delay: Arc::clone(&self.delay),
+            needed_version: Arc::clone(&self.needed_version),
+            needs_format_2: Arc::clone(&self.needs_format_2),
+        }
+    }
+
+    /// From now on, this member as the leader neither adds nor promotes a process of 0.1.0.
+    pub(crate) fn require_format_2(&self) {
+        self.needs_format_2.store(true, Ordering::Relaxed);
     }
 
     /// The id of this member.
