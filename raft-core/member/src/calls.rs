@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::codec::{Reader, Truncated};
-use quorate_raft_node::GroupId;
 use quorate_raft_node::env::Env;
+use quorate_raft_node::{GroupId, NodeId};
 use quorate_tcp::{CallError, Origin, TcpCalls};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -56,9 +56,30 @@ pub(crate) enum Topic {
     Commands = 0,
     Members = 1,
     Groups = 2,
+    Admin = 3,
+    Clock = 4,
 }
 
 impl Link {
+    /// The id of the process at `address`, and its calendar in µs since 1970. The request
+    /// [is too new](is_too_new) exactly for those processes that cannot read format 2.
+    pub(crate) async fn clock(
+        &self,
+        address: &str,
+        patience: Duration,
+    ) -> Result<(NodeId, u64), CallError> {
+        self.ask(address, Topic::Clock, &(), patience).await
+    }
+
+    pub(crate) fn tell_clock(&self, id: NodeId) -> Result<Bytes, CallError> {
+        reply(&(id, self.micros()))
+    }
+
+    /// The own calendar in µs since 1970.
+    pub(crate) fn micros(&self) -> u64 {
+        self.env.wall().as_nanos() / 1_000
+    }
+
     /// Calls once, and waits for the answer for at most `patience`.
     pub(crate) fn ask<'a, Q: Serialize, R: DeserializeOwned>(
         &'a self,
@@ -88,10 +109,11 @@ impl Link {
     }
 }
 
-/// A request whose caller has the right to make it.
+/// A request whose caller has the right to its topic. [`Topic::Admin`] checks each request.
 pub(crate) struct Request {
     pub(crate) group: Option<GroupId>,
     pub(crate) topic: Topic,
+    pub(crate) origin: Origin,
     body: Bytes,
 }
 
@@ -107,9 +129,11 @@ impl Request {
             [FORMAT, 0, has_group] => (Topic::Commands, has_group),
             [FORMAT, 1, has_group] => (Topic::Members, has_group),
             [FORMAT, 2, has_group] => (Topic::Groups, has_group),
+            [FORMAT, 3, has_group] => (Topic::Admin, has_group),
+            [FORMAT, 4, has_group] => (Topic::Clock, has_group),
             [format, topic, _] => return Err(is_newer(format!("format {format}, topic {topic}"))),
         };
-        if topic != Topic::Commands && origin != Origin::Node {
+        if matches!(topic, Topic::Members | Topic::Groups) && origin != Origin::Node {
             return Err(CallError::Refused(
                 "changes of members and groups need the certificate of a node".to_owned(),
             ));
@@ -118,6 +142,7 @@ impl Request {
         Ok(Self {
             group: group.map_err(short)?.map(GroupId),
             topic,
+            origin,
             body: bytes.slice(reader.position()..),
         })
     }

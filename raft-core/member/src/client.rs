@@ -85,34 +85,39 @@ impl ClientSettings {
             timeout: TIMEOUT,
         }
     }
+
+    /// Checks the settings.
+    pub(crate) fn link(&self) -> Result<Link, Error> {
+        let refused = |why| Error::Refused(format!("cannot create the client: {why}"));
+        if self.addresses.is_empty() {
+            return Err(refused("name the address of a member".to_owned()));
+        }
+        for address in &self.addresses {
+            host_and_port(address).map_err(refused)?;
+        }
+        let cluster = cluster_number(&self.cluster);
+        let calls = TcpCalls::new(cluster);
+        #[cfg(feature = "tls-no-provider")]
+        let calls = match self.tls.clone() {
+            Some(tls) => {
+                TcpCalls::with_tls(cluster, tls).map_err(|why| refused(why.to_string()))?
+            }
+            None => calls,
+        };
+        Ok(Link {
+            env: System::without_runtime(),
+            calls: Arc::new(calls),
+            group: None,
+            timeout: self.timeout,
+        })
+    }
 }
 
 impl<A: App> Client<A> {
     /// Fails if an address or a certificate is unusable. The first call connects, and needs a tokio
     /// runtime with I/O and time.
     pub fn new(settings: ClientSettings) -> Result<Self, Error> {
-        let refused = |why| Error::Refused(format!("cannot create the client: {why}"));
-        if settings.addresses.is_empty() {
-            return Err(refused("name the address of a member".to_owned()));
-        }
-        for address in &settings.addresses {
-            host_and_port(address).map_err(refused)?;
-        }
-        let cluster = cluster_number(&settings.cluster);
-        let calls = TcpCalls::new(cluster);
-        #[cfg(feature = "tls-no-provider")]
-        let calls = match settings.tls {
-            Some(tls) => {
-                TcpCalls::with_tls(cluster, tls).map_err(|why| refused(why.to_string()))?
-            }
-            None => calls,
-        };
-        let link = Link {
-            env: System::without_runtime(),
-            calls: Arc::new(calls),
-            group: None,
-            timeout: settings.timeout,
-        };
+        let link = settings.link()?;
         let client = client(settings.addresses, link);
         lock(&client.remote.known).cluster = settings.cluster_id.map(|id| id.0);
         Ok(client)

@@ -57,12 +57,17 @@ impl ControlState {
         }
     }
 
+    /// Marks a first state that a program of this version has made.
+    pub(crate) const fn found(&mut self, version: u32) {
+        self.version = version;
+    }
+
     pub(crate) const fn version(&self) -> u32 {
         self.version
     }
 
-    pub(crate) fn has_sessions(&self) -> bool {
-        !self.keys.is_empty()
+    pub(crate) fn sessions(&self) -> usize {
+        self.keys.len()
     }
 
     /// Calls `run` if the entry has a command that must run.

@@ -68,7 +68,7 @@ impl Leader<'_> {
         loop {
             self.local.link.env.sleep(elapsed).await;
             let has_sessions = self.local.read_once(ReadLevel::Local, |replica, _| {
-                replica.control.has_sessions()
+                replica.control.sessions() > 0
             });
             if has_sessions.await != Ok(false) {
                 self.commit(&Entry::Tick { elapsed }).await;

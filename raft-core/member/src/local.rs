@@ -17,12 +17,14 @@ use crate::calls::{Boxed, Link};
 use crate::entry::{Command, Entry, MAX_HEAD_BYTES};
 use crate::replica::Replica;
 use crate::writer::{Missed, Retries, Route, Writer};
-use crate::{Error, Roster};
+use crate::{Error, Roster, Settings};
 
 pub(crate) struct Local {
     pub(crate) node: AnyNode,
     pub(crate) roster: Roster,
     pub(crate) link: Link,
+    /// Those of the member, or of its host.
+    pub(crate) settings: Arc<Settings>,
     /// The fencing token, while this member leads.
     pub(crate) token: watch::Sender<Option<u64>>,
     writer: Writer,
@@ -30,11 +32,17 @@ pub(crate) struct Local {
 }
 
 impl Local {
-    pub(crate) fn new(node: AnyNode, link: Link, contacts: Vec<String>) -> Self {
+    pub(crate) fn new(
+        node: AnyNode,
+        link: Link,
+        settings: Arc<Settings>,
+        contacts: Vec<String>,
+    ) -> Self {
         Self {
             roster: on_node!(&node, |node| Roster::new(node, link.clone(), contacts)),
             node,
             link,
+            settings,
             token: watch::Sender::new(None),
             writer: Writer::default(),
             has_caught_up: AtomicBool::new(false),

@@ -16,7 +16,7 @@ use crate::calls::{self, Boxed, Link, Request, Topic};
 use crate::entry::{Command, SessionLimits};
 use crate::local::Local;
 use crate::writer::{Missed, read_response};
-use crate::{Changes, Error, Roster, Stored, leading, serve};
+use crate::{Changes, Error, Roster, Settings, Stored, leading, serve};
 
 /// A running member of a cluster. Clones are handles of the same member.
 ///
@@ -37,11 +37,12 @@ impl<A: Stored> Member<A> {
     pub(crate) fn around(
         node: AnyNode,
         link: Link,
+        settings: Arc<Settings>,
         contacts: Vec<String>,
         limits: SessionLimits,
     ) -> Self {
         let (owner, dropped) = oneshot::channel();
-        let local = Arc::new(Local::new(node, link, contacts));
+        let local = Arc::new(Local::new(node, link, settings, contacts));
         local.spawn(work(Arc::clone(&local), dropped, A::VERSION, limits));
         Self {
             local,
@@ -204,6 +205,10 @@ impl<A: Stored> Member<A> {
                 serve::answer(&self.local, &request, A::VERSION, Command::check::<A>).await
             }
             Topic::Members => self.local.roster.answer(&request).await,
+            Topic::Clock => self.local.link.tell_clock(self.id()),
+            Topic::Admin => Err(CallError::Refused(
+                "this member has no such call".to_owned(),
+            )),
             Topic::Groups => Err(CallError::Refused(
                 "this is a single member, and no host of groups".to_owned(),
             )),
@@ -238,7 +243,7 @@ fn work(
         tokio::select! {
             biased;
             () = stop => {}
-            () = leading::lead(&local, version, limits) => {}
+            () = leading::lead(&local, local.settings.held(version), limits) => {}
         }
     })
 }

@@ -14,9 +14,9 @@ use quorate_raft_node::{Founding, NodeId, NodeOptions};
 #[cfg(feature = "tls-no-provider")]
 use quorate_tcp::TlsOptions;
 
-use crate::Error;
 use crate::address::host_and_port;
 use crate::entry::MAX_HEAD_BYTES;
+use crate::{App, Error};
 
 pub(crate) const CLUSTER: &str = "quorate-raft";
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
@@ -84,6 +84,10 @@ pub struct Settings {
     pub tls: Option<TlsOptions>,
     /// How long a write, a read or a change of the members retries. The default is 30 s.
     pub timeout: Duration,
+    /// The highest [`App::VERSION`] that this member announces. While any member holds the old
+    /// version, no new command and no migration runs, and the old program can return. It does not
+    /// lower a version that the cluster has reached. The default is `None`.
+    pub hold_version: Option<u32>,
     tune: Tune,
 }
 
@@ -113,6 +117,7 @@ impl Settings {
             #[cfg(feature = "tls-no-provider")]
             tls: None,
             timeout: TIMEOUT,
+            hold_version: None,
             tune: Tune(Arc::new(|_| {})),
         }
     }
@@ -142,6 +147,7 @@ impl Settings {
     /// | `QUORATE_LISTEN` | `0.0.0.0:7000` | the address at which others reach this member |
     /// | `QUORATE_ADVERTISE` | `n2:7000` | its address among the founders, or else `QUORATE_LISTEN` |
     /// | `QUORATE_CLUSTER` | `bank` | `quorate-raft` |
+    /// | `QUORATE_HOLD_VERSION` | `1` | none |
     /// | `QUORATE_TLS_DOMAIN`, `QUORATE_TLS_CERT`, `QUORATE_TLS_KEY`, `QUORATE_TLS_CA` | the fields of `TlsOptions` | no TLS |
     ///
     /// Without any of the first four, the program is the only member of its cluster, with the id 1,
@@ -207,6 +213,10 @@ impl Settings {
                 "QUORATE_REPLACES_ITSELF is {itself:?}; write true or false"
             ));
         };
+        let hold_version = text("QUORATE_HOLD_VERSION").map(|held| {
+            let wrong = |_| format!("QUORATE_HOLD_VERSION is {held:?}; write a number such as 1");
+            held.parse().map_err(wrong)
+        });
         let advertise = text("QUORATE_ADVERTISE");
         let mut listen = text("QUORATE_LISTEN").or_else(|| advertise.clone());
         let id = match id("QUORATE_ID")? {
@@ -249,6 +259,7 @@ impl Settings {
             join,
             replaces,
             replaces_itself,
+            hold_version: hold_version.transpose()?,
             #[cfg(feature = "tls-no-provider")]
             tls,
             ..Self::new(id, data, listen)
@@ -307,11 +318,20 @@ impl Settings {
             && (self.founders.len() > 1 || !self.is_founder() && !self.contacts().is_empty())
     }
 
+    /// The version that this member announces.
+    pub(crate) fn version<A: App>(&self) -> u32 {
+        self.held(A::VERSION)
+    }
+
+    pub(crate) fn held(&self, version: u32) -> u32 {
+        version.min(self.hold_version.unwrap_or(u32::MAX)).max(1)
+    }
+
     /// Completes the options of a node whose application has this version.
     pub(crate) fn fill(&self, options: &mut NodeOptions, version: u32) -> Result<(), Error> {
         (self.tune.0)(options);
         options.address = self.address()?;
-        options.state_version = version;
+        options.state_version = self.held(version);
         options.raft.waits_for_seat = self.may_join();
         // The user's limit is for the command alone.
         let limit = &mut options.raft.max_command_bytes;

@@ -47,7 +47,8 @@ impl<A: Stored> Member<A> {
         settings: &Settings,
         limits: SessionLimits,
     ) -> Self {
-        let member = Self::around(node, link, settings.contacts(), limits);
+        let shared = Arc::new(settings.clone());
+        let member = Self::around(node, link, shared, settings.contacts(), limits);
         let local = Arc::clone(member.local());
         member
             .local()

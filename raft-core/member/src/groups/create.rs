@@ -91,7 +91,7 @@ impl<A: Stored> Table<A> {
             let ask = || HostRequest::Reserve {
                 host,
                 founder,
-                version: A::VERSION,
+                version: self.settings.version::<A>(),
             };
             insist(&link, address, ask, deadline).await?;
         }
@@ -102,7 +102,7 @@ impl<A: Stored> Table<A> {
         if host == self.host.id() {
             return Ok(&self.options.address);
         }
-        let address = self.addresses.get(&host).map(String::as_str);
+        let address = self.settings.founders.get(&host).map(String::as_str);
         address.ok_or_else(|| {
             Error::Refused(format!(
                 "{host} has no address. Add it to `founders` in the settings of this host"
@@ -152,7 +152,8 @@ impl<A: Stored> Table<A> {
             is_creating: true,
             joins_at: Vec::new(),
         };
-        let (host, first, metadata) = (&self.host, Replica::first(first), record.encode());
+        let (host, mut first, metadata) = (&self.host, Replica::first(first), record.encode());
+        first.control.found(self.settings.version::<A>());
         let node = with_state::<A>(|state| match state {
             State::InMemory(state) => host
                 .found_with(id, first, state, metadata)

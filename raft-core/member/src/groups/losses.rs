@@ -31,7 +31,8 @@ impl<A: Stored> Table<A> {
                     if *host != raft.id && contact.disk.is_some() {
                         // An empty host cannot tell the group a new address.
                         for address in self
-                            .addresses
+                            .settings
+                            .founders
                             .get(host)
                             .into_iter()
                             .chain([&contact.address])
@@ -93,7 +94,7 @@ impl<A: Stored> Table<A> {
         });
         noted.await?;
         // The replacement of a learner would vote, beside the member that it was meant to relieve.
-        if self.replaces_itself && is_voter {
+        if self.settings.replaces_itself && is_voter {
             return self.replace_copy(id, addresses).await;
         }
         Err(Error::Refused(self.describe_loss(id)))

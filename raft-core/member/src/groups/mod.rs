@@ -215,6 +215,9 @@ async fn work<A: Stored>(table: &Arc<Table<A>>, mut stopped: watch::Receiver<boo
 }
 
 async fn route<A: Stored>(table: Arc<Table<A>>, request: Request) -> Result<Bytes, CallError> {
+    if request.topic == Topic::Clock {
+        return table.link.tell_clock(table.host.id());
+    }
     let Some(id) = request.group else {
         return Err(CallError::Refused(
             "this is a host of groups. Name one with `Client::group`".to_owned(),

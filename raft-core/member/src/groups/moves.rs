@@ -256,7 +256,7 @@ impl<A: Stored> Table<A> {
             }
             (addresses, cluster) = (member.addresses(raft), raft.cluster.map(|id| id.0));
         }
-        addresses.extend(self.addresses.values().cloned());
+        addresses.extend(self.settings.founders.values().cloned());
         let mut listed = BTreeSet::from([self.options.address.clone()]);
         addresses.retain(|address| listed.insert(address.clone()));
         let last = last_entry(group);

@@ -26,9 +26,8 @@ pub(super) struct Table<A> {
     pub(super) host: Host,
     /// The link of the host itself. See [`link_of`](Self::link_of).
     pub(super) link: Link,
-    pub(super) addresses: BTreeMap<NodeId, String>,
+    pub(super) settings: Arc<Settings>,
     pub(super) options: NodeOptions,
-    pub(super) replaces_itself: bool,
     pub(super) events: Events,
     /// The groups that count on a copy here, although there is none.
     pub(super) lost: Mutex<BTreeSet<GroupId>>,
@@ -102,9 +101,8 @@ impl<A: Stored> Table<A> {
         let table = Arc::new(Self {
             host,
             link,
-            addresses: settings.founders.clone(),
+            settings: Arc::new(settings.clone()),
             options,
-            replaces_itself: settings.replaces_itself,
             lost: Mutex::default(),
             events: Events::default(),
             reserved: Mutex::default(),
@@ -181,8 +179,9 @@ impl<A: Stored> Table<A> {
         let is_replacement = !record.joins_at.is_empty();
         if is_replacement {
             contacts.extend(record.joins_at);
-            contacts.extend(self.addresses.values().cloned());
+            contacts.extend(self.settings.founders.values().cloned());
         }
+        let (link, settings) = (self.link_of(id), Arc::clone(&self.settings));
         let limits = SessionLimits::default();
         let phase = Phase {
             end: None,
@@ -193,14 +192,14 @@ impl<A: Stored> Table<A> {
             id,
             birth: record.birth,
             is_replacement,
-            started: node.map(|node| Member::around(node, self.link_of(id), contacts, limits)),
+            started: node.map(|node| Member::around(node, link, settings, contacts, limits)),
             phase: watch::Sender::new(phase),
         });
         lock(&self.groups).insert(id, Arc::clone(&group));
         lock(&self.reserved).remove(&id);
         lock(&self.lost).remove(&id);
         if let Ok(member) = &group.started {
-            member.local().suggest_addresses(&self.addresses);
+            member.local().suggest_addresses(&self.settings.founders);
             if is_replacement {
                 let (local, address) = (Arc::clone(member.local()), self.options.address.clone());
                 member.local().spawn(Box::pin(async move {

@@ -45,7 +45,7 @@ fn only_ticks_end_a_session_and_not_the_calendar_of_a_leader() {
     ledger.apply(&tick(59));
     assert_eq!(ledger.write(session, 1, plain()), response(2));
     ledger.apply(&tick(61));
-    assert!(!ledger.control.has_sessions());
+    assert!(!ledger.control.sessions() > 0);
     assert_eq!(ledger.write(session, 1, plain()), Answer::NoSession);
 }
 
