@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fmt;
 use std::path::PathBuf;
+use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -78,10 +79,13 @@ pub struct Settings {
     /// A damaged log that cannot be repaired then moves to a folder `damaged-<number>`, and the
     /// member starts empty, unless it is the only founder. It founds no cluster beside that folder.
     pub replaces_itself: bool,
-    /// Certificates for members and clients, which are read at the start. Without TLS, every
-    /// process that reaches the port can read and change the state.
+    /// Certificates for members and clients. Changed files are read again, so a renewal needs no
+    /// restart. Without TLS, every process that reaches the port can read and change the state.
     #[cfg(feature = "tls-no-provider")]
     pub tls: Option<TlsOptions>,
+    /// Whether other processes may take a backup and start a recovery without TLS. The default is
+    /// false.
+    pub insecure_admin: bool,
     /// How long a write, a read or a change of the members retries. The default is 30 s.
     pub timeout: Duration,
     /// The highest [`App::VERSION`] that this member announces. While any member holds the old
@@ -116,6 +120,7 @@ impl Settings {
             replaces_itself: false,
             #[cfg(feature = "tls-no-provider")]
             tls: None,
+            insecure_admin: false,
             timeout: TIMEOUT,
             hold_version: None,
             tune: Tune(Arc::new(|_| {})),
@@ -148,6 +153,7 @@ impl Settings {
     /// | `QUORATE_ADVERTISE` | `n2:7000` | its address among the founders, or else `QUORATE_LISTEN` |
     /// | `QUORATE_CLUSTER` | `bank` | `quorate-raft` |
     /// | `QUORATE_HOLD_VERSION` | `1` | none |
+    /// | `QUORATE_INSECURE_ADMIN` | `true` | `false` |
     /// | `QUORATE_TLS_DOMAIN`, `QUORATE_TLS_CERT`, `QUORATE_TLS_KEY`, `QUORATE_TLS_CA` | the fields of `TlsOptions` | no TLS |
     ///
     /// Without any of the first four, the program is the only member of its cluster, with the id 1,
@@ -201,22 +207,7 @@ impl Settings {
             }
         }
         let (join, replaces) = (list("QUORATE_JOIN"), id("QUORATE_REPLACES")?);
-        let found = text("QUORATE_FOUND").unwrap_or_else(|| "auto".to_owned());
-        let Ok(founding) = found.parse() else {
-            return Err(format!(
-                "QUORATE_FOUND is {found:?}; write auto, all or never"
-            ));
-        };
-        let itself = text("QUORATE_REPLACES_ITSELF").unwrap_or_else(|| "false".to_owned());
-        let Ok(replaces_itself) = itself.parse() else {
-            return Err(format!(
-                "QUORATE_REPLACES_ITSELF is {itself:?}; write true or false"
-            ));
-        };
-        let hold_version = text("QUORATE_HOLD_VERSION").map(|held| {
-            let wrong = |_| format!("QUORATE_HOLD_VERSION is {held:?}; write a number such as 1");
-            held.parse().map_err(wrong)
-        });
+        let flag = |name| parse(text, name, "true or false").map(Option::unwrap_or_default);
         let advertise = text("QUORATE_ADVERTISE");
         let mut listen = text("QUORATE_LISTEN").or_else(|| advertise.clone());
         let id = match id("QUORATE_ID")? {
@@ -255,11 +246,12 @@ impl Settings {
             advertise,
             cluster: text("QUORATE_CLUSTER").unwrap_or_else(|| CLUSTER.to_owned()),
             founders,
-            founding,
+            founding: parse(text, "QUORATE_FOUND", "auto, all or never")?.unwrap_or_default(),
             join,
             replaces,
-            replaces_itself,
-            hold_version: hold_version.transpose()?,
+            replaces_itself: flag("QUORATE_REPLACES_ITSELF")?,
+            insecure_admin: flag("QUORATE_INSECURE_ADMIN")?,
+            hold_version: parse(text, "QUORATE_HOLD_VERSION", "a number such as 1")?,
             #[cfg(feature = "tls-no-provider")]
             tls,
             ..Self::new(id, data, listen)
@@ -338,4 +330,17 @@ impl Settings {
         *limit = limit.saturating_add(MAX_HEAD_BYTES);
         Ok(())
     }
+}
+
+/// Reads the variable `name` with `text`. `form` describes a valid value.
+fn parse<T: FromStr>(
+    text: impl Fn(&str) -> Option<String>,
+    name: &str,
+    form: &str,
+) -> Result<Option<T>, String> {
+    let parse = |value: String| {
+        let wrong = |_| format!("{name} is {value:?}; write {form}");
+        value.parse().map_err(wrong)
+    };
+    text(name).map(parse).transpose()
 }
