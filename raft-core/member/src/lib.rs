@@ -113,7 +113,6 @@ mod replica;
 mod roster;
 mod serve;
 mod settings;
-mod skips;
 mod start;
 mod tcp;
 #[cfg(test)]
