@@ -49,6 +49,9 @@ impl Roster {
         let wait = || deadline.since(self.link.env.now()).clamp(TURN / 4, TURN);
         let raft = self.status().raft;
         let mut addresses = VecDeque::from(self.addresses(&raft));
+        let leader = raft.leader.and_then(|id| raft.membership.contact(id));
+        let leads = |address: &str| leader.is_some_and(|leader| leader.address == address);
+        let is_transfer = matches!(change, MemberChange::Transfer { .. });
         let mut asked = BTreeSet::new();
         let mut search = Search::default();
         let mut reply = None;
@@ -79,6 +82,11 @@ impl Roster {
                 let content = Content::Change { change, wait_ms };
                 match self.call(&address, content, wait + TRAVEL).await {
                     Ok(answer) => reply = Some(answer),
+                    Err(error) if is_too_new(&error) && leads(&address) && is_transfer => {
+                        return Err(Error::Refused(format!(
+                            "the leader at {address} runs quorate-raft 0.1.0. Restart it: it hands over when it stops"
+                        )));
+                    }
                     Err(error) => search.note(error),
                 }
             }

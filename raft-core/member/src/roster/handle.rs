@@ -23,8 +23,8 @@ pub trait Handle: Send + Sync {
     /// An empty read with [`ReadLevel::Anywhere`]: it returns when this node has caught up.
     fn confirm(&self) -> Boxed<'_, Result<(), ReadFailed>>;
     fn change(&self, change: MembershipChange) -> Boxed<'_, Result<Position, ChangeFailed>>;
-    fn recover(&self, lost: &[NodeId]) -> Boxed<'_, Result<Recovery, RecoverFailed>>;
-    fn hand_over(&self) -> Boxed<'_, Result<NodeId, TransferFailed>>;
+    fn recover(&self, lost: Option<Vec<NodeId>>) -> Boxed<'_, Result<Recovery, RecoverFailed>>;
+    fn transfer(&self, to: Option<NodeId>) -> Boxed<'_, Result<NodeId, TransferFailed>>;
     fn shutdown(&self) -> Boxed<'_, Result<(), Fault>>;
     fn failed(&self) -> Boxed<'_, Option<Fault>>;
 }
@@ -50,12 +50,15 @@ impl<S: Replicated> Handle for Node<S> {
         Box::pin(self.change_membership(change))
     }
 
-    fn recover(&self, lost: &[NodeId]) -> Boxed<'_, Result<Recovery, RecoverFailed>> {
-        Box::pin(Self::recover(self, lost))
+    fn recover(&self, lost: Option<Vec<NodeId>>) -> Boxed<'_, Result<Recovery, RecoverFailed>> {
+        Box::pin(self.recover_with(lost, None))
     }
 
-    fn hand_over(&self) -> Boxed<'_, Result<NodeId, TransferFailed>> {
-        Box::pin(Self::hand_over(self))
+    fn transfer(&self, to: Option<NodeId>) -> Boxed<'_, Result<NodeId, TransferFailed>> {
+        match to {
+            Some(to) => Box::pin(self.transfer_leadership(to)),
+            None => Box::pin(self.hand_over()),
+        }
     }
 
     fn shutdown(&self) -> Boxed<'_, Result<(), Fault>> {
@@ -130,7 +133,7 @@ pub(super) fn is_removed(node: &NodeStatus) -> bool {
 /// Lets another voter lead, if this node leads. Takes at most an election timeout, or a few if the
 /// successor stops, too.
 pub async fn hand_over(node: &dyn Handle) {
-    match node.hand_over().await {
+    match node.transfer(None).await {
         Ok(leader) => tracing::info!(leader = leader.0, "another node leads now"),
         Err(
             TransferFailed::NoSuccessor

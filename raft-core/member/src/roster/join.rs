@@ -45,15 +45,19 @@ impl Roster {
             match self.round(&node, address, version, replaces, gate).await {
                 Ok(()) => return,
                 Err(Error::Refused(why)) => {
-                    let _ = self.refusal.set(format!("cannot join the cluster: {why}"));
-                    let _ = self.node.shutdown().await;
-                    return;
+                    return self.refuse(format!("cannot join the cluster: {why}")).await;
                 }
                 Err(Error::NotDone(why) | Error::Unknown(why)) => self.note_delay(why),
                 Err(_) => {}
             }
             env.sleep(PAUSE * 2).await;
         }
+    }
+
+    /// Ends this member with [`Error::Start`].
+    pub(crate) async fn refuse(&self, why: String) {
+        let _ = self.refusal.set(why);
+        let _ = self.node.shutdown().await;
     }
 
     /// Keeps the reason for the errors of calls, and logs it now and then.
@@ -153,7 +157,7 @@ impl Gate {
         Gated { gate, transport }
     }
 
-    pub(super) fn open(&self) {
+    pub(crate) fn open(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
 }

@@ -7,6 +7,7 @@ mod requests;
 pub mod steps;
 #[cfg(test)]
 mod tests;
+mod transfer;
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -14,7 +15,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use quorate_raft_node::{
-    Fault, Node, NodeId, NodeStatus, RecoverFailed, Rejection, Replicated, Status,
+    Fault, Node, NodeId, NodeStatus, RecoverFailed, Recovery, Rejection, Replicated, Status,
 };
 
 use self::handle::{Handle, catch_up, hand_over, is_removed, removed};
@@ -203,10 +204,18 @@ impl Roster {
     /// **Commands that only the lost members had are lost.** The call refuses to lose more: its
     /// error names the survivor with newer entries, or the members that really do not answer.
     pub async fn recover(&self, lost: &[NodeId]) -> Result<(), Error> {
+        self.recover_without(Some(lost.to_vec())).await.map(drop)
+    }
+
+    /// With `None`, all members that do not answer are lost.
+    pub(crate) async fn recover_without(
+        &self,
+        lost: Option<Vec<NodeId>>,
+    ) -> Result<Recovery, Error> {
         let recovery = self.node.recover(lost);
         let recovered = self.link.env.timeout(self.link.timeout, recovery).await;
         match recovered.unwrap_or(Err(RecoverFailed::Unknown)) {
-            Ok(_) => Ok(()),
+            Ok(recovery) => Ok(recovery),
             Err(RecoverFailed::Refused(why)) => Err(Error::Refused(why.to_string())),
             Err(RecoverFailed::Stopped) => Err(self.end().await),
             Err(unknown) => Err(Error::Unknown(unknown.to_string())),

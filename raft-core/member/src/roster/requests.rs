@@ -13,7 +13,7 @@ use super::Roster;
 use super::handle::catch_up;
 use super::steps::{self, Next, Obstacle, answers, still_member};
 use crate::address::host_and_port;
-use crate::calls::{Request, reply};
+use crate::calls::{Request, is_too_new, reply};
 
 /// The longest time that a leader works on one request. The caller then repeats it.
 pub(super) const TURN: Duration = Duration::from_secs(2);
@@ -66,6 +66,11 @@ pub(super) enum MemberChange {
         id: NodeId,
         address: String,
         disk: Option<u128>,
+    },
+    /// Lets `to` lead, or any other voter than `from`.
+    Transfer {
+        from: NodeId,
+        to: Option<NodeId>,
     },
 }
 
@@ -139,6 +144,10 @@ impl Roster {
                 if let Err(what) = host_and_port(address) {
                     return Reply::Refused(format!("the address of node {}: {what}", id.0));
                 }
+                // A learner may be added before it runs. Its promotion checks again.
+                if let Err(refused @ Reply::Refused(_)) = self.check_format(id, address).await {
+                    return refused;
+                }
                 if let Some(disk) = disk.filter(|_| replaces == Some(id)) {
                     match self.evict(id, disk, deadline).await {
                         Reply::Done => {}
@@ -152,6 +161,9 @@ impl Roster {
                 self.follow(deadline, plan).await
             }
             MemberChange::Promote { id, disk, replaces } => {
+                if let Err(reply) = self.check_learner(id).await {
+                    return reply;
+                }
                 let plan = |raft: &Status| {
                     self.check_replacement(raft, id, replaces.filter(|_| disk.is_none()))?;
                     match self.too_old(raft, id) {
@@ -175,6 +187,31 @@ impl Roster {
                 self.follow(deadline, plan).await
             }
             MemberChange::Remove(id) => self.follow(deadline, |raft| steps::remove(raft, id)).await,
+            MemberChange::Transfer { from, to } => self.give_way(from, to).await,
+        }
+    }
+
+    async fn check_learner(&self, id: NodeId) -> Result<(), Reply> {
+        let node = self.node.fresh_status().await;
+        let members = node.map(|node| node.raft.membership).unwrap_or_default();
+        match members.contact(id) {
+            _ if members.is_voter(id) => Ok(()),
+            Some(told) => self.check_format(id, &told.address).await,
+            None => Err(Reply::Later(Obstacle::NotAdded(id).to_string())),
+        }
+    }
+
+    /// A process of 0.1.0 would stop at the first entry in format 2.
+    async fn check_format(&self, id: NodeId, address: &str) -> Result<(), Reply> {
+        if !self.needs_format_2.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        match self.link.clock(address, TURN / 2).await {
+            Ok(_) => Ok(()),
+            Err(error) if is_too_new(&error) => Err(Reply::Refused(format!(
+                "{id} runs quorate-raft 0.1.0, which cannot read format 2 of this cluster's log. Upgrade {id}"
+            ))),
+            Err(error) => Err(Reply::Later(error.to_string())),
         }
     }
 

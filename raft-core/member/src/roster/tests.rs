@@ -16,7 +16,7 @@ use quorate_test_kit::{PATIENCE, eventually, free_address, soon, until};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 
 use super::*;
-use crate::calls::answer;
+use crate::calls::{Topic, answer};
 
 const CLUSTER: u128 = 7;
 
@@ -46,6 +46,8 @@ struct Seat {
     join: Vec<String>,
     replaces: Option<NodeId>,
     tls: Option<TlsOptions>,
+    /// Whether it knows only the calls of 0.1.0.
+    is_old: bool,
 }
 
 impl Seat {
@@ -58,6 +60,7 @@ impl Seat {
             join: Vec::new(),
             replaces: None,
             tls: None,
+            is_old: false,
         }
     }
 
@@ -94,11 +97,20 @@ impl Seat {
             timeout: PATIENCE,
         };
         let roster = Arc::new(Roster::new(&node, link, self.join.clone()));
-        let served = roster.clone();
+        let (served, is_old) = (roster.clone(), self.is_old);
         tokio::spawn(calls.serve(move |origin, bytes| {
             let roster = served.clone();
+            let is_new = bytes[1] > 2 || bytes.windows(8).any(|word| word == b"Transfer");
+            let bytes = if is_old && is_new {
+                Bytes::from_static(&[1, 255, 0])
+            } else {
+                bytes
+            };
             answer(origin, bytes, |request| async move {
-                roster.answer(&request).await
+                match request.topic {
+                    Topic::Clock => roster.link.tell_clock(roster.id()),
+                    _ => roster.answer(&request).await,
+                }
             })
         }));
         (roster, gate)
@@ -315,7 +327,7 @@ async fn the_certificate_of_a_client_changes_no_members() {
         cluster: None,
         content,
     };
-    let topic = crate::calls::Topic::Members;
+    let topic = Topic::Members;
     let answer = client
         .ask::<_, requests::Reply>(&seat.join[0], topic, &envelope, PATIENCE)
         .await;
@@ -382,4 +394,58 @@ async fn a_newcomer_that_moves_before_its_first_entry_completes_its_join() {
     members[0].shutdown().await.unwrap();
     let _first = seats[0].start().await;
     assert_eq!(members_of(&*after.start().await).await, "voters n1 n2");
+}
+
+#[tokio::test]
+async fn a_cluster_in_format_2_neither_adds_nor_promotes_an_old_process() {
+    let (seats, members) = found::<1>(|_| {}).await;
+    members[0].with_timeout(PAUSE).require_format_2();
+    let mut seat = Seat::joining(2, &seats[0], None);
+    seat.is_old = true;
+    let expected = "n2 runs quorate-raft 0.1.0";
+    assert!(end_of(&*seat.start().await).await.contains(expected));
+    assert_eq!(members_of(&members[0]).await, "voters n1");
+
+    // It is added while it does not run.
+    let (id, address, disk, replaces) = (seat.id, seat.address.to_string(), None, None);
+    let deadline = members[0].link.env.now().saturating_add(PATIENCE);
+    let add = MemberChange::Add {
+        id,
+        address,
+        disk,
+        replaces,
+    };
+    members[0].insist(&add, deadline).await.unwrap();
+    let (old, gate) = seat.open().await;
+    gate.open();
+    old.ready().await.unwrap();
+    let promote = MemberChange::Promote { id, disk, replaces };
+    let refused = old.insist(&promote, deadline).await.unwrap_err();
+    assert!(refused.to_string().contains(expected), "{refused}");
+
+    old.shutdown().await.unwrap();
+    seat.is_old = false;
+    assert_eq!(members_of(&*seat.start().await).await, "voters n1 n2");
+}
+
+#[tokio::test]
+async fn a_repeated_transfer_does_not_hand_the_leadership_back() {
+    let (_seats, members) = found::<2>(|_| {}).await;
+    for member in [&members[0], &members[0], &members[1]] {
+        let moved = async || member.transfer_from(NodeId(1), None).await.ok();
+        assert_eq!(eventually("a transfer", moved).await, NodeId(2));
+    }
+    let back = async || members[0].transfer(Some(NodeId(1))).await.ok();
+    assert_eq!(eventually("a transfer", back).await, NodeId(1));
+}
+
+#[tokio::test]
+async fn an_old_leader_refuses_a_transfer() {
+    let (seats, _members) = found::<1>(|seat| seat.is_old = true).await;
+    let second = Seat::joining(2, &seats[0], None).start().await;
+    let is_told = |error: &Error| matches!(error, Error::Refused(why) if why.contains("0.1.0"));
+    eventually("a refusal", async || {
+        second.transfer(None).await.err().filter(is_told)
+    })
+    .await;
 }
