@@ -84,7 +84,14 @@
 //! `tls-aws-lc-rs`**: with two providers, the program's own calls of rustls panic.
 //!
 //! `metrics` reports each member's status through the `metrics` facade, as `quorate-raft-node`
-//! describes.
+//! describes, and the [certificates](quorate_tcp#renew-certificates) of each member and host. A
+//! member outside of [`Groups`] also has these gauges, with the label `node`:
+//!
+//! | gauge | meaning |
+//! |---|---|
+//! | `quorate_program_version` | [`App::VERSION`] of this program |
+//! | `quorate_cluster_version` | the version that the cluster has reached |
+//! | `quorate_sessions` | the sessions of writers that the cluster remembers |
 #![cfg_attr(
     test,
     allow(clippy::disallowed_methods, reason = "tests use real files")
@@ -103,6 +110,8 @@ mod control;
 mod discovery;
 mod entry;
 mod error;
+#[cfg(feature = "metrics")]
+mod gauges;
 mod groups;
 mod leading;
 mod local;

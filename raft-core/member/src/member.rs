@@ -235,6 +235,13 @@ fn work(
     version: u32,
     limits: SessionLimits,
 ) -> Boxed<'static, ()> {
+    #[cfg(feature = "metrics")]
+    {
+        let shown = Arc::clone(&local);
+        local.spawn(Box::pin(async move {
+            crate::gauges::report(&shown, version).await;
+        }));
+    }
     Box::pin(async move {
         let stop = async {
             let _ = dropped.await;

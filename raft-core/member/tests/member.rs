@@ -2,6 +2,8 @@
 #![allow(clippy::disallowed_methods, reason = "the tests use files and sleep")]
 
 mod calls;
+mod certificates;
+mod gauges;
 mod joins;
 mod leading;
 mod slips;

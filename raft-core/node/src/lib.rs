@@ -203,10 +203,11 @@
 //! | kind | metrics |
 //! |---|---|
 //! | gauges of the log, as indexes | `quorate_last_index`, `quorate_durable_index`, `quorate_commit_index`, `quorate_applied_index`, `quorate_snapshot_index` |
+//! | gauges of lag | `quorate_apply_lag_entries`: committed, but not applied. `quorate_peer_lag_entries`, with the label `peer`: not acknowledged to this leader, or 0 on a former leader |
 //! | gauges for alarms | `quorate_disk_stalled`, `quorate_state_machine_stalled`, `quorate_healing` |
 //! | other gauges | `quorate_term`, `quorate_is_leader`, `quorate_has_leader`, `quorate_open_proposals`, `quorate_open_reads`, `quorate_diverged_members` |
 //! | counters of commands | `quorate_proposals_total`, `quorate_proposals_refused_total`, `quorate_entries_applied_total`, `quorate_reads_confirmed_total`, `quorate_lease_fallbacks_total` |
-//! | counters of the disk | `quorate_log_syncs_total`, `quorate_log_entries_total`, `quorate_log_bytes_total`, `quorate_snapshots_saved_total`, `quorate_snapshots_restored_total` |
+//! | counters of the disk | `quorate_log_syncs_total`, `quorate_log_entries_total`, `quorate_log_bytes_total`, `quorate_snapshots_saved_total`, `quorate_snapshots_failed_total`, `quorate_snapshots_restored_total` |
 //! | counters of digests | `quorate_digests_compared_total`, `quorate_digests_skipped_total` |
 //! | counters of Raft | `quorate_elections_started_total`, `quorate_elections_won_total`, `quorate_resends_total`, `quorate_messages_sent_total`, `quorate_messages_refused_total`, `quorate_messages_received_total`, `quorate_raft_dropped_messages_total` |
 //! | histograms, in seconds | `quorate_log_sync_duration_seconds`, `quorate_commit_duration_seconds`, `quorate_apply_duration_seconds`, `quorate_freeze_duration_seconds`, `quorate_snapshot_duration_seconds` |

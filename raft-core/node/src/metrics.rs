@@ -9,7 +9,7 @@ use crate::{Histogram, NodeStatus, Stall};
 /// The name of a metric, its description, and its value.
 type Metric<T> = (&'static str, &'static str, fn(&NodeStatus) -> T);
 
-const GAUGES: [Metric<u64>; 14] = [
+const GAUGES: [Metric<u64>; 15] = [
     (
         "quorate_disk_stalled",
         "1 while the disk stalls, otherwise 0.",
@@ -46,6 +46,11 @@ const GAUGES: [Metric<u64>; 14] = [
         node.applied.0
     }),
     (
+        "quorate_apply_lag_entries",
+        "Committed entries that this node has not applied yet.",
+        |node| node.raft.commit.0.saturating_sub(node.applied.0),
+    ),
+    (
         "quorate_durable_index",
         "Last index that is durable on this node.",
         |node| node.raft.durable.0,
@@ -72,7 +77,7 @@ const GAUGES: [Metric<u64>; 14] = [
     ),
 ];
 
-const COUNTERS: [Metric<u64>; 19] = [
+const COUNTERS: [Metric<u64>; 20] = [
     ("quorate_proposals_total", "Accepted proposals.", |node| {
         node.counters.proposals
     }),
@@ -115,6 +120,11 @@ const COUNTERS: [Metric<u64>; 19] = [
         "quorate_snapshots_saved_total",
         "Snapshots that this node has saved.",
         |node| node.counters.snapshots_saved,
+    ),
+    (
+        "quorate_snapshots_failed_total",
+        "Snapshots, and copies for other members, that could not be written.",
+        |node| node.counters.snapshots_failed,
     ),
     (
         "quorate_snapshots_restored_total",
@@ -222,7 +232,21 @@ pub(crate) fn report(mut published: watch::Receiver<NodeStatus>) -> impl Future<
                     histogram.record_many(took.as_secs_f64(), count as usize);
                 }
             }
+            report_peers(&reported, &status);
             reported = status;
         }
+    }
+}
+
+/// The facade cannot remove a series. So a peer that this node no longer leads gets 0.
+fn report_peers(before: &NodeStatus, now: &NodeStatus) {
+    let help = "On the leader, the entries of its log that the peer has not acknowledged.";
+    let last = now.raft.last.index.0;
+    let peers = before.raft.peers.iter().chain(&now.raft.peers);
+    for id in peers.map(|peer| peer.id) {
+        let led = now.raft.peers.iter().find(|it| it.id == id && !now.stopped);
+        let lag = led.map_or(0, |peer| last.saturating_sub(peer.matched.0));
+        let labels = labels!("node" => now.raft.id.0.to_string(), "peer" => id.0.to_string());
+        gauge!(description: help, "quorate_peer_lag_entries", &labels).set(lag as f64);
     }
 }

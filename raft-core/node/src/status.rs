@@ -90,6 +90,8 @@ pub struct Counters {
     pub lease_fallbacks: u64,
     /// Saved snapshots of this node.
     pub snapshots_saved: u64,
+    /// Snapshots, and copies for other members, that could not be written.
+    pub snapshots_failed: u64,
     /// Installed snapshots from a leader.
     pub snapshots_restored: u64,
     /// Digests of other members that were compared with this leader's.

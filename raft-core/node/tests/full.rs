@@ -21,5 +21,6 @@ async fn a_node_runs_without_room_for_a_snapshot_and_takes_a_later_one() {
     let saved = cluster.wait_status(0, "a snapshot", |status| {
         status.counters.snapshots_saved > 0
     });
-    assert!(saved.await.snapshot.0 > 20);
+    let saved = saved.await;
+    assert!(saved.snapshot.0 > 20 && saved.counters.snapshots_failed > 0);
 }

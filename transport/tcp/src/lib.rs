@@ -27,6 +27,11 @@ mod dial;
 mod handshake;
 mod inbox;
 #[cfg(feature = "tls-no-provider")]
+#[doc(hidden)]
+pub mod loader;
+#[cfg(all(feature = "metrics", feature = "tls-no-provider"))]
+mod metrics;
+#[cfg(feature = "tls-no-provider")]
 mod names;
 mod options;
 mod outbox;

@@ -2,25 +2,24 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use quorate_clocks::NodeId;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
-use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::{self, PemObject};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::TLS13;
 use rustls::{CertificateError, ClientConfig, Error, RootCertStore, ServerConfig};
 use tokio::net::TcpStream;
-use tokio::task::spawn_blocking;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
-use tracing::warn;
 
 use crate::Origin;
 use crate::handshake::HandshakeError;
+use crate::loader::{AUTHORITIES, Content, Files, Health, Loader, advice, provider};
 use crate::names::{self, AnyNode, SOME_NODE};
+use crate::setup::{Setup, closed};
 use crate::stream::Stream;
 
 /// The certificates of a node, as PEM files. Set them in
@@ -31,7 +30,7 @@ use crate::stream::Stream;
 /// not exist in any DNS. A process that only makes [calls](crate::TcpCalls) needs one for
 /// `client.prod.example`.
 ///
-/// The [crate's front page](crate#certificates) shows how to make them.
+/// The [crate's front page](crate#certificates) shows how to make and renew them.
 ///
 /// ```
 /// use quorate_clocks::NodeId;
@@ -71,7 +70,7 @@ impl TlsOptions {
     ///
     /// The first problem, with its file.
     pub fn check(&self, node: NodeId) -> Result<(), TlsError> {
-        Ends::read(Some(node), self).map(drop)
+        Current::read(Some(node), self.clone()).map(drop)
     }
 
     pub(crate) fn client_name(&self) -> String {
@@ -134,7 +133,15 @@ pub enum TlsError {
     NoProvider,
 }
 
-/// Renews the certificates of a running transport.
+impl TlsError {
+    pub(crate) fn file(what: &'static str, path: &Path, reason: impl ToString) -> Self {
+        let (path, reason) = (path.to_owned(), reason.to_string());
+        Self::File { what, path, reason }
+    }
+}
+
+/// The certificates of a running transport. The transport checks their files once a second. Use
+/// this handle to apply a change at once, and to get its error.
 ///
 /// ```no_run
 /// # async fn serve(options: quorate_tcp::TcpOptions) -> Result<(), Box<dyn std::error::Error>> {
@@ -159,19 +166,22 @@ impl Certificates {
     ///
     /// A file cannot be used. Then nothing changes.
     pub fn reload(&self) -> Result<(), TlsError> {
-        let Current { id, options, ends } = &*self.0;
-        let renewed = Ends::read(*id, options)?;
-        *ends.lock().unwrap_or_else(PoisonError::into_inner) = renewed;
-        Ok(())
+        self.0.ends.reload()
+    }
+
+    #[doc(hidden)]
+    pub fn health(&self) -> Health {
+        self.0.ends.health()
     }
 }
 
 /// The certificates in use, and the files that they came from.
+#[derive(Debug)]
 pub(crate) struct Current {
     /// `None` in a process that only makes calls.
     id: Option<NodeId>,
     options: TlsOptions,
-    ends: Mutex<Ends>,
+    ends: Arc<Loader<Ends>>,
 }
 
 #[derive(Clone)]
@@ -181,21 +191,30 @@ struct Ends {
     dialed: TlsAcceptor,
 }
 
-impl std::fmt::Debug for Current {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.options.fmt(f)
-    }
-}
-
 impl Current {
     pub(crate) fn read(id: Option<NodeId>, options: TlsOptions) -> Result<Self, TlsError> {
-        let ends = Mutex::new(Ends::read(id, &options)?);
+        let files = Files {
+            certificate: options.certificate.clone(),
+            key: options.key.clone(),
+            authorities: Some(options.authorities.clone()),
+        };
+        let copy = options.clone();
+        let build = move |content: &_, certified, _| Ends::new(id, &copy, content, certified);
+        let ends = Loader::new(files, Box::new(build))?;
         Ok(Self { id, options, ends })
     }
 
-    fn ends(&self) -> Ends {
-        let ends = self.ends.lock().unwrap_or_else(PoisonError::into_inner);
-        ends.clone()
+    /// Renews the certificates of a node until its transport closes.
+    pub(crate) async fn follow(self: Arc<Self>, setup: Arc<Setup>) {
+        #[cfg(feature = "metrics")]
+        let report = crate::metrics::reporter(setup.id());
+        #[cfg(not(feature = "metrics"))]
+        let report = drop;
+        let mut closing = setup.closing.clone();
+        tokio::select! {
+            () = closed(&mut closing) => {}
+            () = Loader::follow(Arc::downgrade(&self.ends), report) => {}
+        }
     }
 
     pub(crate) async fn dial(
@@ -203,21 +222,17 @@ impl Current {
         stream: TcpStream,
         peer: NodeId,
     ) -> Result<Stream, HandshakeError> {
-        self.connect(self.ends().dialing, stream, peer).await
+        self.connect(self.ends.current().dialing, stream, peer)
+            .await
     }
 
-    pub(crate) async fn dial_any(
-        self: &Arc<Self>,
-        stream: TcpStream,
-    ) -> Result<Stream, HandshakeError> {
+    pub(crate) async fn dial_any(&self, stream: TcpStream) -> Result<Stream, HandshakeError> {
         // A node reloads its certificates through its transport. A client has none.
         if self.id.is_none() {
-            let certificates = Certificates(Arc::clone(self));
-            if let Ok(Err(error)) = spawn_blocking(move || certificates.reload()).await {
-                warn!(%error, "cannot reload the certificates, using the earlier ones");
-            }
+            Arc::clone(&self.ends).refresh().await;
         }
-        self.connect(self.ends().calling, stream, SOME_NODE).await
+        self.connect(self.ends.current().calling, stream, SOME_NODE)
+            .await
     }
 
     async fn connect(
@@ -226,7 +241,7 @@ impl Current {
         stream: TcpStream,
         peer: NodeId,
     ) -> Result<Stream, HandshakeError> {
-        // `Ends::read` has checked the domain.
+        // `read` has checked the domain.
         let name = self
             .options
             .server_name(peer)
@@ -237,7 +252,7 @@ impl Current {
     }
 
     pub(crate) async fn accept(&self, stream: TcpStream) -> Result<Stream, HandshakeError> {
-        let accepted = self.ends().dialed.accept(stream).await;
+        let accepted = self.ends.current().dialed.accept(stream).await;
         let stream = accepted.map_err(cut_short)?;
         Ok(Stream::Tls(Box::new(stream.into())))
     }
@@ -280,31 +295,24 @@ fn nameless(options: &TlsOptions) -> String {
 }
 
 impl Ends {
-    fn read(id: Option<NodeId>, options: &TlsOptions) -> Result<Self, TlsError> {
+    fn new(
+        id: Option<NodeId>,
+        options: &TlsOptions,
+        content: &Content,
+        certified: CertifiedKey,
+    ) -> Result<Self, TlsError> {
         let name = options.server_name(id.unwrap_or(SOME_NODE))?;
-        let TlsOptions {
-            certificate,
-            key,
-            authorities,
-            ..
-        } = options;
-        let chain = certificates("a certificate", certificate)?;
-        let private = PrivateKeyDer::from_pem_file(key)
-            .map_err(|error| unreadable("a private key", key, &error))?;
         let mut roots = RootCertStore::empty();
-        for authority in certificates("the authorities' certificates", authorities)? {
-            roots.add(authority).map_err(|error| TlsError::File {
-                what: "the authorities' certificates",
-                path: authorities.clone(),
-                reason: error.to_string(),
-            })?;
+        let damaged = |error| TlsError::file(AUTHORITIES, &options.authorities, error);
+        for authority in &content.authorities {
+            roots.add(authority.clone()).map_err(damaged)?;
         }
         let roots = Arc::new(roots);
         let provider = provider()?;
 
         let unproved = |reason: String| TlsError::Certificate {
-            certificate: certificate.clone(),
-            authorities: authorities.clone(),
+            certificate: options.certificate.clone(),
+            authorities: options.authorities.clone(),
             name: id.map_or_else(|| options.client_name(), |id| options.name_of(id)),
             reason,
         };
@@ -314,11 +322,11 @@ impl Ends {
         let clients = WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
             .build()
             .map_err(|error| unproved(error.to_string()))?;
+        let refused = |error| unproved(explain(&error));
         // Report a certificate that every peer would refuse here, and not in the log of each peer.
         // Every node both dials and is dialed.
-        if let Some((own, intermediates)) = chain.split_first() {
+        if let Some((own, intermediates)) = content.chain.split_first() {
             let now = UnixTime::now();
-            let refused = |error| unproved(explain(&error));
             if id.is_some() {
                 servers
                     .verify_server_cert(own, intermediates, &name, &[], now)
@@ -330,18 +338,13 @@ impl Ends {
             names::origin(options, own).ok_or_else(|| unproved(nameless(options)))?;
         }
 
-        let mismatch = |error: Error| TlsError::Key {
-            key: key.clone(),
-            certificate: certificate.clone(),
-            reason: error.to_string(),
-        };
+        let certified = Arc::new(SingleCertAndKey::from(certified));
         // A resumed session would not check the certificates again.
         let mut dialing = ClientConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[&TLS13])
-            .map_err(mismatch)?
+            .map_err(refused)?
             .with_webpki_verifier(servers.clone())
-            .with_client_auth_cert(chain.clone(), private.clone_key())
-            .map_err(mismatch)?;
+            .with_client_cert_resolver(certified.clone());
         dialing.resumption = Resumption::disabled();
         let mut calling = dialing.clone();
         calling.enable_sni = false;
@@ -353,10 +356,9 @@ impl Ends {
             }));
         let mut dialed = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&TLS13])
-            .map_err(mismatch)?
+            .map_err(refused)?
             .with_client_cert_verifier(clients)
-            .with_single_cert(chain, private)
-            .map_err(mismatch)?;
+            .with_cert_resolver(certified);
         dialed.session_storage = Arc::new(NoServerSessionStorage {});
         dialed.send_tls13_tickets = 0;
         Ok(Self {
@@ -364,44 +366,6 @@ impl Ends {
             calling: TlsConnector::from(Arc::new(calling)),
             dialed: TlsAcceptor::from(Arc::new(dialed)),
         })
-    }
-}
-
-/// The provider that the program has installed, or else that of this crate's features. Installs
-/// nothing, because the default of the process belongs to the program.
-#[allow(deprecated)] // why: ring has no post-quantum key exchange, but the feature `tls` means ring.
-fn provider() -> Result<Arc<CryptoProvider>, TlsError> {
-    let enabled: &[fn() -> CryptoProvider] = &[
-        #[cfg(feature = "tls-aws-lc-rs")]
-        rustls::crypto::aws_lc_rs::default_provider,
-        #[cfg(feature = "tls")]
-        rustls::crypto::ring::default_provider,
-    ];
-    CryptoProvider::get_default()
-        .cloned()
-        .or_else(|| enabled.first().map(|new| Arc::new(new())))
-        .ok_or(TlsError::NoProvider)
-}
-
-fn certificates(what: &'static str, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let found = CertificateDer::pem_file_iter(path)
-        .and_then(Iterator::collect::<Result<Vec<_>, _>>)
-        .map_err(|error| unreadable(what, path, &error))?;
-    if found.is_empty() {
-        return Err(unreadable(what, path, &pem::Error::NoItemsFound));
-    }
-    Ok(found)
-}
-
-fn unreadable(what: &'static str, path: &Path, error: &pem::Error) -> TlsError {
-    TlsError::File {
-        what,
-        path: path.to_owned(),
-        reason: match error {
-            pem::Error::Io(error) => error.to_string(),
-            pem::Error::NoItemsFound => "the file contains none in PEM format".to_owned(),
-            error => error.to_string(),
-        },
     }
 }
 
@@ -421,7 +385,7 @@ pub(crate) fn fault(error: &io::Error) -> Option<String> {
 }
 
 /// Says what is wrong and what to do.
-fn explain(error: &Error) -> String {
+pub(crate) fn explain(error: &Error) -> String {
     match error {
         Error::InvalidMessage(_) => {
             "the peer does not speak TLS; give certificates to all nodes, or to none".to_owned()
@@ -432,26 +396,10 @@ fn explain(error: &Error) -> String {
         Error::AlertReceived(alert) => {
             format!("the peer refuses this node's certificate ({alert:?}); its log says why")
         }
-        Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
+        // A new authority often has the name of the old one.
+        Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
             "no authority that this node trusts has signed the certificate; check this node's file of authorities".to_owned()
         }
-        Error::InvalidCertificate(CertificateError::ExpiredContext { time, not_after }) => {
-            let span = span(time.as_secs().saturating_sub(not_after.as_secs()));
-            format!("the certificate expired {span} ago; renew it")
-        }
-        Error::InvalidCertificate(CertificateError::NotValidYetContext { time, not_before }) => {
-            let span = span(not_before.as_secs().saturating_sub(time.as_secs()));
-            format!("the certificate becomes valid in {span}; check the clocks of both nodes")
-        }
-        Error::InvalidCertificate(error) => error.to_string(),
-        _ => error.to_string(),
-    }
-}
-
-fn span(secs: u64) -> String {
-    match secs {
-        0..7_200 => format!("{} minutes", secs.div_ceil(60)),
-        7_200..172_800 => format!("{} hours", secs / 3_600),
-        _ => format!("{} days", secs / 86_400),
+        _ => advice(error).unwrap_or_else(|| error.to_string()),
     }
 }

@@ -163,6 +163,10 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
         };
         let mut tasks = JoinSet::new();
         tasks.spawn(acceptor.run());
+        #[cfg(feature = "tls-no-provider")]
+        if let Some(tls) = setup.security.tls.clone() {
+            tasks.spawn(tls.follow(Arc::clone(&setup)));
+        }
 
         let limits = Limits {
             handshake_timeout,

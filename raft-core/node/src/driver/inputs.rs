@@ -200,6 +200,7 @@ impl<S: Replicated> Driver<'_, S> {
             }
             DiskReport::NoRoom => {
                 debug_assert_eq!(self.member.snapshots.step, Step::Recording);
+                self.member.counters.snapshots_failed += 1;
                 self.end_snapshot();
             }
             DiskReport::Saved { position, bytes } => {

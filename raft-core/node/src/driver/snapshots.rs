@@ -195,6 +195,9 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     pub(super) fn take_save_report(&mut self, report: SaveReport) {
+        if matches!(report, SaveReport::GivenUp | SaveReport::Copied(None)) && !self.has_to_stop() {
+            self.member.counters.snapshots_failed += 1;
+        }
         match (report, &self.member.snapshots.step) {
             (SaveReport::Copied(copy), _) => self.send_copy(copy),
             (SaveReport::Failed(fault), _) => self.fail(fault),

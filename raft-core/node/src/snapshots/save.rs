@@ -49,8 +49,9 @@ impl SaveWhat {
                 position,
                 buffer: Vec::new(),
                 file: Some(file),
+                has_failed: false,
             };
-            state.write_to(&mut out)?;
+            out.write_state(state)?;
             Ok(out.write_buffer()?)
         }))
     }
@@ -66,6 +67,11 @@ pub(crate) enum SaveReport {
     GivenUp,
     Failed(Fault),
 }
+
+/// The state has failed to write itself, although the disk took all its bytes.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+struct BadState(io::Error);
 
 /// Each job has one report.
 pub(crate) struct Save {
@@ -122,10 +128,17 @@ fn panicked(panic: &(dyn Any + Send)) -> Fault {
 /// A failed write only skips the snapshot: new entries may still fit on a full disk. Stopping could
 /// stop the whole cluster, because the other disks are probably as full.
 fn warn(folder: &Folder, error: &io::Error) {
+    // The error of a copy is wrapped once more.
+    let mut causes = std::iter::successors(Some(error), |it| it.get_ref()?.downcast_ref());
+    let advice = if causes.any(|it| it.get_ref().is_some_and(|inner| inner.is::<BadState>())) {
+        "correct how the program encodes its state, or remove the value that fails"
+    } else {
+        "check the disk, and whether it is full"
+    };
     tracing::error!(
         folder = %folder.path().display(),
         %error,
-        "cannot write a snapshot. The log grows until one is saved: check the disk, and whether it is full"
+        "cannot write a snapshot. The log grows until one is saved: {advice}"
     );
 }
 
@@ -140,8 +153,9 @@ pub(super) fn save(folder: &Folder, pace: &Pace, job: SaveJob) -> io::Result<Sna
                 position,
                 buffer: Vec::new(),
                 file: None,
+                has_failed: false,
             };
-            state.write_to(&mut out)?;
+            out.write_state(state)?;
             out.finish()?
         }
         SaveWhat::Copy(rest) => {
@@ -165,9 +179,18 @@ struct Output<'a> {
     position: Position,
     buffer: Vec<u8>,
     file: Option<StateWriter>,
+    /// Tells an error of the disk from an error of the state.
+    has_failed: bool,
 }
 
 impl Output<'_> {
+    fn write_state(&mut self, state: Frozen) -> io::Result<()> {
+        match state.write_to(self) {
+            Err(error) if !self.has_failed => Err(io::Error::other(BadState(error))),
+            written => written,
+        }
+    }
+
     fn write_buffer(&mut self) -> io::Result<()> {
         let file = match &mut self.file {
             Some(file) => file,
@@ -202,7 +225,8 @@ impl Write for Output<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let most = self.folder.env().limits().max_here_bytes;
         if self.buffer.len() + bytes.len() > most && !self.buffer.is_empty() {
-            self.write_buffer()?;
+            self.write_buffer()
+                .inspect_err(|_| self.has_failed = true)?;
         }
         let taken = bytes.get(..most).unwrap_or(bytes);
         self.buffer.extend_from_slice(taken);

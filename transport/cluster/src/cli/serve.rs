@@ -34,7 +34,7 @@ pub struct ServeArgs {
     pub cluster: String,
     /// This node's certificate in PEM, for mutual TLS between the nodes. Its DNS name is
     /// node-ID.CLUSTER, for example node-1.prod.example with --id 1 and --cluster prod.example. Use
-    /// certificates on all nodes or on none. SIGHUP reloads the three files.
+    /// certificates on all nodes or on none. Changed files apply without a restart.
     #[arg(long, value_name = "FILE", requires_all = ["tls_key", "tls_ca"])]
     pub tls_cert: Option<PathBuf>,
     /// The private key of --tls-cert, in PEM.
@@ -99,7 +99,7 @@ pub struct MemberArgs {
     pub advertise_http: Option<String>,
     /// The certificate for clients in PEM, followed by intermediate ones. With it, --http speaks
     /// only HTTPS (TLS 1.3). It must name the host at which clients reach this node: see
-    /// --advertise-http. SIGHUP reloads it.
+    /// --advertise-http. A changed file applies without a restart.
     #[arg(long, value_name = "FILE", requires = "http_key")]
     pub http_cert: Option<PathBuf>,
     /// The private key of --http-cert, in PEM.

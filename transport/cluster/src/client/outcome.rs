@@ -120,6 +120,11 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// Whether TLS has failed without a cure in the text. A cure follows a semicolon.
+    pub(crate) fn needs_tls_advice(&self) -> bool {
+        matches!(self, Self::Tls { detail, .. } if !detail.contains(';'))
+    }
+
     /// The problem that the service reported.
     pub fn problem(&self) -> Option<ProblemKind> {
         match self {

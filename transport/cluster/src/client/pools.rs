@@ -13,7 +13,7 @@ use hyper_rustls::HttpsConnector;
 use hyper_util::client::legacy::Client as Pool;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
-use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
+use quorate_tcp::loader::{advice, provider};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
@@ -82,7 +82,8 @@ impl Pools {
                 let source = source.into();
                 return Failure::ConnectionLost { node, source };
             }
-            match tls_error(&source).map(ToString::to_string) {
+            let explain = |error| advice(error).unwrap_or_else(|| error.to_string());
+            match tls_error(&source).map(explain) {
                 Some(detail) => Failure::Tls { node, detail },
                 None => Failure::Connect { node, source },
             }
@@ -93,14 +94,11 @@ impl Pools {
         self.https.get_or_init(|| self.https_pool())
     }
 
-    #[allow(deprecated)] // why: ring has no post-quantum key exchange. A program that needs one sets the default.
     fn https_pool(&self) -> HttpsPool {
         let mut authorities = RootCertStore::clone(&self.private_authorities);
         // A system without authorities can still use the private ones.
         authorities.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        let provider = CryptoProvider::get_default().cloned();
-        let provider = provider.unwrap_or_else(|| Arc::new(ring::default_provider()));
-        let config = ClientConfig::builder_with_provider(provider)
+        let config = ClientConfig::builder_with_provider(provider().expect("ring is enabled"))
             .with_safe_default_protocol_versions()
             .expect("the provider supports TLS 1.3")
             .with_root_certificates(authorities)

@@ -1,54 +1,53 @@
 //! The certificates and tokens of a node: reads them, reloads them, and says what is missing.
 
 use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
 
-use quorate_tcp::{Certificates, TlsOptions};
-use tokio_rustls::rustls::pki_types::UnixTime;
+use quorate_tcp::Certificates;
+use quorate_tcp::loader::Loader;
+use tokio_rustls::TlsAcceptor;
 
 use super::access::{Needs, Tokens};
-use super::https::{Https, certificates, first_expiry};
+use super::https::{self, Https};
 use super::{MemberOptions, ServeError};
-use crate::sync::{Lock, lock};
-
-/// An option without its dashes, and when the first certificate in its file expires.
-type Expiry = (&'static str, UnixTime);
 
 #[derive(Debug)]
 pub(super) struct Credentials {
     pub(super) tokens: Tokens,
-    pub(super) https: Option<Https>,
-    /// The files for connections between nodes. The transport has their certificates.
-    tls: Option<TlsOptions>,
-    tls_expiries: Lock<Vec<Expiry>>,
+    pub(super) https: Option<Arc<Loader<Https>>>,
+    /// For connections between nodes. Set when the transport runs.
+    pub(super) tls: OnceLock<Certificates>,
 }
 
 impl Credentials {
-    pub(super) fn read(options: &MemberOptions) -> Result<Self, ServeError> {
+    /// `http` is the address that this node advertises to clients.
+    pub(super) fn read(options: &MemberOptions, http: &str) -> Result<Self, ServeError> {
         let https = options.http_cert.as_ref().zip(options.http_key.as_ref());
-        let https = https.map(|(certificate, key)| Https::read(certificate, key));
-        let tls = options.serve.tls.clone();
+        let https = https.map(|(certificate, key)| https::load(certificate, key, http));
         Ok(Self {
             tokens: Tokens::read(options)?,
             https: https.transpose()?,
-            tls_expiries: Lock::new(tls.iter().flat_map(expiries).collect()),
-            tls,
+            tls: OnceLock::new(),
         })
     }
 
+    /// For a new connection of a client. `None` without HTTPS.
+    pub(super) fn acceptor(&self) -> Option<TlsAcceptor> {
+        Some(self.https.as_ref()?.current().acceptor)
+    }
+
     /// Reads all files again, and logs each result. An unusable file does not hold back the others.
-    pub(super) fn reload(&self, of_transport: Option<&Certificates>) {
+    pub(super) fn reload(&self) {
         let mut results = Vec::new();
-        if let Some(certificates) = of_transport {
+        if let Some(certificates) = self.tls.get() {
             let reloaded = certificates.reload();
-            if reloaded.is_ok() {
-                let renewed = self.tls.iter().flat_map(expiries).collect();
-                *lock(&self.tls_expiries) = renewed;
-            }
             let reloaded = reloaded.map_err(|source| ServeError::Tls { source });
             results.push(("certificates", "--tls-cert", reloaded));
         }
         if let Some(https) = &self.https {
-            results.push(("certificates", "--http-cert", https.reload()));
+            let reloaded = https.reload();
+            let reloaded = reloaded.map_err(|error| ServeError::usage(error.to_string()));
+            results.push(("certificates", "--http-cert", reloaded));
         }
         for file in self.tokens.files() {
             results.push(("token", file.option, file.reload()));
@@ -65,14 +64,6 @@ impl Credentials {
                 ),
             }
         }
-    }
-
-    /// When the certificates in use expire. Their files may have changed since they were read.
-    pub(super) fn expiries(&self) -> Vec<Expiry> {
-        let mut all = lock(&self.tls_expiries).clone();
-        let of_https = self.https.as_ref().and_then(Https::expiry);
-        all.extend(of_https.map(|expiry| ("http-cert", expiry)));
-        all
     }
 
     /// The warning for a node that listens for clients on `http`, if other machines reach it
@@ -101,14 +92,6 @@ impl Credentials {
     }
 }
 
-fn expiries(tls: &TlsOptions) -> impl Iterator<Item = Expiry> {
-    let files = [("tls-cert", &tls.certificate), ("tls-ca", &tls.authorities)];
-    files.into_iter().filter_map(|(option, path)| {
-        let expiry = first_expiry(&certificates(option, path).ok()?)?;
-        Some((option, expiry))
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use std::fs;
@@ -124,7 +107,7 @@ mod tests {
             Some(dir.path().join(name))
         };
         let warning = |options: &MemberOptions, http: &str| {
-            let credentials = Credentials::read(options).unwrap();
+            let credentials = Credentials::read(options, http).unwrap();
             assert!(!format!("{credentials:?}").contains("s3cret"));
             credentials.exposure(http.parse().unwrap())
         };

@@ -1,128 +1,94 @@
 //! TLS for clients.
 
-use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
+use axum::http::Uri;
+use quorate_tcp::TlsError;
+use quorate_tcp::loader::{Files, Loader, advice, check_alone, provider};
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::client::verify_server_cert_signed_by_trust_anchor;
-use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
-use tokio_rustls::rustls::pki_types::pem::{self, PemObject};
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
-use tokio_rustls::rustls::server::ParsedCertificate;
-use tokio_rustls::rustls::{CertificateError, Error, RootCertStore, ServerConfig};
+use tokio_rustls::rustls::CertificateError::{Expired, ExpiredContext, NotValidYetContext};
+use tokio_rustls::rustls::Error::{self, InvalidCertificate};
+use tokio_rustls::rustls::ServerConfig;
+use tokio_rustls::rustls::client::verify_server_name;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 
 use super::ServeError;
-use crate::sync::{Lock, lock};
 
 /// The certificate of `--http-cert`.
+#[derive(Clone)]
 pub(super) struct Https {
-    certificate: PathBuf,
-    key: PathBuf,
-    loaded: Lock<Loaded>,
+    pub(super) acceptor: TlsAcceptor,
+    certificate: CertificateDer<'static>,
 }
 
-struct Loaded {
-    acceptor: TlsAcceptor,
-    expiry: Option<UnixTime>,
+/// `address` is the one that this node advertises to clients, or empty.
+pub(super) fn load(
+    certificate: &Path,
+    key: &Path,
+    address: &str,
+) -> Result<Arc<Loader<Https>>, ServeError> {
+    let files = Files {
+        certificate: certificate.to_owned(),
+        key: key.to_owned(),
+        authorities: None,
+    };
+    let name = host_of(address);
+    let loader = Loader::new(
+        files.clone(),
+        Box::new(move |_, new, old| build(&files, name.as_ref(), new, old)),
+    );
+    loader.map_err(|error| match error {
+        TlsError::File { path, reason, .. } if path == key => {
+            ServeError::file("--http-key", key, reason)
+        }
+        TlsError::File { path, reason, .. } => ServeError::file("--http-cert", &path, reason),
+        error => ServeError::usage(format!("{error}. Check --http-cert and --http-key")),
+    })
 }
 
-impl Https {
-    pub(super) fn read(certificate: &Path, key: &Path) -> Result<Self, ServeError> {
-        Ok(Self {
-            certificate: certificate.to_owned(),
-            key: key.to_owned(),
-            loaded: Lock::new(load(certificate, key)?),
-        })
-    }
-
-    /// Only new connections use the new certificate. After an error, the old one stays.
-    pub(super) fn reload(&self) -> Result<(), ServeError> {
-        let loaded = load(&self.certificate, &self.key)?;
-        *lock(&self.loaded) = loaded;
-        Ok(())
-    }
-
-    pub(super) fn acceptor(&self) -> TlsAcceptor {
-        lock(&self.loaded).acceptor.clone()
-    }
-
-    pub(super) fn expiry(&self) -> Option<UnixTime> {
-        lock(&self.loaded).expiry
-    }
+fn host_of(address: &str) -> Option<ServerName<'static>> {
+    let address: Uri = address.parse().ok()?;
+    let host = address.host()?.trim_matches(['[', ']']);
+    host.to_owned().try_into().ok()
 }
 
-impl fmt::Debug for Https {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.certificate.fmt(f)
+/// A flawed certificate never replaces a sound one, and one with wrong dates replaces none.
+/// Otherwise a flaw is only logged: the cluster needs this node's vote, and some clients accept
+/// what rustls refuses.
+fn build(
+    files: &Files,
+    name: Option<&ServerName<'_>>,
+    new: CertifiedKey,
+    old: Option<Https>,
+) -> Result<Https, TlsError> {
+    let certificate = new.cert[0].clone();
+    if let Err(flaw) = check(&certificate, name) {
+        let has_wrong_dates = matches!(
+            flaw,
+            InvalidCertificate(Expired | ExpiredContext { .. } | NotValidYetContext { .. })
+        );
+        if old.is_some_and(|old| has_wrong_dates || check(&old.certificate, name).is_ok()) {
+            return Err(files.refuse(&flaw));
+        }
+        let flaw = advice(&flaw).unwrap_or_else(|| flaw.to_string());
+        tracing::warn!("clients may refuse --http-cert: {flaw}");
     }
-}
-
-fn load(certificate: &Path, key: &Path) -> Result<Loaded, ServeError> {
-    let chain = certificates("--http-cert", certificate)?;
-    let private = PrivateKeyDer::from_pem_file(key)
-        .map_err(|error| unreadable("--http-key", key, "private key", error))?;
-    let expiry = first_expiry(&chain);
-    let mut config = ServerConfig::builder_with_provider(provider())
+    let mut config = ServerConfig::builder_with_provider(provider()?)
         .with_safe_default_protocol_versions()
-        .and_then(|config| config.with_no_client_auth().with_single_cert(chain, private))
-        .map_err(|error| {
-            ServeError::usage(format!(
-                "cannot use --http-key {} with --http-cert {}: {error}. The key must belong to the first certificate",
-                key.display(),
-                certificate.display()
-            ))
-        })?;
+        .map_err(|error| files.refuse(&error))?
+        .with_no_client_auth()
+        .with_cert_resolver(Arc::new(SingleCertAndKey::from(new)));
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
-    let acceptor = TlsAcceptor::from(Arc::new(config));
-    Ok(Loaded { acceptor, expiry })
+    Ok(Https {
+        acceptor: Arc::new(config).into(),
+        certificate,
+    })
 }
 
-/// The default of the process, or else ring.
-#[allow(deprecated)] // why: ring has no post-quantum key exchange. A program that needs one sets the default.
-pub(super) fn provider() -> Arc<CryptoProvider> {
-    let default = CryptoProvider::get_default().cloned();
-    default.unwrap_or_else(|| Arc::new(ring::default_provider()))
-}
-
-/// Reads the PEM file of an option.
-pub(super) fn certificates(
-    option: &str,
-    path: &Path,
-) -> Result<Vec<CertificateDer<'static>>, ServeError> {
-    let found = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
-    let found = found.and_then(|found: Vec<_>| {
-        if found.is_empty() {
-            return Err(pem::Error::NoItemsFound);
-        }
-        Ok(found)
-    });
-    found.map_err(|error| unreadable(option, path, "certificate", error))
-}
-
-fn unreadable(option: &str, path: &Path, content: &str, error: pem::Error) -> ServeError {
-    match error {
-        pem::Error::Io(error) => ServeError::file(option, path, error),
-        // The other errors quote the file, which may be a key.
-        _ => ServeError::file(option, path, format!("it has no {content} in PEM format")),
-    }
-}
-
-/// When the first of these certificates expires.
-pub(super) fn first_expiry(certificates: &[CertificateDer<'_>]) -> Option<UnixTime> {
-    // Rustls tells the date only of an expired certificate, so this checks each one at the end of
-    // time.
-    let end = UnixTime::since_unix_epoch(Duration::MAX);
-    let roots = RootCertStore::empty();
-    let expiries = certificates.iter().filter_map(|certificate| {
-        let certificate = ParsedCertificate::try_from(certificate).ok()?;
-        match verify_server_cert_signed_by_trust_anchor(&certificate, &roots, &[], end, &[]) {
-            Err(Error::InvalidCertificate(CertificateError::ExpiredContext {
-                not_after, ..
-            })) => Some(not_after),
-            _ => None,
-        }
-    });
-    expiries.min()
+fn check(certificate: &CertificateDer<'_>, name: Option<&ServerName<'_>>) -> Result<(), Error> {
+    check_alone(certificate, UnixTime::now())?;
+    let parsed = certificate.try_into()?;
+    name.map_or(Ok(()), |name| verify_server_name(&parsed, name))
 }

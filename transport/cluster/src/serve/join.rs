@@ -158,7 +158,9 @@ fn explain(failure: &Failure) -> String {
         Failure::Redirect { location, .. } => format!(
             "this node cannot use the leader's address {location}. Name the --http addresses of all members in --join"
         ),
-        Failure::Tls { .. } => format!("{failure}. A private authority needs --http-ca"),
+        _ if failure.needs_tls_advice() => {
+            format!("{failure}. A private authority needs --http-ca")
+        }
         _ if failure.problem() == Some(ProblemKind::NoLeader) => format!(
             "{failure}. If a majority has lost its data for good, run quorate members recover at a remaining node"
         ),

@@ -162,6 +162,11 @@ pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
             counters.snapshots_saved,
         ),
         (
+            "quorate_snapshots_failed_total",
+            "Snapshots, and copies for other members, that could not be written.",
+            counters.snapshots_failed,
+        ),
+        (
             "quorate_snapshots_restored_total",
             "Snapshots from a leader that replaced the state of this node.",
             counters.snapshots_restored,

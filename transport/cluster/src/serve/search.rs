@@ -14,7 +14,6 @@ use tokio::time::sleep;
 use super::access::Needs;
 use super::connections::{self, max_connections};
 use super::direct::{health, member_id};
-use super::https::Https;
 use super::join::{anonymous_client, with_token};
 use super::{Failure, Replica, ServeError, Settings};
 use crate::api::{ProblemKind, header as names};
@@ -38,7 +37,7 @@ pub(super) async fn cluster_exists(
     let router = Router::new().route("/healthz", get(empty));
     let router = router.fallback(async || Failure::new(ProblemKind::NotReady, WAITING));
     let credentials = settings.credentials.clone();
-    let tls = move || credentials.https.as_ref().map(Https::acceptor);
+    let tls = move || credentials.acceptor();
     // The drop of the sender ends the task and its connections.
     let (_stop, stopping) = watch::channel(false);
     let free = Arc::new(Semaphore::new(max_connections()));

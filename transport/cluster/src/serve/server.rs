@@ -10,13 +10,13 @@ use quorate_raft::seam::{RaftThread, cluster_number};
 use quorate_raft_core::{Membership, Message};
 use quorate_raft_node::Node;
 use quorate_raft_node::env::System;
+use quorate_tcp::loader::Loader;
 use quorate_tcp::{Certificates, TcpOptions, TcpTransport};
 use tokio::task::JoinHandle;
 
 use super::addresses::Advertised;
 use super::connections::{self, max_connections};
 use super::credentials::Credentials;
-use super::https::Https;
 use super::join::{anonymous_client, join};
 use super::search::{cluster_exists, follow_moves};
 use super::start::{Prepared, recorded_contact};
@@ -31,7 +31,6 @@ pub struct Server {
     member: Member,
     raft_address: SocketAddr,
     http_address: SocketAddr,
-    certificates: Option<Certificates>,
     credentials: Arc<Credentials>,
     http: JoinHandle<()>,
 }
@@ -83,6 +82,9 @@ impl Server {
         if let Some(exposure) = credentials.exposure(http_address) {
             tracing::warn!("{exposure}");
         }
+        if let Some(https) = &credentials.https {
+            tokio::spawn(Loader::follow(Arc::downgrade(https), drop));
+        }
         let current_env = || System::current().map_err(|source| ServeError::Start { source });
         let env = current_env()?;
         let mut joined = BTreeMap::new();
@@ -124,7 +126,9 @@ impl Server {
             .await
             .expect("the thread waits for the node, and nothing here panics")
             .map_err(|source| ServeError::Transport { source })?;
-        let certificates = transport.certificates();
+        if let Some(certificates) = transport.certificates() {
+            credentials.tls.get_or_init(|| certificates);
+        }
         let max_connections = max_connections();
         let member = {
             let _raft_thread = thread.runtime().enter();
@@ -150,7 +154,7 @@ impl Server {
         });
         let tls = {
             let credentials = credentials.clone();
-            move || credentials.https.as_ref().map(Https::acceptor)
+            move || credentials.acceptor()
         };
         let (router, free) = (member.router(), member.connections());
         let clients = connections::serve(http, tls, router, free, member.stopping());
@@ -167,7 +171,6 @@ impl Server {
             member,
             raft_address,
             http_address,
-            certificates,
             credentials,
             http,
         })
@@ -188,10 +191,9 @@ impl Server {
         self.http_address
     }
 
-    /// Reloads only the certificates for other nodes, without their metric: see
-    /// [`reload`](Self::reload). `None` without TLS.
+    /// The certificates for other nodes. `None` without TLS.
     pub fn certificates(&self) -> Option<&Certificates> {
-        self.certificates.as_ref()
+        self.credentials.tls.get()
     }
 
     /// Reads the files of all certificates and tokens again, as `quorate serve` does at SIGHUP. If
@@ -203,8 +205,8 @@ impl Server {
 
     /// [`reload`](Self::reload) for another thread.
     pub(super) fn reloader(&self) -> impl Fn() + Clone + Send + use<> {
-        let (credentials, certificates) = (self.credentials.clone(), self.certificates.clone());
-        move || credentials.reload(certificates.as_ref())
+        let credentials = self.credentials.clone();
+        move || credentials.reload()
     }
 
     /// The Raft node.

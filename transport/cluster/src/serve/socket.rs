@@ -89,17 +89,17 @@ pub(super) async fn linger(socket: &mut TcpStream) {
 mod tests {
     use std::sync::Arc;
 
+    use quorate_tcp::loader::provider;
     use tokio::net::TcpListener;
     use tokio_rustls::rustls::ServerConfig;
     use tokio_rustls::rustls::server::ResolvesServerCertUsingSni;
 
     use super::*;
-    use crate::serve::https::provider;
 
     /// The time runs ahead whenever all tasks wait.
     #[tokio::test(start_paused = true)]
     async fn a_client_that_stalls_in_its_handshake_is_given_up() {
-        let config = ServerConfig::builder_with_provider(provider());
+        let config = ServerConfig::builder_with_provider(provider().unwrap());
         let config = config.with_safe_default_protocol_versions().unwrap();
         let certificates = Arc::new(ResolvesServerCertUsingSni::new());
         let config = config

@@ -76,7 +76,7 @@ impl Settings {
             !member.serve.peers.is_empty(),
         )
         .map_err(ServeError::usage)?;
-        let credentials = Credentials::read(&member)?;
+        let credentials = Credentials::read(&member, &own.http)?;
         if credentials.https.is_some() {
             own.use_https().map_err(ServeError::usage)?;
         }

@@ -57,8 +57,13 @@ impl Secrets {
 
     /// Writes a certificate that expires when this year begins.
     fn certify(&self, year: i32) {
-        let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
-        params.not_after = date_time_ymd(year, 1, 1);
+        self.certify_as("127.0.0.1", 2000, year);
+    }
+
+    fn certify_as(&self, host: &str, from: i32, to: i32) {
+        let mut params = CertificateParams::new([host.to_owned()]).unwrap();
+        params.not_before = date_time_ymd(from, 1, 1);
+        params.not_after = date_time_ymd(to, 1, 1);
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &self.authority.0).unwrap();
         self.write("http-cert", &certificate.pem());
@@ -163,6 +168,56 @@ async fn certificates_and_tokens_are_reloaded_and_never_logged() {
     node.stop();
     let log = node.log();
     assert!(!log.contains("s3cret") && !log.contains("did not finish"));
+}
+
+#[tokio::test]
+async fn https_renews_without_a_signal_and_keeps_a_sound_certificate() {
+    let (dir, secrets) = (directory(), Secrets::new());
+    secrets.certify(2001);
+    let mut node = secrets.start(dir.path());
+    node.logs("may refuse --http-cert: the certificate expired")
+        .await;
+    let url = format!("https://{}", node.http.address());
+    let status = quorate(&["kv", "get", "a", "--server", &url]).output();
+    let said = String::from_utf8(status.unwrap().stderr).unwrap();
+    assert!(said.contains("ago; renew it"), "{said}");
+
+    secrets.certify(2100);
+    node.logs("loaded the certificates").await;
+    for (host, from, to, cause) in [
+        (
+            "127.0.0.1",
+            2000,
+            2002,
+            "http-cert: the certificate expired",
+        ),
+        (
+            "127.0.0.1",
+            2200,
+            2300,
+            "http-cert: the certificate becomes valid",
+        ),
+        (
+            "other.test",
+            2000,
+            2300,
+            "http-cert: certificate not valid for name",
+        ),
+    ] {
+        secrets.certify_as(host, from, to);
+        node.process.signal(Signal::HUP);
+        node.logs(&secrets.path(cause)).await;
+        secrets
+            .gets(&node, "GET /metrics", DATA, "} 4102444800\n")
+            .await;
+    }
+    let metrics = secrets
+        .send(node.http.address(), "GET /metrics", DATA, b"")
+        .await;
+    let (_, failed) = metrics
+        .split_once("failed_total{option=\"http-cert\"} ")
+        .unwrap();
+    assert!(!failed.starts_with('0'));
 }
 
 #[test]

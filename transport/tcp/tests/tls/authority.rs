@@ -63,6 +63,10 @@ impl Authority {
         params.not_before = date_time_ymd(2_000, 1, 1);
         params.not_after = date_time_ymd(year, 1, 1);
         params.extended_key_usages = usages;
+        self.sign(&params)
+    }
+
+    pub(crate) fn sign(&self, params: &CertificateParams) -> Certified {
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &self.0).unwrap();
         Certified {

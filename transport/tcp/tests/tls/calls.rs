@@ -14,10 +14,10 @@ use super::authority::{Authority, DOMAIN, Files};
 use crate::calls::call;
 use crate::common::*;
 
-const CLIENT: &str = "client.test.example";
+pub(super) const CLIENT: &str = "client.test.example";
 
 /// Starts node 7, which answers each call with its origin.
-async fn server(tls: TlsOptions) -> Node {
+pub(super) async fn server(tls: TlsOptions) -> Node {
     let mut options = Ports::new(7).options(7);
     options.peers.clear();
     options.tls = Some(tls);
@@ -27,7 +27,7 @@ async fn server(tls: TlsOptions) -> Node {
     node
 }
 
-fn caller(files: &Files, authority: &Authority, name: &str) -> TlsOptions {
+pub(super) fn caller(files: &Files, authority: &Authority, name: &str) -> TlsOptions {
     files.write(0, &authority.certify(name), &authority.pem())
 }
 

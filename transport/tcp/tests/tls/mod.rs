@@ -3,4 +3,5 @@
 mod authority;
 mod calls;
 mod nodes;
+mod renewals;
 mod strangers;

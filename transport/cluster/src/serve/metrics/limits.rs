@@ -63,7 +63,21 @@ pub(super) fn render(text: &mut Text, app: &App, usage: &Usage) {
     let name = "quorate_certificate_expiry_timestamp_seconds";
     let help = "When the first certificate that was loaded for this option expires, in Unix time.";
     text.head(name, "gauge", help);
-    for (option, expiry) in app.credentials.expiries() {
-        text.sample(name, &format!("option=\"{option}\""), expiry.as_secs());
+    let tls = app.credentials.tls.get().map(|tls| ("tls", tls.health()));
+    let https = app.credentials.https.as_ref();
+    let ports = [tls, https.map(|https| ("http", https.health()))];
+    for (port, health) in ports.iter().flatten() {
+        for (file, expiry) in ["cert", "ca"].iter().zip(health.expiries) {
+            if let Some(expiry) = expiry {
+                text.sample(name, &format!("option=\"{port}-{file}\""), expiry);
+            }
+        }
+    }
+    let name = "quorate_certificate_reloads_failed_total";
+    let help = "Checks that found unusable files, and kept the old certificates.";
+    text.head(name, "counter", help);
+    for (port, health) in ports.iter().flatten() {
+        let option = format!("option=\"{port}-cert\"");
+        text.sample(name, &option, health.failed_reloads);
     }
 }
