@@ -121,6 +121,7 @@
 mod aside;
 pub mod contract;
 mod directories;
+mod discard;
 mod disk;
 mod end;
 mod error;

@@ -21,7 +21,7 @@ use crate::scan::{Found, Scanner};
 use crate::segment::{Active, MAX_SPARES, Opening, Segment, begin};
 use crate::small_file::{BadFile, SmallFile};
 use crate::snapshot::{self, BadSnapshot, Origin};
-use crate::{LogOptions, OpenError, aside, directories, own_disk};
+use crate::{LogOptions, OpenError, aside, directories, discard, own_disk};
 
 #[derive(Debug)]
 pub(crate) struct Recovery {
@@ -56,9 +56,7 @@ pub(crate) fn recover(
     span_bytes: u64,
 ) -> Result<Recovery, OpenError> {
     let reader = Reader { disk };
-    let names = disk
-        .names()
-        .map_err(reader.failed("list the directory", ""))?;
+    let names = discard::names(disk).map_err(reader.failed("list the directory", ""))?;
     // Phase 1 only reads. If it finds damage, the files stay as they are, for the operator.
     if names.iter().any(|name| name == aside::UNFINISHED) {
         let what = "a part of a damaged log was moved there";

@@ -5,6 +5,8 @@
 //! The control state depends only on the entries, so a change of its rules or constants needs a new
 //! kind of [entry](crate::entry).
 
+mod restore;
+
 use std::collections::BTreeMap;
 
 use bytes::Bytes;

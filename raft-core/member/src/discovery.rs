@@ -13,6 +13,7 @@ use crate::calls::{Link, Topic, is_too_new};
 use crate::local::Local;
 use crate::roster::is_empty;
 use crate::serve::{Ask, Reply};
+use crate::settings::Beginning;
 
 /// The timeout of one question.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -31,6 +32,9 @@ pub(crate) struct Card {
     is_empty: bool,
     /// The [`App::VERSION`](crate::App::VERSION) that its state has reached, or 0 if it is busy.
     version: u32,
+    /// Identifies the first state with which this empty founder waits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    first: Option<u32>,
 }
 
 impl Card {
@@ -39,10 +43,12 @@ impl Card {
         let version = local.read_once(ReadLevel::Local, |replica, _| replica.control.version());
         let version = local.link.env.timeout(PATIENCE / 4, version).await;
         let node = local.roster.status();
+        let first = local.settings.beginning.given().filter(|_| is_new(local));
         Self {
+            first,
             id: Some(node.raft.id),
             clusters: local.roster.clusters().into_iter().flatten().collect(),
-            is_empty: is_empty(&node),
+            is_empty: is_empty(&node) || first.is_some(),
             version: version.map_or(0, Result::unwrap_or_default),
         }
     }
@@ -79,21 +85,67 @@ pub(crate) async fn reached_version(link: &Link, addresses: &[String]) -> u32 {
     0
 }
 
+/// The address of a member that has a cluster.
+pub(crate) async fn find_cluster(link: &Link, settings: &Settings) -> Option<String> {
+    for address in other_addresses(settings) {
+        let card = Card::at(link, &address).await;
+        if card.is_some_and(|card| !card.has_no_cluster(settings.id)) {
+            return Some(address);
+        }
+    }
+    None
+}
+
+/// Ends a founder without a first state if another one waits with one. Otherwise a majority of
+/// such founders would begin an empty cluster.
+pub(crate) async fn refuse_empty_founding(local: &Local, settings: &Settings) {
+    while settings.is_founder() && settings.beginning == Beginning::Empty && is_new(local) {
+        for address in other_addresses(settings) {
+            let card = Card::at(&local.link, &address).await;
+            if card.is_some_and(|card| card.first.is_some()) && is_new(local) {
+                let why = format!(
+                    "{address} waits to found the cluster with a first state, unlike this founder. Give all founders the same \
+                     `restore` (QUORATE_RESTORE) and `founding` (QUORATE_FOUND)"
+                );
+                return local.roster.refuse(why).await;
+            }
+        }
+        local.link.env.sleep(PAUSE).await;
+    }
+}
+
+fn other_addresses(settings: &Settings) -> Vec<String> {
+    let (mut others, own) = (settings.contacts(), settings.founders.get(&settings.id));
+    others.retain(|address| Some(address) != own);
+    others
+}
+
+/// Unlike [`is_empty`], it holds for a first state, and for a copy without the file `disk`.
+pub(crate) fn is_new(local: &Local) -> bool {
+    matches!(local.roster.status().disk, Some((_, DiskState::New)))
+}
+
 /// Returns when a founder belongs to a cluster, or has found one that it can join.
 ///
 /// The core waits for the other founders. With [further addresses](Settings::further_addresses), it
-/// starts with [`Founding::Never`], and may found only when these have no cluster.
+/// starts with [`Founding::Never`], and may found only when these have no cluster. With a
+/// first state, the same holds for the founders.
 pub(crate) async fn await_cluster(local: &Local, settings: &Settings) {
     let (env, roster) = (&local.link.env, &local.roster);
     let allow = |founding| on_node!(&local.node, |node| node.set_founding(founding));
-    let (mut silent, began) = (settings.further_addresses(), env.now());
-    let (mut others, own) = (settings.contacts(), settings.founders.get(&settings.id));
-    others.retain(|address| Some(address) != own);
-    // Not `is_empty`: a sole founder on a backup without the file `disk` founds, too.
-    let is_new = || matches!(roster.status().disk, Some((_, DiskState::New)));
-    while is_new() {
+    let (others, first, began) = (
+        other_addresses(settings),
+        settings.beginning.given(),
+        env.now(),
+    );
+    let mut silent = first.map_or_else(|| settings.further_addresses(), |_| others.clone());
+    let disagrees = |card: &Card| {
+        card.first != first && card.id.is_none_or(|id| settings.founders.contains_key(&id))
+    };
+    while is_new(local) {
         for address in &others {
             match Card::at(&local.link, address).await {
+                Some(card) if card.is_empty && disagrees(&card) => {}
                 Some(card) if card.has_no_cluster(settings.id) => silent.retain(|it| it != address),
                 Some(_) => return allow(Founding::Never),
                 None => {}
@@ -111,13 +163,20 @@ pub(crate) async fn await_cluster(local: &Local, settings: &Settings) {
         }
         let founding = settings.founding;
         let awaited = if silent.is_empty() {
-            allow(founding);
+            if first.is_none() || settings.prepares() {
+                allow(founding);
+            }
             "its cluster".to_owned()
+        } else if first.is_some() {
+            format!(
+                "{} to start with the same first state or file in `restore`",
+                silent.join(", ")
+            )
         } else {
             format!("an answer from {}", silent.join(", "))
         };
         env.sleep(PAUSE).await;
-        if is_new() {
+        if is_new(local) {
             roster.note_delay(format!(
                 "it has no data, and waits for {awaited}. `founding` (QUORATE_FOUND) is `{founding}`"
             ));

@@ -102,6 +102,7 @@ mod alone;
 mod answer;
 mod any_node;
 mod app;
+mod backup;
 mod calls;
 mod changes;
 mod client;
@@ -131,6 +132,7 @@ mod writer;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use app::{App, Note, Stored};
+pub use backup::*;
 pub use changes::{Change, Changes};
 pub use client::{Client, ClientSettings};
 pub use error::Error;

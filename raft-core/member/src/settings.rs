@@ -11,7 +11,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_raft_node::{Founding, NodeId, NodeOptions};
+use quorate_raft_node::{Config, Founding, NodeId, NodeOptions};
 #[cfg(feature = "tls-no-provider")]
 use quorate_tcp::TlsOptions;
 
@@ -44,6 +44,9 @@ pub struct Settings {
     /// it.
     pub data: PathBuf,
     /// The `host:port` on which this member listens for members and clients.
+    ///
+    /// With the port 0, a [`Member`](crate::Member::address) takes a free one. That port also
+    /// replaces a 0 in `advertise` and in its own address in `founders`.
     pub listen: String,
     /// The `host:port` at which others reach this member. The default is its address in `founders`,
     /// or else `listen`.
@@ -92,7 +95,48 @@ pub struct Settings {
     /// version, no new command and no migration runs, and the old program can return. It does not
     /// lower a version that the cluster has reached. The default is `None`.
     pub hold_version: Option<u32>,
+    /// A [backup](crate::Member::backup) with which a **new cluster** begins. The default is
+    /// `None`.
+    ///
+    /// Stop the old members. Give all founders an empty directory and the same file. They wait for
+    /// each other as with [`Founding::All`]. The one with the lowest id restores the state, and is
+    /// the only voter until the others have joined. Keep the setting until then. A state on disk
+    /// needs room for two copies meanwhile.
+    ///
+    /// Only a member that would found a cluster reads the file. One that has data continues, and
+    /// one that finds a cluster joins it. So the setting may stay. If a cluster appears or vanishes
+    /// while a founder waits, that founder ends with [`Error::Start`]: start it again.
+    ///
+    /// The cluster gets a new id, so old members and running clients cannot take part. The writers
+    /// keep their [numbers](App::number) as of the backup. Fencing tokens continue at the calendar
+    /// time in microseconds, so they keep growing if the clocks are right.
+    pub restore: Option<PathBuf>,
+    /// The fencing tokens of a restored cluster are above this number, too. A restore needs it if
+    /// the calendar is behind the backup. Choose it above all tokens that were ever given out, also
+    /// after earlier restores. The default is `None`.
+    pub restore_after: Option<u64>,
+    /// The start sets it.
+    pub(crate) beginning: Beginning,
     tune: Tune,
+}
+
+/// The state with which a founder would begin a cluster.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Beginning {
+    Empty,
+    /// A backup with this checksum, or with 0 a value of the program.
+    Given(u32),
+    /// A first state was given, but the cluster exists.
+    Skipped,
+}
+
+impl Beginning {
+    pub(crate) const fn given(self) -> Option<u32> {
+        match self {
+            Self::Given(checksum) => Some(checksum),
+            Self::Empty | Self::Skipped => None,
+        }
+    }
 }
 
 #[derive(Clone)]
@@ -123,6 +167,9 @@ impl Settings {
             insecure_admin: false,
             timeout: TIMEOUT,
             hold_version: None,
+            restore: None,
+            restore_after: None,
+            beginning: Beginning::Empty,
             tune: Tune(Arc::new(|_| {})),
         }
     }
@@ -153,6 +200,8 @@ impl Settings {
     /// | `QUORATE_ADVERTISE` | `n2:7000` | its address among the founders, or else `QUORATE_LISTEN` |
     /// | `QUORATE_CLUSTER` | `bank` | `quorate-raft` |
     /// | `QUORATE_HOLD_VERSION` | `1` | none |
+    /// | `QUORATE_RESTORE` | `/backups/bank` | none |
+    /// | `QUORATE_RESTORE_AFTER` | `1900000000000000` | none |
     /// | `QUORATE_INSECURE_ADMIN` | `true` | `false` |
     /// | `QUORATE_TLS_DOMAIN`, `QUORATE_TLS_CERT`, `QUORATE_TLS_KEY`, `QUORATE_TLS_CA` | the fields of `TlsOptions` | no TLS |
     ///
@@ -250,6 +299,8 @@ impl Settings {
             join,
             replaces,
             replaces_itself: flag("QUORATE_REPLACES_ITSELF")?,
+            restore: path("QUORATE_RESTORE"),
+            restore_after: parse(text, "QUORATE_RESTORE_AFTER", "a number")?,
             insecure_admin: flag("QUORATE_INSECURE_ADMIN")?,
             hold_version: parse(text, "QUORATE_HOLD_VERSION", "a number such as 1")?,
             #[cfg(feature = "tls-no-provider")]
@@ -265,7 +316,15 @@ impl Settings {
 
     /// Whether an empty founder asks a running cluster for a place.
     pub(crate) fn may_join(&self) -> bool {
-        self.replaces_itself || !self.join.is_empty() || self.founding == Founding::Never
+        self.replaces_itself
+            || !self.join.is_empty()
+            || self.founding == Founding::Never
+            || self.beginning != Beginning::Empty
+    }
+
+    /// Whether this founder brings the first state into the cluster.
+    pub(crate) fn prepares(&self) -> bool {
+        self.beginning.given().is_some() && self.founders.keys().next() == Some(&self.id)
     }
 
     /// The `join` addresses of other members than the founders.
@@ -319,12 +378,19 @@ impl Settings {
         version.min(self.hold_version.unwrap_or(u32::MAX)).max(1)
     }
 
+    /// The default options, as [`tune`](Self::tune) changes them.
+    pub(crate) fn tuned(&self) -> NodeOptions {
+        let mut options = NodeOptions::new(Config::joining(self.id));
+        (self.tune.0)(&mut options);
+        options
+    }
+
     /// Completes the options of a node whose application has this version.
     pub(crate) fn fill(&self, options: &mut NodeOptions, version: u32) -> Result<(), Error> {
         (self.tune.0)(options);
         options.address = self.address()?;
         options.state_version = self.held(version);
-        options.raft.waits_for_seat = self.may_join();
+        options.raft.waits_for_seat = self.may_join() && !self.prepares();
         // The user's limit is for the command alone.
         let limit = &mut options.raft.max_command_bytes;
         *limit = limit.saturating_add(MAX_HEAD_BYTES);

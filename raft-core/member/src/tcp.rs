@@ -25,14 +25,33 @@ pub(crate) struct Port<M> {
 
 /// Changes nothing on disk.
 pub(crate) async fn bind<M: Wire + Send + 'static>(settings: &Settings) -> Result<Port<M>, Error> {
+    bind_any(&mut settings.clone()).await
+}
+
+/// Like [`bind`], and replaces the port 0 in the own addresses.
+pub(crate) async fn bind_any<M: Wire + Send + 'static>(
+    settings: &mut Settings,
+) -> Result<Port<M>, Error> {
     let env = System::current().map_err(Error::of_start)?;
-    settings.address()?;
-    let listen = &settings.listen;
+    if !settings.listen.ends_with(":0") {
+        settings.address()?;
+    }
+    let listen = &settings.listen.clone();
     let failed = |error| Error::Start(format!("cannot listen on {listen}: {error}"));
     let listener = tokio::net::TcpListener::bind(listen)
         .await
         .map_err(failed)?;
     let local = listener.local_addr().map_err(failed)?;
+    let own = settings.founders.get_mut(&settings.id);
+    for address in [Some(&mut settings.listen), settings.advertise.as_mut(), own]
+        .into_iter()
+        .flatten()
+    {
+        if let Some(host) = address.strip_suffix(":0") {
+            *address = format!("{host}:{}", local.port());
+        }
+    }
+    settings.address()?;
     let cluster = cluster_number(&settings.cluster);
     let mut options = TcpOptions::new(settings.id, cluster, local, settings.founders.clone());
     #[cfg(feature = "tls-no-provider")]

@@ -248,8 +248,8 @@ impl<D: DurableStateMachine> Running for OnDisk<D> {
         self.applied
     }
 
-    fn view(&self) -> &D {
-        &self.state
+    fn view(&mut self) -> &mut D {
+        &mut self.state
     }
 
     fn apply(&mut self, batch: Batch<'_>) -> Result<(usize, Vec<Self::Response>), Fault> {

@@ -302,5 +302,5 @@ pub use recorder::FlightRecorder;
 pub use replicated::Replicated;
 pub use snapshots::Pace;
 #[doc(hidden)]
-pub use snapshots::{found_log, restore_snapshot};
+pub use snapshots::{discard_prepared, found_log, is_prepared, prepare_log, restore_snapshot};
 pub use status::{Counters, NodeStatus, Stall, Times};

@@ -126,6 +126,21 @@ impl<S: Replicated> Node<S> {
         R: Send + 'static,
         F: FnOnce(&S::View, ReadAt) -> R + Send + 'static,
     {
+        self.read_mut(level, |state: &mut S::View, at| view(state, at))
+    }
+
+    /// Like [`read`](Self::read), for [`copy`](crate::DurableStateMachine::copy). `view` must leave
+    /// the content of the state as it is.
+    #[doc(hidden)]
+    pub fn read_mut<R, F>(
+        &self,
+        level: ReadLevel,
+        view: F,
+    ) -> impl Future<Output = Result<R, ReadFailed>> + Send + use<S, R, F>
+    where
+        R: Send + 'static,
+        F: FnOnce(&mut S::View, ReadAt) -> R + Send + 'static,
+    {
         let place = Arc::clone(&self.handle.reads).try_acquire_owned();
         let inbox = self.inbox();
         let shortcut = self.handle.shortcut.as_ref();

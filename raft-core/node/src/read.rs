@@ -92,7 +92,7 @@ pub(crate) type Answer = Box<dyn FnOnce(Result<(), ReadFailed>) + Send>;
 /// A read with its closure and its caller. Hides the type of the result.
 pub(crate) trait ReadWork<S>: Send {
     /// Runs the closure, and keeps the result until the read is confirmed.
-    fn run(self: Box<Self>, state: &S, at: ReadAt) -> Answer;
+    fn run(self: Box<Self>, state: &mut S, at: ReadAt) -> Answer;
 
     /// Ends the read without running the closure.
     fn fail(self: Box<Self>, error: ReadFailed);
@@ -109,10 +109,10 @@ pub(crate) struct Closure<F, R> {
 
 impl<S, F, R> ReadWork<S> for Closure<F, R>
 where
-    F: FnOnce(&S, ReadAt) -> R + Send,
+    F: FnOnce(&mut S, ReadAt) -> R + Send,
     R: Send + 'static,
 {
-    fn run(self: Box<Self>, state: &S, at: ReadAt) -> Answer {
+    fn run(self: Box<Self>, state: &mut S, at: ReadAt) -> Answer {
         let Self { view, reply, place } = *self;
         // The closure only reads the state, so a panic leaves it intact.
         let value = catch_unwind(AssertUnwindSafe(|| view(state, at)));

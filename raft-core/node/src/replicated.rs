@@ -41,7 +41,7 @@ pub trait Running: Send + 'static {
 
     /// The last entry that the state contains.
     fn applied(&self) -> Position;
-    fn view(&self) -> &Self::View;
+    fn view(&mut self) -> &mut Self::View;
     /// Applies at least one entry, and returns how many, with the responses to their commands.
     fn apply(&mut self, batch: Batch<'_>) -> Result<(usize, Vec<Self::Response>), Fault>;
     /// Makes the state durable, or a view of it that can be written on another thread.
@@ -105,8 +105,8 @@ impl<S: StateMachine> Running for Volatile<S> {
         self.applied
     }
 
-    fn view(&self) -> &S {
-        &self.state
+    fn view(&mut self) -> &mut S {
+        &mut self.state
     }
 
     fn apply(&mut self, batch: Batch<'_>) -> Result<(usize, Vec<Self::Response>), Fault> {

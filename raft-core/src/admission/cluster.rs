@@ -57,7 +57,7 @@ impl Raft {
         // A restored directory is a new disk with entries. They must be of this cluster.
         let logged = self.membership().cluster();
         let fits = [None, id(cluster), cluster.and_then(|it| it.previous)].contains(&logged);
-        if !self.is_new() || !fits {
+        if !self.is_new() || !fits || logged.is_none() && self.has_first_state() {
             return false;
         }
         // A damaged log is repaired only if its record names peers, also before the first commit.

@@ -10,7 +10,7 @@ use quorate_clocks::{Instant, NodeId};
 
 use super::peers::{Peer, Said};
 use crate::membership::{Lineage, Records};
-use crate::{ClusterId, Conflict, Contact, DiskId, Index, Raft, Role};
+use crate::{ClusterId, Conflict, Contact, DiskId, Index, Raft, Role, Term};
 
 /// When a founder on an empty disk founds a new cluster. With any value, it joins a running cluster
 /// in which its seat is open.
@@ -138,6 +138,12 @@ impl Raft {
         if !self.is_new() || self.rejection().is_some() || self.awaits_greetings() {
             return;
         }
+        if self.has_first_state() {
+            if self.may_found() {
+                self.found_on_restored_disk();
+            }
+            return;
+        }
         self.admit_legacy_founder();
         match self.backs() {
             Some(backed) => match self.founder_to_back(backed) {
@@ -151,6 +157,18 @@ impl Raft {
             None if self.may_found() => self.found_on_restored_disk(),
             None => {}
         }
+    }
+
+    /// Whether the log begins with a given state, whose only member is this one, and has never had
+    /// a leader. This founder then founds alone, and the others join. So its driver must ask them
+    /// before it [allows](Self::set_founding) the founding.
+    pub(super) fn has_first_state(&self) -> bool {
+        let is_given = self.log.members().iter().any(|(index, first)| {
+            *index > Index::ZERO
+                && first.members() == [self.config.id]
+                && *first.records() == Records::default()
+        });
+        is_given && self.hard_state.vote.is_none() && self.log.last().term <= Term(2)
     }
 
     /// Whether a node may still answer that has a cluster, or another list of founders.
@@ -171,7 +189,8 @@ impl Raft {
             Some(peer) if !peer.is_unreachable => waited < timeout * PATIENCE,
             _ => waited < timeout,
         };
-        (voters.into_iter()).any(|id| id != self.config.id && may_answer(id))
+        !self.has_first_state()
+            && (voters.into_iter()).any(|id| id != self.config.id && may_answer(id))
     }
 
     /// Whether this founder and those that `agrees` names are enough for a founding.
@@ -251,7 +270,8 @@ impl Raft {
     fn found_on_restored_disk(&mut self) {
         let (me, founders) = (self.config.id, self.config.founders.clone());
         let (members, index) = (self.membership().clone(), self.membership_index());
-        let is_alone = founders.voters().members() == [me] && self.other_voters().is_empty();
+        let is_alone = (founders.voters().members() == [me] || self.has_first_state())
+            && self.other_voters().is_empty();
         let Some(disk) = self.disk_of(me).filter(|_| is_alone) else {
             return;
         };

@@ -17,6 +17,10 @@ pub use system::{System, create_directory, read_exact_at, sync_directory, write_
 pub trait FileSystem: Debug + Send + Sync {
     /// Opens a file.
     fn open(&self, path: &Path, mode: Mode) -> io::Result<Box<dyn OpenFile>>;
+    /// Creates a new file. On Unix, only its owner can read it.
+    fn create_private(&self, path: &Path) -> io::Result<Box<dyn OpenFile>> {
+        self.open(path, Mode::Create)
+    }
     /// The names in a directory, sorted.
     fn list(&self, path: &Path) -> io::Result<Vec<OsString>>;
     /// `None` if nothing has this path.

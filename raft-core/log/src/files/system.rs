@@ -27,6 +27,13 @@ impl FileSystem for System {
         Ok(Box::new(file))
     }
 
+    fn create_private(&self, path: &Path) -> io::Result<Box<dyn OpenFile>> {
+        let mut options = OpenOptions::new();
+        #[cfg(unix)]
+        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+        Ok(Box::new(options.write(true).create_new(true).open(path)?))
+    }
+
     fn list(&self, path: &Path) -> io::Result<Vec<OsString>> {
         let names = fs::read_dir(path)?.map(|entry| Ok(entry?.file_name()));
         let mut names = names.collect::<io::Result<Vec<_>>>()?;

@@ -42,6 +42,7 @@ fn each_variable_sets_its_field() {
     all.advertise = Some("d:4".into());
     (all.founding, all.replaces_itself) = (Founding::All, true);
     (all.insecure_admin, all.hold_version) = (true, Some(2));
+    (all.restore, all.restore_after) = (Some("/backup".into()), Some(9));
     all.cluster = "bank".into();
     all.tls = Some(TlsOptions {
         domain: "test".into(),
@@ -51,7 +52,7 @@ fn each_variable_sets_its_field() {
     });
     let variables = "ID=my-bank-4;DATA=/data;LISTEN=0.0.0.0:4;JOIN=a:1, b:2;REPLACES=3;ADVERTISE=d:4;CLUSTER=bank;\
                      TLS_DOMAIN=test;TLS_CERT=cert;TLS_KEY=key;TLS_CA=ca;FOUND=all;REPLACES_ITSELF=true;\
-                     INSECURE_ADMIN=true;HOLD_VERSION=2";
+                     INSECURE_ADMIN=true;HOLD_VERSION=2;RESTORE=/backup;RESTORE_AFTER=9";
     assert_reads(variables, &all);
     assert_eq!(read("ID=4;ADVERTISE=d:4").unwrap().listen, "d:4");
 }

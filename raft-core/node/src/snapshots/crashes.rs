@@ -225,7 +225,7 @@ fn a_received_state_stays_whole_and_in_its_place() {
 fn an_own_snapshot_opens_once_the_log_has_it() {
     let work = |folder: &Folder, promised: &mut Promised| {
         if promised.record.is_some() {
-            return folder.clean(Index::ZERO);
+            return folder.clean(Index::ZERO, &mut None);
         }
         let job = SaveJob {
             position: AT,

@@ -4,17 +4,18 @@
 //! it was started with.
 
 use std::io;
+use std::sync::Arc;
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::{
-    DiskRecord, HardState, Index, Membership, Persist, Position, Snapshot, Term,
+    Config, DiskRecord, HardState, Index, Membership, Persist, Position, Snapshot, Term,
 };
-use quorate_raft_log::{Log, StoreError};
+use quorate_raft_log::{Log, Opened, StoreError};
 
 use super::save::save;
 use super::{Folder, Pace, SaveJob, SaveWhat};
-use crate::env::System;
-use crate::{Frozen, RestoreError, StateMachine};
+use crate::env::{Env, System};
+use crate::{Frozen, Replicated, RestoreError, StateMachine};
 
 /// Begins an empty log for the only founder `id`, durably. Its snapshot has `state`, and an index
 /// above `last`.
@@ -31,6 +32,52 @@ pub fn found_log(log: &mut Log, id: NodeId, last: Index, state: Frozen) -> Resul
     // Mark the disk as admitted. A new disk would be rejected when a node of the state's original
     // cluster connects.
     log.remember(&DiskRecord::of_member(disk))?;
+    write_first(log, first)
+}
+
+/// Like [`found_log`], for one of the founders in `config`. Its disk stays new, so it founds the
+/// cluster only when [`Config::founding`] allows that. A durable state must have applied `last`.
+pub fn prepare_log<S: Replicated>(
+    env: &Arc<dyn Env>,
+    log: &mut Log,
+    config: &Config,
+    last: Index,
+    state: &mut S::View,
+) -> Result<(), StoreError> {
+    log.disk_record()?;
+    log.claim(config.id, &config.founders)?;
+    let folder = Folder::in_directory(Arc::clone(env), &log.directory());
+    let (position, what) = S::first(state, &folder)?;
+    let job = SaveJob {
+        position: position.max(first_after(last)),
+        membership: Membership::of_voters([config.id])?,
+        what,
+    };
+    write_first(log, save_first(&folder, &Pace::new(0), job)?)
+}
+
+/// Whether the log of a new disk has nothing but the snapshot of [`prepare_log`], and maybe the
+/// entry of an interrupted founding.
+pub fn is_prepared(id: NodeId, opened: &Opened) -> bool {
+    opened.snapshot.as_ref().is_some_and(|first| {
+        first.membership.members() == [id]
+            && first.membership.contacts().is_empty()
+            && opened.recovered.last <= first.position.index.next()
+            && opened.recovered.hard_state.vote.is_none()
+    })
+}
+
+/// Undoes [`prepare_log`].
+pub fn discard_prepared(env: &Arc<dyn Env>, log: Log) -> io::Result<()> {
+    // The next first state may have the same position, and must not be mistaken for this one.
+    let folder = Folder::in_directory(Arc::clone(env), &log.directory());
+    folder.remove(&folder.states())?;
+    folder.remove(folder.path())?;
+    folder.files().sync_directory(&log.directory())?;
+    log.discard()
+}
+
+fn write_first(log: &mut Log, first: Snapshot) -> Result<(), StoreError> {
     let term = first.position.term;
     log.write(&Persist {
         hard_state: Some(HardState { term, vote: None }),

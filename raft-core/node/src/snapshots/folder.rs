@@ -330,21 +330,25 @@ impl Folder {
         Ok(names.iter().map(|name| self.path.join(name)).collect())
     }
 
-    /// Removes everything that is older than the newest durable snapshot.
-    pub(crate) fn clean(&self, newest: Index) -> io::Result<()> {
+    /// Removes everything that is older than the newest durable snapshot. A `damaged` snapshot is
+    /// renamed instead. If that fails, it stays for the next call.
+    pub(crate) fn clean(&self, newest: Index, damaged: &mut Option<Position>) -> io::Result<()> {
         self.remove_if(|_, of| match of {
+            Content::Whole(position) if Some(position) == *damaged => false,
             Content::Whole(position) | Content::Unfinished(position) | Content::Copy(position) => {
                 position.index < newest
             }
             Content::Incoming(index) => index <= newest,
-        })
-    }
-
-    /// Renames a damaged snapshot, so that `clean` keeps it. A newer snapshot must be durable.
-    pub(super) fn keep_damaged(&self, position: Position) -> io::Result<()> {
-        let kept = self.path.join(format!("damaged-{}", name(position)));
-        self.files().rename(&self.of(position), &kept)?;
-        self.files().sync_directory(&self.path)
+        })?;
+        if let Some(position) = damaged.filter(|it| it.index < newest) {
+            if self.exists(&self.of(position))? {
+                let kept = self.path.join(format!("damaged-{}", name(position)));
+                self.files().rename(&self.of(position), &kept)?;
+            }
+            self.files().sync_directory(&self.path)?;
+            *damaged = None;
+        }
+        Ok(())
     }
 
     pub(super) fn remove_copies(&self) -> io::Result<()> {

@@ -29,8 +29,8 @@ mod stored;
 mod tests;
 mod transfer;
 
+pub use first::{discard_prepared, found_log, is_prepared, prepare_log, restore_snapshot};
 pub(crate) use first::{first_after, save_first};
-pub use first::{found_log, restore_snapshot};
 pub(crate) use folder::{FilesOf, Folder, about};
 pub use pace::Pace;
 pub(crate) use save::{Save, SaveJob, SaveReport, SaveWhat};

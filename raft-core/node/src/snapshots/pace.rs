@@ -33,7 +33,8 @@ impl Pace {
         Self::new_in(System::without_runtime(), bytes_per_second)
     }
 
-    pub(crate) fn new_in(env: Arc<dyn Env>, bytes_per_second: u64) -> Self {
+    #[doc(hidden)]
+    pub fn new_in(env: Arc<dyn Env>, bytes_per_second: u64) -> Self {
         Self {
             limit: Arc::new(Limit {
                 bytes_per_second,
@@ -116,7 +117,8 @@ impl Pace {
     }
 
     /// Ends all writing, so that a shutdown does not wait for it.
-    pub(crate) fn stop(&self) {
+    #[doc(hidden)]
+    pub fn stop(&self) {
         self.stop.set();
     }
 }

@@ -209,10 +209,8 @@ impl TransferFiles {
                 self.done.report(TransferReport::CopiesRemoved);
             }
             TransferJob::Clean { newest } => {
-                if let Some(damaged) = self.damaged.take_if(|it| it.index < newest) {
-                    self.noted(self.folder.keep_damaged(damaged));
-                }
-                self.noted(self.folder.clean(newest));
+                let cleaned = self.folder.clean(newest, &mut self.damaged);
+                self.noted(cleaned);
             }
             TransferJob::Write(write) => {
                 self.write(&write.what);

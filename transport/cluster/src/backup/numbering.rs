@@ -1,11 +1,8 @@
 //! Where the revisions and fencing tokens of a restored cluster continue.
-//!
-//! The old cluster kept running after the backup, and so did every cluster that was restored
-//! before. The file cannot tell which numbers they used. But a cluster uses fewer than a million
-//! numbers per second, so the calendar time in microseconds is beyond all of them. Nothing is added
-//! to the time: a later restore would fall behind a cluster whose numbers are ahead of the clock.
 
 use std::time::SystemTime;
+
+use quorate_raft::continue_after;
 
 /// The largest start. It leaves 7 × 10¹² numbers below 2⁵³, up to which JavaScript reads them
 /// exactly.
@@ -34,10 +31,8 @@ pub(super) fn start(
 ) -> Result<u64, NumberingError> {
     let time = now.duration_since(SystemTime::UNIX_EPOCH);
     let micros = u64::try_from(time.unwrap_or_default().as_micros()).unwrap_or(u64::MAX);
-    let start = micros.max(after.unwrap_or(0));
-    if start < newest {
-        return Err(NumberingError::Behind { newest, start });
-    }
+    let start = continue_after(newest, micros, after)
+        .map_err(|start| NumberingError::Behind { newest, start })?;
     if start > MAX_START {
         return Err(NumberingError::TooLarge { start });
     }

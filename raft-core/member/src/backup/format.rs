@@ -1,0 +1,154 @@
+//! The file of a backup. Numbers are little-endian.
+//!
+//! ```text
+//! "QRTBACK\n", format u32 = 1, length u32, the head as MessagePack, the parts, CRC-32 of all that
+//! ```
+//!
+//! The parts of a state on disk are the files of its copy. A state in memory has one part, its
+//! snapshot.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorate_clocks::codec::Reader;
+use quorate_raft_log::files::{FileSystem, Mode, OpenFile};
+use quorate_raft_node::StoreError;
+use serde::{Deserialize, Serialize};
+
+use super::Backup;
+use super::files::chunks;
+
+const MAGIC: &[u8] = b"QRTBACK\n";
+const FORMAT: u32 = 1;
+/// Enough for the names of about 100,000 files.
+const MAX_HEAD_BYTES: usize = 4 << 20;
+/// The CRC-32 of any bytes that end with their own CRC-32.
+const RESIDUE: u32 = 0x2144_df1c;
+const DAMAGED: &str = "it is incomplete or damaged. Copy it again, or use another backup";
+
+#[derive(Deserialize, Serialize)]
+pub(super) struct Head {
+    pub(super) backup: Backup,
+    /// The member's calendar, in µs since 1970.
+    pub(super) saved_at: u64,
+    pub(super) is_in_memory: bool,
+    /// The name and the length of each part.
+    pub(super) parts: Vec<(String, u64)>,
+}
+
+impl Head {
+    /// The bytes before the parts.
+    pub(super) fn encode(&self) -> Result<Bytes, StoreError> {
+        let head = rmp_serde::to_vec_named(self)?;
+        let length = u32::try_from(head.len())?.to_le_bytes();
+        Ok([MAGIC, &FORMAT.to_le_bytes(), &length, &head]
+            .concat()
+            .into())
+    }
+}
+
+/// Checks a backup while its chunks pass.
+#[derive(Debug, Default)]
+pub struct BackupCheck {
+    beginning: Vec<u8>,
+    bytes: u64,
+    crc: crc32fast::Hasher,
+}
+
+impl BackupCheck {
+    /// Takes the next bytes of the file.
+    pub fn add(&mut self, chunk: &[u8]) {
+        let kept = chunk.len().min(MAX_HEAD_BYTES - self.beginning.len());
+        self.beginning.extend_from_slice(&chunk[..kept]);
+        self.bytes += chunk.len() as u64;
+        self.crc.update(chunk);
+    }
+
+    /// Fails unless the chunks were one whole backup.
+    pub fn finish(self) -> Result<Backup, String> {
+        Ok(self.head()?.0.backup)
+    }
+
+    /// Also returns where the parts begin.
+    fn head(self) -> Result<(Head, u64), String> {
+        if self.beginning.starts_with(b"{\"backup\":") {
+            Err("it is a backup of the service. Use `quorate restore`")?;
+        }
+        let mut reader = Reader::new(&self.beginning);
+        if reader.bytes(MAGIC.len() as u64).ok() != Some(MAGIC) {
+            Err("it is no backup of quorate-raft")?;
+        }
+        let format = reader.u32().map_err(|_| DAMAGED)?;
+        if format != FORMAT {
+            Err(format!(
+                "it has format {format}, which needs a newer quorate-raft"
+            ))?;
+        }
+        if self.crc.finalize() != RESIDUE {
+            Err(DAMAGED)?;
+        }
+        let head = reader.u32().and_then(|length| reader.bytes(length.into()));
+        let head: Head = rmp_serde::from_slice(head.map_err(|_| DAMAGED)?).map_err(|_| DAMAGED)?;
+        let parts_at = reader.position() as u64;
+        let end = head.parts.iter().try_fold(parts_at, |at, (name, bytes)| {
+            let stays_in_folder = Path::new(name).file_name() == Some(name.as_ref());
+            at.checked_add(*bytes).filter(|_| stays_in_folder)
+        });
+        if end != Some(self.bytes - 4) {
+            Err(DAMAGED)?;
+        }
+        Ok((head, parts_at))
+    }
+}
+
+/// A file that was checked.
+pub(crate) struct Saved {
+    pub(super) head: Head,
+    pub(crate) checksum: u32,
+    file: Arc<dyn OpenFile>,
+    parts_at: u64,
+}
+
+impl Saved {
+    pub(crate) fn open(files: &dyn FileSystem, path: &Path) -> Result<Self, StoreError> {
+        let file: Arc<dyn OpenFile> = files.open(path, Mode::Read)?.into();
+        let (size, mut check) = (file.size()?, BackupCheck::default());
+        for chunk in chunks(Arc::clone(&file), 0..size) {
+            check.add(&chunk?);
+        }
+        let (head, parts_at) = check.head()?;
+        let mut checksum = [0; 4];
+        file.read_exact_at(&mut checksum, size - 4)?;
+        let checksum = u32::from_le_bytes(checksum);
+        Ok(Self {
+            head,
+            checksum,
+            file,
+            parts_at,
+        })
+    }
+
+    /// The snapshot of a state in memory.
+    pub(super) fn snapshot(&self) -> Result<Bytes, StoreError> {
+        let (_, bytes) = self.head.parts.first().ok_or(DAMAGED)?;
+        let mut snapshot = vec![0; usize::try_from(*bytes)?];
+        self.file.read_exact_at(&mut snapshot, self.parts_at)?;
+        Ok(snapshot.into())
+    }
+
+    /// Writes the files of a state on disk.
+    pub(super) fn unpack(&self, files: &dyn FileSystem, folder: &Path) -> Result<(), StoreError> {
+        let mut at = self.parts_at;
+        for (name, bytes) in &self.head.parts {
+            let file = files.open(&folder.join(name), Mode::Create)?;
+            for chunk in chunks(Arc::clone(&self.file), at..at + bytes) {
+                file.write_all_at(&chunk?, file.size()?)?;
+            }
+            // Only a sync reports a failed write of the cache.
+            file.sync()?;
+            at += bytes;
+        }
+        Ok(())
+    }
+}

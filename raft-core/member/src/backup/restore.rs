@@ -1,0 +1,112 @@
+//! Turns a backup into the first state of a new cluster.
+
+use quorate_raft_node::{StateMachine, StoreError};
+
+use super::Scratch;
+pub(crate) use super::format::Saved;
+use crate::Stored;
+use crate::notes::NoteLog;
+use crate::replica::Replica;
+
+/// The number after which the fencing tokens of a restored cluster continue. It is an error if it
+/// is below `newest`, the largest number in the backup. `after` is the operator's minimum.
+///
+/// The old cluster kept running after the backup, and so did every cluster that was restored
+/// before. The file cannot tell which numbers they used. But a cluster uses fewer than a million
+/// numbers per second, so the calendar time in microseconds is beyond all of them. Nothing is added
+/// to the time: a later restore would fall behind a cluster whose numbers are ahead of the clock.
+pub fn continue_after(newest: u64, micros: u64, after: Option<u64>) -> Result<u64, u64> {
+    let start = micros.max(after.unwrap_or(0));
+    if start < newest {
+        Err(start)
+    } else {
+        Ok(start)
+    }
+}
+
+impl Saved {
+    /// Opens the state. A state on disk lives in `folder`.
+    pub(crate) fn load<A: Stored>(&self, folder: &Scratch) -> Result<Replica, StoreError> {
+        self.check_version::<A>()?;
+        if !self.has_kind_of::<A>() {
+            let kind = if self.head.is_in_memory {
+                "in memory"
+            } else {
+                "on disk"
+            };
+            Err(format!(
+                "it has a state {kind}, unlike this program. Convert it with `Member::found_from`"
+            ))?;
+        }
+        if self.head.is_in_memory {
+            let mut replica = Replica::open::<A>(&folder.path)?;
+            replica.restore(&self.snapshot()?)?;
+            return Ok(replica);
+        }
+        self.unpack(&*folder.files, &folder.path)?;
+        let replica = Replica::open::<A>(&folder.path)?;
+        let (found, index) = (replica.notes.applied.index, self.head.backup.index);
+        if found < index {
+            Err(format!(
+                "it reaches entry {index}, but `Stored::open` finds a state at entry {found}. Use the program that saved it, and check \
+                 its `Stored::copy`"
+            ))?;
+        }
+        Ok(replica)
+    }
+
+    /// Like [`load`](Self::load), for a backup of the type `Old`.
+    pub(crate) fn convert<Old: Stored, A: Stored>(
+        &self,
+        folder: &Scratch,
+        convert: impl FnOnce(&Old, &mut A) -> Result<(), StoreError>,
+    ) -> Result<Replica, StoreError> {
+        if self.has_kind_of::<A>() && !self.has_kind_of::<Old>() {
+            return self.load::<A>(folder);
+        }
+        self.check_version::<A>()?;
+        let (old, directory) = (self.load::<Old>(folder)?, folder.path.join("converted"));
+        folder.files.create_directory(&directory)?;
+        let mut app = A::open(&directory)?;
+        convert(old.app(), &mut app)?;
+        let mut new = Replica::first(app);
+        new.control = old.control;
+        Ok(new)
+    }
+
+    /// Separates the state of this backup from its old cluster.
+    pub(crate) fn renew(
+        &self,
+        replica: &mut Replica,
+        micros: u64,
+        after: Option<u64>,
+    ) -> Result<(), StoreError> {
+        let newest = replica.control.newest_token().max(self.head.saved_at);
+        let token = continue_after(newest, micros, after).map_err(|start| {
+            format!(
+                "its fencing tokens can reach {newest}, but new ones would continue after {start}. They follow the calendar in \
+                 microseconds. Correct the clock, or set `restore_after` (QUORATE_RESTORE_AFTER) above all tokens that were ever given out"
+            )
+        })?;
+        replica.control.restore(token);
+        // The next note replaces all others, and has the new control state.
+        replica.notes = NoteLog::default();
+        // The state may contain indexes of the log as ids.
+        replica.notes.applied.index = self.head.backup.index;
+        Ok(())
+    }
+
+    const fn has_kind_of<A: Stored>(&self) -> bool {
+        self.head.is_in_memory == A::IN_MEMORY.is_some()
+    }
+
+    fn check_version<A: Stored>(&self) -> Result<(), String> {
+        let (version, own) = (self.head.backup.version, A::VERSION);
+        if version > own.max(1) {
+            Err(format!(
+                "it has version {version}, but this program has `App::VERSION` {own}. Use a newer program"
+            ))?;
+        }
+        Ok(())
+    }
+}

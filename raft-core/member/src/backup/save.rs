@@ -1,0 +1,89 @@
+//! Writes the chunks of a backup to a file.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorate_raft_log::files::{Kind, OpenFile};
+use quorate_raft_node::StoreError;
+use quorate_raft_node::env::Env;
+
+use super::format::Saved;
+use super::{Backup, BackupCheck, Scratch, blocking};
+use crate::Error;
+use crate::calls::Boxed;
+
+/// The bytes of a backup, from this process or from another one.
+pub(crate) trait Chunks {
+    /// `None` at the end.
+    fn next(&mut self) -> Boxed<'_, Result<Option<Bytes>, Error>>;
+}
+
+/// Replaces the file at `path` only by a backup that is whole and durable.
+pub(crate) async fn save(
+    env: &Arc<dyn Env>,
+    path: &Path,
+    mut from: impl Chunks,
+) -> Result<Backup, Error> {
+    let failed = |error| {
+        let path = path.display();
+        Error::Refused(format!("cannot save a backup as {path}: {error}"))
+    };
+    let (unfinished, path) = (Scratch::new(&**env, path), Path::new(".").join(path));
+    let created = blocking(env, || Sink::create(unfinished, path));
+    let mut sink = created.await.map_err(failed)?;
+    while let Some(chunk) = from.next().await? {
+        let written = blocking(env, move || sink.write(&chunk));
+        sink = written.await.map_err(failed)?;
+    }
+    blocking(env, || sink.publish()).await.map_err(failed)
+}
+
+struct Sink {
+    file: Box<dyn OpenFile>,
+    check: BackupCheck,
+    unfinished: Scratch,
+    path: PathBuf,
+}
+
+impl Sink {
+    fn create(unfinished: Scratch, path: PathBuf) -> Result<Self, StoreError> {
+        if !matches!(unfinished.files.kind(&path)?, None | Some(Kind::File)) {
+            Err("it is no regular file")?;
+        }
+        Ok(Self {
+            file: unfinished.files.create_private(&unfinished.path)?,
+            check: BackupCheck::default(),
+            unfinished,
+            path,
+        })
+    }
+
+    fn write(mut self, chunk: &[u8]) -> Result<Self, StoreError> {
+        self.check.add(chunk);
+        self.file.write_all_at(chunk, self.file.size()?)?;
+        // A sync of the log on the same disk may have to wait for all unsynced bytes.
+        self.file.sync()?;
+        Ok(self)
+    }
+
+    fn publish(self) -> Result<Backup, StoreError> {
+        let (new, files, path) = (self.check.finish()?, &*self.unfinished.files, &self.path);
+        if !new.is_current && files.kind(path)?.is_some() {
+            let old = Saved::open(files, path).map(|old| old.head.backup);
+            match old.map_err(StoreError::into_inner) {
+                Ok(old) if old.cluster == new.cluster && old.index > new.index => Err(format!(
+                    "it reaches entry {}, and the stale backup only {}. Name another file",
+                    old.index, new.index
+                ))?,
+                Err(error) if error.is::<io::Error>() => Err(error)?,
+                _ => {}
+            }
+        }
+        drop(self.file);
+        files.rename(&self.unfinished.path, path)?;
+        files.sync_directory(&path.with_file_name(""))?;
+        Ok(new)
+    }
+}

@@ -1,0 +1,167 @@
+//! Turns the state of a running member into the chunks of a backup.
+
+use std::io;
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use quorate_raft_log::files::Mode;
+use quorate_raft_node::env::Env;
+use quorate_raft_node::{
+    DurableStateMachine, Frozen, Index, Pace, ReadAt, ReadLevel, Rest, StateMachine, StoreError,
+};
+
+use super::files::{CHUNK_BYTES, chunks};
+use super::format::Head;
+use super::{Backup, Chunks, Scratch, blocking};
+use crate::any_node::{AnyNode, on_node};
+use crate::calls::Boxed;
+use crate::local::Local;
+use crate::replica::Replica;
+use crate::{Error, lock};
+
+type Stream = Box<dyn Iterator<Item = io::Result<Bytes>> + Send>;
+
+/// The chunks of a backup, of at most 1 MiB. A drop removes the copy of the state.
+pub(crate) struct Source {
+    env: Arc<dyn Env>,
+    stream: Arc<Mutex<Stream>>,
+    /// `None` after the last chunk.
+    crc: Option<crc32fast::Hasher>,
+}
+
+/// A state that later commands do not change.
+enum Fixed {
+    InMemory(Frozen),
+    OnDisk(Rest, Scratch),
+}
+
+/// Ends the slow part of a copy when nobody waits for it.
+struct StopOnDrop(Arc<Pace>);
+
+impl Drop for StopOnDrop {
+    fn drop(&mut self) {
+        self.0.stop();
+    }
+}
+
+impl Local {
+    /// Returns when the state is copied. Without `is_current`, it needs no majority.
+    pub(crate) async fn begin_backup(&self, is_current: bool) -> Result<Source, Error> {
+        if is_current {
+            self.read(ReadLevel::Anywhere, |_, _| ()).await?;
+        }
+        tokio::select! {
+            biased;
+            end = self.roster.end() => Err(end),
+            source = self.copy_state(is_current) => source.map_err(failed),
+        }
+    }
+
+    async fn copy_state(&self, is_current: bool) -> Result<Source, StoreError> {
+        let is_in_memory = matches!(self.node, AnyNode::InMemory(_));
+        let (env, data) = (Arc::clone(&self.link.env), self.settings.data.clone());
+        let fix = move |replica: &mut Replica, at: ReadAt| -> Result<_, StoreError> {
+            if at.applied == Index::ZERO {
+                Err(
+                    "this member has applied nothing since its start, and has no snapshot. Start a majority, or recover the cluster",
+                )?;
+            }
+            let fixed = if is_in_memory {
+                Fixed::InMemory(replica.freeze())
+            } else {
+                let folder = Scratch::folder(&*env, &data)?;
+                Fixed::OnDisk(replica.copy(&folder.path)?, folder)
+            };
+            Ok((fixed, at.applied, replica.control.version()))
+        };
+        let fixed = on_node!(&self.node, |node| node
+            .read_mut(ReadLevel::Local, fix)
+            .await);
+        let (fixed, index, version) = fixed??;
+        let later = self
+            .roster
+            .status()
+            .raft
+            .last
+            .index
+            .0
+            .saturating_sub(index.0);
+        let head = Head {
+            backup: Backup {
+                cluster: self.settings.cluster.clone(),
+                index,
+                version,
+                is_current,
+                unapplied: if is_current { 0 } else { later },
+            },
+            saved_at: self.link.micros(),
+            is_in_memory,
+            parts: Vec::new(),
+        };
+        let env = Arc::clone(&self.link.env);
+        let rate = self.settings.tuned().snapshot_bytes_per_second;
+        let pace = Arc::new(Pace::new_in(Arc::clone(&env), rate));
+        let _stop = StopOnDrop(Arc::clone(&pace));
+        let stream = blocking(&env, move || fixed.finish(head, &pace)).await?;
+        let (stream, crc) = (Arc::new(Mutex::new(stream)), Some(crc32fast::Hasher::new()));
+        Ok(Source { env, stream, crc })
+    }
+}
+
+impl Fixed {
+    /// Returns the file without its checksum.
+    fn finish(self, mut head: Head, pace: &Pace) -> Result<Stream, StoreError> {
+        let parts: Stream = match self {
+            Self::InMemory(frozen) => {
+                let snapshot = frozen.into_bytes()?;
+                head.parts.push(("state".into(), snapshot.len() as u64));
+                Box::new(split(snapshot))
+            }
+            Self::OnDisk(rest, folder) => {
+                rest.finish(pace)?;
+                let mut parts = Vec::new();
+                for name in folder.files.list(&folder.path)? {
+                    let file = folder.files.open(&folder.path.join(&name), Mode::Read)?;
+                    // Only a sync reports a failed write of the cache.
+                    file.sync()?;
+                    let name = name.to_str().ok_or("the name of a file is not UTF-8")?;
+                    let bytes = file.size()?;
+                    head.parts.push((name.to_owned(), bytes));
+                    parts.push(chunks(file.into(), 0..bytes));
+                }
+                Box::new(parts.into_iter().flatten().inspect(move |_| {
+                    let _lives_with_the_stream = &folder;
+                }))
+            }
+        };
+        Ok(Box::new(split(head.encode()?).chain(parts)))
+    }
+}
+
+impl Chunks for Source {
+    fn next(&mut self) -> Boxed<'_, Result<Option<Bytes>, Error>> {
+        Box::pin(async {
+            // After an error or a dropped call, no checksum follows.
+            let Some(mut crc) = self.crc.take() else {
+                return Ok(None);
+            };
+            let stream = Arc::clone(&self.stream);
+            let Some(chunk) = blocking(&self.env, move || lock(&stream).next()).await else {
+                return Ok(Some(crc.finalize().to_le_bytes().to_vec().into()));
+            };
+            let chunk = chunk.map_err(failed)?;
+            crc.update(&chunk);
+            self.crc = Some(crc);
+            Ok(Some(chunk))
+        })
+    }
+}
+
+fn split(mut bytes: Bytes) -> impl Iterator<Item = io::Result<Bytes>> {
+    let starts = (0..bytes.len()).step_by(CHUNK_BYTES);
+    starts.map(move |_| Ok(bytes.split_to(bytes.len().min(CHUNK_BYTES))))
+}
+
+fn failed(error: impl std::fmt::Display) -> Error {
+    Error::NotDone(format!("cannot copy the state for a backup: {error}"))
+}

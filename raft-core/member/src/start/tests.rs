@@ -1,0 +1,171 @@
+//! Backups and starts on a simulated disk that fails.
+
+use std::io;
+use std::path::Path;
+
+use bytes::Bytes;
+use quorate_clocks::{Instant, SystemClock, WallTime};
+use quorate_raft_log::files::{Fate, FileSystem, Operation, Simulated};
+use quorate_raft_node::env::{Limits, Schedule, Stop, Task, Timer};
+use quorate_raft_node::{Founding, Log, NodeId, StateMachine, StoreError};
+
+use super::*;
+use crate::App;
+use crate::backup::{Chunks, save};
+
+/// It has the sum 5, and one session.
+const BACKUP: &[u8] = include_bytes!("../../tests/format-1/memory.backup");
+
+#[derive(Default, serde::Deserialize, serde::Serialize)]
+struct Sum(u64);
+
+impl App for Sum {
+    type Command = ();
+    type Response = ();
+
+    fn apply(&mut self, (): ()) -> Result<(), StoreError> {
+        Ok(())
+    }
+}
+
+#[derive(Debug)]
+struct OnlyFiles(Arc<dyn FileSystem>);
+
+impl Env for OnlyFiles {
+    fn now(&self) -> Instant {
+        Instant::ORIGIN
+    }
+    fn wall(&self) -> WallTime {
+        SystemClock::wall()
+    }
+    fn clock(&self) -> SystemClock {
+        unreachable!()
+    }
+    fn timer(&self) -> Box<dyn Timer> {
+        unreachable!()
+    }
+    fn spawn(&self, _: Task) {
+        unreachable!()
+    }
+    fn pool(&self, _: String, _: usize) -> io::Result<Arc<dyn Schedule>> {
+        unreachable!()
+    }
+    fn wait(&self, _: Instant, _: &Stop) {}
+    fn files(&self) -> &Arc<dyn FileSystem> {
+        &self.0
+    }
+    fn limits(&self) -> &Limits {
+        &Limits::REAL
+    }
+}
+
+/// A process that meets `fate` after `left` operations.
+fn process(disk: &Simulated, mut left: u64, fate: Fate) -> Arc<dyn Env> {
+    Arc::new(OnlyFiles(disk.start(move |operation, _| {
+        if operation == Operation::Read {
+            return Fate::Succeeds;
+        }
+        left = left.wrapping_sub(1);
+        if left == u64::MAX {
+            fate
+        } else {
+            Fate::Succeeds
+        }
+    })))
+}
+
+fn healthy(disk: &Simulated) -> Arc<dyn Env> {
+    process(disk, 0, Fate::Succeeds)
+}
+
+fn disk_with(backup: &[u8]) -> Simulated {
+    let disk = Simulated::new(0);
+    healthy(&disk)
+        .files()
+        .replace(Path::new("/"), "new", "backup", backup)
+        .unwrap();
+    disk
+}
+
+fn options() -> LogOptions {
+    LogOptions {
+        segment_bytes: 4 << 10,
+        ..LogOptions::default()
+    }
+}
+
+fn open(env: Arc<dyn Env>) -> Result<Directory, Error> {
+    let mut settings = Settings::new(NodeId(1), "/data", "n1:1");
+    settings.founders = [1, 2].map(|id| (NodeId(id), format!("n{id}:1"))).into();
+    (settings.restore, settings.restore_after) = (Some("/backup".into()), Some(1 << 60));
+    settings.replaces_itself = true;
+    Directory::open(settings, env, options(), false)
+}
+
+impl Chunks for std::slice::Chunks<'static, u8> {
+    fn next(&mut self) -> Boxed<'_, Result<Option<Bytes>, Error>> {
+        Box::pin(async { Ok(Iterator::next(self).map(Bytes::from_static)) })
+    }
+}
+
+#[tokio::test]
+async fn a_crash_leaves_the_old_or_the_new_backup() {
+    let (path, mut completed) = (Path::new("/backup"), 0);
+    for seed in 0..300 {
+        let disk = disk_with(b"old").fork(seed);
+        let env = process(&disk, seed / 10, Fate::Dies);
+        let is_saved = save(&env, path, BACKUP.chunks(200)).await.is_ok();
+        disk.lose_power();
+        let found = disk.bytes(path);
+        assert!(found == BACKUP || !is_saved && found == b"old", "{seed}");
+        completed += u32::from(is_saved);
+    }
+    assert!((1..250).contains(&completed), "{completed}");
+}
+
+#[test]
+fn a_restore_begins_again_after_a_crash_at_any_point() {
+    let prepare = |env| {
+        let mut directory = open(env)?;
+        assert!(directory.settings.prepares());
+        First::of::<Sum>(None).prepare(&mut directory, &State::of::<Sum>(), 1)
+    };
+    // Each crash hits a start that first discards an earlier attempt.
+    let prepared = disk_with(BACKUP);
+    prepare(healthy(&prepared)).unwrap();
+    for seed in 0.. {
+        let disk = prepared.fork(seed);
+        let _ = prepare(process(&disk, seed / 4, Fate::Dies));
+        if !disk.is_dead() {
+            return assert!(seed > 100);
+        }
+        if seed % 4 > 0 {
+            disk.lose_power();
+        }
+        prepare(healthy(&disk)).unwrap();
+        let files = Arc::clone(healthy(&disk).files());
+        let (_, opened) = Log::open_in(files, Path::new("/data"), options()).unwrap();
+        let mut replica = Replica::first(Sum(0));
+        replica.restore(&opened.snapshot.unwrap().data).unwrap();
+        assert_eq!((replica.app::<Sum>().0, replica.control.sessions()), (5, 0));
+    }
+}
+
+#[test]
+fn no_failure_lets_a_member_found_beside_damaged_files() {
+    let damaged = disk_with(BACKUP);
+    healthy(&damaged)
+        .files()
+        .establish(Path::new("/data/damaged-1"))
+        .unwrap();
+    let founding = |left| {
+        let opened = open(process(&damaged.fork(left), left, Fate::Fails));
+        opened.ok().map(|directory| directory.settings.founding)
+    };
+    assert!(
+        (0..200)
+            .filter_map(founding)
+            .all(|it| it == Founding::Never)
+    );
+    assert_eq!(founding(200), Some(Founding::Never));
+}
