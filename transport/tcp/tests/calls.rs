@@ -98,17 +98,22 @@ async fn the_largest_messages_pass_and_larger_ones_fail_only_their_call() {
     tokio::spawn(node.calls().serve(|_, request: Bytes| async move {
         assert_ne!(request, "panic", "the test requested this panic");
         if request == "more" {
-            return vec![0; LARGEST + 1].into();
+            return vec![0; 2 * LARGEST + 1].into();
+        }
+        if request == "most" {
+            return vec![0; 2 * LARGEST].into();
         }
         request
     }));
     let client = TcpCalls::new(CLUSTER);
     let refused = call(&client, &node, vec![0; LARGEST + 1]).await;
     assert!(matches!(refused, Err(CallError::Refused(why)) if why.contains("16777217 bytes")));
-    for (request, reason) in [("more", "16777217 bytes"), ("panic", "panicked")] {
+    for (request, reason) in [("more", "33554433 bytes"), ("panic", "panicked")] {
         let lost = call(&client, &node, request).await;
         assert!(matches!(lost, Err(CallError::Unanswered(why)) if why.contains(reason)));
     }
+    let most = call(&client, &node, "most").await.unwrap();
+    assert_eq!(most.len(), 2 * LARGEST);
     let largest = Bytes::from(b"0123456".repeat(LARGEST / 7 + 1)).slice(..LARGEST);
     assert!(call(&client, &node, largest.clone()).await == Ok(largest));
     assert_eq!(node.stats().counts().connections_accepted, 1);

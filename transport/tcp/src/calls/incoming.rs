@@ -11,7 +11,7 @@ use tracing::debug;
 
 use super::Origin;
 use super::hello::{CallHello, Verdict};
-use super::limits::{Budget, CALL_BYTES, Charge, Limits, MESSAGE_BYTES};
+use super::limits::{ANSWER_BYTES, Budget, CALL_BYTES, Charge, Limits};
 use super::message::{self, End, Kind, Reader, Writer};
 use crate::counters::count;
 use crate::handshake::{HandshakeError, say};
@@ -247,8 +247,8 @@ impl Reply {
     fn send(mut self, answer: Bytes) {
         let bytes = answer.len();
         let fits = |(_, charge): &mut (_, Charge)| charge.grow_to(bytes);
-        if bytes > MESSAGE_BYTES {
-            let reason = format!("the answer has {bytes} bytes, the limit is {MESSAGE_BYTES}");
+        if bytes > ANSWER_BYTES {
+            let reason = format!("the answer has {bytes} bytes, the limit is {ANSWER_BYTES}");
             self.finish(Kind::Lost, reason.into());
         } else if self.open.as_mut().is_some_and(fits) {
             self.finish(Kind::Answer, answer);

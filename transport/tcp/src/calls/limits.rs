@@ -5,8 +5,11 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The largest request or answer.
-pub(super) const MESSAGE_BYTES: usize = 16 << 20;
+/// The largest request.
+pub(super) const REQUEST_BYTES: usize = 16 << 20;
+
+/// The largest answer.
+pub(super) const ANSWER_BYTES: usize = 32 << 20;
 
 /// An open call counts as at least this many bytes. So the limits on bytes also limit the number of
 /// calls, and a small answer always has room.

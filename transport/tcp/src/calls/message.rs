@@ -17,7 +17,7 @@ use quorate_transport::Pieces;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, ReadHalf, WriteHalf};
 use tokio::time::timeout;
 
-use super::limits::MESSAGE_BYTES;
+use super::limits::{ANSWER_BYTES, REQUEST_BYTES};
 use crate::stream::Stream;
 
 /// The header without its checksum.
@@ -37,6 +37,15 @@ pub(super) enum Kind {
     Busy = 2,
     /// The node handled the request, but has no answer to send. The body is the reason, as text.
     Lost = 3,
+}
+
+impl Kind {
+    const fn max_bytes(self) -> usize {
+        match self {
+            Self::Answer => ANSWER_BYTES,
+            _ => REQUEST_BYTES,
+        }
+    }
 }
 
 pub(super) struct Header {
@@ -59,8 +68,8 @@ pub(super) enum End {
         "the peer moved less than {STEP_BYTES} bytes in {0:?}; check the network, and whether the peer is overloaded"
     )]
     Stuck(Duration),
-    #[error("the peer announced a message of {0} bytes, the limit is {MESSAGE_BYTES}")]
-    TooLarge(usize),
+    #[error("the peer announced a message of {0} bytes, the limit is {1}")]
+    TooLarge(usize, usize),
     #[error("the peer sent an unexpected message of kind {0}")]
     Unexpected(u8),
     #[error("a message was damaged on the way")]
@@ -114,10 +123,7 @@ impl Reader {
         let [fields @ .., c0, c1, c2, c3] = bytes;
         let mut rest = fields.as_slice();
         let length = rest.get_u32_le() as usize;
-        if length > MESSAGE_BYTES {
-            return Err(End::TooLarge(length));
-        }
-        Ok(Header {
+        let header = Header {
             length,
             call: rest.get_u64_le(),
             kind: match rest.get_u8() {
@@ -129,7 +135,11 @@ impl Reader {
             },
             fields,
             checksum: u32::from_le_bytes([c0, c1, c2, c3]),
-        })
+        };
+        if length > header.kind.max_bytes() {
+            return Err(End::TooLarge(length, header.kind.max_bytes()));
+        }
+        Ok(header)
     }
 
     pub(super) async fn body(&mut self, header: &Header) -> Result<Bytes, End> {
@@ -173,9 +183,9 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    /// Adds a message to the next write. `body` has at most [`MESSAGE_BYTES`].
+    /// Adds a message to the next write. `body` has at most [`Kind::max_bytes`].
     pub(super) fn put(&mut self, call: u64, kind: Kind, body: &Bytes) {
-        debug_assert!(body.len() <= MESSAGE_BYTES);
+        debug_assert!(body.len() <= kind.max_bytes());
         let mut fields = [0; FIELDS_BYTES];
         let mut rest = fields.as_mut_slice();
         rest.put_u32_le(body.len() as u32);

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use super::CallError;
 use super::hello::{CallHello, Verdict};
-use super::limits::{Budget, Charge, Limits, MESSAGE_BYTES};
+use super::limits::{Budget, Charge, Limits, REQUEST_BYTES};
 use super::message::{self, End, Kind, Reader, Writer};
 use crate::dial;
 use crate::handshake::{HandshakeError, read_hello, say};
@@ -66,9 +66,9 @@ impl Pool {
     }
 
     pub(super) async fn call(&self, address: &str, request: Bytes) -> Result<Bytes, CallError> {
-        if request.len() > MESSAGE_BYTES {
+        if request.len() > REQUEST_BYTES {
             return Err(CallError::Refused(format!(
-                "cannot call {address}: the request has {} bytes, the limit is {MESSAGE_BYTES}",
+                "cannot call {address}: the request has {} bytes, the limit is {REQUEST_BYTES}",
                 request.len()
             )));
         }

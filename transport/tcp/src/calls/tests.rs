@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use super::hello::Verdict;
-use super::limits::{CALL_BYTES, MESSAGE_BYTES};
+use super::limits::{CALL_BYTES, REQUEST_BYTES};
 use super::message::{Kind, split};
 use super::*;
 use crate::handshake::{read_hello, say};
@@ -171,8 +171,8 @@ async fn a_caller_that_never_reads_loses_its_connection() {
     (limits.connections, limits.write_timeout) = (1, SHORT);
     let server = Server::start(limits).await;
     let (_reader, mut writer) = split(server.connect().await, PATIENCE);
-    writer.put(1, Kind::Request, &MESSAGE_BYTES.to_string().into());
-    writer.put(2, Kind::Request, &MESSAGE_BYTES.to_string().into());
+    writer.put(1, Kind::Request, &REQUEST_BYTES.to_string().into());
+    writer.put(2, Kind::Request, &REQUEST_BYTES.to_string().into());
     writer.write().await.unwrap();
     server.await_room().await;
 }
@@ -184,7 +184,7 @@ async fn a_caller_that_sends_a_byte_now_and_then_loses_its_connection() {
     let server = Server::start(limits).await;
     let mut stream = server.connect().await;
     let mut header = [0; 17];
-    header[..4].copy_from_slice(&(MESSAGE_BYTES as u32).to_le_bytes());
+    header[..4].copy_from_slice(&(REQUEST_BYTES as u32).to_le_bytes());
     stream.write_all(&header).await.unwrap();
     eventually("the end", async || stream.write_u8(0).await.err()).await;
 }
@@ -237,7 +237,7 @@ async fn a_node_that_never_reads_fails_the_written_call_and_not_the_queued_one()
         say(&mut stream, &hello).await.unwrap();
         stream
     };
-    let large = Bytes::from(vec![0; MESSAGE_BYTES]);
+    let large = Bytes::from(vec![0; REQUEST_BYTES]);
     let call = || client.call(&address, large.clone());
     let all = async { tokio::join!(biased; call(), call(), call(), node) };
     let (written, _, queued, _stream) = soon("the end of the calls", all).await;
