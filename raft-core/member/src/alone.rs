@@ -14,8 +14,9 @@ use quorate_raft_node::{
 };
 
 use crate::app::Unknown;
+use crate::codec::Encoding;
 use crate::control::ControlState;
-use crate::entry::Command;
+use crate::entry::{Command, Purpose};
 use crate::notes::NoteLog;
 use crate::{Stored, codec};
 
@@ -46,7 +47,7 @@ impl<A: Stored> Alone<A> {
 
     /// Fails for a command that a member refuses.
     pub fn encode(command: &A::Command) -> Result<Bytes, String> {
-        Ok(Command::of::<A>(command)?.bytes)
+        Ok(Command::of::<A>(command, Purpose::Write)?.bytes)
     }
 
     /// Reads the result of [`encode`](Self::encode).
@@ -63,7 +64,8 @@ impl<A: Stored> Alone<A> {
     /// The snapshot of a state in memory.
     pub fn snapshot_of(app: &A) -> Result<Bytes, String> {
         let mut bytes = Vec::new();
-        (A::IN_MEMORY.ok_or("the state is on disk")?.write)(&mut bytes, app).map(|()| bytes.into())
+        (A::IN_MEMORY.ok_or("the state is on disk")?.write)(Encoding::Second, &mut bytes, app)
+            .map(|()| bytes.into())
     }
 
     fn commit(&mut self, must_sync: bool) -> Result<(), StoreError> {

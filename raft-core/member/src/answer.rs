@@ -2,9 +2,11 @@
 
 use bytes::Bytes;
 use quorate_raft_node::NodeId;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::codec;
+use crate::App;
+use crate::codec::{self, Encoding};
 
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(crate) enum Answer {
@@ -14,7 +16,7 @@ pub(crate) enum Answer {
     Number(u64),
     /// The session has ended. This attempt has not run, and no later one will.
     NoSession,
-    /// The sessions have no room. This attempt has not run.
+    /// The sessions have no room, or the write lacks a stamp. This attempt has not run.
     Busy,
 }
 
@@ -41,12 +43,23 @@ pub(crate) enum Failure {
 }
 
 impl Outcome {
-    pub(crate) fn of(response: &impl Serialize) -> Self {
+    pub(crate) fn of(response: &(impl Serialize + DeserializeOwned), encoding: Encoding) -> Self {
         let mut bytes = Vec::with_capacity(16);
         bytes.push(0);
-        match codec::write(&mut bytes, response) {
+        match codec::write_readable(encoding, &mut bytes, response) {
             Ok(()) => Self(codec::freeze(bytes)),
             // All members would fail alike, so this must not stop them.
+            Err(error) => Failure::ResponseNotEncoded(error).into(),
+        }
+    }
+
+    /// The same outcome as a client of 0.1.0 reads it.
+    pub(crate) fn in_first_encoding<A: App>(self) -> Self {
+        if !self.is_response() || Encoding::of(&self.0[1..]) == Encoding::First {
+            return self;
+        }
+        match codec::read::<A::Response>(&self.0[1..]) {
+            Ok(response) => Self::of(&response, Encoding::First),
             Err(error) => Failure::ResponseNotEncoded(error).into(),
         }
     }

@@ -1,38 +1,52 @@
 //! The traits of the application.
 
+use std::cell::Cell;
 use std::path::Path;
 
 use quorate_raft_node::{Rest, StoreError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::codec;
+use crate::Context;
+use crate::codec::{self, Encoding};
 
 /// Every member must be able to read a snapshot on the stack of its apply thread.
 const MAX_STATE_DEPTH: usize = 256;
+
+thread_local! {
+    /// Set by the default of [`App::upgrade`], which changes nothing, and so must end no stream of
+    /// changes.
+    pub(crate) static HAS_NO_MIGRATION: Cell<bool> = const { Cell::new(false) };
+}
 
 /// Your state, and what a command does to it. Every member applies the same commands in the same
 /// order.
 ///
 /// A type that also has `Default`, `Serialize` and `Deserialize` lives in memory, and needs nothing
-/// else. `Default` is the state before the first command. For a state in a storage engine,
-/// implement [`Stored`].
+/// else. All members begin with the first leader's `Default`, if that has at most 1 MiB. For a
+/// state in a storage engine, implement [`Stored`].
 ///
-/// The result of a command must depend only on the state and the command. So put times and random
-/// numbers into the command, and do not iterate over a `HashMap`. A panic stops the member, and the
-/// same command stops all others.
+/// The result of a command must depend only on the state, the command and its [`Context`]. So take
+/// the time and random numbers from [`apply_in`](Self::apply_in), and let nothing depend on the
+/// order of a `HashMap`. [`Member::verify`](crate::Member::verify) says how a slip is found.
 ///
 /// # Upgrades
 ///
 /// During a rolling upgrade, old and new members apply the same log. So never change what an
-/// existing command does. Add a variant or a field, raise [`VERSION`](Self::VERSION), and let
-/// [`since`](Self::since) say which commands are old:
+/// existing command does. Add a variant or a field, raise [`VERSION`](Self::VERSION), let
+/// [`since`](Self::since) say which commands are old, and set each new field of the state in
+/// [`upgrade`](Self::upgrade):
 ///
 /// ```
 /// # use quorate_raft::{App, StoreError};
 /// # use serde::{Deserialize, Serialize};
-/// # #[derive(Default, Deserialize, Serialize)]
-/// # struct Counter(u64);
+/// #[derive(Default, Deserialize, Serialize)]
+/// struct Counter {
+///     value: u64,
+///     #[serde(default)]
+///     resets_left: u64, // new
+/// }
+///
 /// #[derive(Deserialize, Serialize)]
 /// enum Command {
 ///     Increment,
@@ -48,6 +62,13 @@ const MAX_STATE_DEPTH: usize = 256;
 ///             Command::Reset => 2,
 ///         }
 ///     }
+///
+///     fn upgrade(&mut self, to: u32) -> Result<(), StoreError> {
+///         if to == 2 {
+///             self.resets_left = 100;
+///         }
+///         Ok(())
+///     }
 ///     // ...
 /// #     type Command = Command;
 /// #     type Response = ();
@@ -56,9 +77,13 @@ const MAX_STATE_DEPTH: usize = 256;
 /// ```
 ///
 /// * A new command fails with [`Error::NeedsUpgrade`](crate::Error::NeedsUpgrade) until every
-///   member has announced its version. From then on, a program with a lower version stops. So there
-///   is no way back after the last member is upgraded. A new cluster begins at version 1, so all
-///   its founders must run once before it accepts newer commands.
+///   member has announced its version. From then on, a program with a lower version stops. To keep
+///   a way back, roll out with [`Settings::hold_version`](crate::Settings::hold_version) first. A
+///   new cluster begins at version 1, so all its founders must run once before it accepts newer
+///   commands.
+/// * Until `upgrade` sets it, a new field can differ between the members: each has started the new
+///   program at another entry. In a cluster that 0.1.0 has founded, never change the `Default` of an
+///   old field.
 /// * If you forget to raise the version, an old member stops at the first variant or field that it
 ///   does not know. After an upgrade, it continues there. Serde hides unknown fields inside
 ///   `flatten`, `untagged` and `tag`, and unknown variants with `other`. With these attributes,
@@ -70,9 +95,13 @@ const MAX_STATE_DEPTH: usize = 256;
 ///
 /// # Encoding
 ///
-/// Commands, responses and a state in memory are saved as MessagePack. Like JSON, it has one value
-/// for "nothing". So `Some(None)` and `Some(())` come back as `None`: use an enum instead. A
-/// `Vec<u8>` is a list of numbers, and `bytes::Bytes` is faster.
+/// Commands, responses and a state in memory are saved as MessagePack, extended so that
+/// `Some(None)` and a JSON `null` in an `Option` come back as they were. A command that would come
+/// back changed is refused. A `Vec<u8>` is a list of numbers, and `bytes::Bytes` is faster.
+///
+/// A cluster that 0.1.0 has founded keeps plain MessagePack until
+/// [`Member::upgrade_encoding`](crate::Member::upgrade_encoding). There, these values become `None`
+/// in responses and snapshots, and addresses under `tag` and `flatten` cannot be read.
 ///
 /// A state may be nested 256 levels deep. Each snapshot is read back before it replaces the log. If
 /// that fails, the member logs a warning and keeps its log.
@@ -85,11 +114,64 @@ pub trait App: Sized + Send + 'static {
     /// The version of the commands, from 1: see [Upgrades](Self#upgrades).
     const VERSION: u32 = 1;
 
-    /// Applies a committed command.
+    /// Applies a committed command. **Implement this or [`apply_in`](Self::apply_in).**
     ///
-    /// An error is a fault of the disk, and stops this member. A command that cannot succeed has a
-    /// response that says so.
-    fn apply(&mut self, command: Self::Command) -> Result<Self::Response, StoreError>;
+    /// A command that cannot succeed has a response that says so. An error is a fault of the disk,
+    /// and stops this member, like a panic. **If the command has caused it, all members stop**,
+    /// until they get a program that responds to it. So never use `?` on bad input.
+    fn apply(&mut self, command: Self::Command) -> Result<Self::Response, StoreError> {
+        let _ = command;
+        Err("the program implements neither `App::apply` nor `App::apply_in`".into())
+    }
+
+    /// [`apply`](Self::apply) with an index, a time and a seed. A member calls only this method,
+    /// whose default calls `apply`.
+    ///
+    /// ```
+    /// # use std::collections::BTreeMap;
+    /// # use std::time::{Duration, SystemTime};
+    /// # use quorate_raft::{App, Context, StoreError};
+    /// struct Tickets(BTreeMap<u64, SystemTime>);
+    ///
+    /// impl App for Tickets {
+    ///     type Command = ();
+    ///     type Response = u64;
+    ///
+    ///     fn apply_in(&mut self, (): (), context: &Context) -> Result<u64, StoreError> {
+    ///         self.0.retain(|_, end| *end > context.time());
+    ///         self.0.insert(context.seed(), context.time() + Duration::from_secs(60));
+    ///         Ok(context.seed())
+    ///     }
+    /// }
+    /// ```
+    fn apply_in(
+        &mut self,
+        command: Self::Command,
+        context: &Context,
+    ) -> Result<Self::Response, StoreError> {
+        let _ = context;
+        self.apply(command)
+    }
+
+    /// Refuses a bad command before it reaches the log: the write fails with
+    /// [`Error::Refused`](crate::Error::Refused) and this text. Both a client and its member check.
+    /// Commands that are in the log already are not checked again.
+    fn check(command: &Self::Command) -> Result<(), String> {
+        let _ = command;
+        Ok(())
+    }
+
+    /// Migrates the state from the version before `to`. It runs once for each version, on all
+    /// members at the entry at which the cluster reaches it. The rules of [`apply`](Self::apply)
+    /// hold, and streams of [changes](crate::Changes) end here.
+    ///
+    /// A new cluster runs it for each version from 2. One with a given first state begins at the
+    /// version that its founder announces. Never change a migration that a cluster has run.
+    fn upgrade(&mut self, to: u32) -> Result<(), StoreError> {
+        let _ = to;
+        HAS_NO_MIGRATION.set(true);
+        Ok(())
+    }
 
     /// Answers [`Client::read`](crate::Client::read), without the log. `None`, the default, refuses
     /// the command.
@@ -112,7 +194,7 @@ pub trait App: Sized + Send + 'static {
     /// it, for example after the writer has restarted: the call returns the first response. A
     /// writer sends its next command only after the answer to the last one. A lower number fails
     /// with [`Error::NumberUsed`](crate::Error::NumberUsed). So does the same number if the command
-    /// has other bytes, which a `HashMap` or a `HashSet` in it can cause.
+    /// has other bytes, which a fresh time or id, a `HashMap` or a `HashSet` in it can cause.
     ///
     /// The members remember the newest number of 16,384 writers for good, with responses of up to 4
     /// KiB. Further writers are refused. So give a writer the same id at each start.
@@ -177,7 +259,8 @@ pub struct Note<'a> {
 #[derive(Debug)]
 pub struct InMemory<A> {
     pub(crate) create: fn() -> A,
-    pub(crate) write: fn(&mut Vec<u8>, &A) -> Result<(), String>,
+    pub(crate) write: fn(Encoding, &mut Vec<u8>, &A) -> Result<(), String>,
+    pub(crate) hash: fn(&A) -> Result<u64, String>,
     pub(crate) read: fn(&[u8], Unknown) -> Result<A, String>,
 }
 
@@ -192,7 +275,8 @@ pub(crate) enum Unknown {
 impl<A: App + Default + Serialize + DeserializeOwned> Stored for A {
     const IN_MEMORY: Option<InMemory<Self>> = Some(InMemory {
         create: Self::default,
-        write: |out, state| codec::write(out, state),
+        write: codec::write_readable,
+        hash: codec::hash,
         read: |bytes, unknown| match unknown {
             Unknown::Skip => codec::read(bytes),
             Unknown::Refuse => codec::read_all(bytes, MAX_STATE_DEPTH),

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::fmt;
 use std::marker::PhantomData;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,6 +11,7 @@ use quorate_raft_node::Index;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use crate::answer::Outcome;
+use crate::client::Feed;
 use crate::entry::Command;
 use crate::{App, Error, codec};
 
@@ -20,10 +22,16 @@ const MAX_WAITING_BYTES: usize = 16 << 20;
 const CHANGE_BYTES: usize = 256;
 
 /// The commands that a member applies, in order and each once. From
-/// [`Member::changes`](crate::Member::changes).
+/// [`Member::changes`](crate::Member::changes) or [`Client::changes`](crate::Client::changes).
 pub struct Changes<A> {
-    waiting: mpsc::UnboundedReceiver<Waiting>,
+    source: Source,
     app: PhantomData<fn() -> A>,
+}
+
+enum Source {
+    Member(mpsc::UnboundedReceiver<Waiting>),
+    Client(AssertUnwindSafe<Feed>),
+    Ended,
 }
 
 /// A command that has run.
@@ -45,25 +53,38 @@ struct Waiting {
 }
 
 impl<A: App> Changes<A> {
+    pub(crate) const fn of(feed: Feed) -> Self {
+        Self {
+            source: Source::Client(AssertUnwindSafe(feed)),
+            app: PhantomData,
+        }
+    }
+
     /// Waits for the next command. The future can be dropped without a loss.
     ///
-    /// Returns `None` for good as soon as a command would be missing: 16 MiB of changes have
-    /// waited, the member has caught up from a snapshot, or it has stopped. Then call
-    /// [`Member::changes`](crate::Member::changes) again, and continue from the state that it
-    /// shows.
+    /// Returns `None` for good as soon as a change would be missing: too many have waited, a
+    /// [migration](App::upgrade) has run, the member has caught up from a snapshot or has stopped,
+    /// or the client has reached no member until its timeout. Then call `changes` again, and
+    /// continue from the state that it shows.
     pub async fn next(&mut self) -> Option<Change<A>> {
-        let waiting = self.waiting.recv().await?;
-        let read = || {
-            Some(Change {
-                index: waiting.index,
-                command: Command::read::<A>(&waiting.command).ok()?,
-                response: codec::read(&waiting.outcome.open().ok()?.ok()?).ok()?,
-            })
+        let next = match &mut self.source {
+            Source::Member(waiting) => waiting
+                .recv()
+                .await
+                .map(|it| (it.index, it.command, it.outcome)),
+            Source::Client(feed) => feed.next().await,
+            Source::Ended => None,
         };
-        let change = read();
+        let change = next.and_then(|(index, command, outcome)| {
+            Some(Change {
+                index,
+                command: Command::read::<A>(&command).ok()?,
+                response: codec::read(&outcome.open().ok()?.ok()?).ok()?,
+            })
+        });
         if change.is_none() {
-            // A change that cannot be decoded would be a gap in the stream, so the stream ends.
-            self.waiting = mpsc::unbounded_channel().1;
+            // A change that cannot be decoded would be a gap in the stream, too.
+            self.source = Source::Ended;
         }
         change
     }
@@ -108,7 +129,7 @@ impl Subscribers {
         let room = Arc::new(Semaphore::new(MAX_WAITING_BYTES));
         subscribers.push(Subscriber { waiting, room });
         Ok(Changes {
-            waiting: receiver,
+            source: Source::Member(receiver),
             app: PhantomData,
         })
     }

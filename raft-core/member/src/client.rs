@@ -1,29 +1,36 @@
 //! Calls a cluster from a process that is not a member.
 
+mod feed;
+
+use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::Instant;
 use quorate_raft_node::env::System;
-use quorate_raft_node::{ClusterId, GroupId};
+use quorate_raft_node::{ClusterId, GroupId, Index};
 use quorate_tcp::{CallError, TcpCalls};
 
+pub(crate) use self::feed::Feed;
 use crate::address::{cluster_number, host_and_port};
-use crate::answer::Answer;
+use crate::answer::{Answer, Outcome};
 use crate::calls::{Boxed, Link, Topic, is_too_new};
-use crate::entry::{Command, Entry};
+use crate::entry::{Command, Entry, Purpose};
 use crate::serve::{Ask, Reply};
 use crate::settings::{CLUSTER, TIMEOUT};
 use crate::writer::{Missed, Retries, Route, Writer, error_of, read_response};
-use crate::{App, Error, lock};
+use crate::{App, Changes, Error, lock};
 
 /// How often a client that is in use asks for the addresses of the members.
 const REFRESH: Duration = Duration::from_secs(10);
 /// The timeout of a request for the addresses. A member answers it from memory.
 const REFRESH_PATIENCE: Duration = Duration::from_secs(1);
+
+const OTHER_ANSWER: &str = "the member has sent another kind of answer";
 
 /// Calls a cluster from a process that is no member. Clones share their connections and their
 /// session.
@@ -51,6 +58,7 @@ const REFRESH_PATIENCE: Duration = Duration::from_secs(1);
 /// ```
 pub struct Client<A> {
     remote: Arc<Remote>,
+    timeout: Duration,
     app: PhantomData<fn() -> A>,
 }
 
@@ -66,7 +74,7 @@ pub struct ClientSettings {
     /// that answers. Each group has its own id, so [`Client::group`] ignores this.
     pub cluster_id: Option<ClusterId>,
     /// Required if the members use TLS. A certificate for the name `client.<domain>` allows
-    /// commands, but no changes of the members.
+    /// commands and [`Client::changes`], but no changes of the members.
     #[cfg(feature = "tls-no-provider")]
     pub tls: Option<crate::TlsOptions>,
     /// How long a call retries. The default is 30 s.
@@ -127,8 +135,17 @@ impl<A: App> Client<A> {
     /// session of its own, so keep it.
     pub fn group(&self, group: GroupId) -> Self {
         let mut link = self.remote.link.clone();
-        link.group = Some(group);
+        (link.group, link.timeout) = (Some(group), self.timeout);
         client(self.remote.named.clone(), link)
+    }
+
+    /// A clone whose calls give up after `timeout` instead of [`ClientSettings::timeout`].
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        Self {
+            timeout,
+            ..self.clone()
+        }
     }
 
     /// Runs a command exactly once, like [`Member::write`](crate::Member::write).
@@ -136,8 +153,8 @@ impl<A: App> Client<A> {
         &self,
         command: A::Command,
     ) -> impl Future<Output = Result<A::Response, Error>> + Send {
-        let command = Command::of::<A>(&command).map_err(Error::Refused);
-        async move { read_response(&self.remote.write(command?).await?) }
+        let command = Command::of::<A>(&command, Purpose::Write).map_err(Error::Refused);
+        async move { read_response(&self.remote.write(command?, self.timeout).await?) }
     }
 
     /// Lets [`App::query`] answer a command, without the log. It sees every write that has returned
@@ -146,8 +163,34 @@ impl<A: App> Client<A> {
         &self,
         command: A::Command,
     ) -> impl Future<Output = Result<A::Response, Error>> + Send {
-        let command = Command::of::<A>(&command).map_err(Error::Refused);
-        async move { read_response(&self.remote.read(command?).await?) }
+        let command = Command::of::<A>(&command, Purpose::Read).map_err(Error::Refused);
+        async move { read_response(&self.remote.read(command?, self.timeout).await?) }
+    }
+
+    /// Answers `query` like [`read`](Self::read), and follows all commands after that state.
+    ///
+    /// Each member keeps its newest 4 MiB of changes, so the stream continues on another member
+    /// if one fails. A member of a group keeps them only once a client has asked it. The
+    /// [stream ends](Changes::next) if no member has the next change, and after a recovery.
+    pub fn changes(
+        &self,
+        query: A::Command,
+    ) -> impl Future<Output = Result<(A::Response, Changes<A>), Error>> + Send {
+        let query = Command::of::<A>(&query, Purpose::Read).map_err(Error::Refused);
+        async move {
+            let begun = Feed::begin(&self.remote, self.timeout, None, Some(query?.bytes));
+            let (feed, answer) = begun.await?;
+            Ok((read_response(&response(answer)?)?, Changes::of(feed)))
+        }
+    }
+
+    /// Like [`changes`](Self::changes) without a query: follows the commands after a
+    /// [`Change::index`](crate::Change::index), or with `None`, from now on. Fails with
+    /// [`Error::Refused`] if no member has them any more. A recovery or a restore gives old
+    /// indexes to other commands.
+    pub async fn changes_after(&self, index: Option<Index>) -> Result<Changes<A>, Error> {
+        let (feed, _) = Feed::begin(&self.remote, self.timeout, index, None).await?;
+        Ok(Changes::of(feed))
     }
 }
 
@@ -159,6 +202,7 @@ pub fn client<A>(addresses: Vec<String>, link: Link) -> Client<A> {
         cluster: None,
         old_member: None,
         stranger: None,
+        refused_at: BTreeMap::new(),
     };
     let remote = Remote {
         link,
@@ -167,6 +211,7 @@ pub fn client<A>(addresses: Vec<String>, link: Link) -> Client<A> {
         writer: Writer::default(),
     };
     Client {
+        timeout: remote.link.timeout,
         remote: Arc::new(remote),
         app: PhantomData,
     }
@@ -189,38 +234,93 @@ struct Known {
     cluster: Option<u128>,
     /// The address in use, if its member cannot read a pin.
     old_member: Option<String>,
-    /// Describes the last member of another cluster, until a call succeeds.
+    /// Describes the last address that was passed over, until a call succeeds.
     stranger: Option<String>,
+    /// When an address has refused a call, if that was its last answer.
+    refused_at: BTreeMap<String, Instant>,
+}
+
+impl Known {
+    /// One stale address may lead to another cluster or program, so only a refusal by all is final.
+    fn refused(&mut self, address: &str, why: String, now: Instant) -> Missed {
+        self.refused_at.retain(|_, at| now.since(*at) < REFRESH);
+        self.refused_at.insert(address.to_owned(), now);
+        if self
+            .addresses
+            .iter()
+            .all(|it| self.refused_at.contains_key(it))
+        {
+            return Missed::Final(Error::Refused(why));
+        }
+        self.stranger = Some(why);
+        Missed::NotDone("an address has refused the call".to_owned())
+    }
+
+    fn leave(&mut self, address: &str) {
+        self.old_member = None;
+        // Concurrent calls fail together. Only the first failure switches to the next address.
+        if self.addresses[0] == address {
+            self.addresses.rotate_left(1);
+        }
+    }
+}
+
+fn response(answer: Option<Outcome>) -> Result<Bytes, Error> {
+    let outcome = answer.ok_or_else(|| Error::NotDone(OTHER_ANSWER.to_owned()))?;
+    outcome.open().map_err(Error::NotDone)?.map_err(error_of)
 }
 
 impl Remote {
-    fn write(&self, command: Command) -> Boxed<'_, Result<Bytes, Error>> {
-        Box::pin(self.writer.write(&self.link, self, command))
+    fn write(&self, command: Command, timeout: Duration) -> Boxed<'_, Result<Bytes, Error>> {
+        let retries = Retries::within(&self.link, timeout);
+        Box::pin(self.writer.write(retries, self, command))
     }
 
-    fn read(&self, command: Command) -> Boxed<'_, Result<Bytes, Error>> {
+    fn read(&self, command: Command, timeout: Duration) -> Boxed<'_, Result<Bytes, Error>> {
         let (since, command) = (command.since, command.bytes);
         Box::pin(async move {
-            let ask = &Ask::Read { since, command };
-            let mut retries = Retries::new(&self.link);
-            match retries.repeat(|patience| self.ask(ask, patience)).await? {
-                Answer::Settled(outcome) => {
-                    outcome.open().map_err(Error::NotDone)?.map_err(error_of)
-                }
-                other => Err(Error::NotDone(format!("the answer is {other:?}"))),
-            }
+            response(
+                match self.insist(&Ask::Read { since, command }, timeout).await? {
+                    Reply::Answer(Answer::Settled(outcome)) => Some(outcome),
+                    _ => None,
+                },
+            )
         })
     }
 
+    /// Repeats a request without an effect, until a member answers or each has had its chance.
+    async fn insist(&self, ask: &Ask, timeout: Duration) -> Result<Reply, Error> {
+        let unable = &AtomicUsize::new(1);
+        let attempt = |patience| async move {
+            match self.ask(ask, patience).await? {
+                Reply::Unable(why) => Err(
+                    if unable.fetch_add(1, Ordering::Relaxed) < lock(&self.known).addresses.len() {
+                        Missed::NotDone(why)
+                    } else {
+                        Missed::Final(Error::Refused(why))
+                    },
+                ),
+                reply => Ok(reply),
+            }
+        };
+        Retries::within(&self.link, timeout).repeat(attempt).await
+    }
+
     /// Asks the member in use. After a failure, the next call asks another one.
-    async fn ask(&self, ask: &Ask, patience: Duration) -> Result<Answer, Missed> {
+    async fn ask(&self, ask: &Ask, patience: Duration) -> Result<Reply, Missed> {
         let address = lock(&self.known).addresses[0].clone();
         self.refresh(&address, patience).await;
         let reply = self.call(&address, ask, patience).await;
         let mut known = lock(&self.known);
         let stranger = known.stranger.take();
+        known.refused_at.remove(&address);
         let mut missed = match reply {
-            Ok(Reply::Answer(answer)) => return Ok(answer),
+            Ok(reply @ (Reply::Answer(_) | Reply::Changes(..))) => return Ok(reply),
+            Ok(reply @ Reply::Unable(_)) => {
+                known.leave(&address);
+                return Ok(reply);
+            }
+            Ok(Reply::Refused(why)) => Missed::Final(Error::Refused(why)),
             Ok(Reply::OtherCluster(theirs)) => {
                 let [theirs, ours] = [theirs, known.cluster.unwrap_or(0)].map(ClusterId);
                 known.stranger = Some(format!(
@@ -232,7 +332,7 @@ impl Remote {
             Ok(Reply::TooOld(member)) => Missed::Final(Error::NeedsUpgrade(vec![member])),
             Ok(_) => Missed::Unknown(format!("{address} sent another answer")),
             Err(CallError::NotSent(why)) => Missed::NotDone(why),
-            Err(CallError::Refused(why)) => Missed::Final(Error::Refused(why)),
+            Err(CallError::Refused(why)) => known.refused(&address, why, self.link.env.now()),
             Err(error) => Missed::Unknown(error.to_string()),
         };
         // The caller sees only the last failure, which may be that of another address.
@@ -242,12 +342,7 @@ impl Remote {
         {
             *why = format!("{why}; {stranger}");
         }
-        known.old_member = None;
-        let addresses = &mut known.addresses;
-        // Concurrent calls fail together. Only the first failure switches to the next address.
-        if addresses[0] == address {
-            addresses.rotate_left(1);
-        }
+        known.leave(&address);
         Err(missed)
     }
 
@@ -262,13 +357,19 @@ impl Remote {
             }
             (known.cluster, known.old_member.as_deref() == Some(address))
         };
+        // A member of 0.1.0 refuses a command in the same way as a connection.
+        let send_old = async || match send(ask).await {
+            Err(error) if is_too_new(&error) => Ok(Reply::Unable(error.to_string())),
+            Err(CallError::Refused(why)) => Ok(Reply::Refused(why)),
+            reply => reply,
+        };
         if is_old {
-            return send(ask).await;
+            return send_old().await;
         }
         match send(&Ask::Pinned(pin, Box::new(ask.clone()))).await {
             Err(error) if is_too_new(&error) => {
                 lock(&self.known).old_member = Some(address.to_owned());
-                send(ask).await
+                send_old().await
             }
             Ok(Reply::Pinned(theirs, answer)) => {
                 let ours = &mut lock(&self.known).cluster;
@@ -324,7 +425,10 @@ impl Route for Remote {
             },
             _ => unreachable!("only a leader proposes {entry:?}"),
         };
-        self.ask(&ask, patience).await
+        match self.ask(&ask, patience).await? {
+            Reply::Answer(answer) => Ok(answer),
+            _ => Err(Missed::Unknown(OTHER_ANSWER.to_owned())),
+        }
     }
 }
 
@@ -332,6 +436,7 @@ impl<A> Clone for Client<A> {
     fn clone(&self) -> Self {
         Self {
             remote: Arc::clone(&self.remote),
+            timeout: self.timeout,
             app: PhantomData,
         }
     }

@@ -1,5 +1,6 @@
-//! The control state: sessions, numbered writers, the cluster's version and the fencing token. It
-//! is replicated beside the application's state, and decides which commands reach the application.
+//! The control state: sessions, numbered writers, the cluster's version, format and time, and the
+//! fencing token. It is replicated beside the application's state, and decides which commands
+//! reach the application.
 //!
 //! The sessions are those of Ongaro, "Consensus: bridging theory and practice", 2014, section 6.3.
 //! The control state depends only on the entries, so a change of its rules or constants needs a new
@@ -7,7 +8,9 @@
 
 mod restore;
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_idempotency::{
@@ -17,7 +20,10 @@ use quorate_raft_node::{NodeId, StoreError};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::answer::{Answer, Failure, Outcome};
+use crate::codec::Encoding;
+use crate::context::Time;
 use crate::entry::{Command, Entry, Numbered, SessionLimits, Ticket};
+use crate::format::Format;
 
 /// How far a sequence number may be ahead of the first open one of its session.
 pub(crate) const WINDOW: u64 = 4_096;
@@ -37,6 +43,15 @@ pub(crate) struct ControlState {
     announced: Vec<(NodeId, u32)>,
     /// The fencing token of the newest leader.
     token: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    format_2: Option<Format2>,
+}
+
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
+struct Format2 {
+    /// That of responses and of a state in memory.
+    encoding: Encoding,
+    time: Time,
 }
 
 /// The newest numbered command of a writer.
@@ -56,12 +71,40 @@ impl ControlState {
             version: 1,
             announced: Vec::new(),
             token: 0,
+            format_2: None,
         }
     }
 
-    /// Marks a first state that a program of this version has made.
-    pub(crate) const fn found(&mut self, version: u32) {
+    /// Marks the first state of a new cluster, which a program of this version has made.
+    pub(crate) fn found(&mut self, version: u32) {
         self.version = version;
+        self.format_2.get_or_insert_default().encoding = Encoding::Second;
+    }
+
+    pub(crate) const fn found_in_format_1(&mut self, version: u32) {
+        self.version = version;
+    }
+
+    pub(crate) fn format(&self) -> Format {
+        match self.format_2 {
+            None if self.token == 0 && self.keys.is_empty() => Format::Unset,
+            None => Format::Released,
+            Some(rules) if rules.encoding == Encoding::First => Format::Timed,
+            Some(_) => Format::Exact,
+        }
+    }
+
+    /// The first byte of snapshots and notes.
+    pub(crate) fn format_number(&self) -> u8 {
+        1 + u8::from(self.format_2.is_some())
+    }
+
+    pub(crate) fn encoding(&self) -> Encoding {
+        self.format_2.unwrap_or_default().encoding
+    }
+
+    pub(crate) const fn token(&self) -> u64 {
+        self.token
     }
 
     pub(crate) const fn version(&self) -> u32 {
@@ -72,11 +115,11 @@ impl ControlState {
         self.keys.len()
     }
 
-    /// Calls `run` if the entry has a command that must run.
+    /// If the entry has a command that must run, calls `run` with it, the time and its session's key.
     pub(crate) fn apply(
         &mut self,
         entry: &Entry,
-        run: impl FnOnce(&Bytes) -> Result<Outcome, StoreError>,
+        run: impl FnOnce(&Bytes, u64, u64) -> Result<Outcome, StoreError>,
     ) -> Result<Answer, StoreError> {
         match entry {
             Entry::Open { key } => return Ok(self.open(*key)),
@@ -101,14 +144,26 @@ impl ControlState {
                     self.announced.clone_from(announced);
                 }
             }
+            Entry::Format {
+                encoding, stamp, ..
+            } => {
+                let rules = self.format_2.get_or_insert_default();
+                rules.encoding = rules.encoding.max(*encoding);
+                rules.time.advance(*stamp);
+            }
         }
         Ok(Answer::Number(0))
     }
 
-    /// At the limit, the oldest session ends. Its caller opens another one, so short-lived clients
-    /// cannot lock anybody out.
+    /// At the limit, other sessions end. Their callers open new ones, so short-lived clients cannot
+    /// lock anybody out. In format 1, the oldest one ends.
     fn open(&mut self, key: u64) -> Answer {
-        let now = self.sessions.now();
+        let mut now = self.sessions.now();
+        if self.format_2.is_some() {
+            self.close_idlest();
+            // So the deadlines show which sessions have written since this one began.
+            now = now.saturating_add(Duration::from_nanos(1));
+        }
         while self.sessions.len() >= self.sessions.limits().sessions
             && let Some((oldest, _)) = self.keys.pop_first()
         {
@@ -121,6 +176,21 @@ impl ControlState {
         Answer::Number(id)
     }
 
+    /// Makes room for a session, and for a 64th of the limit, so that one sort serves many.
+    fn close_idlest(&mut self) {
+        let (sessions, keys) = (&mut self.sessions, &mut self.keys);
+        let limit = sessions.limits().sessions;
+        let Some(excess) = sessions.len().checked_sub(limit) else {
+            return;
+        };
+        let mut ids = Vec::from_iter(keys.keys().copied());
+        ids.sort_by_cached_key(|id| (sessions.deadline(SessionId(*id)), Reverse(*id)));
+        for id in ids.into_iter().take((excess + 1 + limit / 64) as usize) {
+            keys.remove(&id);
+            let _ = sessions.close(sessions.now(), SessionId(id));
+        }
+    }
+
     /// Applies one attempt of a write.
     ///
     /// Invariant: a command runs at most once for each ticket, however many attempts are in the log
@@ -130,13 +200,23 @@ impl ControlState {
         &mut self,
         ticket: &Ticket,
         command: &Command,
-        run: impl FnOnce(&Bytes) -> Result<Outcome, StoreError>,
+        run: impl FnOnce(&Bytes, u64, u64) -> Result<Outcome, StoreError>,
     ) -> Result<Answer, StoreError> {
         // Without its session, nothing shows whether the command has run, so it must not run. The
         // key catches a session id that was reused after a recovery.
         if self.keys.get(&ticket.session.id) != Some(&ticket.session.key) {
             return Ok(Answer::NoSession);
         }
+        match (&mut self.format_2, command.stamp) {
+            (Some(rules), Some(stamp)) => rules.time.advance(stamp),
+            // Its member has not seen the new format yet. The time may be hours old.
+            (Some(_), None) => return Ok(Answer::Busy),
+            (None, _) => {}
+        }
+        let (time, key) = (
+            self.format_2.unwrap_or_default().time.now,
+            ticket.session.key,
+        );
         let (now, session) = (self.sessions.now(), SessionId(ticket.session.id));
         let request = SessionRequest {
             session,
@@ -152,7 +232,7 @@ impl ControlState {
                 // was told that the command never will.
                 let outcome = match self.settled(command) {
                     Some(outcome) => outcome,
-                    None => self.remember(command.numbered, run(&command.bytes)?),
+                    None => self.remember(command.numbered, run(&command.bytes, time, key)?),
                 };
                 let kept = outcome.0.clone();
                 self.sessions

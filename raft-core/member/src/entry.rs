@@ -10,7 +10,11 @@
 //! 2 lead      lowest token, maximum of sessions, their idle time in ms
 //! 3 tick      elapsed ms
 //! 4 versions  (member, version) up to the end
+//! 5 format    encoding (1 or 2), stamp u64, a first state or nothing
+//! 6 stamped   stamp u64, then as a write
 //! ```
+//!
+//! 0.1.0 reads the kinds up to 4. A stamp is a time in µs since 1970.
 
 use std::time::Duration;
 
@@ -20,6 +24,7 @@ use quorate_idempotency::Fingerprint;
 use quorate_raft_node::NodeId;
 use serde::{Deserialize, Serialize};
 
+use crate::codec::Encoding;
 use crate::{App, codec};
 
 const FORMAT: u8 = 1;
@@ -47,6 +52,13 @@ pub(crate) enum Entry {
     },
     /// The version that each member has announced to the leader, or 0.
     Versions(Vec<(NodeId, u32)>),
+    /// Begins [format 2](crate::format), or raises its encoding.
+    Format {
+        encoding: Encoding,
+        stamp: u64,
+        /// The leader's `App::VERSION` as a `u32` and its first state, or nothing.
+        first: Bytes,
+    },
 }
 
 /// A session. Its id can repeat after a recovery or in another cluster, but its random key does
@@ -74,7 +86,15 @@ pub(crate) struct Command {
     /// The token of the leader's task that wrote the command.
     pub(crate) token: Option<u64>,
     pub(crate) numbered: Option<Numbered>,
+    /// Only an entry from the log has one. Each attempt is [encoded](Entry::encode_at) with its own.
+    pub(crate) stamp: Option<u64>,
     pub(crate) bytes: Bytes,
+}
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Purpose {
+    Write,
+    Read,
 }
 
 /// From [`App::number`].
@@ -88,7 +108,7 @@ pub(crate) struct Numbered {
 /// The limits of sessions that the simulator makes small.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct SessionLimits {
-    /// A further session closes the oldest one.
+    /// A further session closes another one.
     pub sessions: u64,
     /// A session ends after this time without a write.
     pub idle: Duration,
@@ -105,21 +125,45 @@ impl Default for SessionLimits {
 
 impl Command {
     /// Encodes a command, and reads it back: an unreadable one would stop every member.
-    pub(crate) fn of<A: App>(command: &A::Command) -> Result<Self, String> {
-        let mut bytes = Vec::with_capacity(64);
-        codec::write(&mut bytes, command)
-            .map_err(|error| format!("cannot encode the command: {error}"))?;
-        Self::check::<A>(codec::freeze(bytes))
+    ///
+    /// The first encoding is used whenever it keeps the value. So the fingerprint of a command does
+    /// not depend on the release of its caller, or on the encoding of the cluster.
+    pub(crate) fn of<A: App>(command: &A::Command, purpose: Purpose) -> Result<Self, String> {
+        let write = |encoding| codec::write_checked(encoding, command, MAX_COMMAND_DEPTH);
+        let (bytes, command) = write(Encoding::First)
+            .or_else(|_| write(Encoding::Second))
+            .map_err(|error| format!("cannot keep the command: {error}"))?;
+        Self::checked::<A>(codec::freeze(bytes), &command, purpose)
     }
 
-    pub(crate) fn check<A: App>(bytes: Bytes) -> Result<Self, String> {
+    pub(crate) fn check<A: App>(bytes: Bytes, purpose: Purpose) -> Result<Self, String> {
         let command = Self::read::<A>(&bytes)?;
-        let numbered = A::number(&command).map(|(writer, number)| Numbered {
+        Self::checked::<A>(bytes, &command, purpose)
+    }
+
+    /// Why the first encoding cannot keep a command.
+    pub(crate) fn loss<A: App>(bytes: &[u8]) -> String {
+        let write = |command| codec::write_checked(Encoding::First, &command, MAX_COMMAND_DEPTH);
+        Self::read::<A>(bytes)
+            .and_then(write)
+            .err()
+            .unwrap_or_default()
+    }
+
+    fn checked<A: App>(
+        bytes: Bytes,
+        command: &A::Command,
+        purpose: Purpose,
+    ) -> Result<Self, String> {
+        if purpose == Purpose::Write {
+            A::check(command)?;
+        }
+        let numbered = A::number(command).map(|(writer, number)| Numbered {
             writer,
             number,
             fingerprint: Fingerprint::of([("command", &bytes[..])]).0,
         });
-        let since = A::since(&command);
+        let since = A::since(command);
         if since > A::VERSION {
             return Err(format!(
                 "`App::since` is {since} for the command, but `App::VERSION` is {}. Raise it",
@@ -130,6 +174,7 @@ impl Command {
             since,
             token: None,
             numbered,
+            stamp: None,
             bytes,
         })
     }
@@ -142,7 +187,11 @@ impl Command {
 
 impl Entry {
     pub(crate) fn encode(&self) -> Bytes {
-        let mut out = Vec::with_capacity(32 + self.command_bytes());
+        self.encode_at(None)
+    }
+
+    pub(crate) fn encode_at(&self, stamp: Option<u64>) -> Bytes {
+        let mut out = Vec::with_capacity(40 + self.command_bytes());
         let put = |out: &mut Vec<u8>, numbers: &[u64]| {
             numbers.iter().for_each(|number| put_varint(*number, out));
         };
@@ -153,7 +202,12 @@ impl Entry {
                 out.extend(key.to_le_bytes());
             }
             Self::Write(ticket, command) => {
-                out.extend([FORMAT, 1]);
+                if let Some(stamp) = stamp.or(command.stamp) {
+                    out.extend([FORMAT, 6]);
+                    out.extend(stamp.to_le_bytes());
+                } else {
+                    out.extend([FORMAT, 1]);
+                }
                 put(&mut out, &[ticket.session.id]);
                 out.extend(ticket.session.key.to_le_bytes());
                 put(&mut out, &[ticket.sequence, ticket.first_open]);
@@ -182,6 +236,15 @@ impl Entry {
                     put(&mut out, &[member.0, (*version).into()]);
                 }
             }
+            Self::Format {
+                encoding,
+                stamp,
+                first,
+            } => {
+                out.extend([FORMAT, 5, 1 + u8::from(*encoding == Encoding::Second)]);
+                out.extend(stamp.to_le_bytes());
+                out.extend_from_slice(first);
+            }
         }
         codec::freeze(out)
     }
@@ -194,7 +257,8 @@ impl Entry {
             [FORMAT, 0] => Self::Open {
                 key: reader.u64().ok()?,
             },
-            [FORMAT, 1] => {
+            [FORMAT, kind @ (1 | 6)] => {
+                let stamp = (kind == 6).then(|| reader.u64()).transpose().ok()?;
                 let ticket = Ticket {
                     session: Session {
                         id: number(reader)?,
@@ -215,6 +279,7 @@ impl Entry {
                         }),
                         _ => return None,
                     },
+                    stamp,
                     bytes: bytes.slice(reader.position()..),
                 };
                 return Some(Self::Write(ticket, command));
@@ -235,6 +300,17 @@ impl Entry {
                     versions.push((NodeId(number(reader)?), number(reader)?.try_into().ok()?));
                 }
                 Self::Versions(versions)
+            }
+            [FORMAT, 5] => {
+                return Some(Self::Format {
+                    encoding: match reader.u8().ok()? {
+                        1 => Encoding::First,
+                        2 => Encoding::Second,
+                        _ => return None,
+                    },
+                    stamp: reader.u64().ok()?,
+                    first: bytes.slice(reader.position()..),
+                });
             }
             _ => return None,
         };

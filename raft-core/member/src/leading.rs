@@ -1,22 +1,29 @@
-//! What a member does while it leads: it gets a fencing token, advances the time of the sessions,
-//! and records the members' versions.
+//! What a member does while it leads: it settles the first state, gets a fencing token, advances
+//! the time of the sessions, and records the members' versions.
 
-use std::future::pending;
+use std::future::{pending, poll_fn};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::Poll;
 use std::time::Duration;
 
-use quorate_raft_node::{NodeStatus, ReadLevel, Role, Term};
-use tokio::sync::{oneshot, watch};
+use quorate_raft_node::{NodeStatus, ProposeFailed, ReadLevel, Role, Term};
+use tokio::sync::watch;
 
 use crate::answer::Answer;
 use crate::any_node::on_node;
 use crate::calls::Boxed;
+use crate::codec::Encoding;
 use crate::entry::{Entry, SessionLimits};
+use crate::format::Format;
 use crate::local::Local;
+use crate::writer::Missed;
 
 /// The pause before a leader repeats an entry that was refused.
 const PAUSE: Duration = Duration::from_millis(50);
+/// The pause before a task that has panicked starts again.
+const RESTART_PAUSE: Duration = Duration::from_secs(1);
 /// The number of ticks in the idle time of a session.
 const TICKS: u32 = 8;
 
@@ -26,7 +33,7 @@ struct Leader<'a> {
 }
 
 /// Never returns.
-pub(crate) async fn lead(local: &Local, version: u32, limits: SessionLimits) {
+pub(crate) async fn lead(local: &Local, limits: SessionLimits) {
     let mut status = on_node!(&local.node, |node| node.subscribe());
     let led = |status: &NodeStatus| (status.raft.role == Role::Leader).then_some(status.raft.term);
     loop {
@@ -41,7 +48,7 @@ pub(crate) async fn lead(local: &Local, version: u32, limits: SessionLimits) {
             ended = async { status.wait_for(|status| led(status) != Some(term)).await.map(drop) } => if ended.is_err() {
                 return pending().await;
             },
-            () = leader.serve(version, limits) => {}
+            () = leader.serve(limits) => {}
         }
         local.token.send_replace(None);
     }
@@ -49,18 +56,54 @@ pub(crate) async fn lead(local: &Local, version: u32, limits: SessionLimits) {
 
 impl Leader<'_> {
     /// Never returns.
-    async fn serve(&self, version: u32, limits: SessionLimits) {
+    async fn serve(&self, limits: SessionLimits) {
+        // A group gets its first state and its format when it is created.
+        if self.local.link.group.is_none() {
+            Box::pin(self.found()).await;
+        }
         // A recovery can lose the newest markers, so tokens also follow the calendar.
-        let floor = self.local.link.env.wall().as_nanos() / 1_000;
+        let floor = self.local.link.micros();
         // The marker follows all entries of earlier leaders. So the state is current when the
         // marker has been applied.
-        if let Answer::Number(token) = self.commit(&Entry::Lead { floor, limits }).await {
+        if let Some(Answer::Number(token)) = self.commit(&Entry::Lead { floor, limits }).await {
             self.local.token.send_replace(Some(token));
         }
         tokio::join!(
             self.tick(limits.idle / TICKS),
-            self.record_versions(version)
+            self.record_versions(self.local.announced_version())
         );
+    }
+
+    /// Gives a new cluster format 2 and this member's first state, unless a founder runs 0.1.0.
+    async fn found(&self) {
+        let mut obstacle: Option<String> = None;
+        while !self.local.knows(Format::Released) {
+            let first = self.local.read_once(ReadLevel::Linearizable, |replica, _| {
+                (replica.control.format() == Format::Unset).then(|| replica.as_first())
+            });
+            match first.await {
+                Ok(None) => return,
+                Ok(Some(first)) => {
+                    obstacle = obstacle.or_else(|| first.clone().err());
+                    let first = first.ok().filter(|_| obstacle.is_none());
+                    let first = Some(first.unwrap_or_default());
+                    match self.local.format_entry(Encoding::Second, first).await {
+                        Ok(entry) if self.commit(&entry).await.is_some() => break,
+                        Ok(_) => obstacle = Some("it is larger than a command".to_owned()),
+                        Err(Missed::Final(_)) => return,
+                        Err(_) => {}
+                    }
+                }
+                Err(_) => {}
+            }
+            self.local.link.env.sleep(PAUSE).await;
+        }
+        if let Some(why) = obstacle {
+            tracing::warn!(
+                why,
+                "cannot share the first state, so each member begins with its own `Default`. See `Member::found`"
+            );
+        }
     }
 
     /// Only a monotonic clock advances the time, so a wrong calendar ends no session.
@@ -79,10 +122,7 @@ impl Leader<'_> {
     /// Puts the versions into the log whenever they change, unless the cluster has reached the
     /// highest one.
     async fn record_versions(&self, own: u32) {
-        let reached = self
-            .local
-            .read_once(ReadLevel::Local, |replica, _| replica.control.version());
-        let reached = reached.await.unwrap_or(0);
+        let reached = self.reached().await;
         let needed = &self.local.roster.needed_version;
         needed.fetch_max(reached, Ordering::Relaxed);
         let mut status = on_node!(&self.local.node, |node| node.subscribe());
@@ -96,33 +136,67 @@ impl Leader<'_> {
                 let members = status.raft.membership.members().iter();
                 Vec::from_iter(members.map(|id| version(*id).map_or((*id, 0), |told| *told)))
             };
-            if versions != recorded && versions.iter().any(|(_, version)| *version > reached) {
-                self.commit(&Entry::Versions(versions.clone())).await;
-                let lowest = versions.iter().map(|(_, version)| *version).min();
-                needed.fetch_max(lowest.unwrap_or(0), Ordering::Relaxed);
-                recorded = versions;
-            } else if status.changed().await.is_err() {
-                return pending().await;
+            if versions == recorded {
+                if status.changed().await.is_err() {
+                    return pending().await;
+                }
+                continue;
             }
+            let lowest = versions
+                .iter()
+                .map(|(_, version)| *version)
+                .min()
+                .unwrap_or(0);
+            // The old program cannot return after this version, and the new one may need format 2.
+            if lowest > self.reached().await && !self.local.knows(Format::Timed) {
+                match Box::pin(self.local.format_entry(Encoding::First, None)).await {
+                    Ok(entry) => drop(self.commit(&entry).await),
+                    Err(Missed::Final(_)) => {}
+                    Err(_) => {
+                        self.local.link.env.sleep(4 * PAUSE).await;
+                        continue;
+                    }
+                }
+            }
+            if versions.iter().any(|(_, version)| *version > reached) {
+                self.commit(&Entry::Versions(versions.clone())).await;
+                needed.fetch_max(lowest, Ordering::Relaxed);
+            }
+            recorded = versions;
         }
     }
 
-    /// Retries until the term ends, and with it this future.
-    async fn commit(&self, entry: &Entry) -> Answer {
+    /// The version of the cluster. Also learns its format.
+    async fn reached(&self) -> u32 {
+        loop {
+            let read = self.local.read_once(ReadLevel::Local, |replica, _| {
+                (replica.control.version(), replica.control.format())
+            });
+            if let Ok((version, format)) = read.await {
+                self.local.note_format(format);
+                return version;
+            }
+            self.local.link.env.sleep(PAUSE).await;
+        }
+    }
+
+    /// Retries until the term ends, and with it this future. `None` if the entry is too large.
+    async fn commit(&self, entry: &Entry) -> Option<Answer> {
         loop {
             let bytes = entry.encode();
             match on_node!(&self.local.node, |node| node
                 .propose_in_term(self.term, bytes)
                 .await)
             {
-                Ok(applied) => return applied.response,
+                Ok(applied) => return Some(applied.response),
+                Err(ProposeFailed::TooLarge { .. }) => return None,
                 Err(_) => self.local.link.env.sleep(PAUSE).await,
             }
         }
     }
 }
 
-/// Runs `task` once for each token, and drops it when the token ends.
+/// Runs `task` for each token until it returns without a panic, and drops it when the token ends.
 pub(crate) async fn while_leading(
     local: Arc<Local>,
     mut task: Box<dyn FnMut(u64) -> Boxed<'static, ()> + Send>,
@@ -135,19 +209,39 @@ pub(crate) async fn while_leading(
             return;
         };
         last = Some(token);
-        // In a task of its own, a panic ends only the run of this term.
-        let (running, ended) = oneshot::channel::<()>();
-        let (run, term) = (task(token), end_of(token, tokens.clone()));
-        local.spawn(Box::pin(async move {
-            let _running = running;
-            tokio::select! {
-                biased;
-                () = term => {}
-                () = run => {}
+        let runs = async {
+            while let Err(panic) = caught(Box::pin(async { task(token).await })).await {
+                let (id, group) = (local.roster.id().0, local.link.group.map(|group| group.0));
+                tracing::error!(
+                    id,
+                    group,
+                    panic,
+                    "the leader's task has panicked, and starts again in 1 s"
+                );
+                local.link.env.sleep(RESTART_PAUSE).await;
             }
-        }));
-        let _ = ended.await;
+        };
+        tokio::select! {
+            biased;
+            () = end_of(token, tokens.clone()) => {}
+            () = runs => {}
+        }
     }
+}
+
+/// Turns a panic into its text.
+pub(crate) async fn caught<T>(mut work: Boxed<'_, T>) -> Result<T, String> {
+    poll_fn(
+        |context| match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(context))) {
+            Ok(polled) => polled.map(Ok),
+            Err(panic) => {
+                let text = panic.downcast_ref::<String>().map(String::as_str);
+                let text = text.or_else(|| panic.downcast_ref().copied());
+                Poll::Ready(Err(text.unwrap_or("no text").to_owned()))
+            }
+        },
+    )
+    .await
 }
 
 async fn end_of(token: u64, mut tokens: watch::Receiver<Option<u64>>) {

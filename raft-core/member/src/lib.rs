@@ -98,6 +98,7 @@
 )]
 
 mod address;
+mod agreement;
 mod alone;
 mod answer;
 mod any_node;
@@ -107,13 +108,16 @@ mod calls;
 mod changes;
 mod client;
 mod codec;
+mod context;
 mod control;
 mod discovery;
 mod entry;
 mod error;
+mod format;
 #[cfg(feature = "metrics")]
 mod gauges;
 mod groups;
+mod history;
 mod leading;
 mod local;
 mod member;
@@ -124,6 +128,7 @@ mod roster;
 mod serve;
 mod settings;
 mod start;
+mod survey;
 mod tcp;
 #[cfg(test)]
 mod tests;
@@ -135,6 +140,7 @@ pub use app::{App, Note, Stored};
 pub use backup::*;
 pub use changes::{Change, Changes};
 pub use client::{Client, ClientSettings};
+pub use context::Context;
 pub use error::Error;
 pub use groups::Groups;
 pub use member::Member;

@@ -4,22 +4,47 @@
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_raft_node::{NodeId, ProposeFailed, ReadAt, ReadFailed, ReadLevel};
+use quorate_raft_node::{
+    Applied, Membership, NodeId, ProposeFailed, ReadAt, ReadFailed, ReadLevel,
+};
 use tokio::sync::watch;
 
-use crate::answer::{Answer, Failure};
+use crate::answer::{Answer, Failure, Outcome};
 use crate::any_node::{AnyNode, on_node};
 use crate::calls::{Boxed, Link};
-use crate::entry::{Command, Entry, MAX_HEAD_BYTES};
+use crate::codec::Encoding;
+use crate::entry::{Command, Entry, MAX_HEAD_BYTES, Purpose};
+use crate::format::Format;
 use crate::replica::Replica;
+use crate::survey::Calendar;
 use crate::writer::{Missed, Retries, Route, Writer};
-use crate::{Error, Roster, Settings};
+use crate::{App, Error, Roster, Settings};
+
+/// What a member needs from the types of its application, outside of the state.
+pub(crate) struct Program {
+    pub(crate) version: u32,
+    pub(crate) check: fn(Bytes, Purpose) -> Result<Command, String>,
+    pub(crate) in_first_encoding: fn(Outcome) -> Outcome,
+    loss: fn(&[u8]) -> String,
+}
+
+impl Program {
+    pub(crate) fn of<A: App>() -> Self {
+        Self {
+            version: A::VERSION.max(1),
+            check: Command::check::<A>,
+            in_first_encoding: Outcome::in_first_encoding::<A>,
+            loss: Command::loss::<A>,
+        }
+    }
+}
 
 pub(crate) struct Local {
+    pub(crate) program: Program,
     pub(crate) node: AnyNode,
     pub(crate) roster: Roster,
     pub(crate) link: Link,
@@ -27,12 +52,16 @@ pub(crate) struct Local {
     pub(crate) settings: Arc<Settings>,
     /// The fencing token, while this member leads.
     pub(crate) token: watch::Sender<Option<u64>>,
+    /// The newest [`Format`] that this member has read from its state.
+    pub(crate) format: AtomicU8,
+    calendar: Calendar,
     writer: Writer,
     has_caught_up: AtomicBool,
 }
 
 impl Local {
     pub(crate) fn new(
+        program: Program,
         node: AnyNode,
         link: Link,
         settings: Arc<Settings>,
@@ -44,6 +73,9 @@ impl Local {
             link,
             settings,
             token: watch::Sender::new(None),
+            program,
+            format: AtomicU8::new(Format::Unset as u8),
+            calendar: Calendar::default(),
             writer: Writer::default(),
             has_caught_up: AtomicBool::new(false),
         }
@@ -69,11 +101,32 @@ impl Local {
         }
     }
 
+    /// The members, and their addresses. A new cluster has not recorded those of its founders.
+    pub(crate) fn members(&self) -> (Membership, BTreeMap<NodeId, String>) {
+        let members = self.roster.status().raft.membership;
+        let place = |id: &NodeId| {
+            let recorded = members.contact(*id).map(|contact| &contact.address);
+            let recorded = recorded.filter(|address| !address.is_empty());
+            Some((
+                *id,
+                recorded.or_else(|| self.settings.founders.get(id))?.clone(),
+            ))
+        };
+        let places = members.members().iter().filter_map(place).collect();
+        (members, places)
+    }
+
+    pub(crate) fn announced_version(&self) -> u32 {
+        self.settings.held(self.program.version)
+    }
+
     pub(crate) fn write(
         &self,
         command: Command,
+        timeout: Duration,
     ) -> impl Future<Output = Result<Bytes, Error>> + Send {
-        self.writer.write(&self.link, self, command)
+        self.writer
+            .write(Retries::within(&self.link, timeout), self, command)
     }
 
     /// Retries until the timeout. `view` runs again if a majority does not confirm its first run.
@@ -81,15 +134,18 @@ impl Local {
         &self,
         level: ReadLevel,
         view: impl Fn(&Replica, ReadAt) -> R + Send + Sync + 'static,
+        timeout: Duration,
     ) -> Result<R, Error> {
+        let mut retries = Retries::within(&self.link, timeout);
         if level == ReadLevel::Local {
-            self.catch_up().await?;
+            self.catch_up(timeout).await?;
         }
         let view = Arc::new(view);
         let attempt = |patience| self.attempt_read(level, Arc::clone(&view), patience);
-        Retries::new(&self.link).repeat(attempt).await
+        retries.repeat(attempt).await
     }
 
+    /// Fails until the first leader has settled the first state.
     pub(crate) async fn attempt_read<R: Send + 'static>(
         &self,
         mut level: ReadLevel,
@@ -98,9 +154,11 @@ impl Local {
     ) -> Result<R, Missed> {
         loop {
             let view = Arc::clone(&view);
-            let read = self.read_once(level, move |replica, at| view(replica, at));
+            let read = self.read_once(level, move |replica, at| {
+                (replica.control.format() != Format::Unset).then(|| view(replica, at))
+            });
             match self.link.env.timeout(patience, read).await {
-                Ok(Ok(value)) => return Ok(value),
+                Ok(Ok(value)) => return value.ok_or_else(|| Missed::NotDone(self.no_leader())),
                 Ok(Err(ReadFailed::NotLeader { .. })) if level != ReadLevel::Anywhere => {
                     level = ReadLevel::Anywhere;
                 }
@@ -134,18 +192,20 @@ impl Local {
 
     /// After a start, the state is that of the last snapshot or sync. Waits until it has been
     /// current once.
-    pub(crate) fn catch_up(&self) -> Boxed<'_, Result<(), Error>> {
-        Box::pin(async {
+    pub(crate) fn catch_up(&self, timeout: Duration) -> Boxed<'_, Result<(), Error>> {
+        Box::pin(async move {
             if self.has_caught_up.load(Ordering::Relaxed) {
                 return Ok(());
             }
-            let staleness = self.read_once(ReadLevel::Local, |_, at| at.staleness);
-            if !matches!(staleness.await, Ok(Some(_))) {
-                let view = Arc::new(|_: &Replica, _| ());
-                let read =
-                    |patience| self.attempt_read(ReadLevel::Anywhere, view.clone(), patience);
-                Retries::new(&self.link).repeat(read).await?;
-            }
+            let view = &Arc::new(|_: &Replica, at: ReadAt| at.staleness);
+            let attempt = |patience| async move {
+                let read = |level| self.attempt_read(level, Arc::clone(view), patience);
+                if read(ReadLevel::Local).await?.is_none() {
+                    read(ReadLevel::Anywhere).await?;
+                }
+                Ok(())
+            };
+            Retries::within(&self.link, timeout).repeat(attempt).await?;
             self.has_caught_up.store(true, Ordering::Relaxed);
             Ok(())
         })
@@ -161,26 +221,46 @@ impl Local {
         )
     }
 
-    /// This member supports the command's version. If a refusal names this member anyway, the
-    /// leader's list of versions is outdated. An empty list makes the writer retry.
-    fn without_old_news(&self, answer: Answer) -> Answer {
+    /// Corrects what a refusal says about this member: the leader's list of versions can be outdated,
+    /// and is empty while all members hold their version. An empty list makes the writer retry.
+    fn with_own_version(&self, answer: Answer, since: u32) -> Answer {
         if let Answer::Settled(outcome) = &answer
             && !outcome.is_response()
-            && let Ok(Err(Failure::NeedsUpgrade(older))) = outcome.open()
-            && older.iter().any(|(id, _)| *id == self.roster.id())
+            && let Ok(Err(Failure::NeedsUpgrade(mut older))) = outcome.open()
         {
-            return Answer::Settled(Failure::NeedsUpgrade(Vec::new()).into());
+            let (me, own) = (self.roster.id(), self.announced_version());
+            match (older.iter().any(|(id, _)| *id == me), own < since) {
+                (true, false) => older.clear(),
+                (false, true) => older.push((me, own)),
+                _ => {}
+            }
+            return Answer::Settled(Failure::NeedsUpgrade(older).into());
         }
         answer
     }
-}
 
-impl Route for Local {
-    async fn attempt(&self, entry: &Entry, patience: Duration) -> Result<Answer, Missed> {
+    /// Fails unless the cluster has the second encoding, which the command needs.
+    async fn check_encoding(&self, command: &[u8], patience: Duration) -> Result<(), Missed> {
+        self.learn(ReadLevel::Anywhere, patience).await?;
+        if self.knows(Format::Exact) {
+            return Ok(());
+        }
+        Err(Missed::Final(Error::Refused(format!(
+            "the cluster has the encoding of 0.1.0, which cannot keep the command: {}. Call `Member::upgrade_encoding`",
+            (self.program.loss)(command)
+        ))))
+    }
+
+    pub(crate) async fn propose(
+        &self,
+        entry: &Entry,
+        stamp: Option<u64>,
+        patience: Duration,
+    ) -> Result<Applied<Answer>, Missed> {
         let env = &self.link.env;
         let proposed = pin!(async {
             on_node!(&self.node, |node| node
-                .propose_anywhere(entry.encode())
+                .propose_anywhere(entry.encode_at(stamp))
                 .await)
         });
         // `Env::timeout` reads the clock three times, and tokio only once. The boxes keep rare
@@ -191,7 +271,7 @@ impl Route for Local {
             Box::pin(env.timeout(patience, proposed)).await.ok()
         };
         Err(match proposed {
-            Some(Ok(applied)) => return Ok(self.without_old_news(applied.response)),
+            Some(Ok(applied)) => return Ok(applied),
             Some(Err(ProposeFailed::Stopped)) => Missed::Final(Box::pin(self.roster.end()).await),
             Some(Err(ProposeFailed::TooLarge { limit_bytes, .. })) => {
                 Missed::Final(Error::Refused(format!(
@@ -208,5 +288,29 @@ impl Route for Local {
                 self.roster.id()
             )),
         })
+    }
+}
+
+impl Route for Local {
+    async fn attempt(&self, entry: &Entry, patience: Duration) -> Result<Answer, Missed> {
+        // A session before the first leader's entries would leave a new cluster in format 1.
+        if !self.knows(Format::Released) {
+            Box::pin(self.learn(ReadLevel::Local, patience)).await?;
+        }
+        let (mut stamp, mut since) = (None, 0);
+        if let Entry::Write(_, command) = entry {
+            if Encoding::of(&command.bytes) == Encoding::Second && !self.knows(Format::Exact) {
+                Box::pin(self.check_encoding(&command.bytes, patience)).await?;
+            }
+            if self.knows(Format::Timed) {
+                stamp = Some(self.calendar.stamp(self).await);
+            }
+            since = command.since;
+        }
+        let answer = self.propose(entry, stamp, patience).await?.response;
+        if answer == Answer::Busy {
+            Box::pin(self.learn(ReadLevel::Local, patience)).await?;
+        }
+        Ok(self.with_own_version(answer, since))
     }
 }

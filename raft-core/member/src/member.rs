@@ -5,16 +5,18 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_raft_node::{ReadAt, ReadLevel};
+use quorate_raft_node::{NodeId, ReadAt, ReadLevel};
 use quorate_tcp::{CallError, Origin};
 use tokio::sync::oneshot;
 
 use crate::any_node::{AnyNode, on_node};
 use crate::calls::{self, Boxed, Link, Request, Topic};
-use crate::entry::{Command, SessionLimits};
-use crate::local::Local;
+use crate::entry::{Command, Purpose, SessionLimits};
+use crate::local::{Local, Program};
+use crate::replica::Replica;
 use crate::writer::{Missed, read_response};
 use crate::{Changes, Error, Roster, Settings, Stored, leading, serve};
 
@@ -29,6 +31,8 @@ pub struct Member<A> {
     owner: Option<Arc<oneshot::Sender<Infallible>>>,
     /// The fencing token. Only the handle of a leader's task has one.
     token: Option<u64>,
+    /// From [`with_timeout`](Self::with_timeout).
+    timed: Option<(Duration, Arc<Roster>)>,
     app: PhantomData<fn() -> A>,
 }
 
@@ -42,12 +46,19 @@ impl<A: Stored> Member<A> {
         limits: SessionLimits,
     ) -> Self {
         let (owner, dropped) = oneshot::channel();
-        let local = Arc::new(Local::new(node, link, settings, contacts));
-        local.spawn(work(Arc::clone(&local), dropped, A::VERSION, limits));
+        let local = Arc::new(Local::new(
+            Program::of::<A>(),
+            node,
+            link,
+            settings,
+            contacts,
+        ));
+        local.spawn(work(Arc::clone(&local), dropped, limits));
         Self {
             local,
             owner: Some(Arc::new(owner)),
             token: None,
+            timed: None,
             app: PhantomData,
         }
     }
@@ -56,11 +67,28 @@ impl<A: Stored> Member<A> {
         &self.local
     }
 
+    /// A handle of the same member, whose calls give up after `timeout` instead of
+    /// [`Settings::timeout`]. For a probe: `member.with_timeout(second).ready().await`.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        let roster = Arc::new(self.local.roster.with_timeout(timeout));
+        Self {
+            timed: Some((timeout, roster)),
+            ..self.clone()
+        }
+    }
+
+    pub(crate) fn timeout(&self) -> Duration {
+        self.timed
+            .as_ref()
+            .map_or(self.local.link.timeout, |(timeout, _)| *timeout)
+    }
+
     /// Runs a command exactly once, and returns its response. Works on every member.
     ///
     /// When the call returns, a majority has the command on disk, and this member has applied it.
     /// The call retries through elections and lost answers, until
-    /// [`Settings::timeout`](crate::Settings::timeout). [`Error`] says for each failure whether the
+    /// [`Settings::timeout`]. [`Error`] says for each failure whether the
     /// command has run. If you drop the future, the command runs at most once.
     ///
     /// Concurrent writes run in any order. If 4,096 are open on this member, a further one fails at
@@ -69,10 +97,11 @@ impl<A: Stored> Member<A> {
         &self,
         command: A::Command,
     ) -> impl Future<Output = Result<A::Response, Error>> + Send {
-        let (command, token) = (Command::of::<A>(&command), self.token);
+        let (command, token) = (Command::of::<A>(&command, Purpose::Write), self.token);
         async move {
             let command = command.map_err(Error::Refused)?;
-            read_response(&self.local.write(Command { token, ..command }).await?)
+            let command = Command { token, ..command };
+            read_response(&self.local.write(command, self.timeout()).await?)
         }
     }
 
@@ -92,10 +121,8 @@ impl<A: Stored> Member<A> {
         level: ReadLevel,
         view: impl Fn(&A, ReadAt) -> R + Send + Sync + 'static,
     ) -> Result<R, Error> {
-        let read = self
-            .local
-            .read(level, move |replica, at| view(replica.app(), at));
-        read.await
+        let view = move |replica: &Replica, at| view(replica.app(), at);
+        self.local.read(level, view, self.timeout()).await
     }
 
     /// Runs `view` on this member's state as a `Local` read, and follows all commands after that
@@ -127,7 +154,7 @@ impl<A: Stored> Member<A> {
         &self,
         view: impl FnOnce(&A) -> R + Send + 'static,
     ) -> Result<(R, Changes<A>), Error> {
-        self.local.catch_up().await?;
+        self.local.catch_up(self.timeout()).await?;
         let read = self.local.read_once(ReadLevel::Local, |replica, _| {
             let changes = replica.subscribers.add()?;
             Ok((view(replica.app()), changes))
@@ -145,8 +172,8 @@ impl<A: Stored> Member<A> {
     /// Returns at once.
     ///
     /// The task starts when the state has all commands of earlier leaders. It gets a handle and a
-    /// fencing token, which is higher than that of every earlier leader. A task that returns or
-    /// panics starts again in the next term.
+    /// fencing token, which is higher than that of every earlier leader. A task that returns starts
+    /// again in the next term. One that panics is logged, and starts again after 1 s.
     ///
     /// A leader that is paused or cut off learns late that its term has ended, so two tasks can run
     /// at once. Writes through the task's handle are safe: they fail with [`Error::Refused`] once a
@@ -188,6 +215,30 @@ impl<A: Stored> Member<A> {
             .spawn(Box::pin(leading::while_leading(local, Box::new(task))));
     }
 
+    /// Compares the whole states of all members at one entry, and returns the members that differ
+    /// from most others. Commands wait while each member hashes its state.
+    ///
+    /// It needs a state in memory, an answer from every member, and no open upgrade of
+    /// [`App::VERSION`](crate::App::VERSION).
+    ///
+    /// Without any call, the leader compares the members' responses every 256 entries, except during
+    /// such an upgrade. It logs a member that differs, and lists it in
+    /// [`NodeStatus::diverged`](crate::NodeStatus::diverged) while it leads. Neither comparison
+    /// stops anything: mend the cause, and replace the member.
+    ///
+    /// Both compare what serde shows, **without the order of maps and sequences**: to serde, a
+    /// `HashSet` looks like a `Vec`.
+    pub async fn verify(&self) -> Result<Vec<NodeId>, Error> {
+        self.local.verify(self.timeout()).await
+    }
+
+    /// Switches a cluster that 0.1.0 has founded to the [encoding](crate::App#encoding) that keeps
+    /// every value. All members must answer, and **none can return to 0.1.0** afterwards. Clients of
+    /// 0.1.0 keep working. The call can be repeated, and does nothing in a newer cluster.
+    pub async fn upgrade_encoding(&self) -> Result<(), Error> {
+        self.local.upgrade_encoding(self.timeout()).await
+    }
+
     /// A handle that does not keep the member running.
     fn unowned(&self) -> Self {
         Self {
@@ -201,9 +252,7 @@ impl<A: Stored> Member<A> {
             _ if request.group != self.local.link.group => Err(CallError::Refused(
                 "this is a single member, and no host of groups. Name no group".to_owned(),
             )),
-            Topic::Commands => {
-                serve::answer(&self.local, &request, A::VERSION, Command::check::<A>).await
-            }
+            Topic::Commands => serve::answer(&self.local, &request).await,
             Topic::Members => self.local.roster.answer(&request).await,
             Topic::Clock => self.local.link.tell_clock(self.id()),
             Topic::Admin => Err(CallError::Refused(
@@ -232,17 +281,23 @@ pub fn answerer<A: Stored>(
 fn work(
     local: Arc<Local>,
     dropped: oneshot::Receiver<Infallible>,
-    version: u32,
     limits: SessionLimits,
 ) -> Boxed<'static, ()> {
     #[cfg(feature = "metrics")]
     {
         let shown = Arc::clone(&local);
         local.spawn(Box::pin(async move {
-            crate::gauges::report(&shown, version).await;
+            crate::gauges::report(&shown, shown.program.version).await;
         }));
     }
     Box::pin(async move {
+        let lead = async {
+            if local.link.group.is_none() {
+                let keep = |replica: &Replica, _| replica.history.borrow_mut().is_on = true;
+                let _ = local.read_once(ReadLevel::Local, keep).await;
+            }
+            leading::lead(&local, limits).await;
+        };
         let stop = async {
             let _ = dropped.await;
             let _ = on_node!(&local.node, |node| node.shutdown().await);
@@ -250,7 +305,7 @@ fn work(
         tokio::select! {
             biased;
             () = stop => {}
-            () = leading::lead(&local, local.settings.held(version), limits) => {}
+            () = lead => {}
         }
     })
 }
@@ -261,6 +316,7 @@ impl<A> Clone for Member<A> {
             local: Arc::clone(&self.local),
             owner: self.owner.clone(),
             token: self.token,
+            timed: self.timed.clone(),
             app: PhantomData,
         }
     }
@@ -270,7 +326,9 @@ impl<A> Deref for Member<A> {
     type Target = Roster;
 
     fn deref(&self) -> &Roster {
-        &self.local.roster
+        self.timed
+            .as_ref()
+            .map_or(&self.local.roster, |(_, roster)| roster)
     }
 }
 

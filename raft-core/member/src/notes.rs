@@ -5,7 +5,7 @@
 //! state again.
 //!
 //! ```text
-//! note   format u8 = 1, number, term, index (varints), then the control state as MessagePack if the number is 0, or else items
+//! note   format u8 = 1 or 2, number, term, index (varints), then the control state as MessagePack if the number is 0, or else items
 //! item   length, entry without its command, length, outcome or nothing
 //! ```
 
@@ -18,7 +18,6 @@ use crate::control::ControlState;
 use crate::entry::Entry;
 use crate::{Note, codec};
 
-const FORMAT: u8 = 1;
 /// Fewer bytes of notes are never replaced.
 const MIN_REPLACED_BYTES: usize = 16 << 10;
 
@@ -55,7 +54,7 @@ impl NoteLog {
     fn replay(&mut self, note: &Bytes, control: &mut ControlState) -> Result<(), StoreError> {
         let mut reader = Reader::new(note);
         let format = reader.u8()?;
-        if format != FORMAT {
+        if !matches!(format, 1 | 2) {
             Err(format!(
                 "it has format {format}, which needs a newer quorate-raft"
             ))?;
@@ -80,7 +79,7 @@ impl NoteLog {
             };
             let (entry, outcome) = (part()?, part()?);
             let entry = Entry::decode(&entry).ok_or("an entry needs a newer quorate-raft")?;
-            control.apply(&entry, |_| Ok(Outcome(outcome)))?;
+            control.apply(&entry, |_, _, _| Ok(Outcome(outcome)))?;
         }
         Ok(())
     }
@@ -106,7 +105,7 @@ impl NoteLog {
         let is_outgrown = self.later_bytes > self.first_bytes
             && (self.later_bytes > MIN_REPLACED_BYTES || self.replaces_early);
         let number = if is_outgrown { 0 } else { self.count };
-        let mut bytes = vec![FORMAT];
+        let mut bytes = vec![control.format_number()];
         for value in [number, self.applied.term.0, self.applied.index.0] {
             put_varint(value, &mut bytes);
         }

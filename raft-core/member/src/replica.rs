@@ -5,10 +5,11 @@
 //! memory is:
 //!
 //! ```text
-//! format u8 = 1, the writer's App::VERSION u32, length u64, the control state, the state; both as MessagePack
+//! format u8 = 1 or 2, the writer's App::VERSION u32, length u64, the control state, the state; both as MessagePack
 //! ```
 
 use std::any::Any;
+use std::cell::RefCell;
 use std::io;
 use std::path::Path;
 
@@ -19,15 +20,19 @@ use quorate_raft_node::{
     StoreError,
 };
 
+use crate::agreement::{Hashes, MARKER};
 use crate::answer::{Answer, Outcome};
-use crate::app::Unknown;
+use crate::app::{HAS_NO_MIGRATION, Unknown};
 use crate::changes::Subscribers;
+use crate::codec::Encoding;
 use crate::control::ControlState;
 use crate::entry::{Command, Entry};
+use crate::format::Format;
+use crate::history::History;
 use crate::notes::NoteLog;
-use crate::{Note, Stored, codec};
+use crate::{Context, Note, Stored, codec};
 
-const FORMAT: u8 = 1;
+const WAY_OUT: &str = "If the disk is sound, every member stops at this entry. Start them with a mended program; no entry can be skipped";
 
 /// A replica before its node has started.
 #[allow(clippy::large_enum_variant, reason = "it exists only during a start")]
@@ -51,6 +56,8 @@ pub(crate) struct Replica {
     /// Only used on disk.
     pub(crate) notes: NoteLog,
     pub(crate) subscribers: Subscribers,
+    pub(crate) history: RefCell<History>,
+    pub(crate) hashes: Hashes,
 }
 
 impl Replica {
@@ -61,6 +68,8 @@ impl Replica {
             control: ControlState::new(),
             notes: NoteLog::default(),
             subscribers: Subscribers::default(),
+            history: RefCell::default(),
+            hashes: Hashes::default(),
         }
     }
 
@@ -80,8 +89,68 @@ impl Replica {
         app.downcast_ref().expect("a member has its own type")
     }
 
-    pub(crate) fn query(&self, command: &[u8]) -> Result<Option<Outcome>, StoreError> {
-        self.app.query(command)
+    pub(crate) fn query(
+        &self,
+        command: &[u8],
+        encoding: Encoding,
+    ) -> Result<Option<Outcome>, StoreError> {
+        self.app.query(command, encoding)
+    }
+
+    /// Fails unless a difference from the whole state of another member would be a fault.
+    pub(crate) fn check_comparable(&self) -> Result<(), String> {
+        if !self.app.is_in_memory() {
+            return Err("only states in memory are compared as a whole".to_owned());
+        }
+        if self.is_upgrading() {
+            return Err(format!(
+                "the program has `App::VERSION` {}, and the cluster has {}. Compare the states after the upgrade",
+                self.app.version(),
+                self.control.version()
+            ));
+        }
+        Ok(())
+    }
+
+    fn is_upgrading(&self) -> bool {
+        self.app.version() > self.control.version()
+    }
+
+    /// This state for [`Entry::Format`].
+    pub(crate) fn as_first(&self) -> Result<Bytes, String> {
+        if !self.app.is_in_memory() {
+            return Ok(Bytes::new());
+        }
+        let mut out = self.app.version().to_le_bytes().to_vec();
+        self.app.write(Encoding::Second, &mut out)?;
+        self.app.checker()(&out[4..]).map(|()| out.into())
+    }
+
+    fn adopt(&mut self, first: &Bytes) -> Result<(), StoreError> {
+        // An equal state stays, with the fields that serde skips.
+        if first.is_empty() || !self.app.is_in_memory() || self.as_first().as_ref() == Ok(first) {
+            return Ok(());
+        }
+        let mut reader = Reader::new(first);
+        self.read_state(reader.u32()?, reader.rest())
+    }
+
+    fn migrate(&mut self, from: u32) -> Result<(), StoreError> {
+        for to in from + 1..=self.control.version() {
+            HAS_NO_MIGRATION.set(false);
+            let failed =
+                |error| format!("`App::upgrade` to version {to} has failed: {error}. {WAY_OUT}");
+            self.app.upgrade(to).map_err(failed)?;
+            if !HAS_NO_MIGRATION.get() {
+                self.end_streams();
+            }
+        }
+        Ok(())
+    }
+
+    fn end_streams(&mut self) {
+        self.subscribers = Subscribers::default();
+        self.history.get_mut().cut();
     }
 
     fn apply_all(&mut self, batch: Batch<'_>, is_noted: bool) -> Result<Vec<Answer>, StoreError> {
@@ -91,6 +160,7 @@ impl Replica {
             let answer = self.apply_entry(index, bytes, is_noted);
             answers.push(answer.map_err(|error| format!("at entry {index}: {error}"))?);
         }
+        self.hashes.reach(batch.last().index);
         Ok(answers)
     }
 
@@ -103,14 +173,30 @@ impl Replica {
         let entry = Entry::decode(bytes).ok_or(
             "it is from another program, or from a newer quorate-raft. Upgrade this member",
         )?;
+        let (format, version) = (self.control.format(), self.control.version());
+        let (encoding, is_upgrading) = (self.control.encoding(), self.is_upgrading());
+        if format == Format::Unset {
+            self.hashes = Hashes::complete(index);
+        }
+        self.hashes.reach(index);
         let mut ran = None;
-        let answer = self.control.apply(&entry, |command| {
-            let outcome = self.app.apply(command)?;
+        let answer = self.control.apply(&entry, |command, time, key| {
+            let context = Context::of(index, time, key);
+            let (outcome, hash) = self.app.apply(command, &context, encoding)?;
+            self.hashes.add((!is_upgrading).then_some(hash));
             self.subscribers.publish(index, command, &outcome);
+            self.history.get_mut().push(index, command, &outcome);
             ran = is_noted.then(|| outcome.clone());
             Ok(outcome)
         })?;
         check_version(&self.control, self.app.version())?;
+        match &entry {
+            Entry::Format { first, .. } if format == Format::Unset => self.adopt(first)?,
+            // In format 1, some members have passed this entry with 0.1.0, which migrates nothing.
+            Entry::Versions(_) if format >= Format::Timed => self.migrate(version)?,
+            Entry::Tick { .. } if entry == MARKER => self.hashes.mark(index, || self.app.hash()),
+            _ => {}
+        }
         if is_noted {
             let head = &bytes[..bytes.len() - entry.command_bytes()];
             self.notes.add(head, ran.as_ref());
@@ -126,36 +212,40 @@ impl Replica {
     /// Also returns where the state of the application begins.
     fn write_snapshot(&self) -> Result<(Bytes, usize), String> {
         let control = codec::write_own(Vec::new(), &self.control);
-        let mut out = vec![FORMAT];
+        let mut out = vec![self.control.format_number()];
         out.extend(self.app.version().to_le_bytes());
         out.extend((control.len() as u64).to_le_bytes());
         out.extend(control);
         let state_at = out.len();
-        self.app.write(&mut out)?;
+        self.app.write(self.control.encoding(), &mut out)?;
         Ok((out.into(), state_at))
     }
 
     fn read_snapshot(&mut self, data: &[u8]) -> Result<(), StoreError> {
         let mut reader = Reader::new(data);
-        if reader.u8()? != FORMAT {
+        if !matches!(reader.u8()?, 1 | 2) {
             Err("it is from another program, or from a newer quorate-raft")?;
         }
         let (written_by, length) = (reader.u32()?, reader.u64()?);
         let control = codec::read(reader.bytes(length)?)?;
         check_version(&control, self.app.version())?;
-        // No command of a newer version has run, so the fields that such a version has added still
-        // have their defaults.
+        self.read_state(written_by, reader.rest())?;
+        (self.control, self.hashes) = (control, Hashes::default());
+        self.end_streams();
+        Ok(())
+    }
+
+    fn read_state(&mut self, written_by: u32, state: &[u8]) -> Result<(), StoreError> {
+        // The cluster has not reached a newer version, so its migration will still set the fields
+        // that it has added.
         let unknown = if written_by > self.app.version() {
             Unknown::Skip
         } else {
             Unknown::Refuse
         };
-        self.app.read(reader.rest(), unknown).map_err(|error| {
+        self.app.read(state, unknown).map_err(|error| {
             format!("{error}. The type of the state has changed: see the section Upgrades of `App`")
         })?;
-        self.control = control;
-        // The subscribers have missed the commands in the snapshot.
-        self.subscribers = Subscribers::default();
         Ok(())
     }
 }
@@ -173,6 +263,10 @@ fn check_version(control: &ControlState, own: u32) -> Result<(), StoreError> {
 /// The node calls only `try_apply_batch`, `freeze` and `restore`, which can report errors.
 impl StateMachine for Replica {
     type Response = Answer;
+
+    fn digest(&self) -> Option<u64> {
+        self.hashes.sum
+    }
 
     fn apply(&mut self, index: Index, command: &Bytes) -> Answer {
         let answer = self.apply_entry(index, command, false);
@@ -209,6 +303,10 @@ impl StateMachine for Replica {
 impl DurableStateMachine for Replica {
     type Response = Answer;
 
+    fn digest(&self) -> Option<u64> {
+        self.hashes.sum
+    }
+
     fn applied(&self) -> Result<Position, StoreError> {
         Ok(self.notes.applied)
     }
@@ -232,11 +330,20 @@ impl DurableStateMachine for Replica {
 /// A [`Stored`] with bytes in place of its types.
 trait AnyApp: Any + Send {
     fn version(&self) -> u32;
-    fn apply(&mut self, command: &[u8]) -> Result<Outcome, StoreError>;
-    fn query(&self, command: &[u8]) -> Result<Option<Outcome>, StoreError>;
+    fn is_in_memory(&self) -> bool;
+    /// Also returns a hash of the response and its index.
+    fn apply(
+        &mut self,
+        command: &[u8],
+        context: &Context,
+        encoding: Encoding,
+    ) -> Result<(Outcome, u64), StoreError>;
+    fn upgrade(&mut self, to: u32) -> Result<(), StoreError>;
+    fn hash(&self) -> Result<u64, String>;
+    fn query(&self, command: &[u8], encoding: Encoding) -> Result<Option<Outcome>, StoreError>;
     fn commit(&mut self, note: Note<'_>) -> Result<(), StoreError>;
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError>;
-    fn write(&self, out: &mut Vec<u8>) -> Result<(), String>;
+    fn write(&self, encoding: Encoding, out: &mut Vec<u8>) -> Result<(), String>;
     fn read(&mut self, bytes: &[u8], unknown: Unknown) -> Result<(), String>;
     /// A function that reads a state, and drops it.
     fn checker(&self) -> fn(&[u8]) -> Result<(), String>;
@@ -249,18 +356,39 @@ impl<A: Stored> AnyApp for A {
         A::VERSION
     }
 
-    fn apply(&mut self, command: &[u8]) -> Result<Outcome, StoreError> {
+    fn is_in_memory(&self) -> bool {
+        A::IN_MEMORY.is_some()
+    }
+
+    fn apply(
+        &mut self,
+        command: &[u8],
+        context: &Context,
+        encoding: Encoding,
+    ) -> Result<(Outcome, u64), StoreError> {
         let command = Command::read::<A>(command).map_err(|error| {
             format!(
                 "{error}. Upgrade this member. Next time, raise `App::VERSION` with a new command"
             )
         })?;
-        Ok(Outcome::of(&crate::App::apply(self, command)?))
+        let response = self.apply_in(command, context).map_err(|error| {
+            format!("{error}. {WAY_OUT}. `App::apply` must answer bad input with a response, and `App::check` can refuse it before the log")
+        })?;
+        let hash = codec::hash(&(context.index().0, &response)).unwrap_or(0);
+        Ok((Outcome::of(&response, encoding), hash))
     }
 
-    fn query(&self, command: &[u8]) -> Result<Option<Outcome>, StoreError> {
+    fn upgrade(&mut self, to: u32) -> Result<(), StoreError> {
+        crate::App::upgrade(self, to)
+    }
+
+    fn hash(&self) -> Result<u64, String> {
+        (A::IN_MEMORY.ok_or(IS_ON_DISK)?.hash)(self)
+    }
+
+    fn query(&self, command: &[u8], encoding: Encoding) -> Result<Option<Outcome>, StoreError> {
         let response = crate::App::query(self, &Command::read::<A>(command)?)?;
-        Ok(response.as_ref().map(Outcome::of))
+        Ok(response.map(|response| Outcome::of(&response, encoding)))
     }
 
     fn commit(&mut self, note: Note<'_>) -> Result<(), StoreError> {
@@ -271,8 +399,8 @@ impl<A: Stored> AnyApp for A {
         Stored::copy(self, directory)
     }
 
-    fn write(&self, out: &mut Vec<u8>) -> Result<(), String> {
-        (A::IN_MEMORY.ok_or(IS_ON_DISK)?.write)(out, self)
+    fn write(&self, encoding: Encoding, out: &mut Vec<u8>) -> Result<(), String> {
+        (A::IN_MEMORY.ok_or(IS_ON_DISK)?.write)(encoding, out, self)
     }
 
     fn read(&mut self, bytes: &[u8], unknown: Unknown) -> Result<(), String> {

@@ -5,19 +5,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_raft_node::{NodeId, ReadLevel};
-use quorate_tcp::CallError;
+use quorate_raft_node::{Index, NodeId, ReadAt, ReadLevel};
+use quorate_tcp::{CallError, Origin};
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
-use crate::answer::Answer;
+use crate::answer::{Answer, Failure, Outcome};
 use crate::any_node::on_node;
 use crate::calls::{Boxed, Request, reply};
+use crate::codec::Encoding;
 use crate::discovery::Card;
-use crate::entry::{Command, Entry, Ticket};
+use crate::entry::{Entry, Purpose, Ticket};
+use crate::history::Page;
+use crate::leading::caught;
 use crate::local::Local;
 use crate::replica::Replica;
 use crate::writer::{Missed, Route};
+
+/// The longest answer to a call. A client of 0.1.0 reads half as much.
+const MAX_ANSWER_BYTES: usize = 32 << 20;
 
 #[derive(Clone, Deserialize, Serialize)]
 pub(crate) enum Ask {
@@ -37,7 +43,17 @@ pub(crate) enum Ask {
     },
     Card,
     /// One of the other requests, only for the cluster with this id. `None` accepts any cluster.
+    /// A caller that sends this reads all replies and encodings.
     Pinned(Option<u128>, Box<Self>),
+    /// See [`Local::hash`].
+    Hash(Option<Index>),
+    /// The changes after an entry or after the current state, which also answers `query`. If there
+    /// are none, the member waits for one.
+    Changes {
+        after: Option<Index>,
+        query: Option<Bytes>,
+        wait: Duration,
+    },
 }
 
 #[derive(Deserialize, Serialize)]
@@ -51,17 +67,20 @@ pub(crate) enum Reply {
     Pinned(u128, Answer),
     /// This member belongs to the cluster with this id, and has ignored the request.
     OtherCluster(u128),
+    Hash(NodeId, u64),
+    /// With the id of the cluster, and the answer to the query.
+    Changes(u128, Page, Option<Outcome>),
+    /// Every member would refuse the request.
+    Refused(String),
+    /// This member cannot answer, also later. Another one may.
+    Unable(String),
 }
 
-/// `check` reads a command of the application, which has this `version`.
 pub(crate) fn answer<'a>(
     local: &'a Local,
     request: &'a Request,
-    version: u32,
-    check: fn(Bytes) -> Result<Command, String>,
 ) -> Boxed<'a, Result<Bytes, CallError>> {
     Box::pin(async move {
-        let patience = local.link.timeout;
         let (pin, ask) = match request.body()? {
             Ask::Pinned(pin, ask) => (Some(pin), *ask),
             ask => (None, ask),
@@ -74,58 +93,145 @@ pub(crate) fn answer<'a>(
                 [None, _] => Err(CallError::NotSent("it has no cluster yet".to_owned()))?,
             }
         }
-        let answer = match ask {
-            Ask::Pinned(..) => Err(CallError::Refused("the request has two pins".to_owned()))?,
-            Ask::Card => return reply(&Reply::Card(Card::of(local).await)),
-            Ask::Members => return reply(&Reply::Members(addresses(local))),
-            Ask::Write { since, .. } | Ask::Read { since, .. } if since > version.max(1) => {
-                return reply(&Reply::TooOld(local.roster.id()));
+        let (is_old, is_write) = (pin.is_none(), matches!(ask, Ask::Write { .. }));
+        let send = |answer| match answer {
+            Reply::Answer(Answer::Settled(outcome)) if is_old => {
+                reply(&settled((local.program.in_first_encoding)(outcome)))
             }
-            Ask::Open { key } => local.attempt(&Entry::Open { key }, patience).await,
-            Ask::Write {
-                ticket,
-                since,
-                command,
-            } => {
-                // The client may be another program. A command that this member cannot read would
-                // stop all members.
-                let mut command = check(command).map_err(CallError::Refused)?;
-                command.since = command.since.max(since);
-                local
-                    .attempt(&Entry::Write(ticket, command), patience)
-                    .await
-            }
-            Ask::Read { command, .. } => {
-                let command = check(command).map_err(CallError::Refused)?;
-                read(local, command.bytes, patience).await
-            }
-        };
-        match answer {
-            Ok(answer) => reply(&match pin.and_then(|_| local.roster.clusters()[0]) {
+            Reply::Answer(answer) => reply(&match pin.and_then(|_| local.roster.clusters()[0]) {
                 Some(cluster) => Reply::Pinned(cluster, answer),
                 None => Reply::Answer(answer),
             }),
-            Err(Missed::Unknown(why)) => Err(CallError::Unanswered(why)),
-            Err(Missed::NotDone(why)) => Err(CallError::NotSent(why)),
-            Err(Missed::Final(Error::Refused(why))) => Err(CallError::Refused(why)),
+            Reply::Refused(why) if is_old => Err(CallError::Refused(why)),
+            Reply::Unable(why) if is_old => Err(CallError::NotSent(why)),
+            other => reply(&other),
+        };
+        let encoding = if is_old {
+            Encoding::First
+        } else {
+            Encoding::Second
+        };
+        // The application's code runs here only before a command is proposed.
+        let bytes = match caught(Box::pin(handle(local, ask, request.origin, encoding))).await {
+            Ok(Ok(answer)) => send(answer),
+            Ok(Err(Missed::Unknown(why))) => Err(CallError::Unanswered(why)),
+            Ok(Err(Missed::NotDone(why))) => Err(CallError::NotSent(why)),
+            Ok(Err(Missed::Final(Error::Refused(why)))) => send(Reply::Refused(why)),
             // This member has stopped, but another one may answer.
-            Err(Missed::Final(error)) => Err(CallError::NotSent(error.to_string())),
+            Ok(Err(Missed::Final(error))) => Err(CallError::NotSent(error.to_string())),
+            Err(panic) => send(Reply::Refused(format!("the program has panicked: {panic}"))),
+        }?;
+        let limit = MAX_ANSWER_BYTES >> u8::from(is_old);
+        if bytes.len() <= limit {
+            return Ok(bytes);
+        }
+        let why = format!(
+            "the answer has {} bytes, and the limit is {limit}. Ask for less",
+            bytes.len()
+        );
+        send(if is_write {
+            settled(Failure::ResponseNotEncoded(why).into())
+        } else {
+            Reply::Refused(why)
+        })
+    })
+}
+
+/// `encoding` is that for the answer to a query.
+async fn handle(
+    local: &Local,
+    ask: Ask,
+    origin: Origin,
+    encoding: Encoding,
+) -> Result<Reply, Missed> {
+    let patience = local.link.timeout;
+    // The client may be another program. A command that this member cannot read would stop all
+    // members.
+    let check = |command, purpose| {
+        (local.program.check)(command, purpose).map_err(|why| Missed::Final(Error::Refused(why)))
+    };
+    Ok(match ask {
+        Ask::Pinned(..) => Reply::Refused("the request has two pins".to_owned()),
+        Ask::Card => Reply::Card(Card::of(local).await),
+        Ask::Members => Reply::Members(addresses(local)),
+        Ask::Hash(_) if origin != Origin::Node => {
+            Reply::Refused("only a member may ask for a hash".to_owned())
+        }
+        Ask::Hash(at) => Reply::Hash(local.roster.id(), local.hash(at, patience).await?),
+        Ask::Write { since, .. } | Ask::Read { since, .. } if since > local.program.version => {
+            Reply::TooOld(local.roster.id())
+        }
+        Ask::Open { key } => Reply::Answer(local.attempt(&Entry::Open { key }, patience).await?),
+        Ask::Write {
+            ticket,
+            since,
+            command,
+        } => {
+            let mut command = check(command, Purpose::Write)?;
+            command.since = command.since.max(since);
+            let entry = Entry::Write(ticket, command);
+            Reply::Answer(local.attempt(&entry, patience).await?)
+        }
+        Ask::Read { command, .. } => {
+            let command = check(command, Purpose::Read)?.bytes;
+            let view = Arc::new(move |replica: &Replica, _| query(replica, &command, encoding));
+            let read = local.attempt_read(ReadLevel::Linearizable, view, patience);
+            read.await?.map_or_else(|failed| failed, settled)
+        }
+        Ask::Changes { after, query, wait } => {
+            changes(local, after, query, wait.min(patience)).await?
         }
     })
 }
 
-async fn read(local: &Local, command: Bytes, patience: Duration) -> Result<Answer, Missed> {
-    let view = Arc::new(move |replica: &Replica, _| replica.query(&command));
-    match local
-        .attempt_read(ReadLevel::Linearizable, view, patience)
-        .await?
-    {
-        Ok(Some(outcome)) => Ok(Answer::Settled(outcome)),
-        Ok(None) => Err(Missed::Final(Error::Refused(
+const fn settled(outcome: Outcome) -> Reply {
+    Reply::Answer(Answer::Settled(outcome))
+}
+
+fn query(replica: &Replica, command: &[u8], encoding: Encoding) -> Result<Outcome, Reply> {
+    match replica.query(command, encoding) {
+        Ok(Some(outcome)) => Ok(outcome),
+        Ok(None) => Err(Reply::Refused(
             "`App::query` does not answer this command. Use `Client::write`".to_owned(),
-        ))),
-        Err(error) => Err(Missed::NotDone(format!("the query has failed: {error}"))),
+        )),
+        Err(error) => Err(Reply::Unable(format!("the query has failed: {error}"))),
     }
+}
+
+async fn changes(
+    local: &Local,
+    after: Option<Index>,
+    command: Option<Bytes>,
+    wait: Duration,
+) -> Result<Reply, Missed> {
+    let view = Arc::new(move |replica: &Replica, at: ReadAt| {
+        let answer = command
+            .as_ref()
+            .map(|it| query(replica, it, Encoding::Second));
+        let mut history = replica.history.borrow_mut();
+        let page = history.page(after.unwrap_or(at.applied), at.applied);
+        Ok((
+            page.map_err(Reply::Unable)?,
+            answer.transpose()?,
+            history.wait(),
+        ))
+    });
+    let read = |level| local.attempt_read(level, Arc::clone(&view), local.link.timeout);
+    // A member that is cut off must not say that nothing happens.
+    let mut seen = read(ReadLevel::Linearizable).await?;
+    if let Ok((page, _, changed)) = &mut seen
+        && page.changes.is_empty()
+        && !wait.is_zero()
+        && local.link.env.timeout(wait, changed).await.is_ok()
+    {
+        seen = read(ReadLevel::Local).await?;
+    }
+    let cluster = local.roster.clusters()[0];
+    let cluster = cluster.ok_or_else(|| Missed::NotDone("it has no cluster yet".to_owned()))?;
+    Ok(seen.map_or_else(
+        |failed| failed,
+        |(page, answer, _)| Reply::Changes(cluster, page, answer),
+    ))
 }
 
 fn addresses(local: &Local) -> Vec<String> {

@@ -16,6 +16,7 @@ use quorate_raft_node::{Config, Founding, NodeId, NodeOptions};
 use quorate_tcp::TlsOptions;
 
 use crate::address::host_and_port;
+use crate::agreement::digest_every;
 use crate::entry::MAX_HEAD_BYTES;
 use crate::{App, Error};
 
@@ -391,6 +392,8 @@ impl Settings {
         options.address = self.address()?;
         options.state_version = self.held(version);
         options.raft.waits_for_seat = self.may_join() && !self.prepares();
+        options.digest_every = digest_every(options.digest_every);
+        options.keeps_diverged = true;
         // The user's limit is for the command alone.
         let limit = &mut options.raft.max_command_bytes;
         *limit = limit.saturating_add(MAX_HEAD_BYTES);

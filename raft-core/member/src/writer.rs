@@ -48,9 +48,20 @@ pub(crate) enum Missed {
     Final(Error),
 }
 
+impl Missed {
+    /// For a step that changes nothing.
+    pub(crate) fn without_effect(self) -> Self {
+        match self {
+            Self::Unknown(why) => Self::NotDone(why),
+            other => other,
+        }
+    }
+}
+
 /// The deadline and the pauses of one call.
 pub(crate) struct Retries<'a> {
     link: &'a Link,
+    timeout: Duration,
     deadline: Instant,
     patience: Duration,
     pause: Duration,
@@ -60,9 +71,14 @@ pub(crate) struct Retries<'a> {
 
 impl<'a> Retries<'a> {
     pub(crate) fn new(link: &'a Link) -> Self {
+        Self::within(link, link.timeout)
+    }
+
+    pub(crate) fn within(link: &'a Link, timeout: Duration) -> Self {
         Self {
             link,
-            deadline: link.env.now().saturating_add(link.timeout),
+            timeout,
+            deadline: link.env.now().saturating_add(timeout),
             patience: FIRST_PATIENCE,
             pause: FIRST_PAUSE,
             is_in_doubt: false,
@@ -103,7 +119,7 @@ impl<'a> Retries<'a> {
     }
 
     fn given_up(&self, why: String) -> Error {
-        let why = format!("gave up after {:?}; last, {why}", self.link.timeout);
+        let why = format!("gave up after {:?}; last, {why}", self.timeout);
         Error::unfinished(self.is_in_doubt, why)
     }
 }
@@ -141,11 +157,10 @@ impl Writer {
     /// Returns the encoded response.
     pub(crate) async fn write(
         &self,
-        link: &Link,
+        mut retries: Retries<'_>,
         route: &impl Route,
         command: Command,
     ) -> Result<Bytes, Error> {
-        let mut retries = Retries::new(link);
         let mut silent = Vec::new();
         loop {
             let outcome = match self.settle(route, &command, &mut retries).await {

@@ -51,6 +51,9 @@ pub struct NodeOptions {
     /// [digests](crate::StateMachine::digest) of their states. Must be equal on all members. 0
     /// disables the comparison. The default is 4,096.
     pub digest_every: u64,
+    /// Whether a member stays [listed](crate::NodeStatus::diverged) after an equal digest, until it
+    /// has another disk. Set it if a digest covers only the newest commands. The default is `false`.
+    pub keeps_diverged: bool,
     /// The version of the state machine's code. Raise it with each change after which the same
     /// commands have other results. The members compare only states of equal versions, so a rolling
     /// upgrade is no false alarm. The default is 0.
@@ -94,6 +97,7 @@ impl NodeOptions {
             keep_bytes_for_followers: 1 << 30,
             snapshot_bytes_per_second: 100_000_000,
             digest_every: 4_096,
+            keeps_diverged: false,
             state_version: 0,
             max_open_proposals: 65_536,
             max_open_reads: 65_536,

@@ -48,7 +48,8 @@ impl Local {
     /// Returns when the state is copied. Without `is_current`, it needs no majority.
     pub(crate) async fn begin_backup(&self, is_current: bool) -> Result<Source, Error> {
         if is_current {
-            self.read(ReadLevel::Anywhere, |_, _| ()).await?;
+            self.read(ReadLevel::Anywhere, |_, _| (), self.link.timeout)
+                .await?;
         }
         tokio::select! {
             biased;

@@ -17,6 +17,8 @@ use super::requests::{HostRequest, PAUSE, insist};
 use super::table::{Group, Phase, Reservation, Table, of_host, with_state};
 use crate::any_node::{AnyNode, on_node};
 use crate::replica::{Replica, State};
+use crate::survey::Survey;
+use crate::writer::{Missed, Retries};
 use crate::{Error, Member, Stored, lock};
 
 impl<A: Stored> Table<A> {
@@ -35,7 +37,7 @@ impl<A: Stored> Table<A> {
             )));
         }
         let reserved = match existing {
-            Some(_) => Ok(()),
+            Some(_) => Ok(false),
             None => self.reserve_all(id, hosts, deadline).await,
         };
         let birth = Birth {
@@ -47,7 +49,7 @@ impl<A: Stored> Table<A> {
             // meanwhile.
             Some(group) => Ok(group),
             None if table.host.has_removed(id).map_err(of_host)? => Err(Error::Removed),
-            None => reserved.and_then(|()| table.found(id, birth, first)),
+            None => reserved.and_then(|is_format_2| table.found(id, birth, first, is_format_2)),
         });
         let group = group.await?;
         if group.birth.hosts != hosts {
@@ -70,12 +72,29 @@ impl<A: Stored> Table<A> {
         self.await_hosts(&group, deadline).await
     }
 
+    /// False beside any known host of 0.1.0: until that one is upgraded, all can return to 0.1.0.
+    async fn reads_format_2(&self, hosts: &[NodeId], deadline: Instant) -> Result<bool, Error> {
+        let attempt = |_| async {
+            let known = self.settings.founders.clone();
+            let survey = Survey::of(&self.link, self.host.id(), known, |_| false).await;
+            match hosts.iter().find(|host| !survey.clocks.contains_key(host)) {
+                Some(host) if survey.old.is_empty() => {
+                    Err(Missed::NotDone(format!("{host} has not answered")))
+                }
+                _ => Ok(survey.old.is_empty()),
+            }
+        };
+        let left = deadline.since(self.link.env.now());
+        Retries::within(&self.link, left).repeat(attempt).await
+    }
+
+    /// Returns whether the group can have format 2.
     async fn reserve_all(
         self: &Arc<Self>,
         id: GroupId,
         hosts: &[NodeId],
         deadline: Instant,
-    ) -> Result<(), Error> {
+    ) -> Result<bool, Error> {
         let mut places = Vec::new();
         for &host in hosts {
             if places.iter().any(|(listed, _)| *listed == host) {
@@ -95,7 +114,7 @@ impl<A: Stored> Table<A> {
             };
             insist(&link, address, ask, deadline).await?;
         }
-        Ok(())
+        self.reads_format_2(hosts, deadline).await
     }
 
     fn address_of(&self, host: NodeId) -> Result<&str, Error> {
@@ -145,6 +164,7 @@ impl<A: Stored> Table<A> {
         id: GroupId,
         birth: Birth,
         first: A,
+        is_format_2: bool,
     ) -> Result<Arc<Group<A>>, Error> {
         let record = Record {
             host: self.host.id(),
@@ -153,7 +173,10 @@ impl<A: Stored> Table<A> {
             joins_at: Vec::new(),
         };
         let (host, mut first, metadata) = (&self.host, Replica::first(first), record.encode());
-        first.control.found(self.settings.version::<A>());
+        match self.settings.version::<A>() {
+            version if is_format_2 => first.control.found(version),
+            version => first.control.found_in_format_1(version),
+        }
         let node = with_state::<A>(|state| match state {
             State::InMemory(state) => host
                 .found_with(id, first, state, metadata)

@@ -220,7 +220,7 @@ async fn route<A: Stored>(table: Arc<Table<A>>, request: Request) -> Result<Byte
     }
     let Some(id) = request.group else {
         return Err(CallError::Refused(
-            "this is a host of groups. Name one with `Client::group`".to_owned(),
+            "this is a host of groups. Name one with `Client::group`. `Admin` and the command `quorate` work only with a cluster of `Member`s".to_owned(),
         ));
     };
     if request.topic == Topic::Groups {

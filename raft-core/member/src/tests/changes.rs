@@ -23,7 +23,7 @@ impl App for Blobs {
 async fn a_slow_subscriber_gets_an_end_instead_of_a_gap() {
     let mut subscribers = Subscribers::default();
     let [mut slow, mut fast] = [(); 2].map(|()| subscribers.add::<Blobs>().unwrap());
-    let outcome = Outcome::of(&Blobs.apply(0).unwrap());
+    let outcome = outcome(&Blobs.apply(0).unwrap());
     for index in (1..=20).map(Index) {
         subscribers.publish(index, &plain().bytes, &outcome);
         assert_eq!(fast.next().await.unwrap().index, index);

@@ -45,7 +45,7 @@ fn only_ticks_end_a_session_and_not_the_calendar_of_a_leader() {
     ledger.apply(&tick(59));
     assert_eq!(ledger.write(session, 1, plain()), response(2));
     ledger.apply(&tick(61));
-    assert!(!ledger.control.sessions() > 0);
+    assert_eq!(ledger.control.sessions(), 0);
     assert_eq!(ledger.write(session, 1, plain()), Answer::NoSession);
 }
 
@@ -114,9 +114,12 @@ fn a_writer_over_the_limit_is_refused_and_the_known_ones_go_on() {
 #[test]
 fn a_large_response_reaches_its_call_but_is_not_kept_for_its_writer() {
     let mut ledger = Ledger::new();
-    let (session, large) = (ledger.open(1), Outcome::of(&"x".repeat(4 << 10)));
+    let (session, large) = (ledger.open(1), outcome(&"x".repeat(4 << 10)));
     let first = write(session, 0, numbered(1, 1, 0));
-    let answer = ledger.control.apply(&first, |_| Ok(large.clone())).unwrap();
+    let answer = ledger
+        .control
+        .apply(&first, |_, _, _| Ok(large.clone()))
+        .unwrap();
     assert_eq!(answer, Answer::Settled(large));
     assert_eq!(ledger.apply(&first), answer);
     let repeated = ledger.write(session, 1, numbered(1, 1, 0));

@@ -18,8 +18,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::answer::{Answer, Outcome};
 use crate::calls::{Boxed, Calls, Link};
+use crate::codec::Encoding;
 use crate::control::ControlState;
-use crate::entry::{Command, Entry, Numbered, Session, Ticket};
+use crate::entry::{Command, Entry, Numbered, Purpose, Session, Ticket};
 use crate::{App, StoreError};
 
 #[derive(Default, Deserialize, Serialize)]
@@ -50,9 +51,9 @@ impl Ledger {
     }
 
     fn apply(&mut self, entry: &Entry) -> Answer {
-        let run = |_: &Bytes| {
+        let run = |_: &Bytes, _, _| {
             self.runs += 1;
-            Ok(Outcome::of(&self.runs))
+            Ok(outcome(&self.runs))
         };
         self.control.apply(entry, run).unwrap()
     }
@@ -80,7 +81,7 @@ fn write(session: Session, sequence: u64, command: Command) -> Entry {
 }
 
 fn plain() -> Command {
-    Command::of::<Counter>(&5).unwrap()
+    Command::of::<Counter>(&5, Purpose::Write).unwrap()
 }
 
 fn numbered(writer: u64, number: u64, fingerprint: u128) -> Command {
@@ -95,8 +96,12 @@ fn numbered(writer: u64, number: u64, fingerprint: u128) -> Command {
     }
 }
 
+fn outcome(response: &(impl Serialize + serde::de::DeserializeOwned)) -> Outcome {
+    Outcome::of(response, Encoding::First)
+}
+
 fn response(value: u64) -> Answer {
-    Answer::Settled(Outcome::of(&value))
+    Answer::Settled(outcome(&value))
 }
 
 /// Records the requests, and refuses them.

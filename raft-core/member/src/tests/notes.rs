@@ -26,7 +26,7 @@ impl Disk {
     pub(super) fn apply(&mut self, entry: &Entry) -> Answer {
         let runs = self.ledger.runs;
         let (answer, bytes) = (self.ledger.apply(entry), entry.encode());
-        let ran = (self.ledger.runs > runs).then(|| Outcome::of(&self.ledger.runs));
+        let ran = (self.ledger.runs > runs).then(|| outcome(&self.ledger.runs));
         let head = &bytes[..bytes.len() - entry.command_bytes()];
         self.notes.add(head, ran.as_ref());
         self.notes.applied.term = Term(1);

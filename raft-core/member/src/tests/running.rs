@@ -125,6 +125,9 @@ fn without_election<A: Stored>(round: impl Fn(&Settings, &Member<A>)) {
         let settings = founders::<2>(&directory);
         let start = |at: usize| runtimes[at].block_on(Member::start(settings[at].clone()));
         let members = [0, 1].map(|at| start(at).unwrap());
+        // The first leader needs its runtime to found the cluster.
+        let founded = members[0].read(ReadLevel::Linearizable, |_: &A, _| ());
+        runtimes[0].block_on(founded).unwrap();
         let leader = async || (0..2).find_map(|at| Some((at, led_term(&members[at])?)));
         let (at, term) = runtimes[0].block_on(eventually("a leader", leader));
         round(&settings[at], &members[1 - at]);

@@ -43,7 +43,12 @@ impl Script {
     }
 
     async fn write(&self) -> Result<u64, Error> {
-        read_response(&self.writer.write(&self.link, self, plain()).await?)
+        read_response(
+            &self
+                .writer
+                .write(crate::writer::Retries::new(&self.link), self, plain())
+                .await?,
+        )
     }
 
     /// A write that has begun, and waits.

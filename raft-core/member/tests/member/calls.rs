@@ -99,10 +99,11 @@ async fn an_unreadable_or_too_large_command_is_refused_before_it_is_proposed() {
     let cluster = Cluster::of(1);
     let member = cluster.start::<Counter>(1).await;
     let (client, other) = (cluster.client::<Counter>(), cluster.client::<Other>());
-    let unreadable = "cannot read the command";
+    let unreadable = "cannot keep the command";
     assert_refused(member.write(Command::Unreadable).await, unreadable);
     assert_refused(client.write(Command::Unreadable).await, unreadable);
     let foreign = certain(async || other.write("hello".into()).await);
+    let unreadable = "cannot read the command";
     assert_refused(foreign.await, unreadable);
     assert_refused(other.read("hello".into()).await, unreadable);
     assert_refused(client.read(Command::Add(1)).await, "Use `Client::write`");

@@ -172,7 +172,7 @@ async fn a_newcomer_below_the_version_of_the_cluster_is_refused() {
 #[tokio::test]
 async fn a_newcomer_that_fails_late_in_the_log_gets_no_vote() {
     #[derive(Default, Deserialize, Serialize)]
-    struct Failing;
+    struct Failing(u64);
     impl App for Failing {
         type Command = Old;
         type Response = u64;

@@ -11,7 +11,7 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::{Index, Message, Raft, Role, StateDigest};
+use quorate_raft_core::{DiskId, Index, Message, Raft, Role, StateDigest};
 use quorate_transport::{Lane, Refused, Transmit};
 
 use super::{Driver, Member};
@@ -29,8 +29,8 @@ pub(super) struct Digests {
     own: VecDeque<StateDigest>,
     /// Digests of other members, at indexes that this member has not reached.
     ahead: VecDeque<(NodeId, StateDigest)>,
-    /// The first index at which a member differed.
-    diverged: BTreeMap<NodeId, Index>,
+    /// The first index at which a member differed, by the member and its disk.
+    diverged: BTreeMap<(NodeId, Option<DiskId>), Index>,
     /// The versions that members have told this leader.
     versions: BTreeMap<NodeId, u32>,
     /// When this follower last told its version to the leader.
@@ -53,8 +53,11 @@ impl Digests {
     /// replaced.
     pub(super) fn diverged(&self, raft: &Raft) -> Vec<(NodeId, Index)> {
         let is_listed = |id| raft.role() == Role::Leader && raft.membership().contains(id);
-        let diverged = self.diverged.iter().map(|(id, index)| (*id, *index));
-        diverged.filter(|(id, _)| is_listed(*id)).collect()
+        let diverged = self
+            .diverged
+            .iter()
+            .filter(|(of, _)| is_listed(of.0) && **of == seat(raft, of.0));
+        diverged.map(|((id, _), index)| (*id, *index)).collect()
     }
 
     pub(super) fn versions(&self) -> Vec<(NodeId, u32)> {
@@ -89,6 +92,10 @@ impl Digests {
             _ => Found::Incomparable,
         }
     }
+}
+
+fn seat(raft: &Raft, id: NodeId) -> (NodeId, Option<DiskId>) {
+    (id, raft.membership().contact(id).and_then(|it| it.disk))
 }
 
 impl<S: Replicated> Member<S> {
@@ -185,12 +192,14 @@ impl<S: Replicated> Driver<'_, S> {
             Found::Incomparable => self.member.counters.digests_skipped += 1,
             Found::Equal => {
                 self.member.counters.digests_compared += 1;
-                // It was replaced, or has received a snapshot.
-                digests.diverged.remove(&from);
+                // It has received a snapshot.
+                if !self.common.options.keeps_diverged {
+                    digests.diverged.remove(&seat(self.raft, from));
+                }
             }
             Found::Different => {
                 self.member.counters.digests_compared += 1;
-                if let Entry::Vacant(first) = digests.diverged.entry(from) {
+                if let Entry::Vacant(first) = digests.diverged.entry(seat(self.raft, from)) {
                     first.insert(theirs.index);
                     tracing::error!(
                         id = self.member.id.0,

@@ -1,0 +1,169 @@
+//! Finds members that differ: by their responses as they go, and by whole states on request.
+//!
+//! The node compares a hash of the responses in each window of entries. A hash over all time would
+//! depend on which program has replayed which entries.
+//!
+//! For whole states, the caller asks each member to hash its state at the next [`MARKER`], writes
+//! one, and collects the hashes. Nobody has asked a member that replays its log, so old markers
+//! cost nothing.
+
+use std::cell::Cell;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_raft_node::{Index, NodeId, ReadLevel};
+use quorate_tcp::CallError;
+
+use crate::Error;
+use crate::calls::Topic;
+use crate::entry::Entry;
+use crate::error::list;
+use crate::local::Local;
+use crate::replica::Replica;
+use crate::serve::{Ask, Reply};
+use crate::writer::{Missed, Retries};
+
+/// The entries in a window. All members must have the same number.
+const WINDOW: u64 = 256;
+/// How many comparisons of whole states can run at once.
+const MAX_COMPARISONS: usize = 8;
+/// An entry without an effect, which 0.1.0 can read.
+pub(crate) const MARKER: Entry = Entry::Tick {
+    elapsed: Duration::ZERO,
+};
+
+/// The node must ask at the end of each window.
+pub(crate) fn digest_every(wanted: u64) -> u64 {
+    match wanted {
+        0 => 0,
+        _ => wanted.min(WINDOW).next_power_of_two(),
+    }
+}
+
+/// The hashes of one member. They are not saved.
+#[derive(Default)]
+pub(crate) struct Hashes {
+    /// The number of the current window. `None` before the first entry.
+    window: Option<u64>,
+    /// `None` if the window has an entry that this member cannot vouch for.
+    pub(crate) sum: Option<u64>,
+    /// At how many further markers to hash the state.
+    wanted: Cell<usize>,
+    states: VecDeque<(Index, Result<u64, String>)>,
+}
+
+impl Hashes {
+    /// For a state before its first entry. Any other one misses the beginning of a window.
+    pub(crate) fn complete(index: Index) -> Self {
+        let mut hashes = Self::default();
+        hashes.reach(index);
+        hashes.sum = Some(0);
+        hashes
+    }
+
+    pub(crate) fn reach(&mut self, index: Index) {
+        let window = index.0.div_ceil(WINDOW);
+        if self
+            .window
+            .replace(window)
+            .is_some_and(|last| last != window)
+        {
+            self.sum = Some(0);
+        }
+    }
+
+    pub(crate) fn add(&mut self, hash: Option<u64>) {
+        self.sum = self.sum.zip(hash).map(|(sum, hash)| sum.wrapping_add(hash));
+    }
+
+    pub(crate) fn mark(&mut self, index: Index, hash: impl FnOnce() -> Result<u64, String>) {
+        let Some(left) = self.wanted.get().checked_sub(1) else {
+            return self.add(None);
+        };
+        let hash = hash();
+        self.wanted.set(left);
+        self.add(hash.clone().ok());
+        self.states.push_front((index, hash));
+        self.states.truncate(MAX_COMPARISONS);
+    }
+}
+
+impl Local {
+    /// The hash of the state at a marker. Without one, asks for a hash at the next marker.
+    pub(crate) async fn hash(&self, at: Option<Index>, patience: Duration) -> Result<u64, Missed> {
+        let view = Arc::new(move |replica: &Replica, _| {
+            let refused = |why| Missed::Final(Error::Refused(why));
+            replica.check_comparable().map_err(refused)?;
+            let Hashes { wanted, states, .. } = &replica.hashes;
+            let Some(at) = at else {
+                wanted.set(MAX_COMPARISONS.min(wanted.get() + 1));
+                return Ok(0);
+            };
+            match states.iter().find(|(index, _)| *index == at) {
+                Some((_, hash)) => hash.clone().map_err(refused),
+                None => Err(Missed::NotDone(format!("it has no hash for entry {at}"))),
+            }
+        });
+        self.attempt_read(ReadLevel::Anywhere, view, patience)
+            .await?
+    }
+
+    /// The members outside the largest group with equal states. Of two such groups, the leader's
+    /// counts.
+    pub(crate) async fn verify(&self, timeout: Duration) -> Result<Vec<NodeId>, Error> {
+        let deadline = self.link.env.now().saturating_add(timeout);
+        let attempt = |patience| async move {
+            self.learn(ReadLevel::Anywhere, patience).await?;
+            self.hashes(None, patience).await?;
+            // A large state takes long, and a retry would hash it again.
+            let left = || deadline.since(self.link.env.now());
+            let marker = self.propose(&MARKER, None, left()).await?;
+            self.hashes(Some(marker.position.index), left()).await
+        };
+        let hashes = Retries::within(&self.link, timeout).repeat(attempt).await?;
+        let leader = self.roster.status().raft.leader;
+        let usual = hashes.iter().max_by_key(|(id, hash)| {
+            let equal = hashes.values().filter(|other| other == hash);
+            (equal.count(), Some(**id) == leader)
+        });
+        let differs = |id: &NodeId| usual.is_some_and(|(_, usual)| hashes[id] != *usual);
+        let different = Vec::from_iter(hashes.keys().copied().filter(differs));
+        if !different.is_empty() {
+            let (members, group) = (list(&different), self.link.group.map(|group| group.0));
+            tracing::error!(
+                members,
+                group,
+                "these members have another state. Mend the cause, and replace them"
+            );
+        }
+        Ok(different)
+    }
+
+    async fn hashes(
+        &self,
+        at: Option<Index>,
+        patience: Duration,
+    ) -> Result<BTreeMap<NodeId, u64>, Missed> {
+        let (me, (members, places)) = (self.roster.id(), self.members());
+        let mut hashes = BTreeMap::from([(me, self.hash(at, patience).await?)]);
+        let ask = Ask::Pinned(self.roster.clusters()[0], Box::new(Ask::Hash(at)));
+        for &id in members.members().iter().filter(|id| **id != me) {
+            let silent = |why: &str| Missed::NotDone(format!("cannot compare with {id}: {why}"));
+            let address = places.get(&id).ok_or_else(|| silent("it has no address"))?;
+            match self
+                .link
+                .ask(address, Topic::Commands, &ask, patience)
+                .await
+            {
+                Ok(Reply::Hash(found, hash)) if found == id => hashes.insert(id, hash),
+                Ok(Reply::Refused(why)) | Err(CallError::Refused(why)) => {
+                    return Err(Missed::Final(Error::Refused(format!("on {id}, {why}"))));
+                }
+                Ok(_) => return Err(silent("another member has its address")),
+                Err(error) => return Err(silent(&error.to_string())),
+            };
+        }
+        Ok(hashes)
+    }
+}

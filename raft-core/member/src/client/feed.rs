@@ -1,0 +1,70 @@
+//! The changes that a client follows, page by page.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_raft_node::Index;
+
+use super::{OTHER_ANSWER, Remote};
+use crate::answer::Outcome;
+use crate::calls::Boxed;
+use crate::history::Page;
+use crate::serve::{Ask, Reply};
+use crate::{Error, lock};
+
+/// How long a member waits for a change. It is less than the patience of an attempt.
+const WAIT: Duration = Duration::from_secs(1);
+
+pub(crate) struct Feed {
+    remote: Arc<Remote>,
+    timeout: Duration,
+    /// A recovery changes the id, and may give the same indexes to other commands.
+    cluster: u128,
+    page: Page,
+}
+
+impl Feed {
+    pub(super) fn begin(
+        remote: &Arc<Remote>,
+        timeout: Duration,
+        after: Option<Index>,
+        query: Option<Bytes>,
+    ) -> Boxed<'_, Result<(Self, Option<Outcome>), Error>> {
+        Box::pin(async move {
+            let wait = Duration::ZERO;
+            let ask = Ask::Changes { after, query, wait };
+            let Reply::Changes(cluster, page, answer) = remote.insist(&ask, timeout).await? else {
+                return Err(Error::NotDone(OTHER_ANSWER.to_owned()));
+            };
+            lock(&remote.known).cluster.get_or_insert(cluster);
+            let remote = Arc::clone(remote);
+            Ok((
+                Self {
+                    remote,
+                    timeout,
+                    cluster,
+                    page,
+                },
+                answer,
+            ))
+        })
+    }
+
+    pub(crate) fn next(&mut self) -> Boxed<'_, Option<(Index, Bytes, Outcome)>> {
+        Box::pin(async {
+            while self.page.changes.is_empty() {
+                let ask = Ask::Changes {
+                    after: Some(self.page.last),
+                    query: None,
+                    wait: WAIT.min(self.timeout / 2),
+                };
+                match self.remote.insist(&ask, self.timeout).await.ok()? {
+                    Reply::Changes(cluster, page, _) if cluster == self.cluster => self.page = page,
+                    _ => return None,
+                }
+            }
+            self.page.changes.pop_front()
+        })
+    }
+}

@@ -1,0 +1,91 @@
+//! What a command can know besides the state, and the replicated time behind it.
+
+use std::sync::Once;
+use std::time::{Duration, SystemTime};
+
+use quorate_raft_node::Index;
+use serde::{Deserialize, Serialize};
+
+/// A stamp that is further behind the time than this shows that the time is ahead. In µs.
+const FAR: u64 = 10_000_000;
+/// The longest step while the time is ahead, in µs. It bounds the effect of a wrong stamp.
+const MAX_SLOW_STEP: u64 = 3_600_000_000;
+
+/// Values for one command, which are the same on all members and after each restart. See
+/// [`App::apply_in`](crate::App::apply_in).
+#[derive(Clone, Copy, Debug)]
+pub struct Context {
+    index: Index,
+    time: SystemTime,
+    seed: u64,
+}
+
+impl Context {
+    /// A context for a unit test.
+    pub const fn new(index: Index, time: SystemTime, seed: u64) -> Self {
+        Self { index, time, seed }
+    }
+
+    /// `key` is the random key of the command's session.
+    pub(crate) fn of(index: Index, micros: u64, key: u64) -> Self {
+        // SplitMix64 (Steele, Lea and Flood, 2014). States depend on it, so it must not change.
+        let mut seed = key.wrapping_add(index.0.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        seed = (seed ^ seed >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        seed = (seed ^ seed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+        let time = SystemTime::UNIX_EPOCH + Duration::from_micros(micros);
+        Self::new(index, time, seed ^ seed >> 31)
+    }
+
+    /// The command's place in the log. The indexes grow, with gaps. They begin again in a cluster
+    /// that is restored or founded with a first state, so count in the state for lasting ids.
+    pub const fn index(&self) -> Index {
+        self.index
+    }
+
+    /// About when the command was proposed. It is never before the time of an earlier command.
+    ///
+    /// It follows the median of the voters' calendars, or the earlier of two, so one clock that is
+    /// ahead does not move it. A sole voter has only its own. If most clocks were far ahead, the
+    /// time runs at half speed until they have caught up with it.
+    ///
+    /// A cluster that 0.1.0 has founded has a time from its next [`VERSION`](crate::App::VERSION)
+    /// on. Until then, this is `UNIX_EPOCH`.
+    pub fn time(&self) -> SystemTime {
+        static WARNING: Once = Once::new();
+        if self.time == SystemTime::UNIX_EPOCH {
+            WARNING.call_once(|| {
+                tracing::warn!("a command has read the time, but this cluster has none yet. Raise `App::VERSION`");
+            });
+        }
+        self.time
+    }
+
+    /// A random number, for an id or to seed a generator. The command's caller can compute it, so
+    /// it is no secret.
+    pub const fn seed(&self) -> u64 {
+        self.seed
+    }
+}
+
+/// The time of the commands, in µs since 1970.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
+pub(crate) struct Time {
+    pub(crate) now: u64,
+    /// The highest of the stamps in a row that were far behind, or 0.
+    behind: u64,
+}
+
+impl Time {
+    /// A stamp of 0 comes from a member that does not know the time.
+    pub(crate) fn advance(&mut self, stamp: u64) {
+        if stamp.saturating_add(FAR) >= self.now {
+            (self.now, self.behind) = (self.now.max(stamp), 0);
+            return;
+        }
+        // Standing still until the clocks arrive would let nothing expire.
+        if self.behind != 0 {
+            self.now += (stamp.saturating_sub(self.behind) / 2).min(MAX_SLOW_STEP);
+        }
+        self.behind = self.behind.max(stamp);
+    }
+}

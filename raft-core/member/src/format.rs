@@ -1,0 +1,100 @@
+//! How a cluster leaves the format of 0.1.0. It takes each step by an [`Entry::Format`], after its
+//! members have shown that they can read it.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_raft_node::ReadLevel;
+
+use crate::Error;
+use crate::codec::Encoding;
+use crate::entry::Entry;
+use crate::error::list;
+use crate::local::Local;
+use crate::replica::Replica;
+use crate::survey::Survey;
+use crate::writer::{Missed, Retries};
+
+/// The rules of a cluster. It only moves down this list.
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub(crate) enum Format {
+    /// No entry has reached the state, so the first leader can still replace it.
+    Unset,
+    /// Format 1, which 0.1.0 reads.
+    Released,
+    /// Format 2: commands have stamps, migrations run, and the session that was used last stays.
+    Timed,
+    /// Format 2 with [`Encoding::Second`].
+    Exact,
+}
+
+impl Local {
+    /// Whether this member has seen the format in its state. See [`learn`](Self::learn).
+    pub(crate) fn knows(&self, format: Format) -> bool {
+        self.format.load(Ordering::Relaxed) >= format as u8
+    }
+
+    pub(crate) async fn learn(&self, level: ReadLevel, patience: Duration) -> Result<(), Missed> {
+        let view = Arc::new(|replica: &Replica, _| replica.control.format());
+        let format = self.attempt_read(level, view, patience).await;
+        self.note_format(format.map_err(Missed::without_effect)?);
+        Ok(())
+    }
+
+    pub(crate) fn note_format(&self, format: Format) {
+        self.format.fetch_max(format as u8, Ordering::Relaxed);
+        if format >= Format::Timed {
+            self.roster.require_format_2();
+        }
+    }
+
+    /// The entry for a step, if the members allow it. A new cluster has a `first` state, and does
+    /// not wait for silent founders.
+    pub(crate) async fn format_entry(
+        &self,
+        encoding: Encoding,
+        first: Option<Bytes>,
+    ) -> Result<Entry, Missed> {
+        let (members, places) = self.members();
+        let survey = Survey::of(&self.link, self.roster.id(), places, |_| false).await;
+        if !survey.old.is_empty() {
+            return Err(Missed::Final(Error::Refused(format!(
+                "quorate-raft 0.1.0 runs on {}. Upgrade all members first",
+                list(&survey.old)
+            ))));
+        }
+        let mut silent = members.members().to_vec();
+        silent.retain(|id| !survey.clocks.contains_key(id));
+        if !(silent.is_empty() || first.is_some() && survey.has_quorum(&members)) {
+            let why = format!(
+                "no answer came from {}. Start or remove them",
+                list(&silent)
+            );
+            return Err(Missed::NotDone(why));
+        }
+        Ok(Entry::Format {
+            encoding,
+            stamp: survey.median(&members).unwrap_or(0),
+            first: first.unwrap_or_default(),
+        })
+    }
+
+    pub(crate) async fn upgrade_encoding(&self, timeout: Duration) -> Result<(), Error> {
+        let mut retries = Retries::within(&self.link, timeout);
+        let learn = |patience| self.learn(ReadLevel::Anywhere, patience);
+        retries.repeat(learn).await?;
+        if self.knows(Format::Exact) {
+            return Ok(());
+        }
+        let entry = retries.repeat(|_| self.format_entry(Encoding::Second, None));
+        let entry = &entry.await?;
+        let proposed = retries.repeat(|patience| self.propose(entry, None, patience));
+        match proposed.await {
+            Ok(_) => Ok(()),
+            Err(Error::NotDone(why)) => Err(Error::Unknown(why)),
+            Err(error) => Err(Error::Unknown(error.to_string())),
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! The newest changes of a member, for clients that follow them. A client only remembers an index,
+//! so any member can continue its stream.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use quorate_raft_node::Index;
+use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
+
+use crate::answer::Outcome;
+
+/// A member keeps this many bytes, or one larger change.
+const MAX_BYTES: usize = 4 << 20;
+/// The overhead of a change in bytes.
+const CHANGE_BYTES: usize = 64;
+
+#[derive(Default)]
+pub(crate) struct History {
+    /// A host has many groups, so each keeps nothing until a client asks.
+    pub(crate) is_on: bool,
+    /// All changes after this entry are kept. `None` until the next change or question.
+    since: Option<Index>,
+    /// The command and the outcome in one copy, and where the outcome begins.
+    changes: VecDeque<(Index, Bytes, usize)>,
+    bytes: usize,
+    /// Dropping one wakes its caller.
+    waiting: Vec<oneshot::Sender<()>>,
+}
+
+/// All commands that have run after a given entry, up to `last`.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Page {
+    pub(crate) changes: VecDeque<(Index, Bytes, Outcome)>,
+    pub(crate) last: Index,
+}
+
+impl History {
+    pub(crate) fn push(&mut self, index: Index, command: &[u8], outcome: &Outcome) {
+        if !self.is_on {
+            return;
+        }
+        self.since.get_or_insert(Index(index.0 - 1));
+        let both = Bytes::from([command, &outcome.0].concat());
+        self.bytes += CHANGE_BYTES + both.len();
+        while self.bytes > MAX_BYTES
+            && let Some((oldest, both, _)) = self.changes.pop_front()
+        {
+            self.bytes -= CHANGE_BYTES + both.len();
+            self.since = Some(oldest);
+        }
+        self.changes.push_back((index, both, command.len()));
+        self.waiting.clear();
+    }
+
+    /// Ends all streams: the state has changed without a command.
+    pub(crate) fn cut(&mut self) {
+        *self = Self {
+            is_on: self.is_on,
+            ..Self::default()
+        };
+    }
+
+    pub(crate) fn page(&mut self, after: Index, last: Index) -> Result<Page, String> {
+        self.is_on = true;
+        let since = *self.since.get_or_insert(last);
+        if after < since || after > last {
+            return Err(format!(
+                "the changes after entry {after} are not kept, only those from {since} to {last}. Begin again with `Client::changes`"
+            ));
+        }
+        let first = self.changes.partition_point(|(index, ..)| *index <= after);
+        let changes = self.changes.range(first..);
+        let changes = changes
+            .map(|(index, both, at)| (*index, both.slice(..at), Outcome(both.slice(at..))))
+            .collect();
+        Ok(Page { changes, last })
+    }
+
+    /// Ends at the next change.
+    pub(crate) fn wait(&mut self) -> oneshot::Receiver<()> {
+        let (waiting, changed) = oneshot::channel();
+        self.waiting.retain(|waiting| !waiting.is_closed());
+        self.waiting.push(waiting);
+        changed
+    }
+}
