@@ -37,9 +37,15 @@
 //! | read the state | [`Member::read`], or [`Client::read`] |
 //! | keep the state in a storage engine | [`Stored`] |
 //! | run a task on the leader | [`Member::while_leading`] |
-//! | follow the applied commands | [`Member::changes`] |
-//! | change the commands in a rolling upgrade | [`App::VERSION`](App#upgrades) |
-//! | remove a member, recover, or stop | the methods of [`Roster`], which every `Member` has |
+//! | follow the applied commands | [`Member::changes`], or [`Client::changes`] |
+//! | use the time or random numbers in a command | [`App::apply_in`] |
+//! | refuse bad input before the log | [`App::check`] |
+//! | find members whose states differ | [`Member::verify`] |
+//! | back up and restore | [`Member::backup`] and [`Settings::restore`] |
+//! | begin with existing data, or move it to disk | [`Member::found`], [`Member::found_from`] |
+//! | start a member for a unit test | [`Member::for_test`] |
+//! | change the commands or the state in a rolling upgrade | [`App::VERSION`](App#upgrades) |
+//! | remove a member, recover, or stop | the methods of [`Roster`], which every `Member` has. From outside: [`Admin`], or the command `quorate` |
 //! | run many groups in one process | [`Groups`] |
 //! | test your type while everything fails | `quorate_raft_sim::Trial::app` |
 //!
@@ -55,10 +61,11 @@
 //! | what | limit | at the limit |
 //! |---|---|---|
 //! | a command | 1 MiB | [`Error::Refused`] |
+//! | a response for a client | 32 MiB; 16 MiB with 0.1.0 | `Refused` for a read, [`Error::ResponseLost`] for a write |
 //! | open writes of a member or a client | 4,096 | [`Error::NotDone`] at once |
 //! | open reads of a member | 65,536 | `NotDone` at once |
 //! | connections and open calls of clients | see `quorate_tcp::TcpCalls` | the member refuses at once, and the client retries until its timeout |
-//! | sessions | 65,536, each for about 10 minutes after its last write | the oldest one ends, and its caller opens another. A write that has lost an answer is `Unknown` |
+//! | sessions | 65,536, each for about 10 minutes after its last write | those that have been idle longest end (in format 1, the oldest one), and their callers open new ones. A write that has lost an answer is `Unknown` |
 //! | responses that are kept for retries | 8 MiB for a session, 256 MiB in all | a write that has lost an answer is `Unknown` |
 //! | writers with [numbers](App::number) | 16,384 | `Refused` |
 //! | subscribers of a member | 1,024, each with 16 MiB of changes | `NotDone`; a full stream ends |
@@ -67,14 +74,27 @@
 //!   Calls are served on your runtime.
 //! * A state in memory is encoded for each snapshot, and commands wait meanwhile. Use [`Stored`]
 //!   for a large state.
-//! * A member's directory is that of a node of `quorate-raft-node`, with entries, snapshots and
-//!   notes in format 1 of this crate. A member refuses a newer format by name, and data that this
-//!   crate did not write.
-//! * The directory of [`Groups`] is that of a `Host`, with version 2 of the shared log. It also has
-//!   a record of each group, in format 1. 0.1.0 skips its field for the replacement of a lost copy.
-//! * This version opens the directories of 0.1.0, with their sessions and numbered writers.
 //! * Never start a member on a copy of its directory. It has forgotten its newest votes, so the
 //!   cluster can lose commands.
+//!
+//! # Formats
+//!
+//! A member's directory is that of a node of `quorate-raft-node`. Its entries, snapshots and notes
+//! have a format of this crate. A member refuses a newer one by name, and data that this crate did
+//! not write.
+//!
+//! | format | adds | a cluster of 0.1.0 gets it |
+//! |---|---|---|
+//! | 1 | | at its founding. Its members can return to 0.1.0 |
+//! | 2 | the [time](Context::time) and [migrations](App::upgrade) | with its next [`App::VERSION`], if no member runs 0.1.0 |
+//! | 2, with the new encoding | values that [come back unchanged](App#encoding) | by [`Member::upgrade_encoding`] |
+//!
+//! A new cluster or group begins in the last row, unless a founder or a known host answers as
+//! 0.1.0. That release cannot read format 2, but its clients work with all formats.
+//!
+//! The directory of [`Groups`] is that of a `Host`, with version 2 of the shared log. It also has a
+//! record of each group, in format 1. 0.1.0 skips its field for the replacement of a lost copy. The
+//! file of a backup has format 1.
 //!
 //! # Features
 //!

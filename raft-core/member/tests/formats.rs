@@ -14,6 +14,7 @@
     reason = "the tests use files"
 )]
 
+mod format_2;
 mod release_0_1_0;
 
 use std::fs;

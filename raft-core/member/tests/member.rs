@@ -1,12 +1,15 @@
 //! Members and clients in one process, over TCP.
 #![allow(clippy::disallowed_methods, reason = "the tests use files and sleep")]
 
+mod agreement;
 mod backups;
 mod calls;
 mod certificates;
+mod clients;
 mod gauges;
 mod joins;
 mod leading;
+mod migrations;
 mod slips;
 mod upgrades;
 

@@ -50,7 +50,7 @@ fn only_ticks_end_a_session_and_not_the_calendar_of_a_leader() {
 }
 
 #[test]
-fn a_session_over_the_limit_ends_the_oldest_one() {
+fn in_format_1_a_session_over_the_limit_ends_the_oldest_one() {
     let mut ledger = Ledger::new();
     ledger.apply(&lead(1));
     let sessions = [1, 2, 3].map(|key| ledger.open(key));

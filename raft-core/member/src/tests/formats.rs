@@ -7,6 +7,7 @@ use expect_test::expect;
 use quorate_raft_node::StateMachine;
 use quorate_tcp::Origin;
 
+use super::format_2::{stamped, switch};
 use super::notes::Disk;
 use super::*;
 use crate::answer::Failure;
@@ -64,6 +65,29 @@ fn entries_keep_their_bytes() {
     }
     for foreign in [&[][..], &[2, 3, 0], &[1, 5], &[1, 3, 0, 0], &[1, 0, 7]] {
         assert_eq!(Entry::decode(&Bytes::from_static(foreign)), None);
+    }
+}
+
+#[test]
+fn entries_of_format_2_keep_their_bytes() {
+    let first = Replica::first(Counter::default()).as_first().unwrap();
+    let entries = [
+        switch(Encoding::First),
+        Entry::Format {
+            encoding: Encoding::Second,
+            stamp: 9,
+            first,
+        },
+        write(Ledger::new().open(7), 0, stamped(9)),
+    ];
+    expect![[r#"
+        0105010900000000000000
+        010502090000000000000001000000c181a3 'sum' 00
+        01060900000000000000010700000000000000000001000005
+    "#]]
+    .assert_eq(&show(entries.iter().map(Entry::encode)));
+    for entry in entries {
+        assert_eq!(Entry::decode(&entry.encode()), Some(entry));
     }
 }
 

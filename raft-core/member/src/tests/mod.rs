@@ -2,6 +2,7 @@
 
 mod changes;
 mod control;
+mod format_2;
 mod formats;
 mod notes;
 mod older;

@@ -40,7 +40,7 @@ impl Disk {
         answer
     }
 
-    fn restart(&mut self) {
+    pub(super) fn restart(&mut self) {
         let (notes, control) = NoteLog::read(self.saved.clone()).unwrap();
         let bytes = |control: &ControlState| codec::write_own(Vec::new(), control);
         assert_eq!(bytes(&control), bytes(&self.ledger.control));

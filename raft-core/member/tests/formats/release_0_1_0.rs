@@ -25,16 +25,16 @@ use tempfile::TempDir;
 
 use super::{Add, GROUP, InMemory, OnDisk, copy_of, settings};
 
-const IDS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+pub(super) const IDS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
-struct Cluster {
+pub(super) struct Cluster {
     name: &'static str,
     directory: TempDir,
     addresses: BTreeMap<NodeId, String>,
 }
 
 impl Cluster {
-    fn copy_of(name: &'static str) -> Self {
+    pub(super) fn copy_of(name: &'static str) -> Self {
         Self {
             name,
             directory: copy_of(&format!("format-0.1.0/{name}")),
@@ -42,7 +42,7 @@ impl Cluster {
         }
     }
 
-    fn settings(&self, id: NodeId) -> Settings {
+    pub(super) fn settings(&self, id: NodeId) -> Settings {
         let mut settings = settings(self.directory.path());
         settings.id = id;
         settings.data.set_file_name(id.to_string());
@@ -54,7 +54,7 @@ impl Cluster {
 
     /// Repeats all four writes on each member, and checks that none runs again. `first` is the sum
     /// before them. Then writer 3 adds 5, which is a retry in each later call.
-    async fn check<A: Stored<Command = Add, Response = u64>>(
+    pub(super) async fn check<A: Stored<Command = Add, Response = u64>>(
         &self,
         members: &[Member<A>],
         first: u64,

@@ -1,9 +1,5 @@
 //! Writes, reads and changes.
 
-use std::fs;
-
-use quorate_raft::TlsOptions;
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use tokio::task::JoinSet;
 
 use super::*;
@@ -116,33 +112,4 @@ async fn an_unreadable_or_too_large_command_is_refused_before_it_is_proposed() {
     // With its name and its length, this command has exactly 1 MiB.
     let largest = (1 << 20) - 16;
     assert_eq!(client.write(text(largest)).await.unwrap(), largest as u64);
-}
-
-#[tokio::test]
-async fn a_client_certificate_can_write_and_read() {
-    let cluster = Cluster::of(1);
-    let mut params = CertificateParams::default();
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-    let certify = |name: &str| {
-        let params = CertificateParams::new([format!("{name}.test")]).unwrap();
-        let key = KeyPair::generate().unwrap();
-        let file = |kind: &str, text: String| {
-            let path = cluster.directory.path().join(format!("{name}.{kind}"));
-            fs::write(&path, text).unwrap();
-            path
-        };
-        Some(TlsOptions {
-            domain: "test".to_owned(),
-            certificate: file("pem", params.signed_by(&key, &authority).unwrap().pem()),
-            key: file("key", key.serialize_pem()),
-            authorities: file("ca", authority.pem()),
-        })
-    };
-    let (mut of_member, mut of_client) = (cluster.settings(1), cluster.client_settings());
-    (of_member.tls, of_client.tls) = (certify("node-1"), certify("client"));
-    let _member = Member::<Counter>::start(of_member).await.unwrap();
-    let client = Client::<Counter>::new(of_client).unwrap();
-    assert_eq!(client.write(Command::Add(5)).await.unwrap(), 5);
-    assert_eq!(client.read(Command::Get).await.unwrap(), 5);
 }

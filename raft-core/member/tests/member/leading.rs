@@ -133,3 +133,19 @@ fn a_caller_that_blocks_the_runtime_of_the_leader_causes_no_election() {
         terms() == before
     });
 }
+
+#[tokio::test]
+async fn a_task_that_panics_starts_again_in_the_same_term() {
+    let (cluster, (sender, mut tokens)) = (Cluster::of(1), mpsc::unbounded_channel());
+    let (member, mut runs) = (cluster.start::<Counter>(1).await, 0);
+    member.while_leading(move |_, token| {
+        sender.send(token).unwrap();
+        runs += 1;
+        assert!(runs > 1, "in the closure");
+        async move { assert!(runs > 2, "in its future") }
+    });
+    let first = soon("a task", tokens.recv()).await.unwrap();
+    for _ in 0..2 {
+        assert_eq!(soon("another run", tokens.recv()).await, Some(first));
+    }
+}
