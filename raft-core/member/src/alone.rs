@@ -9,8 +9,8 @@ use std::path::Path;
 
 use bytes::Bytes;
 use quorate_raft_node::{
-    Batch, DurableStateMachine, Frozen, Index, Position, Rest, RestoreError, StateMachine,
-    StoreError,
+    Batch, DurableStateMachine, Frozen, Index, Position, ReadLevel, Rest, RestoreError,
+    StateMachine, StoreError,
 };
 
 use crate::app::Unknown;
@@ -18,7 +18,10 @@ use crate::codec::Encoding;
 use crate::control::ControlState;
 use crate::entry::{Command, Purpose};
 use crate::notes::NoteLog;
-use crate::{Stored, codec};
+use crate::{Context, Member, Stored, codec};
+
+/// The time of a command is this many seconds after 1970, plus one for each entry.
+const FIRST_SECOND: u64 = 1_800_000_000;
 
 /// A state machine whose commands are those of `A`. Commands, responses, snapshots and notes are
 /// encoded as in a member.
@@ -29,12 +32,13 @@ pub struct Alone<A> {
 }
 
 impl<A: Stored> Alone<A> {
-    /// The first state. Panics unless it lives in memory.
-    pub fn first() -> Self {
-        Self {
-            app: (A::IN_MEMORY.expect("the state is in memory").create)(),
+    /// The first state in memory, after all migrations.
+    pub fn first() -> Result<Self, StoreError> {
+        let mut first = Self {
+            app: (A::IN_MEMORY.ok_or("the state is on disk")?.create)(),
             notes: NoteLog::default(),
-        }
+        };
+        first.migrate().map(|()| first)
     }
 
     /// Opens a state on disk.
@@ -58,7 +62,30 @@ impl<A: Stored> Alone<A> {
     /// A response as a member sends it.
     pub fn response_bytes(response: &A::Response) -> Result<Vec<u8>, String> {
         let mut bytes = Vec::new();
-        codec::write(&mut bytes, response).map(|()| bytes)
+        codec::write_readable(Encoding::Second, &mut bytes, response).map(|()| bytes)
+    }
+
+    /// The response of a member that runs `Sender`, as a caller of `A` gets it.
+    pub fn receive<Sender: Stored>(response: &Sender::Response) -> Result<A::Response, String> {
+        let sent = Alone::<Sender>::response_bytes(response).and_then(|bytes| codec::read(&bytes));
+        sent.map_err(|error| format!("a caller cannot read the response: {error}"))
+    }
+
+    /// Passes a member's state to `view` if the cluster has reached the version of `A`. Returns
+    /// whether it did.
+    pub async fn view_upgraded(
+        member: &Member<A>,
+        view: impl FnOnce(&A, Index) + Send + 'static,
+    ) -> bool {
+        let read = member.local().read_once(ReadLevel::Local, |replica, at| {
+            (replica.control.version() >= A::VERSION).then(|| view(replica.app(), at.applied))
+        });
+        read.await == Ok(Some(()))
+    }
+
+    /// The hash of a state in memory, as in [`Member::verify`].
+    pub fn hash_of(app: &A) -> Option<u64> {
+        (A::IN_MEMORY?.hash)(app).ok()
     }
 
     /// The snapshot of a state in memory.
@@ -66,6 +93,10 @@ impl<A: Stored> Alone<A> {
         let mut bytes = Vec::new();
         (A::IN_MEMORY.ok_or("the state is on disk")?.write)(Encoding::Second, &mut bytes, app)
             .map(|()| bytes.into())
+    }
+
+    fn migrate(&mut self) -> Result<(), StoreError> {
+        (2..=A::VERSION).try_for_each(|to| self.app.upgrade(to))
     }
 
     fn commit(&mut self, must_sync: bool) -> Result<(), StoreError> {
@@ -83,12 +114,16 @@ impl<A: Stored> StateMachine for Alone<A> {
     }
 
     fn try_apply_batch(&mut self, batch: Batch<'_>) -> Result<Vec<A::Response>, StoreError> {
-        let apply = |(_, command): (Index, &Bytes)| {
-            let response = self.app.apply(Self::decode(command)?)?;
-            let sent = Self::response_bytes(&response).and_then(|bytes| codec::read(&bytes));
-            Ok(sent.map_err(|error| format!("a caller cannot read the response: {error}"))?)
+        let apply = |(index, command): (Index, &Bytes)| {
+            let context = Context::of(index, (FIRST_SECOND + index.0) * 1_000_000, 0);
+            let response = self.app.apply_in(Self::decode(command)?, &context)?;
+            Ok(Self::receive::<A>(&response)?)
         };
         batch.commands().map(apply).collect()
+    }
+
+    fn digest(&self) -> Option<u64> {
+        Self::hash_of(&self.app)
     }
 
     fn snapshot(&self) -> Bytes {
@@ -117,6 +152,9 @@ impl<A: Stored> DurableStateMachine for Alone<A> {
     }
 
     fn apply(&mut self, batch: Batch<'_>) -> Result<Vec<A::Response>, StoreError> {
+        if self.notes.applied == Position::ZERO {
+            self.migrate()?;
+        }
         let responses = self.try_apply_batch(batch)?;
         self.notes.applied = batch.last();
         self.commit(false)?;

@@ -43,6 +43,9 @@
 //!     .seeds(0..10);
 //! ```
 //!
+//! [`Trial::commands`] needs no model. [`AppTrial::upgraded_from`] tests a rolling upgrade from the
+//! type of your last release.
+//!
 //! # Test your state machine
 //!
 //! You have a [`StateMachine`](quorate_raft_node::StateMachine) for

@@ -6,7 +6,7 @@
 
 use std::any::Any;
 use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::rc::Rc;
 
@@ -16,7 +16,7 @@ use quorate_consistency::Model;
 use quorate_raft_core::{Index, Position};
 use quorate_raft_node::env::Task;
 use quorate_raft_node::{Message, NodeStatus, Replicated};
-use quorate_sim::Draws;
+use quorate_sim::{Draws, Knob};
 
 use super::files::Files;
 use super::instance::{Machine, Response};
@@ -25,6 +25,10 @@ use super::{Create, Random, Reopen, Trial};
 use crate::Outcome;
 use crate::real::{Computer, Network, Ports};
 use crate::simulation::catch_panic;
+
+const UPGRADE: Knob = Knob::named("upgrade");
+/// Each member is upgraded before clients have sent this many requests.
+const MAX_OLD_REQUESTS: u64 = 60;
 
 thread_local! {
     static BOARD: RefCell<Option<Board>> = const { RefCell::new(None) };
@@ -52,6 +56,10 @@ pub(super) struct Board {
     pub(super) kept: BTreeMap<PathBuf, Files>,
     /// The output of each read that a member has not confirmed yet.
     pub(super) outputs: BTreeMap<usize, Box<dyn Any>>,
+    /// The highest number of a request that was sent.
+    pub(super) requests: usize,
+    /// The members that have run the old type, until their state has reached the new version.
+    pub(super) upgrading: BTreeSet<NodeId>,
 }
 
 pub(super) struct Replica {
@@ -64,11 +72,15 @@ pub(super) struct Replica {
 /// What a cluster needs of the user's types.
 #[derive(Clone)]
 pub(super) struct Application {
-    /// The process of a member, given the number of members.
-    pub(super) serve: fn(Computer, Network<Message>, Ports, u64) -> Task,
+    pub(super) serve: Serve,
+    /// The process before an upgrade.
+    pub(super) serve_old: Option<Serve>,
     /// `None` if the trial has no reads.
     pub(super) look: Option<Rc<Look>>,
 }
+
+/// The process of a member, given the number of members.
+pub(super) type Serve = fn(Computer, Network<Message>, Ports, u64) -> Task;
 
 /// Draws the input of a read again, and returns its output in a state.
 type Look = dyn Fn(&dyn Any, &mut Random) -> Box<dyn Any>;
@@ -95,6 +107,8 @@ pub(super) enum News {
     Read(usize),
     /// The request had no effect and never will.
     Refused(usize),
+    /// Like `Refused`, but a retry would have to wait for an upgrade.
+    TooNew(usize),
     /// A member has this state. The others must have an equal one at its position.
     Reached(NodeId, State),
     /// A member gave this encoded response to the command at an index. The others must give the
@@ -121,6 +135,8 @@ impl Installed {
             computers: BTreeMap::new(),
             kept: BTreeMap::new(),
             outputs: BTreeMap::new(),
+            requests: 0,
+            upgrading: BTreeSet::new(),
         }));
         debug_assert!(before.is_none(), "a thread has one run at a time");
         Self(())
@@ -134,6 +150,13 @@ impl Drop for Installed {
 }
 
 impl Board {
+    /// The process of the old type, until it is time to upgrade this member.
+    pub(super) fn old_process(&self, id: NodeId) -> Option<Serve> {
+        let serve = self.app.as_ref()?.serve_old?;
+        let last = self.draws.below(UPGRADE, id.0, 0, 0, MAX_OLD_REQUESTS);
+        (self.requests as u64 <= last).then_some(serve)
+    }
+
     pub(super) fn replica(&mut self, id: NodeId) -> &mut Replica {
         let replica = self.replicas.get_mut(&id);
         replica.expect("a node opens its state before it uses it")

@@ -124,6 +124,14 @@ impl<I: Debug, O: Debug> Clients<I, O> {
         self.set_accepted(operation, false);
     }
 
+    /// Like [`refused`](Self::refused), but the client goes on with another request.
+    pub(super) fn give_up(&mut self, operation: usize) {
+        if let Some(client) = self.waiting(operation) {
+            client.request = None;
+        }
+        self.history.operations[operation].output = Outcome::Failed;
+    }
+
     /// Answers a request. Returns `false` if its client has given it up.
     pub(super) fn answer(&mut self, operation: usize, output: O, now: Instant) -> bool {
         let Some(client) = self.waiting(operation) else {

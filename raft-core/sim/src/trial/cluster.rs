@@ -62,6 +62,7 @@ impl Cluster {
         command: Option<Bytes>,
     ) -> Result<bool, Failure> {
         let outside = self.lab.outside();
+        with(|board| board.requests = board.requests.max(request));
         let send = || with(|board| board.nodes[&to].send(request, command, &outside));
         self.guard(|lab| lab.call(to, send))
     }

@@ -8,6 +8,9 @@ use super::script::{Played, Script, Way};
 use super::state::has_same_bytes;
 use crate::simulation::PANIC;
 
+/// How many instances must agree before a difference counts as caused by its way.
+const REPEATS: u32 = 32;
+
 /// The first difference between two instances.
 struct Difference {
     /// The place in the list of steps, or its length if only the last states differ.
@@ -51,6 +54,10 @@ impl<S: Replicated, M: Specification> Script<'_, S, M> {
         let Some(mut difference) = self.difference(way, &steps, expected, &played) else {
             return Ok(());
         };
+        if way != Way::Plain {
+            // Two instances with a small `HashMap` often agree by chance.
+            (0..REPEATS).try_for_each(|_| self.compare(Way::Plain, expected))?;
+        }
         // Leave out the steps that the difference does not need.
         for step in self.all().into_iter().rev() {
             let fewer: Vec<_> = steps.iter().copied().filter(|it| *it != step).collect();

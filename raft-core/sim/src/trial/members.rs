@@ -60,7 +60,13 @@ impl Program for Members {
         });
         let own = computer.clone();
         if let Some(app) = app {
-            return computer.spawn((app.serve)(own, network, self.ports.clone(), self.count));
+            let old = with(|board| board.old_process(own.id()));
+            if old.is_some() {
+                with(|board| board.upgrading.insert(own.id()));
+                computer.spawn(end_for_upgrade(own.clone()));
+            }
+            let serve = old.unwrap_or(app.serve);
+            return computer.spawn(serve(own, network, self.ports.clone(), self.count));
         }
         let mut options = NodeOptions::new(Config::new(own.id(), (1..=self.count).map(NodeId)));
         options.seed = own.life().seed;
@@ -93,6 +99,14 @@ impl Program for Members {
         };
         label::show_role(status.role, status.is_admitted, status.term)
     }
+}
+
+async fn end_for_upgrade(computer: Computer) {
+    while with(|board| board.old_process(computer.id())).is_some() {
+        computer.sleep(Duration::from_millis(20)).await;
+    }
+    computer.note(|| format!("{} is upgraded", computer.id()));
+    computer.exit();
 }
 
 /// Runs a node until it fails. Then the process exits, and the lab starts it again.

@@ -8,7 +8,7 @@ use quorate_consistency::{DebugLabels, Picture};
 use quorate_raft_node::Replicated;
 use quorate_sim::Faults;
 
-use super::app::advice;
+use super::app::{advice, upgrade_advice};
 use super::run::Run;
 use super::script::Script;
 use super::{Specification, Trial};
@@ -79,9 +79,15 @@ fn describe<'a, S: Replicated, M: Specification>(
     let seed = small.failure.seed;
     let draw = |rows| begin().draw(small.failure.at, rows);
     let what = small.failure.what.trim_end();
+    let is_upgraded = (trial.app.as_ref()).is_some_and(|app| app.serve_old.is_some());
+    let advice = if is_upgraded {
+        upgrade_advice(what)
+    } else {
+        ""
+    };
     let (nodes, faults) = (small.plan.nodes, &small.failure.faults);
     let mut text = format!(
-        "{what}\n\nSeed {seed}. Run it alone with `.seeds([{seed}])`.\nNodes: {nodes}. Faults: {faults}. The last events:\n\n{}",
+        "{what}\n{advice}\nSeed {seed}. Run it alone with `.seeds([{seed}])`.\nNodes: {nodes}. Faults: {faults}. The last events:\n\n{}",
         draw(ROWS)
     );
     if let Some(directory) = &trial.pages {

@@ -118,6 +118,10 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
             return Ok(true);
         }
         self.act()?;
+        if board::with(|board| !board.upgrading.is_empty()) {
+            // The last requests must meet the new version.
+            self.clients.limit(LAST_REQUESTS);
+        }
         let (safety, liveness) = (self.plan.safety, self.plan.liveness);
         if now >= Instant::ORIGIN + safety + liveness {
             let what = format!(
@@ -180,6 +184,7 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
                 }
             }
             News::Refused(request) => self.clients.refused(request),
+            News::TooNew(request) => self.clients.give_up(request),
             News::Reached(id, state) => self.compare(id, &state)?,
             News::Failed(what) => return Err(what),
         }

@@ -70,14 +70,14 @@ impl App for Account {
 }
 
 /// The sum and the notes in one file, which each commit replaces.
-struct Saved {
+struct Saved<const VERSION: u32 = 1> {
     file: PathBuf,
     sum: i64,
     deposits: u64,
     notes: Vec<Vec<u8>>,
 }
 
-impl Saved {
+impl<const VERSION: u32> Saved<VERSION> {
     fn save(&self, file: &Path, notes: &[Vec<u8>]) -> Result<(), StoreError> {
         let mut bytes = [self.sum.to_le_bytes(), self.deposits.to_le_bytes()].concat();
         for note in notes {
@@ -89,9 +89,22 @@ impl Saved {
     }
 }
 
-impl App for Saved {
+impl<const VERSION: u32> App for Saved<VERSION> {
     type Command = i64;
     type Response = i64;
+    const VERSION: u32 = VERSION;
+
+    fn since(_: &i64) -> u32 {
+        1
+    }
+
+    fn upgrade(&mut self, _: u32) -> Result<(), StoreError> {
+        self.sum *= 100;
+        if MISTAKE.get() == Mistake::SharedNumber && self.deposits > 0 {
+            self.sum += SHARED.replace(SHARED.get() + 1);
+        }
+        Ok(())
+    }
 
     fn apply(&mut self, deposit: i64) -> Result<i64, StoreError> {
         self.deposits += 1;
@@ -103,7 +116,7 @@ impl App for Saved {
     }
 }
 
-impl Stored for Saved {
+impl<const VERSION: u32> Stored for Saved<VERSION> {
     fn open(directory: &Path) -> Result<Self, StoreError> {
         let file = directory.join("account");
         let bytes = fs::read(&file).unwrap_or_else(|_| vec![0; 16]);
@@ -193,6 +206,23 @@ fn a_correct_app_passes() {
 #[test]
 fn a_correct_stored_state_passes() {
     assert_was_tried(&on_disk(Mistake::None, seeds(0..bound(2, 24))));
+}
+
+fn upgrade_on_disk(mistake: Mistake, seeds: Range<u64>) {
+    MISTAKE.set(mistake);
+    let trial = Trial::commands::<Saved<2>>(|random| random.below(9) as i64);
+    trial.upgraded_from::<Saved>().seeds(seeds);
+}
+
+#[test]
+fn a_correct_migration_on_disk_passes() {
+    upgrade_on_disk(Mistake::None, seeds(1..bound(2, 4)));
+}
+
+#[test]
+#[should_panic(expected = "`App::upgrade` must set each new field")]
+fn a_migration_on_disk_that_differs_is_found() {
+    upgrade_on_disk(Mistake::SharedNumber, 1..4);
 }
 
 #[test]

@@ -27,6 +27,7 @@ mod correct;
 mod durable;
 mod messages;
 mod mistakes;
+mod upgrades;
 
 use std::any::Any;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! What each simulated computer runs: a [`Member`], with the callers that use it.
 
-use core::any::Any;
+use core::any::{Any, TypeId};
 use core::borrow::Borrow;
 use core::cell::RefCell;
 use core::future::pending;
@@ -14,10 +14,10 @@ use quorate_raft_core::{Index, Position};
 use quorate_raft_node::env::Task;
 use quorate_raft_node::{Message, NodeStatus};
 
-use super::on_files;
+use super::on_files::{self, OnFiles};
 use crate::real::{Computer, Network, Ports};
 use crate::trial::Random;
-use crate::trial::board::{Handle, News, attempt, tell, with};
+use crate::trial::board::{Handle, News, Serve, attempt, tell, with};
 use crate::trial::instance::Response;
 use crate::trial::members::{exit, log_options, tune};
 use crate::trial::state::State;
@@ -25,14 +25,24 @@ use crate::trial::state::State;
 /// The timeouts of writes and reads. The first ends before the caller gives up.
 const TIMEOUTS: [Duration; 2] = [Duration::from_millis(400), Duration::from_secs(5)];
 
+/// The process of a member that runs `A`, for callers that have the type `New`.
+pub(super) fn process<New: Stored, A: Stored>() -> Serve {
+    if A::IN_MEMORY.is_some() {
+        serve::<New, A, A>
+    } else {
+        serve::<New, A, OnFiles<A>>
+    }
+}
+
 /// Runs a member until it fails. `R` is the type `A` of the user, or has it inside.
-pub(super) fn serve<A, R>(
+fn serve<New, A, R>(
     computer: Computer,
     network: Network<Message>,
     ports: Ports,
     members: u64,
 ) -> Task
 where
+    New: Stored,
     A: Stored,
     R: Stored<Command = A::Command, Response = A::Response> + Borrow<A>,
 {
@@ -43,8 +53,9 @@ where
             Err(error) => return end(&computer, &error),
         };
         ports.serve(&computer, seam::answerer(&member));
-        computer.spawn(follow::<A, R>(computer.clone(), member.clone()));
-        let started = Started {
+        computer.spawn(follow::<New, A, R>(computer.clone(), member.clone()));
+        let started = Started::<New, R> {
+            is_old: is_old::<New, A>(),
             member: member.clone(),
             computer: computer.clone(),
             ports,
@@ -94,24 +105,34 @@ fn end(computer: &Computer, error: &Error) {
 
 /// Shows the member's responses, and its state if that is in memory. The other members must have
 /// the same.
-async fn follow<A: Stored, R: Stored<Response = A::Response> + Borrow<A>>(
+async fn follow<New: Stored, A: Stored, R: Stored + Borrow<A>>(
     computer: Computer,
     member: Member<R>,
 ) {
     let id = computer.id();
+    let view = move |state: &R, index| show::<A>(id, index, state.borrow());
+    if !is_old::<New, A>() {
+        let (own, member) = (computer.clone(), member.clone());
+        computer.spawn(async move {
+            while !Alone::view_upgraded(&member, view).await {
+                own.sleep(Duration::from_millis(50)).await;
+            }
+            with(|board| board.upgrading.remove(&id));
+        });
+    }
     loop {
         if let Ok(((), mut changes)) = member.changes(|_| ()).await {
-            while let Some((index, response)) = changes.next().await.map(|change| {
-                let response = Alone::<A>::response_bytes(&change.response);
-                (change.index, response.unwrap_or_default())
+            while let Some(news) = changes.next().await.map(|change| {
+                let response = Alone::<New>::receive::<R>(&change.response);
+                match response.and_then(|response| Alone::<New>::response_bytes(&response)) {
+                    Ok(bytes) => News::Responded(id, change.index, bytes.into()),
+                    Err(error) => News::Failed(format!("stops: {id}: {error}")),
+                }
             }) {
-                tell(News::Responded(id, index, response.into()));
-                if A::IN_MEMORY.is_some() {
-                    let read = member.read(ReadLevel::Local, move |state, at| {
-                        show(id, at.applied, Alone::<A>::snapshot_of(state.borrow()));
-                    });
-                    // A later read shows the state.
-                    let _ = read.await;
+                tell(news);
+                // Before the migration, new fields may differ.
+                if A::IN_MEMORY.is_some() && !is_old::<New, A>() {
+                    Alone::view_upgraded(&member, view).await;
                 }
             }
         }
@@ -119,17 +140,24 @@ async fn follow<A: Stored, R: Stored<Response = A::Response> + Borrow<A>>(
     }
 }
 
-fn show(id: NodeId, index: Index, snapshot: Result<Bytes, String>) {
+fn is_old<New: Stored, A: Stored>() -> bool {
+    TypeId::of::<New>() != TypeId::of::<A>()
+}
+
+fn show<A: Stored>(id: NodeId, index: Index, state: &A) {
+    if A::IN_MEMORY.is_none() {
+        return;
+    }
     let position = Position {
         index,
         ..Position::ZERO
     };
-    tell(match snapshot {
+    tell(match Alone::snapshot_of(state) {
         Ok(snapshot) => News::Reached(
             id,
             State {
                 position,
-                digest: None,
+                digest: Alone::hash_of(state),
                 snapshot,
             },
         ),
@@ -137,18 +165,20 @@ fn show(id: NodeId, index: Index, snapshot: Result<Bytes, String>) {
     });
 }
 
-struct Started<R> {
+struct Started<New, R> {
+    /// The callers do not know the old type, so they reach it only through the client.
+    is_old: bool,
     member: Member<R>,
     computer: Computer,
     ports: Ports,
     members: u64,
     /// It runs outside, and asks this member first.
-    client: RefCell<Option<Client<R>>>,
+    client: RefCell<Option<Client<New>>>,
     /// Returns the user's type.
     state: fn(&R) -> &dyn Any,
 }
 
-impl<R: Stored> Handle for Started<R> {
+impl<New: Stored, R: Stored> Handle for Started<New, R> {
     fn runs_with(&self, is_meant: &dyn Fn(&NodeStatus) -> bool) -> bool {
         !self.computer.is_dead() && is_meant(&self.member.status())
     }
@@ -160,6 +190,9 @@ impl<R: Stored> Handle for Started<R> {
     fn send(&self, request: usize, command: Option<Bytes>, outside: &Computer) {
         let member = self.member.clone();
         let Some(command) = command else {
+            if self.is_old {
+                return tell(News::TooNew(request));
+            }
             let state = self.state;
             return self.computer.spawn(async move {
                 let view = move |app: &R, _| look(request, state(app));
@@ -169,9 +202,8 @@ impl<R: Stored> Handle for Started<R> {
                 });
             });
         };
-        let command = Alone::<R>::decode(&command).expect("it was read when it was encoded");
-        let erase = |response| Box::new(response) as Response;
-        if outside.below(2) == 0 {
+        if !self.is_old && outside.below(2) == 0 {
+            let command = decode::<R>(&command);
             let write = async move { member.write(command).await.map(erase) };
             return call(&self.computer, request, Box::pin(write));
         }
@@ -187,10 +219,18 @@ impl<R: Stored> Handle for Started<R> {
                 self.ports.link(outside, timeout),
             )
         });
-        let client = client.clone();
+        let (client, command) = (client.clone(), decode::<New>(&command));
         let write = async move { client.write(command).await.map(erase) };
         call(outside, request, Box::pin(write));
     }
+}
+
+fn decode<A: Stored>(command: &[u8]) -> A::Command {
+    Alone::<A>::decode(command).expect("it was read when it was encoded")
+}
+
+fn erase(response: impl Any + Send) -> Response {
+    Box::new(response)
 }
 
 /// Keeps the output of a read until the member has confirmed the read.
@@ -219,6 +259,7 @@ fn call(computer: &Computer, request: usize, write: Boxed<'static, Result<Respon
             // The caller waits until it gives up.
             None | Some(Err(Error::Unknown(_) | Error::ResponseLost(_))) => {}
             Some(Err(error @ Error::Refused(_))) => tell(News::Failed(format!("command: {error}"))),
+            Some(Err(Error::NeedsUpgrade(_))) => tell(News::TooNew(request)),
             Some(Err(_)) => tell(News::Refused(request)),
         }
     });

@@ -1,6 +1,7 @@
 //! Trials of an [`App`](quorate_raft::App). Alone, it is examined like any state machine. In a
 //! cluster, it runs in members.
 
+mod commands;
 mod member;
 mod on_files;
 
@@ -12,10 +13,10 @@ use quorate_consistency::Model;
 use quorate_raft::Stored;
 use quorate_raft::seam::Alone;
 
-use self::on_files::OnFiles;
 use super::board::Application;
 use super::instance::{InMemory, Machine};
 use super::proxy::Proxy;
+use super::script::Way;
 use super::{Draw, Random, Read, Trial};
 use crate::Outcome;
 
@@ -48,14 +49,21 @@ where
     /// The model sees each input as a new command. So if you use
     /// [`App::number`](quorate_raft::App::number), draw a new writer for each.
     pub fn app<A: Stored>(model: M) -> AppTrial<A, M> {
-        let (mut trial, serve): (_, fn(_, _, _, _) -> _) = if A::IN_MEMORY.is_some() {
-            let create = || -> Result<Machine, _> { Ok(Box::new(InMemory(Alone::<A>::first()))) };
-            (Trial::of(Rc::new(create), model), member::serve::<A, A>)
+        let mut trial = if A::IN_MEMORY.is_some() {
+            let create = || -> Result<Machine, String> {
+                let first = Alone::<A>::first()
+                    .map_err(|error| format!("stops: `App::upgrade`: {error}"))?;
+                Ok(Box::new(InMemory(first)))
+            };
+            Trial::of(Rc::new(create), model)
         } else {
-            let trial = Trial::on_disk(Rc::new(Alone::<A>::open), model);
-            (trial, member::serve::<A, OnFiles<A>>)
+            Trial::on_disk(Rc::new(Alone::<A>::open), model)
         };
-        trial.app = Some(Application { serve, look: None });
+        trial.app = Some(Application {
+            serve: member::process::<A, A>(),
+            serve_old: None,
+            look: None,
+        });
         AppTrial {
             trial,
             input: None,
@@ -109,6 +117,21 @@ where
         self
     }
 
+    /// Tests a rolling upgrade. Each cluster begins with `Old`, the type of your last release. Each
+    /// member restarts with `A` at a time of its own, while callers write and faults happen.
+    ///
+    /// Old and new members must give the same responses. States in memory must be equal once
+    /// [`App::upgrade`](quorate_raft::App::upgrade) has run. The callers have the type `A`: they
+    /// read only on new members, and give up a command that needs the upgrade. So draw old and new
+    /// commands. The model cannot tell when the migration runs.
+    #[must_use]
+    pub fn upgraded_from<Old: Stored>(mut self) -> Self {
+        if let Some(app) = &mut self.trial.app {
+            app.serve_old = Some(member::process::<A, Old>());
+        }
+        self
+    }
+
     /// Like [`Trial::pages`].
     #[must_use]
     pub fn pages(mut self, directory: impl Into<PathBuf>) -> Self {
@@ -152,8 +175,26 @@ pub(super) fn advice(what: &str) -> &'static str {
             "In a `Stored` state, the note has the position. `commit` must save each note in the transaction of its commands, and sync if \
              `must_sync` is set. `copy` must include the notes.\n"
         }
+        // An error of the encoding names its own cause.
+        "snapshot" if !what.starts_with(Way::Restored.mistake(false, false)) => "",
         "snapshot" | "read after restore" => {
-            "The snapshot of an `App` in memory is what serde writes: look for `#[serde(skip)]`. That of a `Stored` state is its `copy`.\n"
+            "The snapshot of an `App` in memory is what serde writes: look for `#[serde(skip)]`, and for `untagged` variants that look \
+             alike. That of a `Stored` state is its `copy`.\n"
+        }
+        _ => "",
+    }
+}
+
+/// What to look for if only a cluster shows a mistake, and that cluster is upgraded.
+pub(super) fn upgrade_advice(what: &str) -> &'static str {
+    match what.split_once(':').map_or("", |(name, _)| name) {
+        "members" | "linearizability" => {
+            "The members were upgraded one by one. An old command must do the same in both types. `App::upgrade` must set each new \
+             field from the old fields alone, and no answer may depend on a new field before that.\n"
+        }
+        "command" | "stops" => {
+            "The members were upgraded one by one. A new command needs a higher `App::VERSION` and `App::since`, and a new field \
+             needs `#[serde(default)]`.\n"
         }
         _ => "",
     }

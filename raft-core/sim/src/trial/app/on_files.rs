@@ -5,7 +5,7 @@ use core::borrow::Borrow;
 use std::path::{Path, PathBuf};
 
 use quorate_clocks::NodeId;
-use quorate_raft::{App, Note, Rest, StoreError, Stored};
+use quorate_raft::{App, Context, Note, Rest, StoreError, Stored};
 use quorate_raft_node::Pace;
 use tempfile::TempDir;
 
@@ -45,6 +45,22 @@ impl<A: Stored> App for OnFiles<A> {
 
     fn apply(&mut self, command: A::Command) -> Result<A::Response, StoreError> {
         self.app.apply(command)
+    }
+
+    fn apply_in(
+        &mut self,
+        command: A::Command,
+        context: &Context,
+    ) -> Result<A::Response, StoreError> {
+        self.app.apply_in(command, context)
+    }
+
+    fn upgrade(&mut self, to: u32) -> Result<(), StoreError> {
+        self.app.upgrade(to)
+    }
+
+    fn check(command: &A::Command) -> Result<(), String> {
+        A::check(command)
     }
 
     fn since(command: &A::Command) -> u32 {
