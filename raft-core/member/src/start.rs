@@ -8,7 +8,7 @@ mod tests;
 use std::sync::Arc;
 
 use quorate_raft_node::env::Env;
-use quorate_raft_node::{Durable, LogOptions, Message, Transport};
+use quorate_raft_node::{Durable, Founding, LogOptions, Message, Transport};
 
 use self::directory::Directory;
 use self::first::First;
@@ -77,8 +77,11 @@ fn take_part(
         let join = async {
             let itself = settings.replaces_itself.then_some(settings.id);
             let replaces = settings.replaces.or(itself);
+            // The start has seen the cluster, which may be gone before a second look.
+            let has_seen =
+                settings.beginning == Beginning::Skipped && settings.founding == Founding::Never;
             while !settings.is_founder() || settings.may_join() {
-                if settings.is_founder() {
+                if settings.is_founder() && !has_seen {
                     await_cluster(&local, &settings).await;
                     if settings.prepares() && is_new(&local) {
                         let why = "another member has a cluster, so no backup or first state is used. Start this member again to \
@@ -95,7 +98,7 @@ fn take_part(
                     () = local.roster.join(&address, version, replaces, &gate) => return,
                     () = await_no_cluster(&local, &settings) => {}
                 }
-                if settings.beginning == Beginning::Skipped {
+                if has_seen {
                     let why = "the cluster that it has found is gone. Start it again to use its backup or first state";
                     return local.roster.refuse(why.to_owned()).await;
                 }
@@ -113,7 +116,7 @@ fn on_tcp(
     version: u32,
 ) -> Boxed<'static, Result<(Started, quorate_tcp::TcpCalls, Link), Error>> {
     Box::pin(async move {
-        let port = tcp::bind_any(&mut settings).await?;
+        let port = tcp::bind(&mut settings).await?;
         // Reading the log and restoring the state can take minutes. A panic of the application is
         // passed to the caller, unlike in a host of groups, where it must end only one group.
         let (log, has_value) = (LogOptions::default(), first.value.is_some());

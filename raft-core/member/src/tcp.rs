@@ -23,13 +23,8 @@ pub(crate) struct Port<M> {
     pub(crate) link: Link,
 }
 
-/// Changes nothing on disk.
-pub(crate) async fn bind<M: Wire + Send + 'static>(settings: &Settings) -> Result<Port<M>, Error> {
-    bind_any(&mut settings.clone()).await
-}
-
-/// Like [`bind`], and replaces the port 0 in the own addresses.
-pub(crate) async fn bind_any<M: Wire + Send + 'static>(
+/// Replaces the port 0 in the own addresses. Changes nothing on disk.
+pub(crate) async fn bind<M: Wire + Send + 'static>(
     settings: &mut Settings,
 ) -> Result<Port<M>, Error> {
     let env = System::current().map_err(Error::of_start)?;

@@ -1,4 +1,4 @@
-//! Backups: a [`Source`] makes the chunks of a [file](format), [`save`] writes them, and
+//! Backups: a [`source`] makes the chunks of a [file](mod@format), [`save()`] writes them, and
 //! [`restore`] reads them.
 
 mod files;
@@ -18,7 +18,6 @@ pub use self::format::BackupCheck;
 #[doc(hidden)]
 pub use self::restore::continue_after;
 pub(crate) use self::save::{Chunks, save};
-pub(crate) use self::source::Source;
 use crate::{Error, Member, Stored};
 
 /// Describes a backup.
@@ -48,7 +47,10 @@ impl<A: Stored> Member<A> {
     /// Commands wait as for a snapshot. A state on disk is first [copied](crate::Stored::copy)
     /// within the member's directory, which needs room for that.
     pub async fn backup(&self, path: impl AsRef<Path>) -> Result<Backup, Error> {
-        let source = self.local().begin_backup(true).await?;
+        let source = self
+            .local()
+            .begin_backup_within(true, self.timeout())
+            .await?;
         save(&self.local().link.env, path.as_ref(), source).await
     }
 

@@ -81,7 +81,7 @@ impl Saved {
         micros: u64,
         after: Option<u64>,
     ) -> Result<(), StoreError> {
-        let newest = replica.control.newest_token().max(self.head.saved_at);
+        let newest = replica.control.token().max(self.head.saved_at);
         let token = continue_after(newest, micros, after).map_err(|start| {
             format!(
                 "its fencing tokens can reach {newest}, but new ones would continue after {start}. They follow the calendar in \

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_raft_log::files::Mode;
@@ -47,9 +48,18 @@ impl Drop for StopOnDrop {
 impl Local {
     /// Returns when the state is copied. Without `is_current`, it needs no majority.
     pub(crate) async fn begin_backup(&self, is_current: bool) -> Result<Source, Error> {
+        self.begin_backup_within(is_current, self.link.timeout)
+            .await
+    }
+
+    /// `timeout` limits only the wait for a majority.
+    pub(super) async fn begin_backup_within(
+        &self,
+        is_current: bool,
+        timeout: Duration,
+    ) -> Result<Source, Error> {
         if is_current {
-            self.read(ReadLevel::Anywhere, |_, _| (), self.link.timeout)
-                .await?;
+            self.read(ReadLevel::Anywhere, |_, _| (), timeout).await?;
         }
         tokio::select! {
             biased;

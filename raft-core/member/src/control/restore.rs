@@ -3,11 +3,6 @@
 use super::{ControlState, SessionId};
 
 impl ControlState {
-    /// The fencing token of the newest leader.
-    pub(crate) const fn newest_token(&self) -> u64 {
-        self.token
-    }
-
     /// Forgets the callers and members of the old cluster. New fencing tokens are above `token`.
     pub(crate) fn restore(&mut self, token: u64) {
         // The backup lacks the later writes of a session, so their retries must not run.

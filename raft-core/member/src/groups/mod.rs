@@ -23,6 +23,7 @@ use tokio::sync::watch;
 
 pub(crate) use self::moves::{await_state, invite};
 use self::table::{Table, blocking};
+use crate::backup::Scratch;
 use crate::calls::{self, Request, Topic};
 use crate::raft_thread::RaftThread;
 use crate::tcp::{self, Port};
@@ -49,16 +50,21 @@ impl<A: Stored> Groups<A> {
     /// A group whose state cannot be opened does not fail the call.
     /// [`next_event`](Self::next_event) reports it. A directory with the groups of another host
     /// fails the call.
-    pub async fn open(settings: Settings) -> Result<Self, Error> {
+    pub async fn open(mut settings: Settings) -> Result<Self, Error> {
         if !settings.join.is_empty() || settings.replaces.is_some() {
             return Err(Error::Start(
                 "a host of groups joins nothing by itself. Unset `join` and `replaces`, and move groups to it with `change`".to_owned(),
             ));
         }
+        if settings.restore.is_some() {
+            return Err(Error::Start(
+                "a host of groups restores no backup. Unset `restore`; restore the file in a `Member`, and pass its state to `create`".to_owned(),
+            ));
+        }
+        let port = tcp::bind(&mut settings).await?;
         let mut options = HostOptions::new(settings.id);
         settings.fill(&mut options.groups, A::VERSION)?;
         options.sets_damage_aside = settings.sets_damage_aside();
-        let port = tcp::bind(&settings).await?;
         blocking(move || Self::open_on(port, options, settings)).await
     }
 
@@ -74,6 +80,7 @@ impl<A: Stored> Groups<A> {
             Host::open_in(port.node_env, &settings.data, options, port.transport)
         };
         let host = host.map_err(Error::of_start)?;
+        Scratch::clean(&*env, &settings.data);
         let table = Table::open(host, port.link, &settings, of_groups)?;
         let (stop, stopped) = watch::channel(false);
         let (alive, running) = watch::channel(());

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use quorate_raft::{BackupCheck, Note, Rest};
+use quorate_raft::{BackupCheck, GroupId, Groups, Note, Rest};
 
 use super::*;
 
@@ -229,9 +229,10 @@ async fn a_survivor_is_saved_and_must_go_before_the_restore() {
     assert!(!backup.is_current);
     stop(&old[1]).await;
 
-    let mut settings = cluster.settings(2);
-    settings.timeout = ELECTION_TIMEOUT;
-    let survivor = Member::<InMemory>::start(settings).await.unwrap();
+    let survivor = cluster
+        .start::<InMemory>(2)
+        .await
+        .with_timeout(ELECTION_TIMEOUT);
     assert_fails(survivor.backup(cluster.file("backup")).await, "not done");
     assert_fails(
         survivor.backup_stale(cluster.file("backup")).await,
@@ -269,9 +270,11 @@ async fn a_failed_or_older_backup_keeps_the_file() {
     );
 }
 
-/// Each has the command 5. They never change.
+/// Each has the command 5. They never change. The last two have states in format 2.
 const IN_MEMORY: &[u8] = include_bytes!("../format-1/memory.backup");
 const ON_DISK: &[u8] = include_bytes!("../format-1/stored.backup");
+const IN_MEMORY_2: &[u8] = include_bytes!("../format-1/memory-2.backup");
+const ON_DISK_2: &[u8] = include_bytes!("../format-1/stored-2.backup");
 
 /// Changes a backup, and corrects its checksum.
 fn edited(backup: &[u8], old: &[u8], new: &[u8]) -> Vec<u8> {
@@ -347,6 +350,8 @@ async fn backups_in_format_1_are_restored_and_converted() {
     tokio::join!(
         check_fixture::<InMemory>(IN_MEMORY, Member::start),
         check_fixture::<OnDisk>(ON_DISK, Member::start),
+        check_fixture::<InMemory>(IN_MEMORY_2, Member::start),
+        check_fixture::<OnDisk>(ON_DISK_2, Member::start),
         check_fixture(IN_MEMORY, converted),
         check_fixture(ON_DISK, converted),
     );
@@ -393,4 +398,23 @@ async fn members_found_and_join_on_port_0() {
     let first = Member::<InMemory>::start(first).await.unwrap();
     second.join = vec![first.address()];
     all_vote(&[first, Member::start(second).await.unwrap()]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_member_of_a_test_starts_with_paused_time() {
+    let member = Member::for_test(InMemory::<1>(40)).await;
+    assert_eq!(member.status().raft.role, Role::Leader);
+}
+
+#[tokio::test]
+async fn the_backup_of_a_group_is_restored_only_in_a_member() {
+    let (cluster, hosts) = (Cluster::of(1), Cluster::of(1));
+    let refused = Groups::<InMemory>::open(hosts.restoring(1, "backup")).await;
+    assert_fails(refused, "restores no backup");
+    let settings = Settings::new(NodeId(1), hosts.file("1"), "127.0.0.1:0");
+    let host = Groups::<InMemory>::open(settings).await.unwrap();
+    let group = host.create(GroupId(7), &[NodeId(1)], InMemory(5)).await;
+    group.unwrap().backup(cluster.file("backup")).await.unwrap();
+    let member = cluster.restore::<InMemory>(1, "backup").await;
+    assert_eq!(member.write(0).await.unwrap(), 5);
 }
