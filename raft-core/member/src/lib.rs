@@ -118,6 +118,7 @@
 )]
 
 mod address;
+mod admin;
 mod agreement;
 mod alone;
 mod answer;
@@ -156,6 +157,7 @@ mod writer;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+pub use admin::*;
 pub use app::{App, Note, Stored};
 pub use backup::*;
 pub use changes::{Change, Changes};

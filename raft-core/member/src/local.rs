@@ -46,6 +46,7 @@ impl Program {
 pub(crate) struct Local {
     pub(crate) program: Program,
     pub(crate) node: AnyNode,
+    pub(crate) admin: crate::admin::State,
     pub(crate) roster: Roster,
     pub(crate) link: Link,
     /// Those of the member, or of its host.
@@ -69,6 +70,7 @@ impl Local {
     ) -> Self {
         Self {
             roster: on_node!(&node, |node| Roster::new(node, link.clone(), contacts)),
+            admin: crate::admin::State::default(),
             node,
             link,
             settings,

@@ -255,9 +255,7 @@ impl<A: Stored> Member<A> {
             Topic::Commands => serve::answer(&self.local, &request).await,
             Topic::Members => self.local.roster.answer(&request).await,
             Topic::Clock => self.local.link.tell_clock(self.id()),
-            Topic::Admin => Err(CallError::Refused(
-                "this member has no such call".to_owned(),
-            )),
+            Topic::Admin => crate::admin::answer(&self.local, &request).await,
             Topic::Groups => Err(CallError::Refused(
                 "this is a single member, and no host of groups".to_owned(),
             )),

@@ -1,6 +1,7 @@
 //! Members and clients in one process, over TCP.
 #![allow(clippy::disallowed_methods, reason = "the tests use files and sleep")]
 
+mod admin;
 mod agreement;
 mod backups;
 mod calls;

@@ -29,6 +29,7 @@ const TERM_GAP: u64 = 1 << 16;
 
 /// The result of [`Raft::recover`].
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub struct Recovery {
     /// The entry with the new members.

@@ -1,5 +1,7 @@
 //! `quorate members`: lists and changes the members of a running cluster.
 
+mod raft;
+
 use std::io::ErrorKind;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -10,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use crate::api::{AddMember, Member, MemberRole, Members, RecoverWithout, Recovery};
 use crate::cli::{MembersArgs, MembersCommand};
 use crate::client::{Client, Outcome, Route, normalize};
-use crate::commands::{CommandError, PAUSE, Session, indented, say};
+use crate::commands::{CommandError, Embedded, PAUSE, Session, indented, say};
 use crate::terminal::{Table, print};
 
 /// The time that the leader has for a change. Longer than the default `--request-timeout-ms` of a
@@ -34,16 +36,48 @@ pub async fn run(args: MembersArgs) -> ExitCode {
         }
         Err(error) => {
             say("members", &error);
-            ExitCode::from(if matches!(error, CommandError::Input(_)) {
-                2
-            } else {
-                1
-            })
+            ExitCode::from(if error.exit_code() == 2 { 2 } else { 1 })
         }
     }
 }
 
 async fn ask_and_print(args: MembersArgs) -> Result<(), CommandError> {
+    let deadline = Instant::now() + Duration::from_secs(args.timeout);
+    let command = args.command.clone().unwrap_or(MembersCommand::List);
+    let is_list = matches!(command, MembersCommand::List);
+    if args.lost.is_some() && !matches!(command, MembersCommand::Recover { .. }) {
+        return Err(CommandError::Input(
+            "only `quorate members recover` takes --lost".to_owned(),
+        ));
+    }
+    let embedded = Embedded::connect(&args.raft, args.timeout, &args.client).await?;
+    let (members, silent) = if let Some(cluster) = &embedded {
+        let members = raft::run(cluster, command, args.lost).await?;
+        let ask = async |address: &String| {
+            let report = cluster.admin.status_of(address).await;
+            // A member that refuses the question runs, so it must not count as lost.
+            let is_refused = matches!(report, Err(quorate_raft::Error::Refused(_)));
+            let report = report.ok().filter(|it| it.cluster_id == members.cluster_id);
+            (!is_refused).then(|| report.map(|it| cluster.view(&it)))
+        };
+        await_leader(ask, |it| &it.address, &args.raft.raft, &members, deadline).await
+    } else {
+        ask_service(&args, command, deadline).await?
+    };
+    // A change has just been confirmed by a majority.
+    let silent = if is_list { &silent[..] } else { &[] };
+    Ok(print(if args.json {
+        indented(&members)
+    } else {
+        table(&members, silent)
+    })?)
+}
+
+async fn ask_service(
+    args: &MembersArgs,
+    command: MembersCommand,
+    deadline: Instant,
+) -> Result<(Members, Vec<u64>), CommandError> {
     let servers = args.server.split(',').map(|server| {
         normalize(server).map_err(|what| {
             CommandError::Input(format!(
@@ -54,15 +88,7 @@ async fn ask_and_print(args: MembersArgs) -> Result<(), CommandError> {
     let servers = servers.collect::<Result<Vec<_>, _>>()?;
     let mut session = Session::connect(&servers, args.timeout, &args.client)?;
     let timeout = Duration::from_secs(args.timeout);
-    let deadline = Instant::now() + timeout;
     let client = session.client.clone();
-    let command = args.command.unwrap_or(MembersCommand::List);
-    let is_list = matches!(command, MembersCommand::List);
-    if args.lost.is_some() && !matches!(command, MembersCommand::Recover { .. }) {
-        return Err(CommandError::Input(
-            "only `quorate members recover` takes --lost".to_owned(),
-        ));
-    }
     let members = match command {
         MembersCommand::List => session.read(list).await,
         MembersCommand::Add { id, address, http } => {
@@ -88,6 +114,11 @@ async fn ask_and_print(args: MembersArgs) -> Result<(), CommandError> {
             let replace = async |client: &mut Client| client.promote_member(new, Some(old)).await;
             change(session, deadline, replace).await
         }
+        MembersCommand::Transfer { .. }
+        | MembersCommand::Verify
+        | MembersCommand::UpgradeEncoding => Err(CommandError::Input(
+            "this command is for a program on quorate-raft. Add --raft HOST:PORT".to_owned(),
+        )),
         MembersCommand::Recover { .. } if servers.len() > 1 => Err(CommandError::Input(format!(
             "only one node can recover the cluster, but --server names {}. Name the one with the newest data",
             servers.len()
@@ -95,7 +126,7 @@ async fn ask_and_print(args: MembersArgs) -> Result<(), CommandError> {
         MembersCommand::Recover { accept_data_loss } => {
             let request = RecoverWithout {
                 accept_data_loss,
-                lost: args.lost,
+                lost: args.lost.clone(),
             };
             let recover = async |client: &mut Client| client.recover_without(0, &request).await;
             // The node may have been started a moment ago.
@@ -103,17 +134,14 @@ async fn ask_and_print(args: MembersArgs) -> Result<(), CommandError> {
             session.send_once(timeout.max(RECOVERY), recover).await
         }
     };
-    let mut members = members?;
-    let recovery = members.recovery.take();
-    let (mut members, silent) = await_leader(&client, &servers, members, deadline).await;
-    members.recovery = recovery;
-    // A change has just been confirmed by a majority.
-    let silent = if is_list { &silent[..] } else { &[] };
-    Ok(print(if args.json {
-        indented(&members)
-    } else {
-        table(&members, silent)
-    })?)
+    let members = members?;
+    let ask = async |address: &String| {
+        let mut client = client.only_for(address)?;
+        client.set_timeout(SILENCE);
+        let answer = client.members(Route::Only(0)).await.ok();
+        Some(answer.filter(|answer| answer.cluster == members.cluster))
+    };
+    Ok(await_leader(ask, |it| &it.http, &servers, &members, deadline).await)
 }
 
 async fn list(client: &mut Client) -> Outcome<Members> {
@@ -134,27 +162,23 @@ async fn change(
 /// Returns the members as the leader knows them, with their progress. Waits for the end of an
 /// election.
 ///
-/// Without a leader, returns the `first` answer and the voters that do not answer.
+/// Without a leader, returns the `first` answer and the voters that do not answer. `ask` returns
+/// `None` if it cannot ask at an `address`, and `Some(None)` for silence.
 async fn await_leader(
-    client: &Client,
+    ask: impl AsyncFn(&String) -> Option<Option<Members>>,
+    address: fn(&Member) -> &Option<String>,
     servers: &[String],
-    first: Members,
+    first: &Members,
     deadline: Instant,
 ) -> (Members, Vec<u64>) {
     let start = Instant::now();
-    let ask = async |address: &String| {
-        let mut client = client.only_for(address)?;
-        client.set_timeout(SILENCE);
-        let answer = client.members(Route::Only(0)).await.ok();
-        Some(answer.filter(|answer| answer.cluster == first.cluster))
-    };
     let mut led = first.clone();
     while leader(&led).is_none() {
         let told = first.members.iter();
-        let told = join_all(told.map(async |member| ask(member.http.as_ref()?).await));
-        let (told, named) = tokio::join!(told, join_all(servers.iter().map(&ask)));
+        let told = join_all(told.map(async |member| ask(address(member).as_ref()?).await));
+        let (told, named) = tokio::join!(told, join_all(servers.iter().map(|it| ask(it))));
         let mut answers = told.iter().chain(&named).flatten().flatten();
-        if let Some(answer) = answers.find(|answer| is_led_and_current(answer, &first)) {
+        if let Some(answer) = answers.find(|answer| is_led_and_current(answer, first)) {
             led = answer.clone();
             break;
         }
@@ -162,26 +186,24 @@ async fn await_leader(
         let silent = first.members.iter().zip(&told);
         let silent = silent.filter(|(member, answer)| is_voter(member) && **answer == Some(None));
         let silent: Vec<_> = silent.map(|(member, _)| member.id).collect();
-        let wait = if lacks_majority(&first, &silent) {
+        let wait = if lacks_majority(first, &silent) {
             SILENCE
         } else {
             ELECTION
         };
         if Instant::now() >= deadline.min(start + wait) {
-            return (first, silent);
+            return (first.clone(), silent);
         }
         sleep(PAUSE).await;
     }
-    if let Some(Member {
-        progress: None,
-        http: Some(http),
-        ..
-    }) = leader(&led)
-        && let Some(Some(own)) = ask(http).await
-        && is_led_and_current(&own, &first)
+    if let Some(leader) = leader(&led).filter(|leader| leader.progress.is_none())
+        && let Some(address) = address(leader)
+        && let Some(Some(own)) = ask(address).await
+        && is_led_and_current(&own, first)
     {
         led = own;
     }
+    led.recovery.clone_from(&first.recovery);
     (led, Vec::new())
 }
 

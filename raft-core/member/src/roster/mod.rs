@@ -15,7 +15,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use quorate_raft_node::{
-    Fault, Node, NodeId, NodeStatus, RecoverFailed, Recovery, Rejection, Replicated, Status,
+    DiskState, Fault, Node, NodeId, NodeStatus, RecoverFailed, Recovery, Rejection, Replicated,
+    Status,
 };
 
 use self::handle::{Handle, catch_up, hand_over, is_removed, removed};
@@ -277,7 +278,8 @@ impl Roster {
             ));
         }
         let delay = lock(&self.delay);
-        let why = &delay.as_ref().filter(|_| is_empty(&node))?.why;
+        let is_new = matches!(node.disk, Some((_, DiskState::New)));
+        let why = &delay.as_ref().filter(|_| is_new)?.why;
         Some(format!("{id} has not joined: {why}"))
     }
 

@@ -174,3 +174,24 @@ async fn hosts_keep_their_groups_sessions_and_ids() {
         }
     }
 }
+
+#[tokio::test]
+async fn an_admin_switches_the_encoding() {
+    let (cluster, mut members) = (Cluster::copy_of("memory"), Vec::new());
+    for id in IDS {
+        members.push(
+            Member::<InMemory>::start(cluster.settings(id))
+                .await
+                .unwrap(),
+        );
+    }
+    let mut settings = quorate_raft::ClientSettings::new(cluster.addresses.values());
+    settings.cluster = cluster.name.to_owned();
+    let admin = quorate_raft::Admin::new(settings).unwrap();
+    let encoding = async || admin.status().await.unwrap().encoding;
+    members[0].ready().await.unwrap();
+    assert_eq!(eventually("the encoding", encoding).await, 1);
+    admin.upgrade_encoding().await.unwrap();
+    members[0].ready().await.unwrap();
+    assert_eq!(eventually("the encoding", encoding).await, 2);
+}

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Not;
 
+use quorate_raft::{Position, Report};
 use serde::{Deserialize, Serialize};
 
 /// The answer to all requests at `/v1/members`: the members after the change.
@@ -39,6 +40,38 @@ pub struct Members {
 }
 
 impl Members {
+    /// The members in a node's report, without their HTTP addresses.
+    pub(crate) fn of(cluster: &str, report: &Report) -> Self {
+        let members = report.members.iter().map(|seat| Member {
+            id: seat.id.0,
+            role: if seat.is_learner {
+                MemberRole::Learner
+            } else {
+                MemberRole::Voter
+            },
+            address: seat.address.clone(),
+            http: None,
+            progress: seat.behind.map(|behind| MemberProgress {
+                active: seat.is_active,
+                behind,
+                diverged_at: seat.diverged_at.map(|index| index.0),
+            }),
+        });
+        let open_seats = report.members.iter().filter(|seat| seat.is_open);
+        Self {
+            cluster: cluster.to_owned(),
+            leader: report.leader.map(|leader| leader.0),
+            members: members.collect(),
+            last_entry: log_entry(report.last),
+            cluster_id: report.cluster_id.clone(),
+            paused_by: report.paused_by.map(|id| id.0),
+            open_seats: open_seats.map(|seat| seat.id.0).collect(),
+            stall: report.stall.clone(),
+            healing: report.is_healing,
+            recovery: None,
+        }
+    }
+
     /// What is wrong with the answering node, as the rest of a sentence about it.
     pub(crate) fn ailment(&self) -> Option<String> {
         let healing = "is healing: its log was damaged, and it waits for the lost entries";
@@ -60,6 +93,16 @@ pub struct Recovery {
     pub dropped: BTreeMap<u64, LogEntry>,
 }
 
+impl Recovery {
+    pub(crate) fn of(recovery: &quorate_raft::Recovery) -> Self {
+        let dropped = recovery.dropped.iter();
+        Self {
+            lost: recovery.lost.iter().map(|id| id.0).collect(),
+            dropped: dropped.map(|(id, last)| (id.0, log_entry(*last))).collect(),
+        }
+    }
+}
+
 /// A position in the log. An entry with a higher term is newer, whatever its index.
 #[derive(
     Clone, Copy, Debug, Default, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize,
@@ -68,6 +111,11 @@ pub struct Recovery {
 pub struct LogEntry {
     pub term: u64,
     pub index: u64,
+}
+
+fn log_entry(position: Position) -> LogEntry {
+    let (term, index) = (position.term.0, position.index.0);
+    LogEntry { term, index }
 }
 
 /// A member of the cluster.

@@ -4,6 +4,7 @@
 mod download;
 pub(crate) mod format;
 pub(crate) mod numbering;
+mod raft;
 mod restore;
 mod salvage;
 mod save;
@@ -55,7 +56,7 @@ impl BackupError {
     fn report(&self, command: &str) -> ExitCode {
         say(command, self);
         match self {
-            Self::Cluster(CommandError::Input(_)) => ExitCode::from(2),
+            Self::Cluster(error) if error.exit_code() == 2 => ExitCode::from(2),
             _ => ExitCode::FAILURE,
         }
     }

@@ -8,7 +8,7 @@ use super::source::{self, Source};
 use super::target::Target;
 use super::{BackupError, is_dash};
 use crate::cli::BackupArgs;
-use crate::commands::{Session, say};
+use crate::commands::{Embedded, Session, say};
 use crate::interrupts::Interrupts;
 use crate::numbers::grouped;
 use crate::terminal::{note, print, visible};
@@ -33,6 +33,9 @@ async fn until_signal(args: &BackupArgs) -> Result<(), BackupError> {
 }
 
 async fn run(args: &BackupArgs) -> Result<(), BackupError> {
+    if let Some(cluster) = Embedded::connect(&args.raft, args.timeout, &args.client).await? {
+        return super::raft::run(args, cluster).await;
+    }
     let unwritable = |error| BackupError::write(&args.file, error);
     let mut session = Session::connect(&args.servers, args.timeout, &args.client)?;
     let mut target = Target::of(&args.file).map_err(unwritable)?;
@@ -92,33 +95,38 @@ fn finish(
     let is_stream = target.is_stream();
     let finished = target.finish();
     finished.map_err(|error| BackupError::write(&args.file, error))?;
-    let name = if is_dash(&args.file) {
-        "standard output".into()
-    } else {
-        args.file.to_string_lossy()
-    };
     let stale = header.stale.map(|stale| format!(". It is {stale}"));
-    let summary = format!(
-        "{name} has the cluster {:?} at revision {} (keys: {}, counters: {}){}",
+    let content = format!(
+        "the cluster {:?} at revision {} (keys: {}, counters: {}){}",
         header.cluster,
         header.revision,
         grouped(downloaded.keys),
         grouped(downloaded.counters),
         stale.unwrap_or_default()
     );
-    if is_stream {
-        note(&summary);
-    } else {
-        // The command has succeeded, even if nobody reads its output.
-        let _ = print(format!("{}\n", visible(&summary)));
-    }
+    summarize(args, is_stream, &content);
     if header.stale.is_some() {
         say("backup", warning(unapplied));
     }
     Ok(())
 }
 
-fn warning(unapplied: u64) -> String {
+pub(super) fn summarize(args: &BackupArgs, is_stream: bool, content: &str) {
+    let name = if is_dash(&args.file) {
+        "standard output".into()
+    } else {
+        args.file.to_string_lossy()
+    };
+    let summary = format!("{name} has {content}");
+    if is_stream {
+        note(&summary);
+    } else {
+        // The command has succeeded, even if nobody reads its output.
+        let _ = print(format!("{}\n", visible(&summary)));
+    }
+}
+
+pub(super) fn warning(unapplied: u64) -> String {
     let stale = "warning: no leader has confirmed this backup, so it may lack acknowledged writes";
     if unapplied == 0 {
         return stale.to_owned();

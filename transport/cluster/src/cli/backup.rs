@@ -2,7 +2,7 @@ use std::path::PathBuf;
 
 use clap::Parser;
 
-use super::ClientArgs;
+use super::{ClientArgs, RaftArgs};
 use crate::backup::numbering::MAX_START;
 use crate::client::normalize;
 
@@ -10,12 +10,16 @@ use crate::client::normalize;
 ///
 /// The file has the state at one moment, while clients go on writing. It has no leases and no
 /// idempotency keys. Each line is JSON. Only you can read the file.
+///
+/// With --raft, the file is binary, and has the whole state of your program. The program itself
+/// restores it, with QUORATE_RESTORE. A member without TLS needs QUORATE_INSECURE_ADMIN=true.
 #[derive(Clone, Debug, Parser)]
 #[command(
     name = "backup",
     after_help = "EXAMPLE:\n  \
         quorate backup --server 127.0.0.1:8101 monday.jsonl\n  \
-        quorate backup - | gzip > monday.jsonl.gz\n\n\
+        quorate backup - | gzip > monday.jsonl.gz\n  \
+        quorate backup --raft 127.0.0.1:7001 --cluster bank monday.backup\n\n\
         `quorate restore` begins a new cluster with the file.\n\n\
         EXIT CODES: 0 done; 1 no complete backup (an older FILE is unchanged); 2 invalid option, or\naccess denied."
 )]
@@ -50,6 +54,8 @@ pub struct BackupArgs {
     /// does the file if the node's version knows this option.
     #[arg(long)]
     pub allow_stale: bool,
+    #[command(flatten)]
+    pub(crate) raft: RaftArgs,
 }
 
 /// Begin a new cluster with a backup.

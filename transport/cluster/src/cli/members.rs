@@ -1,6 +1,6 @@
 use clap::{Parser, Subcommand};
 
-use super::ClientArgs;
+use super::{ClientArgs, RaftArgs};
 
 /// List or change the members of a running cluster.
 ///
@@ -45,6 +45,8 @@ pub struct MembersArgs {
     /// Print the members as JSON.
     #[arg(long, global = true)]
     pub json: bool,
+    #[command(flatten)]
+    pub(crate) raft: RaftArgs,
 }
 
 /// The subcommands of `quorate members`.
@@ -55,6 +57,8 @@ pub enum MembersCommand {
     #[command(after_help = "EXAMPLE:\n  quorate members list --json")]
     List,
     /// Add a node before it is started. `quorate serve --join` does this itself.
+    ///
+    /// With --raft, the command waits until the new member runs and votes.
     #[command(
         after_help = "EXAMPLE:\n  quorate members add 4 --address 127.0.0.1:7104 --http 127.0.0.1:8104"
     )]
@@ -100,6 +104,8 @@ pub enum MembersCommand {
     /// The revisions of lost writes are given to new ones. So watchers must list the keys again,
     /// and clients must read a key again before they send `If-Match`. New fencing tokens are larger
     /// than all earlier ones.
+    ///
+    /// With --raft, a member without TLS needs QUORATE_INSECURE_ADMIN=true.
     #[command(
         after_help = "EXAMPLE:\n  quorate members recover --server 127.0.0.1:8101 --lost 2,3 --accept-data-loss"
     )]
@@ -108,4 +114,18 @@ pub enum MembersCommand {
         #[arg(long, required = true)]
         accept_data_loss: bool,
     },
+    /// Hand over the leadership. Needs --raft.
+    #[command(after_help = "EXAMPLE:\n  quorate members transfer 2 --raft 127.0.0.1:7001")]
+    Transfer {
+        /// The next leader. Default: the voter that can lead soonest.
+        id: Option<u64>,
+    },
+    /// Compare the states of all members, and exit with code 1 if they differ. Needs --raft.
+    #[command(after_help = "EXAMPLE:\n  quorate members verify --raft 127.0.0.1:7001")]
+    Verify,
+    /// Switch a cluster that quorate-raft 0.1.0 has founded to the newest encoding. Needs --raft.
+    ///
+    /// Upgrade all members first. Afterwards, none can go back to 0.1.0.
+    #[command(after_help = "EXAMPLE:\n  quorate members upgrade-encoding --raft 127.0.0.1:7001")]
+    UpgradeEncoding,
 }

@@ -1,6 +1,6 @@
 use clap::Parser;
 
-use super::ConnectArgs;
+use super::{ConnectArgs, RaftArgs};
 
 /// Show what each member of a cluster does, and what the cluster waits for.
 ///
@@ -9,13 +9,16 @@ use super::ConnectArgs;
 #[command(
     name = "status",
     after_help = "EXAMPLE:\n  \
-        quorate status --server 127.0.0.1:8101,127.0.0.1:8102\n\n\
+        quorate status --server 127.0.0.1:8101,127.0.0.1:8102\n  \
+        quorate status --raft 127.0.0.1:7001 --cluster bank\n\n\
         EXIT CODES: 0 there is a leader; 1 there is none, or the cluster is paused; 2 invalid option,\n\
-        or the token was not accepted; 3 no member answered; 4 there is a leader, but a member stalls\nor heals."
+        or the token was not accepted; 3 no member answered; 4 there is a leader, but a member stalls\nor heals, or with --raft has different data."
 )]
 #[non_exhaustive]
 pub struct StatusArgs {
     #[allow(missing_docs)]
     #[command(flatten)]
     pub connect: ConnectArgs,
+    #[command(flatten)]
+    pub(crate) raft: RaftArgs,
 }

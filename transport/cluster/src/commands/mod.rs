@@ -9,6 +9,7 @@ mod kv;
 mod lease;
 mod limits;
 mod pages;
+mod raft;
 mod renewal;
 mod run;
 mod session;
@@ -18,8 +19,10 @@ use std::fmt::Display;
 use std::io::{self, ErrorKind};
 use std::process::ExitCode;
 
+use quorate_raft::Error;
 use serde::Serialize;
 
+pub(crate) use self::raft::Embedded;
 pub(crate) use self::session::{PAUSE, Session};
 use crate::api::ProblemKind;
 use crate::cli::{self, CompletionsArgs, KvArgs, LeaseArgs, StatusArgs};
@@ -86,16 +89,21 @@ pub(crate) enum CommandError {
         "{failure}. The change may have happened, or may happen later. Look before you repeat the command"
     )]
     Unknown { failure: Failure },
+    /// The first call with `--raft` has failed.
+    #[error("{0}. Check --raft, --cluster and --tls-*. For `quorate serve`, use --server instead")]
+    NoMember(Error),
+    #[error(transparent)]
+    Raft(#[from] Error),
     #[error("cannot write to standard output: {0}")]
     Output(#[from] io::Error),
 }
 
 impl CommandError {
-    fn exit_code(&self) -> u8 {
+    pub(crate) fn exit_code(&self) -> u8 {
         match self {
-            Self::Refused(_) | Self::Output(_) => 1,
-            Self::Input(_) => 2,
-            Self::NoAnswer { .. } => 3,
+            Self::Refused(_) | Self::Output(_) | Self::Raft(_) => 1,
+            Self::Input(_) | Self::NoMember(Error::Refused(_)) => 2,
+            Self::NoAnswer { .. } | Self::NoMember(_) => 3,
             Self::Unknown { .. } => 4,
         }
     }
@@ -106,9 +114,13 @@ fn advice(failure: &Failure) -> &'static str {
         (Failure::Connect { .. } | Failure::Timeout(_), _) => {
             ". Set --server or QUORATE_SERVER to the HTTP addresses of running members"
         }
+        (Failure::ConnectionLost { .. }, _) => {
+            ". If that is a program on quorate-raft, its port speaks no HTTP: use `status`, `members` or `backup` with --raft HOST:PORT"
+        }
         (Failure::Redirect { .. }, _) => ". Name all members in --server or QUORATE_SERVER",
-        (Failure::Tls { .. }, _) => {
-            ". Check that the address serves HTTPS with TLS 1.3. For a private authority, set --ca-file or QUORATE_CA_FILE"
+        _ if failure.needs_tls_advice() => {
+            ". Check that the address serves HTTPS with TLS 1.3. For a private authority, set --ca-file or QUORATE_CA_FILE. For a \
+             program on quorate-raft, use --raft HOST:PORT"
         }
         (_, Some(ProblemKind::NoLeader)) => ". `quorate status` shows what the cluster waits for",
         _ => "",

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use serde_json::json;
+use futures_util::future::join_all;
+use quorate_raft::Error;
+use serde_json::{Value, json};
 
 use super::limits::{self, Limit};
-use super::{CommandError, Session, indented};
-use crate::api::{Member, Members, Status};
+use super::{CommandError, Embedded, Session, indented};
+use crate::api::{Member, Members};
 use crate::cli::StatusArgs;
 use crate::client::{Client, Outcome, Route, normalize};
 use crate::numbers::grouped;
@@ -24,13 +26,26 @@ type Strangers = BTreeMap<String, String>;
 
 /// What the node at an address says about itself.
 struct Answer {
-    status: Result<Status, String>,
+    status: Result<Facts, String>,
     /// Its own view of its cluster. Empty if it has not answered.
     view: Members,
     /// What it waits for. Empty if it has not answered.
     explanation: String,
     /// The limits that it has reached, or nearly.
     limits: Vec<Limit>,
+}
+
+/// The status of a node of the service, or of a program on `quorate-raft`.
+struct Facts {
+    id: u64,
+    role: String,
+    /// The term, and its leader.
+    leader: (u64, Option<u64>),
+    /// The last, the committed and the applied index.
+    positions: [u64; 3],
+    /// A line with the size of the service's data, or with the versions of the program.
+    summary: String,
+    json: Value,
 }
 
 /// A member, and its own answer.
@@ -40,25 +55,34 @@ struct Asked {
 }
 
 pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
-    let mut session = Session::new(&args.connect)?;
-    let members = session.read(async |client| client.members(Route::Leader).await);
-    let mut members = members.await?;
-    // Behind a proxy, only --server has the addresses of the nodes themselves.
-    let told = members.members.iter().filter_map(address);
-    let addresses: BTreeSet<_> = told.chain(args.connect.servers).collect();
-    let asking: Vec<_> = addresses
-        .into_iter()
-        .filter_map(|address| {
+    let embedded =
+        Embedded::connect(&args.raft, args.connect.timeout, &args.connect.client).await?;
+    let address = |member: &Member| match embedded {
+        Some(_) => member.address.clone(),
+        None => normalize(member.http.as_ref()?).ok(),
+    };
+    // Behind a proxy, only the option has the addresses of the nodes themselves.
+    let addresses = |view: &Members, named: &[String]| {
+        let told = view.members.iter().filter_map(address);
+        BTreeSet::from_iter(told.chain(named.to_vec())).into_iter()
+    };
+    let (mut members, all, option) = if let Some(cluster) = &embedded {
+        let all = addresses(&cluster.first, &args.raft.raft);
+        let all = all.map(async |address| (ask_embedded(cluster, &address).await, address));
+        (cluster.first.clone(), join_all(all).await, "--raft")
+    } else {
+        let mut session = Session::new(&args.connect)?;
+        let members = session.read(async |client| client.members(Route::Leader).await);
+        let members = members.await?;
+        let all = addresses(&members, &args.connect.servers).filter_map(|address| {
             let client = session.client.only_for(&address)?.unpinned();
-            Some((address, tokio::spawn(ask(client))))
-        })
-        .collect();
+            Some(async { (ask(client).await, address) })
+        });
+        (members, join_all(all).await, "--server")
+    };
     let mut answers = BTreeMap::new();
     let mut strangers = BTreeMap::new();
-    for (address, answer) in asking {
-        let mut answer = answer
-            .await
-            .expect("the task neither panics nor is aborted");
+    for (mut answer, address) in all {
         // The terms and the leader of another cluster say nothing about this one.
         if let Some(theirs) = &answer.view.cluster_id
             && members.cluster_id.get_or_insert_with(|| theirs.clone()) != theirs
@@ -71,21 +95,14 @@ pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
         answers.insert(key.map_err(|_| address), answer);
     }
     let members_asked = members.members.iter().cloned().map(|member| {
-        let http = address(&member).unwrap_or_default();
+        let address = address(&member).unwrap_or_default();
         let answer = answers.remove(&Ok(member.id));
-        let answer = answer.or_else(|| answers.remove(&Err(http)));
-        let unknown = || Answer {
-            status: Err(
-                "it has not answered at a known address. Add its own address to --server"
-                    .to_owned(),
-            ),
-            view: Members::default(),
-            explanation: String::new(),
-            limits: Vec::new(),
-        };
+        let answer = answer.or_else(|| answers.remove(&Err(address)));
+        let why =
+            format!("it has not answered at a known address. Add its own address to {option}");
         Asked {
             member,
-            answer: answer.unwrap_or_else(unknown),
+            answer: answer.unwrap_or_else(|| Answer::missing(why)),
         }
     });
     let asked: Vec<_> = members_asked.collect();
@@ -93,8 +110,8 @@ pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
     let newest = asked
         .iter()
         .filter_map(|asked| asked.answer.status.as_ref().ok());
-    let newest = newest.max_by_key(|status| (status.term, status.leader));
-    members.leader = newest.and_then(|status| status.leader);
+    let newest = newest.map(|status| status.leader).max();
+    members.leader = newest.and_then(|(_, leader)| leader);
     if let Some(Answer { view, .. }) = answer_of(members.leader, &asked) {
         members.paused_by = view.paused_by;
         members.open_seats.clone_from(&view.open_seats);
@@ -102,10 +119,13 @@ pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
     print(if args.connect.json {
         as_json(&members, &strangers, &asked)
     } else {
-        as_text(&members, &strangers, &asked)
+        as_text(&members, &strangers, &asked, embedded.is_some())
     })?;
     let serves = members.leader.is_some() && members.paused_by.is_none();
-    if serves && asked.iter().any(|it| it.answer.view.ailment().is_some()) {
+    let seats = asked.iter().flat_map(|it| &it.answer.view.members);
+    let mut differences = seats.filter_map(|member| member.progress?.diverged_at);
+    let differs = embedded.is_some() && differences.next().is_some();
+    if serves && (differs || asked.iter().any(|it| it.answer.view.ailment().is_some())) {
         return Ok(ExitCode::from(AILING));
     }
     Ok(ExitCode::from(u8::from(!serves)))
@@ -116,33 +136,68 @@ fn answer_of(id: Option<u64>, asked: &[Asked]) -> Option<&Answer> {
     asked.answer.status.is_ok().then_some(&asked.answer)
 }
 
-fn address(member: &Member) -> Option<String> {
-    normalize(member.http.as_ref()?).ok()
+impl Answer {
+    fn missing(why: impl ToString) -> Self {
+        Self {
+            status: Err(why.to_string()),
+            view: Members::default(),
+            explanation: String::new(),
+            limits: Vec::new(),
+        }
+    }
 }
 
 async fn ask(mut client: Client) -> Answer {
     client.set_timeout(PATIENCE);
     let status = match client.status(0).await {
-        Outcome::Ok(status) => Ok(status),
-        Outcome::Refused(problem) => Err(problem.detail),
-        Outcome::Unknown(failure) | Outcome::Failed(failure) => Err(failure.to_string()),
+        Outcome::Ok(status) => status,
+        Outcome::Refused(problem) => return Answer::missing(problem.detail),
+        Outcome::Unknown(failure) | Outcome::Failed(failure) => return Answer::missing(failure),
     };
-    let (mut view, mut explanation, mut metrics) = (None, None, None);
-    if status.is_ok() {
-        view = client.members(Route::Only(0)).await.ok();
-        // Nodes of earlier versions cannot explain.
-        explanation = client.explain(0).await.ok();
-        metrics = client.text("/metrics", 0).await.ok();
-    }
+    let [keys, counters, leases] = [status.keys, status.counters, status.leases].map(grouped);
+    let view = client.members(Route::Only(0)).await.ok();
     Answer {
-        status,
+        status: Ok(Facts {
+            id: status.id,
+            leader: (status.term, status.leader),
+            positions: [status.last, status.commit, status.applied],
+            summary: format!("keys: {keys}, counters: {counters}, leases: {leases}\n"),
+            json: json!(status),
+            role: status.role,
+        }),
         view: view.unwrap_or_default(),
-        explanation: explanation.unwrap_or_default(),
-        limits: limits::reached(&metrics.unwrap_or_default()),
+        // Nodes of earlier versions cannot explain.
+        explanation: client.explain(0).await.ok().unwrap_or_default(),
+        limits: limits::reached(&client.text("/metrics", 0).await.ok().unwrap_or_default()),
     }
 }
 
-fn as_text(members: &Members, strangers: &Strangers, asked: &[Asked]) -> String {
+async fn ask_embedded(cluster: &Embedded, address: &str) -> Answer {
+    let report = match cluster.admin.status_of(address).await {
+        Ok(report) => report,
+        Err(Error::NotDone(why) | Error::Refused(why)) => return Answer::missing(why),
+        Err(error) => return Answer::missing(error),
+    };
+    let mut summary = format!("{}: program version {}", report.id, report.program_version);
+    summary.extend(report.hold_version.map(|held| format!(", held at {held}")));
+    let state = report.state_version.zip(report.encoding);
+    summary.extend(state.map(|it| format!(", state version {}, encoding {}", it.0, it.1)));
+    Answer {
+        view: cluster.view(&report),
+        status: Ok(Facts {
+            id: report.id.0,
+            leader: (report.term.0, report.leader.map(|id| id.0)),
+            positions: [report.last.index.0, report.commit.0, report.applied.0],
+            summary: summary + "\n",
+            json: json!(report),
+            role: report.role,
+        }),
+        explanation: report.explanation,
+        limits: Vec::new(),
+    }
+}
+
+fn as_text(members: &Members, strangers: &Strangers, asked: &[Asked], is_raft: bool) -> String {
     let cluster = visible(&members.cluster);
     let ours = members.cluster_id.as_deref().unwrap_or_default();
     let mut text = String::new();
@@ -158,8 +213,9 @@ fn as_text(members: &Members, strangers: &Strangers, asked: &[Asked]) -> String 
         (Some(leader), _) => format!("Node {leader} leads the cluster {cluster}.\n\n"),
         (None, _) => format!("The cluster {cluster} has no leader, so nothing can be written.\n\n"),
     };
-    let mut rows = vec![["ID", "HTTP", "LOG", "COMMITTED", "APPLIED", "STATE"].map(str::to_owned)];
-    rows.extend(asked.iter().map(row));
+    let port = if is_raft { "ADDRESS" } else { "HTTP" };
+    let mut rows = vec![["ID", port, "LOG", "COMMITTED", "APPLIED", "STATE"].map(str::to_owned)];
+    rows.extend(asked.iter().map(|asked| row(asked, is_raft)));
     text += &Table::new().lines(&rows);
     text.push('\n');
     for Asked { member, answer } in asked {
@@ -177,11 +233,6 @@ fn as_text(members: &Members, strangers: &Strangers, asked: &[Asked]) -> String 
     if let Some(answer) = answer_of(members.leader, asked) {
         // The first line says who leads. The leader also knows what the others lack.
         text.extend(answer.explanation.lines().skip(1).map(visible_line));
-        if let Ok(status) = &answer.status {
-            let [keys, counters, leases] =
-                [status.keys, status.counters, status.leases].map(grouped);
-            text += &format!("keys: {keys}, counters: {counters}, leases: {leases}\n");
-        }
     } else {
         let explanations = asked.iter().map(|asked| &asked.answer.explanation);
         text.extend(
@@ -189,6 +240,11 @@ fn as_text(members: &Members, strangers: &Strangers, asked: &[Asked]) -> String 
                 .flat_map(|lines| lines.lines())
                 .map(visible_line),
         );
+    }
+    for status in asked.iter().flat_map(|asked| &asked.answer.status) {
+        if is_raft || members.leader == Some(status.id) {
+            text += &status.summary;
+        }
     }
     if let Some(id) = &members.cluster_id {
         text += &visible_line(&format!("cluster id: {id}"));
@@ -216,22 +272,20 @@ fn visible_line(line: &str) -> String {
     visible(line).into_owned() + "\n"
 }
 
-fn row(Asked { member, answer }: &Asked) -> [String; 6] {
+fn row(Asked { member, answer }: &Asked, is_raft: bool) -> [String; 6] {
     let (positions, state) = match &answer.status {
-        Ok(status) => {
-            let positions = [status.last, status.commit, status.applied];
-            (positions.map(|index| index.to_string()), &status.role[..])
-        }
+        Ok(status) => (status.positions.map(|it| it.to_string()), &status.role[..]),
         Err(_) if answer.view.cluster_id.is_some() => {
             (["-"; 3].map(str::to_owned), "other cluster")
         }
         Err(_) => (["-"; 3].map(str::to_owned), "does not answer"),
     };
     let [last, commit, applied] = positions;
-    let http = member.http.clone().unwrap_or_else(|| "-".to_owned());
+    let Member { address, http, .. } = member;
+    let address = if is_raft { address } else { http };
     [
         member.id.to_string(),
-        http,
+        address.clone().unwrap_or_else(|| "-".to_owned()),
         last,
         commit,
         applied,
@@ -245,7 +299,7 @@ fn as_json(view: &Members, strangers: &Strangers, asked: &[Asked]) -> String {
         .map(|asked| {
             json!({
                 "member": asked.member,
-                "status": asked.answer.status.as_ref().ok(),
+                "status": asked.answer.status.as_ref().ok().map(|status| &status.json),
                 "error": asked.answer.status.as_ref().err(),
                 "stall": asked.answer.view.stall,
                 "healing": asked.answer.view.healing,

@@ -7,8 +7,8 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::HeaderValue;
 use quorate_clocks::NodeId;
+use quorate_raft::Report;
 use quorate_raft::seam::handle::{NotReady, catch_up};
-use quorate_raft_core::Role;
 use quorate_raft_node::{Index, NodeStatus};
 
 use super::answer::{Answered, json, typed};
@@ -58,13 +58,7 @@ pub(super) fn status_of(app: &App, node: &NodeStatus, sizes: &Sizes) -> Status {
         id: app.id.0,
         incarnation: app.incarnation.0,
         cluster: app.cluster.clone(),
-        role: match raft.role {
-            Role::Leader => "leader",
-            Role::Candidate => "candidate",
-            Role::PreCandidate => "pre-candidate",
-            Role::Follower => "follower",
-        }
-        .to_owned(),
+        role: Report::of(node).role,
         term: raft.term.0,
         leader: raft.leader.map(|leader| leader.0),
         leader_http: raft
@@ -101,19 +95,9 @@ pub(super) async fn explain(State(app): State<Arc<App>>) -> Answered {
 /// fact has a line.
 pub(super) async fn explanation(app: &App) -> Result<String, Failure> {
     let of_raft = app.node.explain().await.map_err(|_| Failure::stopped())?;
-    let mut text = format!("{of_raft}\n");
     let node = app.node.fresh_status().await;
     let node = node.map_err(|_| Failure::stopped())?;
-    for conflict in &node.raft.conflicts {
-        text += &format!("{conflict}\n");
-    }
-    for (member, index) in node.diverged {
-        text += &format!(
-            "the state of {member} differs from the leader's, found at index {}; replace {member}, or the leader if most members differ\n",
-            index.0
-        );
-    }
-    Ok(text)
+    Ok(Report::explain(&of_raft, &node))
 }
 
 pub(super) async fn health(State(app): State<Arc<App>>) -> Answered {

@@ -7,17 +7,16 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::http::Uri;
 use quorate_clocks::NodeId;
+use quorate_raft::Report;
 use quorate_raft::seam::host_and_port;
 use quorate_raft::seam::steps::{self, Next, Obstacle};
 use quorate_raft_core::{ChangeError, Membership, Role, Status};
-use quorate_raft_node::{ChangeFailed, NodeStatus, Stall};
+use quorate_raft_node::{ChangeFailed, NodeStatus};
 
 use super::answer::{Answered, json};
 use super::app::App;
 use super::{Failure, addresses, request};
-use crate::api::{
-    Join, LogEntry, Member, MemberProgress, MemberRole, Members, ProblemKind, PromoteMember,
-};
+use crate::api::{Join, Members, ProblemKind, PromoteMember};
 
 type IdInPath = Result<Path<u64>, PathRejection>;
 
@@ -29,64 +28,16 @@ pub(super) async fn list(State(app): State<Arc<App>>) -> Answered {
 
 /// The members, as this node knows them.
 pub(super) fn members(app: &App, node: &NodeStatus) -> Members {
-    let raft = &node.raft;
-    let mut members = raft.membership.members().to_vec();
-    members.sort_unstable();
-    // Before a cluster has its id, the log records no disks.
-    let is_open = |id: &&NodeId| raft.cluster.is_some() && !has_disk(&raft.membership, **id);
-    let open_seats = members.iter().filter(is_open).map(|id| id.0).collect();
-    let members = members.into_iter().map(|id| Member {
-        id: id.0,
-        role: if raft.membership.is_learner(id) {
-            MemberRole::Learner
-        } else {
-            MemberRole::Voter
-        },
-        address: app.addresses.raft(&raft.membership, id),
-        http: app.addresses.http(&raft.membership, id),
-        progress: progress(node, id),
-    });
-    Members {
-        cluster: app.cluster.clone(),
-        leader: raft.leader.map(|leader| leader.0),
-        members: members.collect(),
-        last_entry: LogEntry {
-            term: raft.last.term.0,
-            index: raft.last.index.0,
-        },
-        cluster_id: raft.cluster.map(|id| id.to_string()),
-        paused_by: raft.paused_by.map(|id| id.0),
-        open_seats,
-        stall: node.stall.map(|stall| match stall {
-            Stall::Disk => "disk".to_owned(),
-            _ => "state machine".to_owned(),
-        }),
-        healing: raft.lost.is_some(),
-        recovery: None,
+    let mut view = Members::of(&app.cluster, &Report::of(node));
+    for member in &mut view.members {
+        member.address = app.addresses.raft(&node.raft.membership, NodeId(member.id));
+        member.http = app.addresses.http(&node.raft.membership, NodeId(member.id));
     }
+    view
 }
 
 fn has_disk(members: &Membership, id: NodeId) -> bool {
     members.contact(id).is_some_and(|told| told.disk.is_some())
-}
-
-fn progress(node: &NodeStatus, id: NodeId) -> Option<MemberProgress> {
-    let raft = &node.raft;
-    if raft.role != Role::Leader {
-        return None;
-    }
-    let (active, matched) = if id == raft.id {
-        (true, raft.last.index)
-    } else {
-        let peer = raft.peers.iter().find(|peer| peer.id == id)?;
-        (peer.active, peer.matched)
-    };
-    let diverged = node.diverged.iter().find(|(member, _)| *member == id);
-    Some(MemberProgress {
-        active,
-        behind: raft.last.index.0.saturating_sub(matched.0),
-        diverged_at: diverged.map(|(_, index)| index.0),
-    })
 }
 
 pub(super) async fn add(State(app): State<Arc<App>>, uri: Uri, body: Body) -> Answered {

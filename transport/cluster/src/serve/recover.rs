@@ -5,13 +5,13 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::State;
 use quorate_clocks::{Instant, NodeId};
-use quorate_raft_node::{Position, RecoverError, RecoverFailed};
+use quorate_raft_node::{RecoverError, RecoverFailed};
 
 use super::answer::{Answered, json};
 use super::app::App;
 use super::members::{conflict, members};
 use super::{Failure, request};
-use crate::api::{LogEntry, ProblemKind, RecoverWithout, Recovery};
+use crate::api::{ProblemKind, RecoverWithout, Recovery};
 use crate::service::{Command, Operation};
 
 /// How long the survivors may take to answer and to vote, in election timeouts.
@@ -50,21 +50,9 @@ pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered
     let recovered = recovered
         .unwrap_or(Err(RecoverFailed::Unknown))
         .map_err(failure)?;
-    let entry = |(id, last): (NodeId, Position)| {
-        (
-            id.0,
-            LogEntry {
-                term: last.term.0,
-                index: last.index.0,
-            },
-        )
-    };
     let node = app.node.fresh_status().await;
     let mut members = members(&app, &node.map_err(|_| Failure::stopped())?);
-    members.recovery = Some(Recovery {
-        lost: recovered.lost.iter().map(|id| id.0).collect(),
-        dropped: recovered.dropped.into_iter().map(entry).collect(),
-    });
+    members.recovery = Some(Recovery::of(&recovered));
     Ok(json(&members))
 }
 

@@ -10,6 +10,7 @@ mod cluster;
 mod commands;
 mod connections;
 mod digests;
+mod embedded;
 mod errors;
 mod formats;
 mod idempotency;

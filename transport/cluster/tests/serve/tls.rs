@@ -24,7 +24,7 @@ impl Authority {
     }
 
     /// Writes the files of node `id`, with a certificate for node `named`.
-    fn certify(&self, dir: &Path, id: u64, named: u64) -> TlsOptions {
+    pub(super) fn certify(&self, dir: &Path, id: u64, named: u64) -> TlsOptions {
         let params = CertificateParams::new([format!("node-{named}.{DOMAIN}")]).unwrap();
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &self.0).unwrap();

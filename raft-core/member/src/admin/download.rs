@@ -1,0 +1,167 @@
+//! Carries a backup over calls. The caller asks for one numbered chunk after the other, and the
+//! member keeps only the newest one, for a retry.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{mpsc, oneshot};
+
+use super::{Admin, Ask, PAUSE, TRAVEL};
+use crate::backup::{Chunks, save};
+use crate::calls::Boxed;
+use crate::local::Local;
+use crate::{Backup, Error, lock};
+
+/// Each open backup holds a copy of the state.
+const MAX_OPEN: usize = 2;
+/// The least time that a member waits for the next request.
+const MIN_IDLE: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Deserialize, Serialize)]
+pub(super) enum Chunk {
+    /// The member still copies its state.
+    NotYet,
+    Bytes(Bytes),
+    End,
+    Failed(String),
+}
+
+/// A backup that a member has begun to send.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Download<'a> {
+    admin: &'a Admin,
+    /// The member's address, and the key that the backup has there.
+    source: (String, u64),
+    received: u64,
+}
+
+#[doc(hidden)]
+impl Admin {
+    /// Begins a current backup.
+    pub async fn download(&self) -> Result<Download<'_>, Error> {
+        Ok(self.download_from(self.insist(Ask::Backup).await?))
+    }
+
+    /// Begins a backup of the newest state that a member has. Needs no majority.
+    pub async fn download_stale(&self) -> Result<Download<'_>, Error> {
+        let mut states = Vec::new();
+        for address in self.addresses() {
+            let report = self.meet(&address).await;
+            states.extend(report.map(|it| (it.applied.0, address, it.cluster_id)));
+        }
+        let Some((1.., address, cluster)) = states.into_iter().max() else {
+            let why = "no member that answers has a snapshot, or has had a leader since its start. Start a majority, or recover the cluster";
+            return Err(Error::NotDone(why.to_owned()));
+        };
+        let key = self
+            .call(&address, cluster, Ask::StaleBackup, TRAVEL)
+            .await?;
+        Ok(self.download_from((address, key)))
+    }
+
+    const fn download_from(&self, source: (String, u64)) -> Download<'_> {
+        Download {
+            admin: self,
+            source,
+            received: 0,
+        }
+    }
+}
+
+impl Download<'_> {
+    /// Replaces the file when the backup is complete and checked.
+    pub async fn save(self, path: &Path) -> Result<Backup, Error> {
+        save(&self.admin.link.env, path, self).await
+    }
+
+    /// The next bytes of the file, unchecked. `None` at its end.
+    pub async fn chunk(&mut self) -> Result<Option<Bytes>, Error> {
+        let (link, (address, key)) = (&self.admin.link, &self.source);
+        let (mut heard_at, mut wait) = (link.env.now(), TRAVEL);
+        let why = loop {
+            let ask = Ask::Chunk(*key, self.received + 1);
+            match self.admin.call(address, None, ask, wait).await {
+                Ok(Chunk::NotYet) => heard_at = link.env.now(),
+                Ok(Chunk::Bytes(bytes)) => {
+                    self.received += 1;
+                    return Ok(Some(bytes));
+                }
+                Ok(Chunk::End) => return Ok(None),
+                // The network may be too slow for the first attempt.
+                Err(_) if link.env.now().since(heard_at) < link.timeout => wait = link.timeout / 2,
+                Ok(Chunk::Failed(why)) | Err(Error::NotDone(why) | Error::Unknown(why)) => {
+                    break why;
+                }
+                Err(error) => return Err(error),
+            }
+            link.env.sleep(PAUSE).await;
+        };
+        let why = format!("{address} did not complete the backup: {why}");
+        Err(Error::NotDone(why))
+    }
+}
+
+impl Chunks for Download<'_> {
+    fn next(&mut self) -> Boxed<'_, Result<Option<Bytes>, Error>> {
+        Box::pin(self.chunk())
+    }
+}
+
+/// The number of a chunk, and where to send it.
+type Order = (u64, oneshot::Sender<Chunk>);
+
+/// The backups that a member sends, by their keys.
+#[derive(Default)]
+pub(crate) struct State(Mutex<BTreeMap<u64, mpsc::Sender<Order>>>);
+
+/// Returns the key of a new backup. A task owns the backup, because a call ends with its connection.
+pub(super) fn begin(local: &Arc<Local>, is_current: bool) -> Result<u64, Error> {
+    let mut open = lock(&local.admin.0);
+    open.retain(|_, orders| !orders.is_closed());
+    if open.len() >= MAX_OPEN {
+        let why = format!("it sends {MAX_OPEN} backups already. Retry later");
+        return Err(Error::NotDone(why));
+    }
+    let (key, (orders, ordered)) = (local.link.env.files().random(), mpsc::channel(1));
+    open.insert(key, orders);
+    local.spawn(Box::pin(feed(Arc::clone(local), is_current, ordered)));
+    Ok(key)
+}
+
+pub(super) async fn chunk(local: &Local, key: u64, number: u64) -> Chunk {
+    let orders = lock(&local.admin.0).get(&key).cloned();
+    let chunk = local.link.env.timeout(TRAVEL / 2, async {
+        let (reply, chunk) = oneshot::channel();
+        orders?.send((number, reply)).await.ok()?;
+        chunk.await.ok()
+    });
+    let gone = "it has restarted, or this caller was silent for too long. Repeat the backup";
+    let chunk = chunk.await.unwrap_or(Some(Chunk::NotYet));
+    chunk.unwrap_or_else(|| Chunk::Failed(gone.to_owned()))
+}
+
+/// Ends after the last chunk, or when the caller is silent. That removes the copy of the state.
+async fn feed(local: Arc<Local>, is_current: bool, mut orders: mpsc::Receiver<Order>) {
+    let idle = local.link.timeout.max(MIN_IDLE);
+    let mut source = local.begin_backup(is_current).await;
+    let (mut newest, mut chunk) = (0, Chunk::NotYet);
+    while let Ok(Some((number, reply))) = local.link.env.timeout(idle, orders.recv()).await {
+        if number == newest + 1 {
+            let next = async { source.as_mut().map_err(|error| error.clone())?.next().await };
+            chunk = match next.await {
+                Ok(bytes) => bytes.map_or(Chunk::End, Chunk::Bytes),
+                Err(error) => Chunk::Failed(error.to_string()),
+            };
+            newest = number;
+        }
+        let is_sent = number == newest && reply.send(chunk.clone()).is_ok();
+        if is_sent && matches!(chunk, Chunk::End | Chunk::Failed(_)) {
+            return;
+        }
+    }
+}

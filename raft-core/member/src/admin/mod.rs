@@ -1,0 +1,250 @@
+//! Operating a cluster from another process, without the types of its application.
+
+mod download;
+mod report;
+mod requests;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use quorate_raft_node::{NodeId, Recovery};
+use quorate_tcp::CallError;
+use serde::de::DeserializeOwned;
+
+pub use self::download::Download;
+pub(crate) use self::download::State;
+pub use self::report::{Report, Seat};
+pub(crate) use self::requests::answer;
+use self::requests::{Ask, Envelope};
+use crate::calls::{Link, Topic, is_too_new};
+use crate::{Backup, ClientSettings, Error, lock};
+
+/// How long a call may take in addition to the member's work.
+const TRAVEL: Duration = Duration::from_secs(2);
+/// The time between two attempts.
+const PAUSE: Duration = Duration::from_millis(100);
+/// The least time that a member has for a recovery.
+const RECOVERY: Duration = Duration::from_secs(90);
+
+/// Operates any cluster of [`Member`](crate::Member)s over their port. The command `quorate` does
+/// the same with `--raft`.
+///
+/// A call tries each member until [`ClientSettings::timeout`]. Like a [`Client`](crate::Client), an
+/// `Admin` stays with one cluster. Members of 0.1.0 and hosts of groups refuse it.
+///
+/// | call | with TLS | without TLS |
+/// |---|---|---|
+/// | `status`, `status_of` | any certificate | allowed |
+/// | `change`, `transfer`, `verify`, `upgrade_encoding` | a node's certificate | allowed |
+/// | `backup`, `recover` | a node's certificate | only with [`insecure_admin`](crate::Settings::insecure_admin) |
+///
+/// ```
+/// use quorate_raft::{Admin, ClientSettings, Error, NodeId};
+///
+/// async fn retire_the_third() -> Result<(), Error> {
+///     let admin = Admin::new(ClientSettings::new(["n1.example:7000", "n2.example:7000"]))?;
+///     admin.backup("monday.backup").await?;
+///     admin.change(None, Some(NodeId(3))).await
+/// }
+/// ```
+#[derive(Clone)]
+pub struct Admin {
+    link: Link,
+    settings: ClientSettings,
+    /// The last report of the right cluster. It has the cluster's id, and further addresses.
+    last: Arc<Mutex<Option<Report>>>,
+}
+
+impl Admin {
+    /// Fails if an address or a certificate is unusable. The first call connects, and needs a tokio
+    /// runtime with I/O and time.
+    pub fn new(settings: ClientSettings) -> Result<Self, Error> {
+        Ok(Self::on(settings.link()?, settings))
+    }
+
+    /// On any connections, with the timeout of `link`.
+    #[doc(hidden)]
+    pub fn on(link: Link, settings: ClientSettings) -> Self {
+        Self {
+            link,
+            settings,
+            last: Arc::default(),
+        }
+    }
+
+    /// The report of the first member that answers. Needs no majority.
+    pub async fn status(&self) -> Result<Report, Error> {
+        Ok(self.insist(Ask::Status).await?.1)
+    }
+
+    /// Asks the member at `address` once, for at most 2 s. It may belong to another cluster with
+    /// the same name.
+    pub async fn status_of(&self, address: &str) -> Result<Report, Error> {
+        match self.call(address, None, Ask::Status, Duration::ZERO).await {
+            Err(Error::Unknown(why)) => Err(Error::NotDone(why)),
+            report => report,
+        }
+    }
+
+    /// Adds, removes or replaces a member, like [`Roster::change`](crate::Roster::change).
+    pub async fn change(
+        &self,
+        add: Option<(NodeId, &str)>,
+        remove: Option<NodeId>,
+    ) -> Result<(), Error> {
+        let add = add.map(|(id, address)| (id, address.to_owned()));
+        self.insist(Ask::Change { add, remove })
+            .await
+            .map(|it| it.1)
+    }
+
+    /// Hands over the leadership, like [`Roster::transfer`](crate::Roster::transfer).
+    pub async fn transfer(&self, to: Option<NodeId>) -> Result<NodeId, Error> {
+        let (_, from) = self.insist(Ask::Leader).await?;
+        Ok(self.insist(Ask::Transfer { from, to }).await?.1)
+    }
+
+    /// Returns the members whose state differs, like [`Member::verify`](crate::Member::verify).
+    pub async fn verify(&self) -> Result<Vec<NodeId>, Error> {
+        Ok(self.insist(Ask::Verify).await?.1)
+    }
+
+    /// Like [`Member::upgrade_encoding`](crate::Member::upgrade_encoding).
+    pub async fn upgrade_encoding(&self) -> Result<(), Error> {
+        self.insist(Ask::UpgradeEncoding).await.map(|it| it.1)
+    }
+
+    /// Saves a backup on this machine, like [`Member::backup`](crate::Member::backup). Once it has
+    /// begun, the timeout only limits how long the member may be silent.
+    ///
+    /// A member sends at most two backups at once. It gives one up when its caller has been silent
+    /// for [`Settings::timeout`](crate::Settings::timeout), and for at least 5 s.
+    pub async fn backup(&self, to: impl AsRef<Path>) -> Result<Backup, Error> {
+        self.download().await?.save(to.as_ref()).await
+    }
+
+    /// Continues the cluster **without a majority**, like
+    /// [`Roster::recover`](crate::Roster::recover). With `None`, all members that do not answer
+    /// count as lost.
+    ///
+    /// The settings must have one address, that of a survivor. It refuses if its calendar is behind
+    /// the fencing tokens. The request is sent once, and has at least 90 s.
+    pub async fn recover(&self, lost: Option<&[NodeId]>) -> Result<Recovery, Error> {
+        let [address] = &self.settings.addresses[..] else {
+            let why = "only one member can recover the cluster. Name only the address of the one with the newest data";
+            return Err(Error::Refused(why.to_owned()));
+        };
+        // The member may have been started a moment ago.
+        self.status().await?;
+        let cluster = self.meet(address).await?.cluster_id;
+        let ask = Ask::Recover(lost.map(<[_]>::to_vec));
+        let wait = self.link.timeout.max(RECOVERY);
+        self.call(address, cluster, ask, wait).await
+    }
+
+    /// Repeats a request at each member in turn. Returns the answer, and its sender's address.
+    async fn insist<R: DeserializeOwned>(&self, ask: Ask) -> Result<(String, R), Error> {
+        let (env, timeout) = (&self.link.env, self.link.timeout);
+        let deadline = env.now().saturating_add(timeout);
+        let mut is_in_doubt = false;
+        loop {
+            let (mut failures, mut may_succeed) = (Vec::new(), is_in_doubt);
+            for address in self.addresses() {
+                // A request may take long, so it goes to a member that has just answered.
+                let met = self.meet(&address).await;
+                let (has_met, wait) = (met.is_ok(), deadline.since(env.now()).max(TRAVEL / 2));
+                let answer = async {
+                    self.call(&address, met?.cluster_id, ask.clone(), wait)
+                        .await
+                };
+                match answer.await {
+                    Ok(answer) => return Ok((address, answer)),
+                    // Another address may lead to the right cluster, or to a newer member.
+                    Err(Error::Refused(why)) if !has_met => failures.push(why),
+                    Err(Error::Refused(why)) if is_in_doubt => return Err(Error::Unknown(why)),
+                    Err(ref error @ (Error::NotDone(ref why) | Error::Unknown(ref why))) => {
+                        is_in_doubt |= matches!(error, Error::Unknown(_)) && ask.is_change();
+                        may_succeed = true;
+                        failures.push(why.clone());
+                    }
+                    Err(error) => return Err(error),
+                }
+                if env.now() >= deadline && may_succeed {
+                    break;
+                }
+            }
+            let why = failures.join("; ");
+            if !may_succeed {
+                return Err(Error::Refused(why));
+            }
+            env.sleep(PAUSE).await;
+            if env.now() >= deadline {
+                let why = format!("gave up after {timeout:?}: {why}");
+                return Err(Error::unfinished(is_in_doubt, why));
+            }
+        }
+    }
+
+    /// The named addresses come first, because the members' own may not work from here.
+    fn addresses(&self) -> Vec<String> {
+        let (mut all, mut listed) = (self.settings.addresses.clone(), BTreeSet::new());
+        let last = lock(&self.last);
+        let seats = last.iter().flat_map(|last| &last.members);
+        all.extend(seats.filter_map(|seat| seat.address.clone()));
+        all.retain(|address| listed.insert(address.clone()));
+        all
+    }
+
+    /// The report of a member, unless it belongs to another cluster.
+    async fn meet(&self, address: &str) -> Result<Report, Error> {
+        let report = self.status_of(address).await?;
+        let mut last = lock(&self.last);
+        let seen = last.as_ref().and_then(|last| last.cluster_id.clone());
+        let pin = seen.or_else(|| self.settings.cluster_id.map(|id| id.to_string()));
+        match (&pin, &report.cluster_id) {
+            (Some(_), None) => Err(Error::NotDone(format!("{address} has no cluster yet"))),
+            (Some(ours), Some(theirs)) if ours != theirs && pin != report.previous_cluster_id => {
+                Err(Error::Refused(format!(
+                    "{address} belongs to the cluster {theirs}, not to {ours}. Correct the address or the cluster id"
+                )))
+            }
+            _ => Ok(last.insert(report).clone()),
+        }
+    }
+
+    /// Calls once. The member may work for `wait`.
+    async fn call<R: DeserializeOwned>(
+        &self,
+        address: &str,
+        cluster: Option<String>,
+        ask: Ask,
+        wait: Duration,
+    ) -> Result<R, Error> {
+        let (envelope, patience) = (Envelope { cluster, wait, ask }, wait.saturating_add(TRAVEL));
+        let answer = self.link.ask(address, Topic::Admin, &envelope, patience);
+        answer.await.map_err(|error| match error {
+            error if is_too_new(&error) => Error::Refused(format!(
+                "{address} runs quorate-raft 0.1.0, which has no calls for operators. Upgrade it, or name an upgraded member"
+            )),
+            // The transport knows only the hashes of the names.
+            CallError::Refused(why) if why.contains("belongs to cluster 0x") => Error::Refused(format!(
+                "the cluster at {address} is not named {:?}. Use the name that its members have in `cluster` (QUORATE_CLUSTER)",
+                self.settings.cluster
+            )),
+            CallError::Refused(why) => Error::Refused(why),
+            CallError::NotSent(why) => Error::NotDone(why),
+            error => Error::Unknown(error.to_string()),
+        })
+    }
+}
+
+impl fmt::Debug for Admin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Admin").field(&self.settings).finish()
+    }
+}

@@ -1,0 +1,138 @@
+//! What a member tells an operator about itself and its cluster.
+
+use std::fmt::Display;
+
+use quorate_raft_node::{Index, NodeId, NodeStatus, Position, Role, Stall, Term};
+use serde::{Deserialize, Serialize};
+
+/// What one member knows about itself and its cluster. [`Admin::status`](super::Admin::status)
+/// returns it.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[non_exhaustive]
+#[allow(missing_docs)]
+pub struct Report {
+    pub id: NodeId,
+    /// The text of the [`ClusterId`](crate::ClusterId), once the member has one.
+    pub cluster_id: Option<String>,
+    pub(super) previous_cluster_id: Option<String>,
+    /// `leader`, `follower`, `candidate` or `pre-candidate`.
+    pub role: String,
+    pub term: Term,
+    pub leader: Option<NodeId>,
+    /// The last entry of the log.
+    pub last: Position,
+    pub commit: Index,
+    pub applied: Index,
+    /// Sorted by id.
+    pub members: Vec<Seat>,
+    /// See [`Status::paused_by`](crate::Status::paused_by).
+    pub paused_by: Option<NodeId>,
+    /// The part that hangs or is too slow: `disk` or `state machine`.
+    pub stall: Option<String>,
+    /// Whether the member waits for entries that its disk has lost.
+    pub is_healing: bool,
+    /// For people: why there is no leader, what the next commit waits for, who lags, and whose
+    /// state differs. Each fact has a line.
+    pub explanation: String,
+    /// The [`App::VERSION`](crate::App::VERSION) of the member's program.
+    pub program_version: u32,
+    /// Its [`Settings::hold_version`](crate::Settings::hold_version).
+    pub hold_version: Option<u32>,
+    /// The version that the state has reached. `None` while the state is busy.
+    pub state_version: Option<u32>,
+    /// The encoding of new values: 1 or 2. `None` while the state is busy.
+    pub encoding: Option<u8>,
+}
+
+/// A member in a [`Report`].
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[non_exhaustive]
+#[allow(missing_docs)]
+pub struct Seat {
+    pub id: NodeId,
+    pub address: Option<String>,
+    pub is_learner: bool,
+    /// Whether the member has never taken part.
+    pub is_open: bool,
+    /// How many entries it lacks. Only the leader knows this, and the next two fields.
+    pub behind: Option<u64>,
+    /// Whether it has answered within an election timeout.
+    pub is_active: bool,
+    /// The index at which its state was found to differ from the leader's.
+    pub diverged_at: Option<Index>,
+}
+
+impl Report {
+    /// The report of any node, without the explanation and the versions.
+    #[doc(hidden)]
+    pub fn of(node: &NodeStatus) -> Self {
+        let raft = &node.raft;
+        let mut members = raft.membership.members().to_vec();
+        members.sort_unstable();
+        Self {
+            id: raft.id,
+            cluster_id: raft.cluster.map(|id| id.to_string()),
+            previous_cluster_id: raft.previous_cluster.map(|id| id.to_string()),
+            role: match raft.role {
+                Role::Leader => "leader",
+                Role::Candidate => "candidate",
+                Role::PreCandidate => "pre-candidate",
+                Role::Follower => "follower",
+            }
+            .to_owned(),
+            term: raft.term,
+            leader: raft.leader,
+            last: raft.last,
+            commit: raft.commit,
+            applied: node.applied,
+            members: members.into_iter().map(|id| seat(node, id)).collect(),
+            paused_by: raft.paused_by,
+            stall: node.stall.map(|stall| match stall {
+                Stall::Disk => "disk".to_owned(),
+                _ => "state machine".to_owned(),
+            }),
+            is_healing: raft.lost.is_some(),
+            explanation: String::new(),
+            program_version: 0,
+            hold_version: None,
+            state_version: None,
+            encoding: None,
+        }
+    }
+
+    /// Completes the explanation of the Raft core.
+    #[doc(hidden)]
+    pub fn explain(of_raft: &dyn Display, node: &NodeStatus) -> String {
+        let mut text = format!("{of_raft}\n");
+        for conflict in &node.raft.conflicts {
+            text += &format!("{conflict}\n");
+        }
+        for (member, index) in &node.diverged {
+            text += &format!(
+                "the state of {member} differs from the leader's, found at index {}; replace {member}, or the leader if most members differ\n",
+                index.0
+            );
+        }
+        text
+    }
+}
+
+fn seat(node: &NodeStatus, id: NodeId) -> Seat {
+    let raft = &node.raft;
+    let contact = raft.membership.contact(id);
+    let address = contact.map(|told| told.address.clone());
+    let leads = raft.role == Role::Leader && id == raft.id;
+    let peer = raft.peers.iter().find(|peer| peer.id == id);
+    let behind = peer.map(|peer| raft.last.index.0.saturating_sub(peer.matched.0));
+    let diverged = node.diverged.iter().find(|(member, _)| *member == id);
+    Seat {
+        id,
+        address: address.filter(|address| !address.is_empty()),
+        is_learner: raft.membership.is_learner(id),
+        // Before a cluster has its id, the log records no disks.
+        is_open: raft.cluster.is_some() && contact.is_none_or(|told| told.disk.is_none()),
+        behind: behind.or(leads.then_some(0)),
+        is_active: leads || peer.is_some_and(|peer| peer.active),
+        diverged_at: diverged.map(|(_, index)| *index),
+    }
+}

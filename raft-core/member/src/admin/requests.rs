@@ -1,0 +1,168 @@
+//! The requests of an [`Admin`](super::Admin), who may make them, and how a member answers them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_raft_node::{NodeId, ReadLevel, Recovery};
+use quorate_tcp::{CallError, Origin};
+use serde::{Deserialize, Serialize};
+
+use super::{Report, TRAVEL, download};
+use crate::any_node::on_node;
+use crate::calls::{Request, reply};
+use crate::format::Format;
+use crate::local::Local;
+use crate::roster::handle::NotReady;
+use crate::{Error, Roster, Settings};
+
+/// The body of a call with [`Topic::Admin`](crate::calls::Topic::Admin).
+#[derive(Deserialize, Serialize)]
+pub(super) struct Envelope {
+    /// The cluster id that the caller expects. An address can pass to another cluster.
+    pub(super) cluster: Option<String>,
+    /// How long the caller waits.
+    pub(super) wait: Duration,
+    pub(super) ask: Ask,
+}
+
+#[derive(Clone, Deserialize, Serialize)]
+pub(super) enum Ask {
+    Status,
+    Leader,
+    Change {
+        add: Option<(NodeId, String)>,
+        remove: Option<NodeId>,
+    },
+    Transfer {
+        from: NodeId,
+        to: Option<NodeId>,
+    },
+    Verify,
+    UpgradeEncoding,
+    Recover(Option<Vec<NodeId>>),
+    /// Begins a current backup. The answer is its key.
+    Backup,
+    StaleBackup,
+    /// The key of a backup, and the number of one of its chunks, from 1.
+    Chunk(u64, u64),
+}
+
+impl Ask {
+    /// Whether a lost answer leaves the caller in doubt.
+    pub(super) const fn is_change(&self) -> bool {
+        !matches!(
+            self,
+            Self::Status | Self::Leader | Self::Verify | Self::Backup
+        )
+    }
+
+    /// Without TLS, every caller counts as a node.
+    fn check_rights(&self, origin: Origin, settings: &Settings) -> Result<(), &'static str> {
+        match self {
+            Self::Status | Self::Leader => Ok(()),
+            _ if origin != Origin::Node => Err(
+                "the certificate of a client only permits the status. Use the certificate of a node",
+            ),
+            Self::Change { .. } | Self::Transfer { .. } | Self::Verify | Self::UpgradeEncoding => {
+                Ok(())
+            }
+            #[cfg(feature = "tls-no-provider")]
+            _ if settings.tls.is_some() => Ok(()),
+            _ if settings.insecure_admin => Ok(()),
+            _ => Err(
+                "without TLS, remote backup and recovery are disabled. Use TLS, or restart this member with `insecure_admin` \
+                 (QUORATE_INSECURE_ADMIN=true)",
+            ),
+        }
+    }
+}
+
+pub(crate) async fn answer(local: &Arc<Local>, request: &Request) -> Result<Bytes, CallError> {
+    let Envelope { cluster, wait, ask } = request.body()?;
+    let rights = ask.check_rights(request.origin, &local.settings);
+    rights.map_err(|why| CallError::Refused(why.to_owned()))?;
+    let roster = local.roster.with_timeout(wait);
+    let raft = roster.status().raft;
+    if cluster.is_some() && cluster != raft.cluster.map(|id| id.to_string()) {
+        return Err(CallError::NotSent("its cluster has changed".to_owned()));
+    }
+    match ask {
+        Ask::Status => send(report(local).await),
+        Ask::Recover(lost) => send(recover(local, &roster, lost).await),
+        Ask::StaleBackup => send(download::begin(local, false)),
+        Ask::Chunk(key, number) => reply(&download::chunk(local, key, number).await),
+        // This member may be cut off, so let the caller try another one.
+        _ if raft.leader.is_none() => Err(CallError::NotSent(NotReady::NoLeader.to_string())),
+        Ask::Leader => send(roster.leader().await),
+        Ask::Change { add, remove } => {
+            let add = add.as_ref().map(|(id, address)| (*id, &address[..]));
+            send(roster.change(add, remove).await)
+        }
+        Ask::Transfer { from, to } => send(roster.transfer_from(from, to).await),
+        Ask::Verify => send(local.verify(wait).await),
+        Ask::UpgradeEncoding => send(local.upgrade_encoding(wait).await),
+        Ask::Backup => send(
+            roster
+                .ready()
+                .await
+                .and_then(|()| download::begin(local, true)),
+        ),
+    }
+}
+
+fn send(result: Result<impl Serialize, Error>) -> Result<Bytes, CallError> {
+    reply(&result.map_err(|error| match error {
+        Error::NotDone(why) => CallError::NotSent(why),
+        Error::Unknown(why) => CallError::Unanswered(why),
+        Error::Refused(why) => CallError::Refused(why),
+        Error::NeedsUpgrade(_) => CallError::Refused(error.to_string()),
+        // This member has ended, but another one may answer.
+        _ => CallError::NotSent(error.to_string()),
+    })?)
+}
+
+async fn report(local: &Local) -> Result<Report, Error> {
+    // A member that applies slowly must not pass for a silent one.
+    let state = local.read_once(ReadLevel::Local, |replica, _| {
+        let is_exact = replica.control.format() == Format::Exact;
+        (replica.control.version(), if is_exact { 2 } else { 1 })
+    });
+    let state = local.link.env.timeout(TRAVEL / 4, state).await;
+    let (Ok(of_raft), Ok(node)) = on_node!(&local.node, |node| (
+        node.explain().await,
+        node.fresh_status().await
+    )) else {
+        return Err(local.roster.end().await);
+    };
+    let mut report = Report::of(&node);
+    report.explanation = Report::explain(&of_raft, &node);
+    report.explanation.extend(local.roster.hindrance());
+    report.program_version = local.program.version;
+    report.hold_version = local.settings.hold_version;
+    (report.state_version, report.encoding) = state.ok().and_then(Result::ok).unzip();
+    let (_, mut addresses) = local.members();
+    for seat in &mut report.members {
+        seat.address = seat.address.take().or(addresses.remove(&seat.id));
+    }
+    Ok(report)
+}
+
+/// Lost leaders may have had higher fencing tokens than this member knows. Only the calendar keeps
+/// the next token above them.
+async fn recover(
+    local: &Local,
+    roster: &Roster,
+    lost: Option<Vec<NodeId>>,
+) -> Result<Recovery, Error> {
+    let token = local.read_once(ReadLevel::Local, |replica, _| replica.control.token());
+    let token = token.await.map_err(|why| Error::NotDone(why.to_string()))?;
+    let now = local.link.micros();
+    if now <= token {
+        return Err(Error::Refused(format!(
+            "the fencing tokens reach {token}, but this member's calendar is at {now} microseconds, so tokens could repeat. Correct \
+             its clock, or restore a backup"
+        )));
+    }
+    roster.recover_without(lost).await
+}

@@ -1,0 +1,44 @@
+use quorate_test_kit::free_address;
+
+use super::*;
+use crate::entry::{Entry, SessionLimits};
+use crate::writer::Route;
+use crate::{App, Member, Settings, StoreError};
+
+#[derive(Default, serde::Deserialize, serde::Serialize)]
+struct Nothing;
+
+impl App for Nothing {
+    type Command = ();
+    type Response = ();
+
+    fn apply(&mut self, (): ()) -> Result<(), StoreError> {
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn a_member_whose_calendar_is_behind_the_tokens_refuses_a_recovery() {
+    let (data, address) = (tempfile::tempdir().unwrap(), free_address());
+    let mut settings = Settings::new(NodeId(1), data.path(), address);
+    settings.founders.insert(NodeId(1), address.to_string());
+    settings.insecure_admin = true;
+    let member = Member::<Nothing>::start(settings).await.unwrap();
+    member.write(()).await.unwrap();
+    let (floor, limits) = (u64::MAX / 2, SessionLimits::default());
+    let lead = Entry::Lead { floor, limits };
+    assert!(member.local().attempt(&lead, RECOVERY).await.is_ok());
+    let admin = Admin::new(ClientSettings::new([address])).unwrap();
+    let why = admin.recover(None).await.unwrap_err().to_string();
+    assert!(why.contains("tokens could repeat"), "{why}");
+}
+
+/// The command and the members can have different versions.
+#[test]
+fn a_request_has_these_bytes() {
+    let (cluster, wait, ask) = (None, TRAVEL, Ask::Chunk(7, 1));
+    let bytes = crate::codec::write_own(Vec::new(), &Envelope { cluster, wait, ask });
+    let expected =
+        b"\x83\xa7cluster\xc0\xa4wait\x82\xa4secs\x02\xa5nanos\x00\xa3ask\x81\xa5Chunk\x92\x07\x01";
+    assert_eq!(bytes, expected);
+}

@@ -1,0 +1,41 @@
+//! `quorate backup --raft`.
+
+use quorate_raft::{BackupCheck, Error};
+
+use super::BackupError;
+use super::save::{summarize, warning};
+use super::target::{Target, detached};
+use crate::cli::BackupArgs;
+use crate::commands::{CommandError, Embedded, say};
+
+pub(super) async fn run(args: &BackupArgs, cluster: Embedded) -> Result<(), BackupError> {
+    let unwritable = |error| BackupError::write(&args.file, error);
+    let target = Target::of(&args.file).map_err(unwritable)?;
+    let mut sink = target.open().await.map_err(unwritable)?;
+    let download = match cluster.admin.download().await {
+        Err(Error::NotDone(_)) if args.allow_stale => cluster.admin.download_stale().await,
+        Err(error @ Error::NotDone(_)) => Err(BackupError::NotCurrent(error.into()))?,
+        Err(Error::Refused(why)) => Err(CommandError::Input(why))?,
+        download => download,
+    };
+    let mut download = download.map_err(CommandError::Raft)?;
+    let backup = if let Target::File { path, .. } = &target {
+        download.save(path).await.map_err(CommandError::Raft)?
+    } else {
+        let mut check = BackupCheck::default();
+        while let Some(chunk) = download.chunk().await.map_err(CommandError::Raft)? {
+            check.add(&chunk);
+            let written = detached(move || sink.write(&chunk).map(|()| sink)).await;
+            sink = written.map_err(unwritable)?.map_err(unwritable)?;
+        }
+        sink.sync().map_err(unwritable)?;
+        check.finish().map_err(CommandError::Refused)?
+    };
+    let (name, index, version) = (backup.cluster, backup.index.0, backup.version);
+    let content = format!("the cluster {name:?} at index {index} (version {version})");
+    summarize(args, target.is_stream(), &content);
+    if !backup.is_current {
+        say("backup", warning(backup.unapplied));
+    }
+    Ok(())
+}

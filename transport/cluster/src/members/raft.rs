@@ -1,0 +1,59 @@
+//! `quorate members --raft`.
+
+use quorate_raft::NodeId;
+
+use crate::api::{Members, Recovery};
+use crate::cli::MembersCommand;
+use crate::commands::{CommandError, Embedded, say};
+
+/// Runs the command, and returns the members after it.
+pub(super) async fn run(
+    cluster: &Embedded,
+    command: MembersCommand,
+    lost: Option<Vec<u64>>,
+) -> Result<Members, CommandError> {
+    let (admin, mut recovery) = (&cluster.admin, None);
+    let promote = async |id, old| -> Result<(), CommandError> {
+        let member = cluster.first.members.iter().find(|member| member.id == id);
+        let address = member.and_then(|member| member.address.as_deref());
+        let why = format!("node {id} is not a member. Start it with QUORATE_JOIN first");
+        let address = address.ok_or(CommandError::Refused(why))?;
+        Ok(admin.change(Some((NodeId(id), address)), old).await?)
+    };
+    match command {
+        MembersCommand::List => return Ok(cluster.first.clone()),
+        MembersCommand::Add { http: Some(_), .. } => {
+            return Err(CommandError::Input("--raft takes no --http".to_owned()));
+        }
+        MembersCommand::Add { id, address, .. } => {
+            admin.change(Some((NodeId(id), &address)), None).await?
+        }
+        MembersCommand::Promote { id } => promote(id, None).await?,
+        MembersCommand::Replace { old, new } => promote(new, Some(NodeId(old))).await?,
+        MembersCommand::Remove { id } => admin.change(None, Some(NodeId(id))).await?,
+        MembersCommand::Transfer { id } => _ = admin.transfer(id.map(NodeId)).await?,
+        MembersCommand::UpgradeEncoding => admin.upgrade_encoding().await?,
+        MembersCommand::Verify => {
+            let differing = Vec::from_iter(admin.verify().await?.iter().map(NodeId::to_string));
+            if !differing.is_empty() {
+                return Err(CommandError::Refused(format!(
+                    "these members have a different state: {}. Correct the program, and then replace them",
+                    differing.join(", ")
+                )));
+            }
+            say("members", "all members have the same state");
+        }
+        MembersCommand::Recover { .. } => {
+            let lost = lost.map(|lost| Vec::from_iter(lost.into_iter().map(NodeId)));
+            recovery = Some(Recovery::of(&admin.recover(lost.as_deref()).await?));
+        }
+    }
+    // The change is done, also if it has removed the only member that can be reached from here.
+    let report = admin.status().await;
+    let report = report.inspect_err(|_| say("members", "done, but this list is from before"));
+    let members = report.map_or_else(|_| cluster.first.clone(), |it| cluster.view(&it));
+    Ok(Members {
+        recovery,
+        ..members
+    })
+}
