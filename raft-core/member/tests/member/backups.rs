@@ -220,6 +220,41 @@ async fn a_restored_cluster_outlives_lost_disks_with_and_without_the_setting() {
 }
 
 #[tokio::test]
+async fn founders_wait_until_all_have_the_same_file() {
+    let cluster = Cluster::of(3);
+    cluster.save::<OnDisk>("wrong", 4).await;
+    fs::create_dir(cluster.file("1")).unwrap();
+    cluster.save::<OnDisk>("1/snapshot-of-monday", 5).await;
+    let mut settings = cluster.restoring(1, "wrong");
+    settings.timeout = ELECTION_TIMEOUT;
+    let second = cluster.restore::<OnDisk>(2, "1/snapshot-of-monday").await;
+    assert_fails(
+        end(&cluster.start::<OnDisk>(3).await).await,
+        "the same `restore`",
+    );
+    let third = cluster.restore(3, "1/snapshot-of-monday").await;
+    let first = Member::<OnDisk>::start(settings).await.unwrap();
+    eventually("the reason", async || {
+        let why = first.ready().await.unwrap_err().to_string();
+        why.contains("the same first state or file").then_some(())
+    })
+    .await;
+    stop(&first).await;
+    assert_fails(
+        Member::<OnDisk>::start(cluster.settings(1)).await,
+        "never founded",
+    );
+    let first = eventually("the port", async || {
+        Member::start(cluster.restoring(1, "1/snapshot-of-monday"))
+            .await
+            .ok()
+    });
+    for member in &[first.await, second, third] {
+        assert_eq!(member.write(0).await.unwrap(), 5);
+    }
+}
+
+#[tokio::test]
 async fn a_survivor_is_saved_and_must_go_before_the_restore() {
     let cluster = Cluster::of(2);
     let old = cluster.found::<InMemory>().await;
