@@ -7,7 +7,7 @@ use std::process::Stdio;
 use quorate_raft::{App, Client, ClientSettings, Member, Settings, StoreError};
 use quorate_test_kit::{PATIENCE, Process, eventually, nowhere, this_test, until};
 
-const GUIDE: &str = include_str!("../../EMBEDDING.md");
+const GUIDE: &str = include_str!("../../PRODUCTION.md");
 const VOTES: &str = "votes";
 
 #[derive(Default, serde::Deserialize, serde::Serialize)]
@@ -45,7 +45,9 @@ impl Pods {
                 value = value.replace(&format!("bank-{other}.bank:7000"), address);
             }
             assert!(!value.contains(":7000"), "{value} is no pod");
-            Some((name, value))
+            // The test of the whole guide, in the package `quorate`, has certificates and probes.
+            let is_used = name.starts_with("QUORATE_") && !name.contains("_TLS_");
+            is_used.then_some((name, value))
         })
     }
 
@@ -53,7 +55,7 @@ impl Pods {
     fn start(&mut self, pods: &[usize]) {
         for &pod in pods {
             let mut command = this_test("pods::pod");
-            assert_eq!(self.variables(pod).count(), 7);
+            assert_eq!(self.variables(pod).count(), 8);
             command.envs(self.variables(pod)).stdout(Stdio::piped());
             self.running.insert(pod, Process::start(&mut command));
         }

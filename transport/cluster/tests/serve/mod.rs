@@ -25,6 +25,7 @@ mod metrics;
 mod pods;
 mod process;
 pub(crate) mod processes;
+mod production;
 mod slips;
 pub(crate) mod support;
 mod tls;

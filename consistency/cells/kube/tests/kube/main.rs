@@ -2,13 +2,14 @@
 
 mod cells;
 mod elections;
+mod production;
 mod rights;
 
 use std::sync::LazyLock;
 
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
-use kube::api::{GetParams, PostParams};
+use kube::api::{GetParams, Patch, PatchParams, PostParams};
 use kube::core::Request;
 use kube::{Api, Client, Config};
 use quorate_cells::{CellStore, Swap, Swapped, Version};
@@ -53,6 +54,13 @@ impl Space {
             objects: Api::namespaced(client.clone(), name),
             client,
         })
+    }
+
+    /// Sends a document as it is, like `kubectl apply --server-side`.
+    async fn apply(&self, url: &str, name: &str, yaml: &str) -> kube::Result<String> {
+        let request = Request::new(url).patch(name, &PatchParams::apply("test"), &Patch::Apply(()));
+        let request = request.unwrap().map(|_| yaml.into());
+        self.client.request_text(request).await
     }
 
     /// Cells with a client of their own, whose configuration `change` has edited.

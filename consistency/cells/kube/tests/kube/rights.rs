@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kube::api::{Patch, PatchParams, PostParams};
+use kube::api::PostParams;
 use kube::core::Request;
 use quorate_cells::{CellError, CellStore, ListCells, Swap};
 use quorate_leases_tokio::Leases;
@@ -20,7 +20,6 @@ fn manifests() -> &'static str {
     rest.split_once("```").unwrap().0
 }
 
-/// Sends each of the three documents as it is, like `kubectl apply --server-side`.
 async fn apply(space: &Space, yaml: &str) {
     let rbac = "/apis/rbac.authorization.k8s.io/v1/namespaces/shop";
     let objects = [
@@ -29,9 +28,7 @@ async fn apply(space: &Space, yaml: &str) {
         (format!("{rbac}/rolebindings"), "quorate-leases"),
     ];
     for ((url, name), document) in objects.into_iter().zip(yaml.split("---\n")) {
-        let request = Request::new(url).patch(name, &PatchParams::apply("test"), &Patch::Apply(()));
-        let request = request.unwrap().map(|_| document.into());
-        space.client.request_text(request).await.unwrap();
+        space.apply(&url, name, document).await.unwrap();
     }
 }
 

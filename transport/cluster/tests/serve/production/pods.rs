@@ -1,0 +1,159 @@
+//! Stands for Kubernetes: processes are the pods, and directories are the volumes.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::TcpStream;
+use std::path::PathBuf;
+use std::process::Stdio;
+
+use quorate_test_kit::{Process, Signal, nowhere, this_test, until};
+
+use super::{GUIDE, between};
+use crate::serve::processes::quorate;
+use crate::serve::support::{Http, directory};
+
+pub(super) struct Pods {
+    pub(super) running: BTreeMap<usize, Process>,
+    pub(super) raft: [String; 4],
+    http: [String; 4],
+    /// The variables of the template, and `IMAGE`.
+    template: BTreeMap<&'static str, &'static str>,
+    is_template_new: bool,
+    directory: tempfile::TempDir,
+}
+
+impl Pods {
+    pub(super) fn new() -> Self {
+        let variables = GUIDE.lines().filter(|line| line.contains(", value: "));
+        let variables =
+            variables.map(|line| (between(line, "name: ", ","), between(line, "\"", "\"")));
+        let image = ("IMAGE", between(GUIDE, "image: ", "\n"));
+        let pods = Self {
+            running: BTreeMap::new(),
+            raft: [(); 4].map(|()| nowhere()),
+            http: [(); 4].map(|()| nowhere()),
+            template: variables.chain([image]).collect(),
+            is_template_new: false,
+            directory: directory(),
+        };
+        for volume in ["tls", "backups"] {
+            fs::create_dir(pods.path(volume)).unwrap();
+        }
+        pods
+    }
+
+    pub(super) fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    /// Translates the paths and addresses that a pod sees.
+    fn local(&self, pod: usize, text: &str) -> String {
+        let path = |name: &str| self.path(name).display().to_string();
+        match text {
+            "0.0.0.0:7000" | "127.0.0.1:7000" => self.raft[pod].clone(),
+            "0.0.0.0:8000" => self.http[pod].clone(),
+            "/data" => path(&format!("data-bank-{pod}")),
+            _ if text.starts_with('/') => path(&text[1..]),
+            _ => {
+                let mut text = text.replace("$(POD_NAME)", &format!("bank-{pod}"));
+                for (other, address) in self.raft.iter().enumerate() {
+                    text = text.replace(&format!("bank-{other}.bank:7000"), address);
+                }
+                assert!(!text.contains(":7000"), "{text} is no pod");
+                text
+            }
+        }
+    }
+
+    fn variables(&self, pod: usize) -> impl Iterator<Item = (&str, String)> {
+        let template = self.template.iter();
+        template.map(move |(name, value)| (*name, self.local(pod, value)))
+    }
+
+    pub(super) fn start(&mut self, pod: usize) {
+        let mut command = this_test("serve::production::program::main");
+        command.envs(self.variables(pod)).stdout(Stdio::piped());
+        self.running.insert(pod, Process::start(&mut command));
+    }
+
+    /// Returns whether the pod has ended without an error.
+    fn stop(&mut self, pod: usize) -> bool {
+        let mut process = self.running.remove(&pod).unwrap();
+        if process.status().is_none() {
+            process.signal(Signal::TERM);
+        }
+        process.wait().success()
+    }
+
+    pub(super) fn scale(&mut self, replicas: usize) {
+        for pod in replicas..self.running.len() {
+            self.stop(pod);
+        }
+        (self.running.len()..replicas).for_each(|pod| self.start(pod));
+        self.is_template_new = false;
+    }
+
+    pub(super) fn wipe(&self, pod: usize) {
+        fs::remove_dir_all(self.local(pod, "/data")).unwrap();
+    }
+
+    pub(super) async fn probe(&self, pod: usize) -> Http {
+        until("the port of the probe", || {
+            let said = self.running[&pod].try_line().unwrap_or_default();
+            assert!(!said.starts_with("ended"), "{said}");
+            TcpStream::connect(&self.http[pod]).is_ok()
+        })
+        .await;
+        Http::new(&self.http[pod])
+    }
+
+    pub(super) async fn roll_out(&mut self) {
+        for pod in (0..self.running.len()).rev() {
+            if self.is_template_new {
+                assert!(self.stop(pod), "SIGTERM is no error");
+                self.start(pod);
+            }
+            self.probe(pod).await.ready().await;
+        }
+        self.is_template_new = false;
+    }
+
+    /// Runs `quorate` in a pod, and returns its output.
+    pub(super) fn exec(&self, pod: usize, arguments: &[&str]) -> String {
+        let mut command = quorate(&[]);
+        command.args(arguments.iter().map(|word| self.local(pod, word)));
+        let output = command.envs(self.variables(pod)).output().unwrap();
+        assert!(output.status.success(), "{arguments:?}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    pub(super) async fn run(&mut self, commands: &'static str) {
+        let number = |word: &str, prefix| word.strip_prefix(prefix).unwrap().parse().unwrap();
+        for line in commands.lines() {
+            println!("{line}");
+            let words = line.strip_prefix("$ kubectl ").unwrap().split(' ');
+            match Vec::from_iter(words)[..] {
+                ["exec", pod, "--", "quorate", ref arguments @ ..] => {
+                    println!("{}", self.exec(number(pod, "bank-"), arguments));
+                }
+                ["scale", "statefulset/bank", to] => self.scale(number(to, "--replicas=")),
+                ["rollout", "status", "statefulset/bank"] => self.roll_out().await,
+                ["set", what, "statefulset/bank", change] => {
+                    match (what, change.split_once('=')) {
+                        ("image", Some(("bank", image))) => self.template.insert("IMAGE", image),
+                        ("env", Some((name, value))) => self.template.insert(name, value),
+                        _ => self.template.remove(change.strip_suffix('-').unwrap()),
+                    };
+                    self.is_template_new = true;
+                }
+                ["delete", "pvc", "-l", "app=bank"] => (0..3).for_each(|pod| self.wipe(pod)),
+                ["delete", "pvc", claim] => self.wipe(number(claim, "data-bank-")),
+                ["delete", "pod", "-l", "app=bank"] => {
+                    self.scale(0);
+                    self.scale(3);
+                }
+                _ => panic!("cannot imitate {line}"),
+            }
+        }
+    }
+}
