@@ -83,20 +83,8 @@ pub(crate) fn write_own(mut out: Vec<u8>, value: &impl Serialize) -> Vec<u8> {
     out
 }
 
-/// Appends `value` to `out`, without checking that it comes back.
-pub(crate) fn write_in(
-    encoding: Encoding,
-    out: &mut Vec<u8>,
-    value: &impl Serialize,
-) -> Result<(), String> {
-    match encoding {
-        Encoding::First => write(out, value),
-        Encoding::Second => encode::write(out, value, Marks::Write).map(drop),
-    }
-}
-
-/// Like [`write_in`], but uses [`write_checked`] if the value has a marked `Some`, which not
-/// every type can read.
+/// Appends `value` to `out`. Uses [`write_checked`] only if the value has a marked `Some`, which
+/// not every type can read.
 pub(crate) fn write_readable<T: Serialize + DeserializeOwned>(
     encoding: Encoding,
     out: &mut Vec<u8>,

@@ -191,7 +191,7 @@ pub mod seam {
     pub use crate::member::answerer;
     pub use crate::raft_thread::RaftThread;
     pub use crate::roster::{handle, steps};
-    pub use crate::start::{World, start};
+    pub use crate::start::World;
 }
 
 /// No code panics in the middle of a change under these locks.

@@ -146,21 +146,6 @@ pub struct World {
     pub sync_every_bytes: usize,
 }
 
-/// [`World::start`] for a member without a backup or a first state, which never waits.
-pub fn start<A: Stored>(
-    settings: &Settings,
-    world: World,
-    transport: impl Transport<Message = Message> + Send + 'static,
-) -> Result<Member<A>, Error> {
-    use std::task::{Context, Poll, Waker};
-
-    let started = std::pin::pin!(world.start(settings.clone(), transport, None));
-    match started.poll(&mut Context::from_waker(Waker::noop())) {
-        Poll::Ready(member) => member,
-        Poll::Pending => Err(Error::Start("a restore needs `World::start`".to_owned())),
-    }
-}
-
 impl World {
     /// [`Member::start`], or with `first` [`Member::found`], without sockets and threads. Pass the
     /// calls that arrive to [`answerer`].

@@ -110,7 +110,7 @@ fn any_byte_after_the_value_is_refused() {
 
 fn second(value: &impl Serialize) -> Vec<u8> {
     let mut bytes = Vec::new();
-    write_in(Encoding::Second, &mut bytes, value).unwrap();
+    encode::write(&mut bytes, value, Marks::Write).unwrap();
     bytes
 }
 

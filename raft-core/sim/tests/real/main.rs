@@ -34,7 +34,7 @@ use quorate_test_kit::{bound, is_thorough, seeds};
 
 use book::Book;
 use groups::groups;
-use ledger::ledgers;
+use ledger::{ledgers, operations};
 use script::Script;
 use settings::Settings;
 use slips::{bad_machines, slips};
@@ -242,6 +242,31 @@ fn ledgers_apply_each_command_once() {
 }
 
 #[test]
+fn operations_lose_no_command() {
+    let paths = [
+        "a backup fails",
+        "a bad command is refused",
+        "a calendar is far ahead",
+        "a client continues after an index",
+        "a client gets a change",
+        "a cluster has a first state",
+        "a cluster has the first encoding",
+        "a different response is found",
+        "a different state is found",
+        "a member saves a backup",
+        "a number outlives a restore",
+        "a restore meets faults",
+        "an operator hands over",
+        "an operator recovers the cluster",
+        "an operator removes a member",
+        "an operator saves a backup",
+        "responses are compared",
+        "states are compared",
+    ];
+    sweep(operations, 0..bound(2, 16), &paths);
+}
+
+#[test]
 fn slips_lose_no_command() {
     let paths = [
         "a cluster is founded a second time",
@@ -308,10 +333,18 @@ fn three_nodes_work_for_a_minute_without_faults() {
 
 #[test]
 fn a_seed_repeats_each_message_and_file_operation() {
-    for (run, seed) in [nodes as Run, hosts, twins, ledgers, slips, groups]
-        .into_iter()
-        .cycle()
-        .zip(seeds(0..bound(6, 12)))
+    for (run, seed) in [
+        nodes as Run,
+        hosts,
+        twins,
+        ledgers,
+        slips,
+        groups,
+        operations,
+    ]
+    .into_iter()
+    .cycle()
+    .zip(seeds(0..bound(7, 12)))
     {
         let (mut first, mut second) = (Vec::new(), Vec::new());
         let reports = [&mut first, &mut second].map(|trace| run(seed, &plan_of(seed), Some(trace)));
@@ -335,6 +368,7 @@ fn print_a_trace() {
         Ok("hosts") => hosts,
         Ok("twins") => twins,
         Ok("ledgers") => ledgers,
+        Ok("operations") => operations,
         Ok("slips") => slips,
         Ok("bad") => bad_machines,
         Ok("groups") => groups,

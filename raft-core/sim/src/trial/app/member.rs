@@ -48,7 +48,7 @@ where
 {
     Box::pin(async move {
         let (settings, world) = prepare(&computer, &ports, members);
-        let member = match seam::start::<R>(&settings, world, network.open()) {
+        let member = match world.start::<R>(settings, network.open(), None).await {
             Ok(member) => member,
             Err(error) => return end(&computer, &error),
         };

@@ -1,18 +1,19 @@
 //! A ledger that counts its commands and reports each to the record: in memory, and on the
 //! simulated disk.
 
+use std::cell::Cell;
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 
 use quorate_clocks::NodeId;
-use quorate_raft::{App, Note, Rest, StoreError, Stored};
+use quorate_raft::{App, Context, Note, Rest, StoreError, Stored};
 use quorate_raft_log::files::Mode;
 use quorate_raft_node::env::Env;
 use quorate_raft_sim::real::Computer;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
-use super::record::{check, with};
+use super::record::{Stamp, check, with};
 
 /// A version of the program. Its values are what only this version can read.
 pub(super) trait Release:
@@ -46,6 +47,8 @@ pub(super) enum Command<R> {
     Add(Entry<R>),
     /// Returns the last place.
     Count,
+    /// [`App::check`] refuses it.
+    Bad,
 }
 
 #[derive(Clone, Copy, Deserialize, Serialize)]
@@ -62,6 +65,12 @@ pub(super) trait Ledger: Stored<Command = Command<Self::Release>, Response = u64
     type Release: Release;
 
     fn count(&self) -> u64;
+
+    /// While it is set, this member has another state, and miscounts.
+    fn flaw(&self) -> &Cell<bool>;
+
+    /// A first state that has commands already.
+    fn with_count(self, count: u64, version: u32) -> Self;
 }
 
 macro_rules! ledger {
@@ -71,12 +80,35 @@ macro_rules! ledger {
             type Response = u64;
             const VERSION: u32 = R::VERSION;
 
-            fn apply(&mut self, command: Command<R>) -> Result<u64, StoreError> {
-                if let Command::Add(entry) = command {
-                    self.count += 1;
-                    check(|record| record.apply(self.count, entry.id, entry.token));
-                }
+            fn apply(&mut self, _: Command<R>) -> Result<u64, StoreError> {
+                unreachable!("a member calls `apply_in`")
+            }
+
+            fn apply_in(&mut self, command: Command<R>, at: &Context) -> Result<u64, StoreError> {
+                let entry = match command {
+                    Command::Add(entry) => entry,
+                    Command::Count => return Ok(self.count + u64::from(self.flaw.get())),
+                    Command::Bad => panic!("a refused command is in the log"),
+                };
+                assert!(Self::since(&command) <= self.version, "a migration is missing");
+                self.count += 1;
+                check(|record| record.apply(self.count, entry.id, entry.token));
+                check(|record| record.stamp(self.count, Stamp::of(at, self.version)));
                 Ok(self.count)
+            }
+
+            fn check(command: &Command<R>) -> Result<(), String> {
+                match command {
+                    Command::Bad => Err("it is bad".to_owned()),
+                    _ => Ok(()),
+                }
+            }
+
+            fn upgrade(&mut self, to: u32) -> Result<(), StoreError> {
+                assert!(!with(|record| record.is_held), "a held version is left");
+                assert_eq!(to, self.version + 1, "each migration runs once");
+                self.version = to;
+                Ok(())
             }
 
             fn query(&self, command: &Command<R>) -> Result<Option<u64>, StoreError> {
@@ -90,7 +122,7 @@ macro_rules! ledger {
             fn number(command: &Command<R>) -> Option<(u64, u64)> {
                 match command {
                     Command::Add(entry) => entry.number,
-                    Command::Count => None,
+                    Command::Count | Command::Bad => None,
                 }
             }
         }
@@ -100,6 +132,14 @@ macro_rules! ledger {
 
             fn count(&self) -> u64 {
                 self.count
+            }
+
+            fn flaw(&self) -> &Cell<bool> {
+                &self.flaw
+            }
+
+            fn with_count(self, count: u64, version: u32) -> Self {
+                Self { count, version, ..self }
             }
         }
     };
@@ -111,23 +151,38 @@ ledger!(OnDisk);
 #[derive(Deserialize, Serialize)]
 pub(super) struct InMemory<R> {
     count: u64,
+    version: u32,
+    flaw: Cell<bool>,
+    #[serde(serialize_with = "in_any_order")]
+    set: Vec<u8>,
     #[serde(skip)]
     release: PhantomData<R>,
+}
+
+/// Like a `HashSet`, but a seed repeats the orders.
+fn in_any_order<S: Serializer>(set: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    let first = with(|record| record.new_id()) as usize % set.len();
+    serializer.collect_seq(set[first..].iter().chain(&set[..first]))
 }
 
 impl<R> Default for InMemory<R> {
     fn default() -> Self {
         Self {
             count: 0,
+            version: 1,
+            flaw: Cell::default(),
+            set: vec![1, 2, 3],
             release: PhantomData,
         }
     }
 }
 
-/// One file has the count and the notes. A commit replaces the file if it must, and sometimes if it
+/// One file has the count, the version and the notes. A commit replaces the file if it must, and sometimes if it
 /// need not.
 pub(super) struct OnDisk<R> {
     count: u64,
+    version: u32,
+    flaw: Cell<bool>,
     notes: Vec<Vec<u8>>,
     computer: Computer,
     directory: PathBuf,
@@ -144,6 +199,7 @@ pub(super) fn directory(id: NodeId) -> PathBuf {
 impl<R> OnDisk<R> {
     fn write(&self, path: &Path) -> Result<(), StoreError> {
         let mut bytes = self.count.to_le_bytes().to_vec();
+        bytes.push(self.version as u8);
         for note in &self.notes {
             bytes.extend((note.len() as u64).to_le_bytes());
             bytes.extend(note);
@@ -160,13 +216,14 @@ impl<R: Release> Stored for OnDisk<R> {
         let is_meant = |computer: &&Computer| path.starts_with(directory(computer.id()));
         let computer = with(|record| record.computers.values().find(is_meant).cloned());
         let computer = computer.expect("a state is in the directory of its member");
-        let (mut count, mut notes) = (0, Vec::new());
+        let (mut count, mut version, mut notes) = (0, 1, Vec::new());
         if computer.files().kind(&path.join(FILE))?.is_some() {
             let file = computer.files().open(&path.join(FILE), Mode::Read)?;
             let mut bytes = vec![0; file.size()? as usize];
             file.read_exact_at(&mut bytes, 0)?;
             let (first, mut rest) = bytes.split_first_chunk().ok_or("the file is empty")?;
             count = u64::from_le_bytes(*first);
+            version = (*rest.split_off_first().ok_or("there is no version")?).into();
             while let Some((len, more)) = rest.split_first_chunk() {
                 let split = more.split_at_checked(u64::from_le_bytes(*len) as usize);
                 let (note, more) = split.ok_or("a note is torn")?;
@@ -179,6 +236,8 @@ impl<R: Release> Stored for OnDisk<R> {
         }
         Ok(Self {
             count,
+            version,
+            flaw: Cell::default(),
             notes,
             computer,
             directory: path.to_owned(),

@@ -23,7 +23,7 @@ fn begin(computer: &Computer, caller: Task) {
 }
 
 /// `None` if the caller has dropped the future.
-async fn impatiently<F: Future>(computer: &Computer, future: F) -> Option<F::Output> {
+pub(super) async fn impatiently<F: Future>(computer: &Computer, future: F) -> Option<F::Output> {
     if computer.is_calm() || computer.below(5) > 0 {
         return Some(future.await);
     }
@@ -35,7 +35,7 @@ async fn impatiently<F: Future>(computer: &Computer, future: F) -> Option<F::Out
     output
 }
 
-fn entry<R: Release>(computer: &Computer) -> Entry<R> {
+pub(super) fn entry<R: Release>(computer: &Computer) -> Entry<R> {
     Entry {
         id: with(|record| record.new_id()),
         number: None,
@@ -45,7 +45,11 @@ fn entry<R: Release>(computer: &Computer) -> Entry<R> {
 }
 
 /// Awaits a write of the command `id`, and checks what its result promises.
-async fn judge(computer: &Computer, id: u64, write: impl Future<Output = Result<u64, Error>>) {
+pub(super) async fn judge(
+    computer: &Computer,
+    id: u64,
+    write: impl Future<Output = Result<u64, Error>>,
+) {
     let seen = with(|record| record.seen);
     let result = write.await;
     judge_result(computer, id, seen, &result);
@@ -149,30 +153,32 @@ pub(super) async fn follow<A: Ledger>(computer: Computer, member: Member<A>) {
         };
         loop {
             with(|record| record.followed.insert(computer.id(), place));
-            let Some(Change {
-                command, response, ..
-            }) = changes.next().await
-            else {
+            let Some(change) = changes.next().await else {
                 break;
             };
-            let Command::Add(entry) = command else {
-                continue;
-            };
-            place += 1;
-            check(|record| match record.applied.get(place as usize - 1) {
-                Some(id) if (*id, place) == (entry.id, response) => Ok(()),
-                _ => Err(format!(
-                    "gap: the subscriber of {} expects the place {place}, and gets {response}",
-                    computer.id()
-                )),
-            });
+            judge_change(&computer, &mut place, &change);
         }
         computer.count("a subscriber begins again");
         computer.sleep(Duration::from_millis(1)).await;
     }
 }
 
-fn new_client<A: Ledger>(computer: &Computer, setup: &Setup) -> Client<A> {
+/// `place` is that of the subscriber's last command.
+pub(super) fn judge_change<A: Ledger>(computer: &Computer, place: &mut u64, change: &Change<A>) {
+    let (Command::Add(entry), response) = (change.command, change.response) else {
+        return;
+    };
+    *place += 1;
+    check(|record| match record.applied.get(*place as usize - 1) {
+        Some(id) if (*id, *place) == (entry.id, response) => Ok(()),
+        _ => Err(format!(
+            "gap: the subscriber of {} expects the place {place}, and gets {response}",
+            computer.id()
+        )),
+    });
+}
+
+pub(super) fn new_client<A: Ledger>(computer: &Computer, setup: &Setup) -> Client<A> {
     let ids = (1..=setup.founders).map(NodeId).chain([JOINER]);
     let mut addresses = Vec::from_iter(ids.map(Ports::address));
     addresses.rotate_left(computer.below(setup.founders) as usize);

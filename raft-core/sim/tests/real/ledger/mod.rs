@@ -3,6 +3,7 @@
 
 mod app;
 mod callers;
+mod operations;
 mod program;
 mod record;
 
@@ -17,6 +18,7 @@ use quorate_raft_sim::real::{Computer, Lab, Ports, Program, Report};
 use quorate_sim::Failure;
 
 use self::app::{First, InMemory, Ledger, OnDisk, Second};
+pub(super) use self::operations::operations;
 use self::program::Members;
 use self::record::{Installed, Record, with};
 use crate::settings::Settings;

@@ -11,7 +11,7 @@ use quorate_raft_node::{Message, NodeOptions};
 use quorate_raft_sim::real::{Computer, Network, Ports, Program};
 
 use super::app::{Ledger, directory};
-use super::record::with;
+use super::record::{check, with};
 use super::{JOINER, Setup, callers};
 
 pub(super) struct Members<Old, New> {
@@ -26,10 +26,7 @@ impl<Old: Ledger, New: Ledger> Program for Members<Old, New> {
         let (id, setup) = (computer.id(), Arc::clone(&self.setup));
         let is_restart = computer.life().incarnation.0 > 1;
         let is_upgraded = with(|record| {
-            record.computers.insert(id, computer.clone());
-            record.have_written.remove(&id);
-            record.followed.remove(&id);
-            record.waiting.remove(&id);
+            record.start(&computer);
             if !setup.is_upgraded || id == JOINER || is_restart && computer.below(2) == 0 {
                 record.upgraded.insert(id);
             }
@@ -52,7 +49,7 @@ async fn main<A: Ledger>(computer: Computer, network: Network<Message>, setup: A
     while with(|record| record.lost == Some(computer.id())) {
         computer.sleep(Duration::from_secs(1)).await;
     }
-    let ended = match start::<A>(&computer, &network, &setup) {
+    let ended = match start::<A>(&computer, &network, &setup).await {
         Ok(member) => attend(&computer, &member, &setup).await,
         Err(error) => Err(error),
     };
@@ -83,7 +80,7 @@ async fn main<A: Ledger>(computer: Computer, network: Network<Message>, setup: A
     computer.exit();
 }
 
-fn start<A: Ledger>(
+async fn start<A: Ledger>(
     computer: &Computer,
     network: &Network<Message>,
     setup: &Setup,
@@ -102,7 +99,8 @@ fn start<A: Ledger>(
         sessions: setup.sessions,
         sync_every_bytes: [0, 500, 1 << 20][computer.below(3) as usize],
     };
-    seam::start(&settings, world, setup.settings.listen(computer, network))
+    let transport = setup.settings.listen(computer, network);
+    world.start(settings, transport, None).await
 }
 
 /// Takes the small limits of the seed, and keeps what the member has chosen.
@@ -119,9 +117,11 @@ fn tune(options: &mut NodeOptions) {
 }
 
 /// Looks at the status, as an operator does.
-async fn watch<A: Ledger>(computer: Computer, member: Member<A>) {
+pub(super) async fn watch<A: Ledger>(computer: Computer, member: Member<A>) {
     while with(|record| record.lost != Some(computer.id())) {
-        let raft = member.status().raft;
+        let status = member.status();
+        check(|record| record.accuse(status.diverged.iter().map(|(id, _)| *id)));
+        let raft = status.raft;
         if let Some(by) = raft.paused_by {
             computer.fail(format!("paused: by {by}, but there is only one cluster"));
         }

@@ -7,8 +7,10 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use quorate_clocks::NodeId;
+use quorate_raft::{Context, Index};
 use quorate_raft_sim::real::Computer;
 
 use crate::settings::Settings;
@@ -24,6 +26,14 @@ pub(super) struct Record {
     /// The ids of the applied commands. The first has the place 1.
     pub(super) applied: Vec<u64>,
     places: BTreeMap<u64, u64>,
+    /// By place.
+    pub(super) stamps: BTreeMap<u64, Stamp>,
+    /// Whether a member holds the first version.
+    pub(super) is_held: bool,
+    /// The member whose state was changed on purpose.
+    pub(super) flawed: Option<NodeId>,
+    /// The highest token before a restore.
+    old_token: u64,
     /// The commands that must never run.
     refused: BTreeSet<u64>,
     last_id: u64,
@@ -47,6 +57,26 @@ pub(super) struct Record {
     pub(super) waiting: BTreeMap<NodeId, u64>,
 }
 
+/// The context of a command, and the version to which the state was migrated before it.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Stamp {
+    index: Index,
+    pub(super) time: SystemTime,
+    seed: u64,
+    version: u32,
+}
+
+impl Stamp {
+    pub(super) fn of(context: &Context, version: u32) -> Self {
+        Self {
+            index: context.index(),
+            time: context.time(),
+            seed: context.seed(),
+            version,
+        }
+    }
+}
+
 /// The thread has a record until this is dropped.
 pub(super) struct Installed(());
 
@@ -57,6 +87,10 @@ impl Installed {
             computers: BTreeMap::new(),
             applied: Vec::new(),
             places: BTreeMap::new(),
+            stamps: BTreeMap::new(),
+            is_held: false,
+            flawed: None,
+            old_token: 0,
             refused: BTreeSet::new(),
             last_id: 0,
             seen: 0,
@@ -89,6 +123,15 @@ pub(super) fn check(act: impl FnOnce(&mut Record) -> Result<(), String>) {
 }
 
 impl Record {
+    /// A computer begins a new process.
+    pub(super) fn start(&mut self, computer: &Computer) {
+        let id = computer.id();
+        self.computers.insert(id, computer.clone());
+        self.have_written.remove(&id);
+        self.followed.remove(&id);
+        self.waiting.remove(&id);
+    }
+
     pub(super) const fn new_id(&mut self) -> u64 {
         self.last_id += 1;
         self.last_id
@@ -118,6 +161,42 @@ impl Record {
             ));
         }
         self.check_refusal(id)
+    }
+
+    pub(super) fn stamp(&mut self, place: u64, stamp: Stamp) -> Result<(), String> {
+        let first = *self.stamps.entry(place).or_insert(stamp);
+        if first != stamp {
+            return Err(format!("contexts differ: {first:?} and {stamp:?}"));
+        }
+        match self.stamps.get(&(place - 1)) {
+            Some(last) if last.time > stamp.time || last.seed == stamp.seed => {
+                Err(format!("old context: {stamp:?} follows {last:?}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// These members are said to differ.
+    pub(super) fn accuse(&self, ids: impl IntoIterator<Item = NodeId>) -> Result<(), String> {
+        match ids.into_iter().find(|id| Some(*id) != self.flawed) {
+            Some(id) => Err(format!("false alarm: {id} is said to differ")),
+            None => Ok(()),
+        }
+    }
+
+    /// The number of commands up to an entry.
+    pub(super) fn count_at(&self, index: Index) -> u64 {
+        let later = self.stamps.values().filter(|stamp| stamp.index > index);
+        (self.applied.len() - later.count()) as u64
+    }
+
+    /// A new cluster begins with the first `count` commands.
+    pub(super) fn restore(&mut self, count: u64) {
+        self.applied.truncate(count as usize);
+        self.places.retain(|_, place| *place <= count);
+        self.stamps.retain(|place, _| *place <= count);
+        self.seen = count;
+        self.old_token = self.tokens.last().copied().unwrap_or(0);
     }
 
     /// A caller got this place as the response. It had seen the place `seen` before its first
@@ -163,6 +242,9 @@ impl Record {
 
     /// A task starts on a leader.
     pub(super) fn lead(&mut self, token: u64) -> Result<(), String> {
+        if token <= self.old_token {
+            return Err(format!("low token: {token} after {}", self.old_token));
+        }
         if !self.tokens.insert(token) {
             return Err(format!("same token: two tasks got {token}"));
         }

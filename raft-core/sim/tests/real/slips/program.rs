@@ -192,7 +192,8 @@ impl Process {
         settings.founding = setup.founding;
         settings.tune(move |options| tune(options, seed));
         let transport = self.listen(&network, &setup.founders);
-        match seam::start(&settings, site.world(&self.computer), transport) {
+        let world = site.world(&self.computer);
+        match world.start(settings, transport, None).await {
             Ok(member) => {
                 let answerer = Arc::new(seam::answerer(&member));
                 site.ports
