@@ -119,7 +119,7 @@ type Order = (u64, oneshot::Sender<Chunk>);
 #[derive(Default)]
 pub(crate) struct State(Mutex<BTreeMap<u64, mpsc::Sender<Order>>>);
 
-/// Returns the key of a new backup. A task owns the backup, because a call ends with its connection.
+/// Returns the key of a new backup. A task owns it, because a call ends with its connection.
 pub(super) fn begin(local: &Arc<Local>, is_current: bool) -> Result<u64, Error> {
     let mut open = lock(&local.admin.0);
     open.retain(|_, orders| !orders.is_closed());
