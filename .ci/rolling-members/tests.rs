@@ -1,5 +1,7 @@
-//! Three nodes change their version one by one, while clients of both versions count.
+//! Three nodes change their version one by one, while clients of both versions count. At last, they
+//! switch the encoding.
 
+use std::any::Any;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
@@ -32,8 +34,21 @@ struct Load {
     is_over: AtomicBool,
 }
 
-/// A running node. Awaiting this stops it.
-type Stop = Pin<Box<dyn Future<Output = ()>>>;
+/// A running node, with its members if it has the new version.
+struct Running {
+    stop: Pin<Box<dyn Future<Output = ()>>>,
+    members: Vec<new_raft::Member<Counter>>,
+}
+
+impl Running {
+    fn new(members: impl Any, stop: impl Future<Output = ()> + 'static) -> Self {
+        let members = (&members as &dyn Any).downcast_ref().cloned();
+        Self {
+            stop: Box::pin(stop),
+            members: members.unwrap_or_default(),
+        }
+    }
+}
 
 /// The same program on either version of the crate.
 macro_rules! program {
@@ -55,7 +70,7 @@ macro_rules! program {
             }
 
             /// Returns when the node has caught up. With `creates`, a host creates the groups.
-            pub async fn start(cluster: &Cluster, at: usize, creates: bool) -> Stop {
+            pub async fn start(cluster: &Cluster, at: usize, creates: bool) -> Running {
                 let ids = [1, 2, 3].map(NodeId);
                 let data = cluster.dir.path().join(at.to_string());
                 let mut settings = Settings::new(ids[at], data, &cluster.addresses[at]);
@@ -65,17 +80,20 @@ macro_rules! program {
                 if cluster.groups.is_empty() {
                     let member = Member::<Counter>::start(settings).await.unwrap();
                     member.ready().await.unwrap();
-                    return Box::pin(async move { member.shutdown().await.unwrap() });
+                    let members = vec![member.clone()];
+                    return Running::new(members, async move { member.shutdown().await.unwrap() });
                 }
                 let host = Groups::<Counter>::open(settings).await.unwrap();
+                let mut members = Vec::new();
                 for group in cluster.groups.iter().copied().map(GroupId) {
                     if creates {
                         host.create(group, &ids, Counter(0)).await.unwrap();
                     }
                     let member = eventually("the group", async || host.get(group)).await;
                     member.ready().await.unwrap();
+                    members.push(member);
                 }
-                Box::pin(async move { host.shutdown().await })
+                Running::new(members, async move { host.shutdown().await })
             }
 
             /// Adds 1 again and again, and returns all responses.
@@ -110,15 +128,20 @@ async fn progress(loads: &[Arc<Load>]) {
     .await;
 }
 
+/// The first node begins with the version `first`.
+///
 /// Only the `busy` groups get commands. The others must answer a read after each start.
-async fn upgrade(groups: &'static [u64], busy: &[Option<u64>]) {
+async fn upgrade(first: Version, groups: &'static [u64], busy: &[Option<u64>]) {
     let cluster = Cluster {
         dir: tempfile::tempdir().unwrap(),
         addresses: [(); 3].map(|()| nowhere()),
         groups,
     };
-    let found = |at| old::start(&cluster, at, at == 0);
-    let mut nodes: [Stop; 3] = tokio::join!(found(0), found(1), found(2)).into();
+    let found = async |at| match first {
+        New if at == 0 => new::start(&cluster, at, true).await,
+        _ => old::start(&cluster, at, at == 0).await,
+    };
+    let mut nodes: [Running; 3] = tokio::join!(found(0), found(1), found(2)).into();
     let (mut loads, mut clients) = (Vec::new(), Vec::new());
     for &group in busy {
         let pair: [Arc<Load>; 2] = Default::default();
@@ -144,13 +167,26 @@ async fn upgrade(groups: &'static [u64], busy: &[Option<u64>]) {
     let last = [(2, New), (0, New)];
     for (at, version) in [&forth[..], &back, &forth, &last].concat() {
         println!("node {} restarts as {version:?}", at + 1);
-        nodes[at].as_mut().await;
+        nodes[at].stop.as_mut().await;
         progress(&loads).await;
         nodes[at] = match version {
             Old => old::start(&cluster, at, false).await,
             New => new::start(&cluster, at, false).await,
         };
         progress(&loads).await;
+        if nodes.iter().any(|node| node.members.is_empty()) {
+            for member in &nodes[at].members {
+                let refused = member.upgrade_encoding().await.unwrap_err().to_string();
+                assert!(refused.contains("0.1.0 runs on"), "{refused}");
+            }
+        }
+    }
+
+    assert_eq!(nodes[0].members.len(), groups.len().max(1));
+    for member in &nodes[0].members {
+        member.upgrade_encoding().await.unwrap();
+        progress(&loads).await;
+        assert_eq!(member.verify().await.unwrap(), []);
     }
 
     for load in loads {
@@ -163,16 +199,21 @@ async fn upgrade(groups: &'static [u64], busy: &[Option<u64>]) {
         assert_eq!(sums, Vec::from_iter(1..=sums.len() as u64));
     }
     for node in nodes {
-        node.await;
+        node.stop.await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn members_are_upgraded_under_load() {
-    upgrade(&[], &[None]).await;
+    upgrade(Old, &[], &[None]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hosts_are_upgraded_under_load() {
-    upgrade(&[7, 8, 9], &[Some(7), Some(8)]).await;
+    upgrade(Old, &[7, 8, 9], &[Some(7), Some(8)]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_that_a_new_host_creates_beside_old_ones_can_go_back() {
+    upgrade(New, &[7], &[Some(7)]).await;
 }
