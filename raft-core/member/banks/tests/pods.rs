@@ -35,7 +35,7 @@ impl Pods {
         let addresses = &self.addresses;
         let volume = self.directory.path().join(pod.to_string());
         GUIDE.lines().filter_map(move |line| {
-            let variable = line.trim().strip_prefix("- {name: ")?.strip_suffix("\"}")?;
+            let variable = line.trim().strip_prefix("- {name: ")?.split_once("\"}")?.0;
             let (name, value) = variable.split_once(", value: \"")?;
             let mut value = value
                 .replace("$(POD_NAME)", &format!("bank-{pod}"))
