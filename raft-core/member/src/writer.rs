@@ -70,10 +70,6 @@ pub(crate) struct Retries<'a> {
 }
 
 impl<'a> Retries<'a> {
-    pub(crate) fn new(link: &'a Link) -> Self {
-        Self::within(link, link.timeout)
-    }
-
     pub(crate) fn within(link: &'a Link, timeout: Duration) -> Self {
         Self {
             link,

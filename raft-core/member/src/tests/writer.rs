@@ -46,7 +46,11 @@ impl Script {
         read_response(
             &self
                 .writer
-                .write(crate::writer::Retries::new(&self.link), self, plain())
+                .write(
+                    crate::writer::Retries::within(&self.link, self.link.timeout),
+                    self,
+                    plain(),
+                )
                 .await?,
         )
     }

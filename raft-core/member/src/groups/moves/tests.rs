@@ -68,7 +68,7 @@ async fn a_late_answer_that_a_host_is_no_member_does_not_delete_the_copy_that_wa
     second.fill(&mut options.groups, 1).unwrap();
     // An invitation protects an empty copy for this time.
     second.timeout = Duration::ZERO;
-    let mut port = tcp::bind(&second).await.unwrap();
+    let mut port = tcp::bind(&mut second).await.unwrap();
     let late = Arc::new(Late {
         calls: port.calls.clone(),
         answer: Mutex::default(),
