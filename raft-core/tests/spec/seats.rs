@@ -3,12 +3,13 @@
 use bytes::BytesMut;
 use quorate_clocks::NodeId;
 use quorate_raft_core::{
-    ChangeError, Conflict, DiskRecord, Founding, Message, ProposeError, ReadError, Rejection, Role,
+    ChangeError, Conflict, DiskRecord, Founding, Index, Membership, Message, Position,
+    ProposeError, ReadError, Rejection, Role, Snapshot, Term,
 };
 
 use super::admission::{conflicts, leader, others, rejection, three};
 use super::clusters::id;
-use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};
+use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT, disk, encode_state};
 
 /// Removes a member, and adds it again on an empty disk. Returns its old disk.
 fn replace(cluster: &mut Cluster, member: u64) -> Disk {
@@ -225,6 +226,53 @@ fn a_sole_founder_continues_on_a_backup_as_another_cluster() {
     assert_eq!(cluster.raft(1).role(), Role::Leader);
     assert_eq!(cluster.applied(1), ["a"]);
     assert_ne!(id(&mut cluster, 1), before);
+}
+
+/// A new disk of the founder 1, with a snapshot that names only that member.
+fn with_first_state() -> Disk {
+    let (term, index) = (Term(1), Index(7));
+    let snapshot = Some(Snapshot {
+        position: Position { term, index },
+        membership: Membership::of_voters([NodeId(1)]).unwrap(),
+        data: encode_state(&[(index, "first".into())]),
+    });
+    Disk {
+        snapshot,
+        ..disk(1, &[])
+    }
+}
+
+#[test]
+fn a_founder_with_a_first_state_founds_alone_once_it_is_allowed() {
+    // With a vote, the log is the copy of a member that has run.
+    for (vote, leaders) in [(None, &[1][..]), (Some(NodeId(1)), &[])] {
+        let mut cluster = Cluster::with_identities(3, |it| it.founding = Founding::Never);
+        let mut first = with_first_state();
+        first.hard_state.vote = vote;
+        cluster.boot(1, first);
+        cluster.run(TIMEOUT * 15);
+        assert_eq!(cluster.leaders(), [0; 0]);
+        let now = cluster.now;
+        cluster.raft(1).set_founding(Founding::All, now);
+        cluster.run(TIMEOUT * 4);
+        assert_eq!(cluster.leaders(), leaders);
+    }
+}
+
+#[test]
+fn a_first_state_takes_no_open_seat_of_another_cluster() {
+    let mut cluster = Cluster::with_identities(3, |it| it.founding = Founding::Never);
+    for id in [2, 3] {
+        cluster.boot(id, Disk::default());
+        let now = cluster.now;
+        cluster.raft(id).set_founding(Founding::Auto, now);
+    }
+    cluster.run(TIMEOUT * 15);
+    let leader = leader(&cluster);
+    cluster.boot(1, with_first_state());
+    cluster.run(TIMEOUT * 15);
+    assert!(!cluster.raft(1).status().is_admitted);
+    assert_eq!(cluster.leaders(), [leader]);
 }
 
 #[test]
