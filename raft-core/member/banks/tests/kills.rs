@@ -1,12 +1,13 @@
 //! Runs each bank as three processes. They are killed and replaced while clients check the response
-//! to every transfer.
+//! to every transfer. Then a new cluster begins with a backup that was taken meanwhile.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use quorate_raft::{App, Client, ClientSettings, StoreError};
+use quorate_raft::{Admin, App, Client, ClientSettings, StoreError};
 use quorate_test_kit::{PATIENCE, Process, block_until, nowhere};
 
 /// The bank as a client in another program knows it.
@@ -34,6 +35,8 @@ struct Members {
     /// Of the members 1 to 4.
     addresses: [String; 4],
     running: BTreeMap<usize, Process>,
+    /// Empty for no backup.
+    restore: PathBuf,
 }
 
 impl Members {
@@ -49,12 +52,28 @@ impl Members {
                 .env("QUORATE_LISTEN", &self.addresses[id - 1])
                 .env("QUORATE_FOUNDERS", format!("1={one},2={two},3={three}"))
                 .env("QUORATE_REPLACES", if id == 4 { "2" } else { "" })
+                .env("QUORATE_INSECURE_ADMIN", "true")
+                .env("QUORATE_RESTORE", &self.restore)
                 .stdout(Stdio::piped());
             self.running.insert(id, Process::start(&mut command));
         }
         for id in ids {
             assert!(self.running[id].line().is_some(), "member {id} has ended");
         }
+    }
+
+    fn settings(&self) -> ClientSettings {
+        let mut settings = ClientSettings::new(&self.addresses);
+        settings.timeout = PATIENCE;
+        settings
+    }
+
+    /// Returns what is left on the account `from`.
+    async fn pay(&self, from: &str, amount: u64) -> u64 {
+        let bank = Client::<Bank>::new(self.settings()).unwrap();
+        let (from, to) = (from.into(), "shop".into());
+        let left = bank.write(Transfer { from, to, amount }).await;
+        left.unwrap().unwrap()
     }
 
     fn kill(&mut self, id: usize) {
@@ -99,6 +118,7 @@ fn every_transfer_runs_once(program: &'static str) {
         directory: tempfile::tempdir().unwrap(),
         addresses: [(); 4].map(|()| nowhere()),
         running: BTreeMap::new(),
+        restore: PathBuf::new(),
     };
     members.start(&[1, 2, 3]);
     let (runtime, progress) = (
@@ -106,9 +126,8 @@ fn every_transfer_runs_once(program: &'static str) {
         Arc::<Progress>::default(),
     );
     let customers = Vec::from_iter((0..8).map(|number| {
-        let mut settings = ClientSettings::new(&members.addresses);
+        let mut settings = members.settings();
         settings.addresses.rotate_left(number % 3);
-        settings.timeout = PATIENCE;
         runtime.spawn(customer(
             Client::new(settings).unwrap(),
             number,
@@ -140,9 +159,33 @@ fn every_transfer_runs_once(program: &'static str) {
     go_on();
     members.kill(1);
     go_on();
+    let backup = members.directory.path().join("backup");
+    runtime.block_on(async {
+        let admin = Admin::new(members.settings()).unwrap();
+        assert_eq!(members.pay("eve", 10).await, 90);
+        admin.backup(&backup).await.unwrap();
+        assert_eq!(members.pay("eve", 10).await, 80);
+    });
     progress.is_over.store(true, Ordering::Relaxed);
     for customer in customers {
         runtime.block_on(customer).unwrap();
+    }
+
+    members.kill(3);
+    members.kill(4);
+    for id in ["1", "3"] {
+        std::fs::remove_dir_all(members.directory.path().join(id)).unwrap();
+    }
+    members.restore = backup;
+    members.start(&[1, 2, 3]);
+    assert_eq!(runtime.block_on(members.pay("eve", 1)), 89);
+    // A member with data ignores the backup.
+    (1..=3).for_each(|id| members.kill(id));
+    members.start(&[1, 2, 3]);
+    assert_eq!(runtime.block_on(members.pay("eve", 1)), 88);
+    for number in 0..8 {
+        let left = |name| runtime.block_on(members.pay(&format!("{name}{number}"), 0));
+        assert_eq!(left("a") + left("b"), 200);
     }
 }
 
