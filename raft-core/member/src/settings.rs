@@ -105,8 +105,9 @@ pub struct Settings {
     /// needs room for two copies meanwhile.
     ///
     /// Only a member that would found a cluster reads the file. One that has data continues, and
-    /// one that finds a cluster joins it. So the setting may stay. If a cluster appears or vanishes
-    /// while a founder waits, that founder ends with [`Error::Start`]: start it again.
+    /// one that finds a cluster joins it. If a cluster appears or vanishes while a founder waits,
+    /// that founder ends with [`Error::Start`]: start it again. **Remove the setting afterwards**,
+    /// or founders that have all lost their disks go back to this backup.
     ///
     /// The cluster gets a new id, so old members and running clients cannot take part. The writers
     /// keep their [numbers](App::number) as of the backup. Fencing tokens continue at the calendar
@@ -114,7 +115,8 @@ pub struct Settings {
     pub restore: Option<PathBuf>,
     /// The fencing tokens of a restored cluster are above this number, too. A restore needs it if
     /// the calendar is behind the backup. Choose it above all tokens that were ever given out, also
-    /// after earlier restores. The default is `None`.
+    /// after earlier restores: **a number that is used twice repeats tokens.** Until the calendar
+    /// has passed it, [`Admin::recover`](crate::Admin::recover) refuses. The default is `None`.
     pub restore_after: Option<u64>,
     /// The start sets it.
     pub(crate) beginning: Beginning,

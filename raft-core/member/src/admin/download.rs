@@ -58,10 +58,8 @@ impl Admin {
             let why = "no member that answers has a snapshot, or has had a leader since its start. Start a majority, or recover the cluster";
             return Err(Error::NotDone(why.to_owned()));
         };
-        let key = self
-            .call(&address, cluster, Ask::StaleBackup, TRAVEL)
-            .await?;
-        Ok(self.download_from((address, key)))
+        let key = self.call(&address, cluster, Ask::StaleBackup, TRAVEL).await;
+        Ok(self.download_from((address, key?)))
     }
 
     const fn download_from(&self, source: (String, u64)) -> Download<'_> {
@@ -148,7 +146,7 @@ pub(super) async fn chunk(local: &Local, key: u64, number: u64) -> Chunk {
 /// Ends after the last chunk, or when the caller is silent. That removes the copy of the state.
 async fn feed(local: Arc<Local>, is_current: bool, mut orders: mpsc::Receiver<Order>) {
     let idle = local.link.timeout.max(MIN_IDLE);
-    let mut source = local.begin_backup(is_current).await;
+    let mut source = local.begin_backup(is_current, local.link.timeout).await;
     let (mut newest, mut chunk) = (0, Chunk::NotYet);
     while let Ok(Some((number, reply))) = local.link.env.timeout(idle, orders.recv()).await {
         if number == newest + 1 {

@@ -98,9 +98,8 @@ impl Admin {
         remove: Option<NodeId>,
     ) -> Result<(), Error> {
         let add = add.map(|(id, address)| (id, address.to_owned()));
-        self.insist(Ask::Change { add, remove })
-            .await
-            .map(|it| it.1)
+        let (_, ()) = self.insist(Ask::Change { add, remove }).await?;
+        Ok(())
     }
 
     /// Hands over the leadership, like [`Roster::transfer`](crate::Roster::transfer).

@@ -161,7 +161,7 @@ async fn recover(
     if now <= token {
         return Err(Error::Refused(format!(
             "the fencing tokens reach {token}, but this member's calendar is at {now} microseconds, so tokens could repeat. Correct \
-             its clock, or restore a backup"
+             its clock. If that is right, restore a backup with `restore_after` (QUORATE_RESTORE_AFTER)"
         )));
     }
     roster.recover_without(lost).await

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_raft_log::files::{FileSystem, OpenFile};
+use quorate_raft_log::files::{FileSystem, Mode, OpenFile};
 use quorate_raft_node::env::Env;
 
 pub(super) const CHUNK_BYTES: usize = 1 << 20;
@@ -34,6 +34,11 @@ impl Scratch {
         let folder = Self::new(env, &data.join(FOLDER).join("state"));
         folder.files.establish(&folder.path)?;
         Ok(folder)
+    }
+
+    /// Opens a file of this folder for reading.
+    pub(super) fn open(&self, name: impl AsRef<Path>) -> io::Result<Arc<dyn OpenFile>> {
+        Ok(self.files.open(&self.path.join(name), Mode::Read)?.into())
     }
 
     /// Removes the folders that a crash has left. The caller has locked `data`.

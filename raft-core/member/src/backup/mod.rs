@@ -45,12 +45,11 @@ impl<A: Stored> Member<A> {
     /// backup. A crash can leave `<path>.unfinished-<number>` behind.
     ///
     /// Commands wait as for a snapshot. A state on disk is first [copied](crate::Stored::copy)
-    /// within the member's directory, which needs room for that.
+    /// within the member's directory, which needs room for that. That copy can overlap with others.
+    /// A state in memory is encoded and read back as a whole, so the memory peaks as for a
+    /// snapshot.
     pub async fn backup(&self, path: impl AsRef<Path>) -> Result<Backup, Error> {
-        let source = self
-            .local()
-            .begin_backup_within(true, self.timeout())
-            .await?;
+        let source = self.local().begin_backup(true, self.timeout()).await?;
         save(&self.local().link.env, path.as_ref(), source).await
     }
 
@@ -60,7 +59,7 @@ impl<A: Stored> Member<A> {
     /// A member that has had no leader since its start has only the state of its last snapshot or
     /// sync: see [`Backup::unapplied`]. [`recover`](crate::Roster::recover) keeps its whole log.
     pub async fn backup_stale(&self, path: impl AsRef<Path>) -> Result<Backup, Error> {
-        let source = self.local().begin_backup(false).await?;
+        let source = self.local().begin_backup(false, self.timeout()).await?;
         save(&self.local().link.env, path.as_ref(), source).await
     }
 }

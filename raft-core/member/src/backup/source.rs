@@ -1,11 +1,11 @@
 //! Turns the state of a running member into the chunks of a backup.
 
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::iter::once;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_raft_log::files::Mode;
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{
     DurableStateMachine, Frozen, Index, Pace, ReadAt, ReadLevel, Rest, StateMachine, StoreError,
@@ -14,20 +14,20 @@ use quorate_raft_node::{
 use super::files::{CHUNK_BYTES, chunks};
 use super::format::Head;
 use super::{Backup, Chunks, Scratch, blocking};
+use crate::Error;
 use crate::any_node::{AnyNode, on_node};
 use crate::calls::Boxed;
 use crate::local::Local;
 use crate::replica::Replica;
-use crate::{Error, lock};
 
 type Stream = Box<dyn Iterator<Item = io::Result<Bytes>> + Send>;
 
 /// The chunks of a backup, of at most 1 MiB. A drop removes the copy of the state.
 pub(crate) struct Source {
     env: Arc<dyn Env>,
-    stream: Arc<Mutex<Stream>>,
     /// `None` after the last chunk.
-    crc: Option<crc32fast::Hasher>,
+    rest: Option<Stream>,
+    crc: crc32fast::Hasher,
 }
 
 /// A state that later commands do not change.
@@ -47,13 +47,8 @@ impl Drop for StopOnDrop {
 
 impl Local {
     /// Returns when the state is copied. Without `is_current`, it needs no majority.
-    pub(crate) async fn begin_backup(&self, is_current: bool) -> Result<Source, Error> {
-        self.begin_backup_within(is_current, self.link.timeout)
-            .await
-    }
-
     /// `timeout` limits only the wait for a majority.
-    pub(super) async fn begin_backup_within(
+    pub(crate) async fn begin_backup(
         &self,
         is_current: bool,
         timeout: Duration,
@@ -89,14 +84,8 @@ impl Local {
             .read_mut(ReadLevel::Local, fix)
             .await);
         let (fixed, index, version) = fixed??;
-        let later = self
-            .roster
-            .status()
-            .raft
-            .last
-            .index
-            .0
-            .saturating_sub(index.0);
+        let last = self.roster.status().raft.last.index;
+        let later = last.0.saturating_sub(index.0);
         let head = Head {
             backup: Backup {
                 cluster: self.settings.cluster.clone(),
@@ -113,9 +102,9 @@ impl Local {
         let rate = self.settings.tuned().snapshot_bytes_per_second;
         let pace = Arc::new(Pace::new_in(Arc::clone(&env), rate));
         let _stop = StopOnDrop(Arc::clone(&pace));
-        let stream = blocking(&env, move || fixed.finish(head, &pace)).await?;
-        let (stream, crc) = (Arc::new(Mutex::new(stream)), Some(crc32fast::Hasher::new()));
-        Ok(Source { env, stream, crc })
+        let rest = Some(blocking(&env, move || fixed.finish(head, &pace)).await?);
+        let crc = crc32fast::Hasher::new();
+        Ok(Source { env, rest, crc })
     }
 }
 
@@ -130,19 +119,21 @@ impl Fixed {
             }
             Self::OnDisk(rest, folder) => {
                 rest.finish(pace)?;
-                let mut parts = Vec::new();
                 for name in folder.files.list(&folder.path)? {
-                    let file = folder.files.open(&folder.path.join(&name), Mode::Read)?;
+                    let file = folder.open(&name)?;
                     // Only a sync reports a failed write of the cache.
                     file.sync()?;
                     let name = name.to_str().ok_or("the name of a file is not UTF-8")?;
-                    let bytes = file.size()?;
-                    head.parts.push((name.to_owned(), bytes));
-                    parts.push(chunks(file.into(), 0..bytes));
+                    head.parts.push((name.to_owned(), file.size()?));
                 }
-                Box::new(parts.into_iter().flatten().inspect(move |_| {
-                    let _lives_with_the_stream = &folder;
-                }))
+                // A state can have more files than a process may open.
+                let read = move |(name, bytes): (String, u64)| -> Stream {
+                    match folder.open(&name) {
+                        Ok(file) => Box::new(chunks(file, 0..bytes)),
+                        Err(error) => Box::new(once(Err(error))),
+                    }
+                };
+                Box::new(head.parts.clone().into_iter().flat_map(read))
             }
         };
         Ok(Box::new(split(head.encode()?).chain(parts)))
@@ -153,16 +144,18 @@ impl Chunks for Source {
     fn next(&mut self) -> Boxed<'_, Result<Option<Bytes>, Error>> {
         Box::pin(async {
             // After an error or a dropped call, no checksum follows.
-            let Some(mut crc) = self.crc.take() else {
+            let Some(mut rest) = self.rest.take() else {
                 return Ok(None);
             };
-            let stream = Arc::clone(&self.stream);
-            let Some(chunk) = blocking(&self.env, move || lock(&stream).next()).await else {
-                return Ok(Some(crc.finalize().to_le_bytes().to_vec().into()));
+            // At the end, that thread also removes the copy.
+            let next = blocking(&self.env, move || Some((rest.next()?, rest)));
+            let Some((chunk, rest)) = next.await else {
+                let checksum = self.crc.clone().finalize();
+                return Ok(Some(checksum.to_le_bytes().to_vec().into()));
             };
             let chunk = chunk.map_err(failed)?;
-            crc.update(&chunk);
-            self.crc = Some(crc);
+            self.crc.update(&chunk);
+            self.rest = Some(rest);
             Ok(Some(chunk))
         })
     }

@@ -40,38 +40,25 @@ impl Directory {
     ) -> Result<Self, Error> {
         let (id, data) = (settings.id, &settings.data);
         let is_lost = !settings.is_founder() && settings.contacts().is_empty();
-        let nobody_to_ask = || {
-            Error::Start(format!(
-                "{} has no data, and {id} knows no other member. Set `founders` (QUORATE_FOUNDERS) for a new cluster, or `join` \
+        let nobody_to_ask = failed(format!(
+            "{} has no data, and {id} knows no other member. Set `founders` (QUORATE_FOUNDERS) for a new cluster, or `join` \
              (QUORATE_JOIN) for a running one",
-                data.display()
-            ))
-        };
-        if is_lost
-            && env
-                .files()
-                .kind(data)
-                .is_ok_and(|kind| kind != Some(Kind::Directory))
-        {
-            return Err(nobody_to_ask());
+            data.display()
+        ));
+        let files = env.files();
+        if is_lost && files.kind(data).is_ok_and(|it| it != Some(Kind::Directory)) {
+            return Err(nobody_to_ask);
         }
         let opened = open_log(&settings, &*env, options.clone());
         let (mut log, opened) = opened.map_err(|error| Error::of_start(error.into()))?;
         if is_lost && log.identity().is_ok_and(|identity| identity.is_empty()) {
-            return Err(nobody_to_ask());
+            return Err(nobody_to_ask);
         }
         Scratch::clean(&*env, data);
         let unusable = |error| failed(format!("cannot use {}: {error}", data.display()));
         // Damaged files show that a cluster has existed. Founding again would hide its data.
         let is_kept = |name: &OsString| name.to_string_lossy().starts_with("damaged-");
-        if settings.sets_damage_aside()
-            && env
-                .files()
-                .list(data)
-                .map_err(unusable)?
-                .iter()
-                .any(is_kept)
-        {
+        if settings.sets_damage_aside() && files.list(data).map_err(unusable)?.iter().any(is_kept) {
             settings.founding = Founding::Never;
         }
         let is_given = settings.is_founder() && (has_value || settings.restore.is_some());

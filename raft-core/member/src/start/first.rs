@@ -120,6 +120,7 @@ impl First {
                 let mut first = (self.load)(&saved, &folder)?;
                 let micros = env.wall().as_nanos() / 1_000;
                 saved.renew(&mut first, micros, settings.restore_after)?;
+                tracing::warn!(file = %path.display(), "a new cluster begins with this backup, without later commands");
                 settings.beginning = Beginning::Given(saved.checksum);
                 Ok(first)
             });

@@ -305,6 +305,26 @@ async fn a_failed_or_older_backup_keeps_the_file() {
     );
 }
 
+/// A state can have more files than a process may open.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_backup_opens_one_file_at_a_time() {
+    let cluster = Cluster::of(1);
+    let mut settings = cluster.settings(1);
+    settings.insecure_admin = true;
+    let member = Member::<OnDisk>::start(settings).await.unwrap();
+    member.write(5).await.unwrap();
+    let admin = quorate_raft::Admin::new(cluster.client_settings()).unwrap();
+    let (mut download, mut most) = (admin.download().await.unwrap(), 0);
+    while download.chunk().await.unwrap().is_some() {
+        let copies = cluster.file("1/unfinished-copies").canonicalize().unwrap();
+        let open = fs::read_dir("/proc/self/fd").unwrap().flatten();
+        let open = open.filter_map(|it| it.path().read_link().ok());
+        most = most.max(open.filter(|it| it.starts_with(&copies)).count());
+    }
+    assert_eq!(most, 1);
+}
+
 /// Each has the command 5. They never change. The last two have states in format 2.
 const IN_MEMORY: &[u8] = include_bytes!("../format-1/memory.backup");
 const ON_DISK: &[u8] = include_bytes!("../format-1/stored.backup");
