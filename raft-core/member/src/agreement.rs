@@ -8,20 +8,18 @@
 //! cost nothing.
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_raft_node::{Index, NodeId, ReadLevel};
-use quorate_tcp::CallError;
 
 use crate::Error;
-use crate::calls::Topic;
 use crate::entry::Entry;
 use crate::error::list;
 use crate::local::Local;
 use crate::replica::Replica;
-use crate::serve::{Ask, Reply};
+use crate::serve::Ask;
 use crate::writer::{Missed, Retries};
 
 /// The entries in a window. All members must have the same number.
@@ -115,11 +113,12 @@ impl Local {
         let deadline = self.link.env.now().saturating_add(timeout);
         let attempt = |patience| async move {
             self.learn(ReadLevel::Anywhere, patience).await?;
-            self.hashes(None, patience).await?;
+            self.ask_all(Ask::Hash(None), patience).await?;
             // A large state takes long, and a retry would hash it again.
             let left = || deadline.since(self.link.env.now());
             let marker = self.propose(&MARKER, None, left()).await?;
-            self.hashes(Some(marker.position.index), left()).await
+            self.ask_all(Ask::Hash(Some(marker.position.index)), left())
+                .await
         };
         let hashes = Retries::within(&self.link, timeout).repeat(attempt).await?;
         let leader = self.roster.status().raft.leader;
@@ -138,32 +137,5 @@ impl Local {
             );
         }
         Ok(different)
-    }
-
-    async fn hashes(
-        &self,
-        at: Option<Index>,
-        patience: Duration,
-    ) -> Result<BTreeMap<NodeId, u64>, Missed> {
-        let (me, (members, places)) = (self.roster.id(), self.members());
-        let mut hashes = BTreeMap::from([(me, self.hash(at, patience).await?)]);
-        let ask = Ask::Pinned(self.roster.clusters()[0], Box::new(Ask::Hash(at)));
-        for &id in members.members().iter().filter(|id| **id != me) {
-            let silent = |why: &str| Missed::NotDone(format!("cannot compare with {id}: {why}"));
-            let address = places.get(&id).ok_or_else(|| silent("it has no address"))?;
-            match self
-                .link
-                .ask(address, Topic::Commands, &ask, patience)
-                .await
-            {
-                Ok(Reply::Hash(found, hash)) if found == id => hashes.insert(id, hash),
-                Ok(Reply::Refused(why)) | Err(CallError::Refused(why)) => {
-                    return Err(Missed::Final(Error::Refused(format!("on {id}, {why}"))));
-                }
-                Ok(_) => return Err(silent("another member has its address")),
-                Err(error) => return Err(silent(&error.to_string())),
-            };
-        }
-        Ok(hashes)
     }
 }

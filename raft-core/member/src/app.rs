@@ -1,5 +1,6 @@
 //! The traits of the application.
 
+use std::any::TypeId;
 use std::cell::Cell;
 use std::path::Path;
 
@@ -14,9 +15,9 @@ use crate::codec::{self, Encoding};
 const MAX_STATE_DEPTH: usize = 256;
 
 thread_local! {
-    /// Set by the default of [`App::upgrade`], which changes nothing, and so must end no stream of
-    /// changes.
-    pub(crate) static HAS_NO_MIGRATION: Cell<bool> = const { Cell::new(false) };
+    /// The last type that has run the default of [`App::upgrade`]. That changes nothing, and so must
+    /// end no stream of changes.
+    pub(crate) static WITHOUT_MIGRATION: Cell<Option<TypeId>> = const { Cell::new(None) };
 }
 
 /// Your state, and what a command does to it. Every member applies the same commands in the same
@@ -81,9 +82,10 @@ thread_local! {
 ///   a way back, roll out with [`Settings::hold_version`](crate::Settings::hold_version) first. A
 ///   new cluster begins at version 1, so all its founders must run once before it accepts newer
 ///   commands.
-/// * Until `upgrade` sets it, a new field can differ between the members: each has started the new
-///   program at another entry. In a cluster that 0.1.0 has founded, never change the `Default` of an
-///   old field.
+/// * Until `upgrade` sets it, a new field can differ between the members, also for a query: each
+///   has started the new program at another entry.
+/// * In a cluster that 0.1.0 has founded, never change the `Default` of an old field. That release
+///   runs no migration, so hold the version until its last member or host is gone.
 /// * If you forget to raise the version, an old member stops at the first variant or field that it
 ///   does not know. After an upgrade, it continues there. Serde hides unknown fields inside
 ///   `flatten`, `untagged` and `tag`, and unknown variants with `other`. With these attributes,
@@ -97,14 +99,16 @@ thread_local! {
 ///
 /// Commands, responses and a state in memory are saved as MessagePack, extended so that
 /// `Some(None)` and a JSON `null` in an `Option` come back as they were. A command that would come
-/// back changed is refused. A `Vec<u8>` is a list of numbers, and `bytes::Bytes` is faster.
+/// back changed is refused. In a response or a state, an `untagged` enum comes back as its first
+/// variant that fits, as in JSON. A `Vec<u8>` is a list of numbers, and `bytes::Bytes` is faster.
 ///
 /// A cluster that 0.1.0 has founded keeps plain MessagePack until
 /// [`Member::upgrade_encoding`](crate::Member::upgrade_encoding). There, these values become `None`
 /// in responses and snapshots, and addresses under `tag` and `flatten` cannot be read.
 ///
 /// A state may be nested 256 levels deep. Each snapshot is read back before it replaces the log. If
-/// that fails, the member logs a warning and keeps its log.
+/// that fails, the member logs a warning and keeps its log. Commands also wait for that check if
+/// the state has a value such as `Some(None)`.
 pub trait App: Sized + Send + 'static {
     /// A change of the state. At most 1 MiB when encoded, and nested at most 64 levels deep.
     type Command: Serialize + DeserializeOwned + Send + 'static;
@@ -155,7 +159,8 @@ pub trait App: Sized + Send + 'static {
 
     /// Refuses a bad command before it reaches the log: the write fails with
     /// [`Error::Refused`](crate::Error::Refused) and this text. Both a client and its member check.
-    /// Commands that are in the log already are not checked again.
+    /// Commands that are in the log already are not checked again. The repetition of a
+    /// [numbered](Self::number) one is, so a stricter check can refuse it although it has run.
     fn check(command: &Self::Command) -> Result<(), String> {
         let _ = command;
         Ok(())
@@ -169,7 +174,7 @@ pub trait App: Sized + Send + 'static {
     /// version that its founder announces. Never change a migration that a cluster has run.
     fn upgrade(&mut self, to: u32) -> Result<(), StoreError> {
         let _ = to;
-        HAS_NO_MIGRATION.set(true);
+        WITHOUT_MIGRATION.set(Some(TypeId::of::<Self>()));
         Ok(())
     }
 

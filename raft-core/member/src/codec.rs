@@ -94,10 +94,19 @@ pub(crate) fn write_readable<T: Serialize + DeserializeOwned>(
         return write(out, value);
     }
     let start = out.len();
-    if encode::write(out, value, Marks::Write)? > 0 {
-        out.truncate(start);
-        out.extend(write_checked(encoding, value, MAX_DEPTH)?.0);
+    if encode::write(out, value, Marks::Write)? == 0 {
+        return Ok(());
     }
+    let is_kept = read(&out[start..]).map(|back| hasher::compare(value, &back).is_ok());
+    if is_kept == Ok(true) {
+        return Ok(());
+    }
+    // A type may change a value on purpose. Then it is enough that it can read the marks.
+    let Ok((other, _)) = write_checked(encoding, value, MAX_DEPTH) else {
+        return is_kept.map(drop);
+    };
+    out.truncate(start);
+    out.extend(other);
     Ok(())
 }
 

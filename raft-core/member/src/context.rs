@@ -44,17 +44,16 @@ impl Context {
 
     /// About when the command was proposed. It is never before the time of an earlier command.
     ///
-    /// It follows the median of the voters' calendars, or the earlier of two, so one clock that is
-    /// ahead does not move it. A sole voter has only its own. If most clocks were far ahead, the
+    /// It follows the median of the members' calendars, or the earlier of two, so one clock that is
+    /// ahead does not move it. A sole member has only its own. If most clocks were far ahead, the
     /// time runs at half speed until they have caught up with it.
     ///
-    /// A cluster that 0.1.0 has founded has a time from its next [`VERSION`](crate::App::VERSION)
-    /// on. Until then, this is `UNIX_EPOCH`.
+    /// In a cluster that still has the [format](crate#formats) of 0.1.0, this is `UNIX_EPOCH`.
     pub fn time(&self) -> SystemTime {
         static WARNING: Once = Once::new();
         if self.time == SystemTime::UNIX_EPOCH {
             WARNING.call_once(|| {
-                tracing::warn!("a command has read the time, but this cluster has none yet. Raise `App::VERSION`");
+                tracing::warn!("a command has read the time, but this cluster has none yet. Call `Member::upgrade_encoding`");
             });
         }
         self.time
@@ -76,7 +75,6 @@ pub(crate) struct Time {
 }
 
 impl Time {
-    /// A stamp of 0 comes from a member that does not know the time.
     pub(crate) fn advance(&mut self, stamp: u64) {
         if stamp.saturating_add(FAR) >= self.now {
             (self.now, self.behind) = (self.now.max(stamp), 0);

@@ -6,15 +6,16 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_raft_node::ReadLevel;
+use quorate_raft_node::{ReadAt, ReadLevel};
 
 use crate::Error;
+use crate::any_node::on_node;
 use crate::codec::Encoding;
 use crate::entry::Entry;
 use crate::error::list;
 use crate::local::Local;
 use crate::replica::Replica;
-use crate::survey::Survey;
+use crate::serve::Ask;
 use crate::writer::{Missed, Retries};
 
 /// The rules of a cluster. It only moves down this list.
@@ -57,8 +58,11 @@ impl Local {
         encoding: Encoding,
         first: Option<Bytes>,
     ) -> Result<Entry, Missed> {
-        let (members, places) = self.members();
-        let survey = Survey::of(&self.link, self.roster.id(), places, |_| false).await;
+        let (mut survey, members) = self.survey(|_, _| false).await;
+        // An outdated address can lead to any process.
+        survey
+            .old
+            .retain(|id| members.contains(*id) && !survey.clocks.contains_key(id));
         if !survey.old.is_empty() {
             return Err(Missed::Final(Error::Refused(format!(
                 "quorate-raft 0.1.0 runs on {}. Upgrade all members first",
@@ -82,19 +86,47 @@ impl Local {
     }
 
     pub(crate) async fn upgrade_encoding(&self, timeout: Duration) -> Result<(), Error> {
+        let deadline = self.link.env.now().saturating_add(timeout);
         let mut retries = Retries::within(&self.link, timeout);
         let learn = |patience| self.learn(ReadLevel::Anywhere, patience);
         retries.repeat(learn).await?;
-        if self.knows(Format::Exact) {
-            return Ok(());
-        }
         let entry = retries.repeat(|_| self.format_entry(Encoding::Second, None));
         let entry = &entry.await?;
-        let proposed = retries.repeat(|patience| self.propose(entry, None, patience));
-        match proposed.await {
+        let switched = retries.repeat(|patience| async move {
+            if !self.knows(Format::Exact) {
+                self.propose(entry, None, patience).await?;
+            }
+            // A restart from an older snapshot would still change values.
+            self.ask_all(Ask::Snapshot, deadline.since(self.link.env.now()))
+                .await
+        });
+        match switched.await {
             Ok(_) => Ok(()),
             Err(Error::NotDone(why)) => Err(Error::Unknown(why)),
             Err(error) => Err(Error::Unknown(error.to_string())),
+        }
+    }
+
+    /// Saves the current state, and returns its index.
+    pub(crate) async fn snapshot(&self, patience: Duration) -> Result<u64, Missed> {
+        let view = Arc::new(|replica: &Replica, at: ReadAt| (replica.control.format(), at.applied));
+        let (format, applied) = self
+            .attempt_read(ReadLevel::Anywhere, view, patience)
+            .await?;
+        self.note_format(format);
+        let failed = self.roster.status().counters.snapshots_failed;
+        loop {
+            let status = self.roster.status();
+            if status.snapshot >= applied {
+                return Ok(status.snapshot.0);
+            }
+            if status.stopped || status.counters.snapshots_failed > failed {
+                return Err(Missed::NotDone(
+                    "its snapshot has failed. See its log".to_owned(),
+                ));
+            }
+            on_node!(&self.node, |node| node.request_snapshot());
+            self.link.env.sleep(Duration::from_millis(200)).await;
         }
     }
 }

@@ -21,9 +21,10 @@ pub(crate) struct History {
     pub(crate) is_on: bool,
     /// All changes after this entry are kept. `None` until the next change or question.
     since: Option<Index>,
-    /// The command and the outcome in one copy, and where the outcome begins.
-    changes: VecDeque<(Index, Bytes, usize)>,
-    bytes: usize,
+    /// The index of each change, and the lengths of its command and its outcome.
+    changes: VecDeque<(Index, usize, usize)>,
+    /// The commands and the outcomes.
+    bytes: VecDeque<u8>,
     /// Dropping one wakes its caller.
     waiting: Vec<oneshot::Sender<()>>,
 }
@@ -41,15 +42,17 @@ impl History {
             return;
         }
         self.since.get_or_insert(Index(index.0 - 1));
-        let both = Bytes::from([command, &outcome.0].concat());
-        self.bytes += CHANGE_BYTES + both.len();
-        while self.bytes > MAX_BYTES
-            && let Some((oldest, both, _)) = self.changes.pop_front()
+        let room = MAX_BYTES.saturating_sub(command.len() + outcome.0.len());
+        while self.bytes.len() + CHANGE_BYTES * self.changes.len() > room
+            && let Some((oldest, command, outcome)) = self.changes.pop_front()
         {
-            self.bytes -= CHANGE_BYTES + both.len();
+            self.bytes.drain(..command + outcome);
             self.since = Some(oldest);
         }
-        self.changes.push_back((index, both, command.len()));
+        self.changes
+            .push_back((index, command.len(), outcome.0.len()));
+        self.bytes.extend(command);
+        self.bytes.extend(&outcome.0[..]);
         self.waiting.clear();
     }
 
@@ -71,8 +74,19 @@ impl History {
         }
         let first = self.changes.partition_point(|(index, ..)| *index <= after);
         let changes = self.changes.range(first..);
+        let length: usize = changes
+            .clone()
+            .map(|(_, command, outcome)| command + outcome)
+            .sum();
+        let mut bytes = Bytes::from_iter(self.bytes.range(self.bytes.len() - length..).copied());
         let changes = changes
-            .map(|(index, both, at)| (*index, both.slice(..at), Outcome(both.slice(at..))))
+            .map(|&(index, command, outcome)| {
+                (
+                    index,
+                    bytes.split_to(command),
+                    Outcome(bytes.split_to(outcome)),
+                )
+            })
             .collect();
         Ok(Page { changes, last })
     }

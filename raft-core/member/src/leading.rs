@@ -24,6 +24,9 @@ use crate::writer::Missed;
 const PAUSE: Duration = Duration::from_millis(50);
 /// The pause before a task that has panicked starts again.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
+/// A version rises in format 1 only after this many answers of 0.1.0 in a row, which take 10 s. The
+/// member may have returned to an older program, which has not announced its version yet.
+const MAX_OLD_ANSWERS: u32 = 50;
 /// The number of ticks in the idle time of a session.
 const TICKS: u32 = 8;
 
@@ -126,7 +129,7 @@ impl Leader<'_> {
         let needed = &self.local.roster.needed_version;
         needed.fetch_max(reached, Ordering::Relaxed);
         let mut status = on_node!(&self.local.node, |node| node.subscribe());
-        let mut recorded = Vec::new();
+        let (mut recorded, mut old_answers) = (Vec::new(), 0);
         loop {
             let versions = {
                 let status = status.borrow_and_update();
@@ -151,8 +154,10 @@ impl Leader<'_> {
             if lowest > self.reached().await && !self.local.knows(Format::Timed) {
                 match Box::pin(self.local.format_entry(Encoding::First, None)).await {
                     Ok(entry) => drop(self.commit(&entry).await),
-                    Err(Missed::Final(_)) => {}
-                    Err(_) => {
+                    Err(Missed::Final(_)) if old_answers >= MAX_OLD_ANSWERS => {}
+                    Err(missed) => {
+                        let is_old = matches!(missed, Missed::Final(_));
+                        old_answers = if is_old { old_answers + 1 } else { 0 };
                         self.local.link.env.sleep(4 * PAUSE).await;
                         continue;
                     }
@@ -162,7 +167,7 @@ impl Leader<'_> {
                 self.commit(&Entry::Versions(versions.clone())).await;
                 needed.fetch_max(lowest, Ordering::Relaxed);
             }
-            recorded = versions;
+            (recorded, old_answers) = (versions, 0);
         }
     }
 

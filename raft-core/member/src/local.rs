@@ -299,13 +299,16 @@ impl Route for Local {
         if !self.knows(Format::Released) {
             Box::pin(self.learn(ReadLevel::Local, patience)).await?;
         }
-        let (mut stamp, mut since) = (None, 0);
+        let is_timed = self.knows(Format::Timed);
+        let (stamp, mut since) = (is_timed.then(|| self.calendar.stamp(self)).flatten(), 0);
         if let Entry::Write(_, command) = entry {
             if Encoding::of(&command.bytes) == Encoding::Second && !self.knows(Format::Exact) {
                 Box::pin(self.check_encoding(&command.bytes, patience)).await?;
             }
-            if self.knows(Format::Timed) {
-                stamp = Some(self.calendar.stamp(self).await);
+            if is_timed && stamp.is_none() {
+                let why = self.roster.hindrance().unwrap_or_else(|| format!(
+                    "no other member has told {} the time. Check that a majority of the members runs", self.roster.id()));
+                return Err(Missed::NotDone(why));
             }
             since = command.since;
         }

@@ -221,10 +221,13 @@ impl<A: Stored> Member<A> {
     /// It needs a state in memory, an answer from every member, and no open upgrade of
     /// [`App::VERSION`](crate::App::VERSION).
     ///
-    /// Without any call, the leader compares the members' responses every 256 entries, except during
-    /// such an upgrade. It logs a member that differs, and lists it in
-    /// [`NodeStatus::diverged`](crate::NodeStatus::diverged) while it leads. Neither comparison
-    /// stops anything: mend the cause, and replace the member.
+    /// Without any call, the leader compares the members' responses every 256 entries. It misses
+    /// those during such an upgrade, and those of a member that is away or far behind. It logs a
+    /// member that differs, and lists it in [`NodeStatus::diverged`](crate::NodeStatus::diverged)
+    /// while it leads. If it lists most members, its own state is wrong.
+    ///
+    /// Neither comparison stops anything. Mend the cause, let a sound member lead, and replace the
+    /// others.
     ///
     /// Both compare what serde shows, **without the order of maps and sequences**: to serde, a
     /// `HashSet` looks like a `Vec`.
@@ -234,7 +237,8 @@ impl<A: Stored> Member<A> {
 
     /// Switches a cluster that 0.1.0 has founded to the [encoding](crate::App#encoding) that keeps
     /// every value. All members must answer, and **none can return to 0.1.0** afterwards. Clients of
-    /// 0.1.0 keep working. The call can be repeated, and does nothing in a newer cluster.
+    /// 0.1.0 keep working. Each member takes a snapshot, and the call can be repeated. Then
+    /// [`verify`](Self::verify) shows whether an earlier restart has changed a value.
     pub async fn upgrade_encoding(&self) -> Result<(), Error> {
         self.local.upgrade_encoding(self.timeout()).await
     }

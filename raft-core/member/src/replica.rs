@@ -22,7 +22,7 @@ use quorate_raft_node::{
 
 use crate::agreement::{Hashes, MARKER};
 use crate::answer::{Answer, Outcome};
-use crate::app::{HAS_NO_MIGRATION, Unknown};
+use crate::app::{Unknown, WITHOUT_MIGRATION};
 use crate::changes::Subscribers;
 use crate::codec::Encoding;
 use crate::control::ControlState;
@@ -137,11 +137,10 @@ impl Replica {
 
     fn migrate(&mut self, from: u32) -> Result<(), StoreError> {
         for to in from + 1..=self.control.version() {
-            HAS_NO_MIGRATION.set(false);
             let failed =
                 |error| format!("`App::upgrade` to version {to} has failed: {error}. {WAY_OUT}");
             self.app.upgrade(to).map_err(failed)?;
-            if !HAS_NO_MIGRATION.get() {
+            if WITHOUT_MIGRATION.take() != Some((*self.app).type_id()) {
                 self.end_streams();
             }
         }

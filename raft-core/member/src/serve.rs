@@ -1,6 +1,7 @@
 //! The requests of a [`Client`](crate::Client), and how a member answers them. The member makes one
 //! attempt, and the client retries.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::Error;
 use crate::answer::{Answer, Failure, Outcome};
 use crate::any_node::on_node;
-use crate::calls::{Boxed, Request, reply};
+use crate::calls::{Boxed, Request, Topic, reply};
 use crate::codec::Encoding;
 use crate::discovery::Card;
 use crate::entry::{Entry, Purpose, Ticket};
@@ -47,6 +48,7 @@ pub(crate) enum Ask {
     Pinned(Option<u128>, Box<Self>),
     /// See [`Local::hash`].
     Hash(Option<Index>),
+    Snapshot,
     /// The changes after an entry or after the current state, which also answers `query`. If there
     /// are none, the member waits for one.
     Changes {
@@ -67,7 +69,8 @@ pub(crate) enum Reply {
     Pinned(u128, Answer),
     /// This member belongs to the cluster with this id, and has ignored the request.
     OtherCluster(u128),
-    Hash(NodeId, u64),
+    /// The hash or the index of a state.
+    Number(NodeId, u64),
     /// With the id of the cluster, and the answer to the query.
     Changes(u128, Page, Option<Outcome>),
     /// Every member would refuse the request.
@@ -154,10 +157,11 @@ async fn handle(
         Ask::Pinned(..) => Reply::Refused("the request has two pins".to_owned()),
         Ask::Card => Reply::Card(Card::of(local).await),
         Ask::Members => Reply::Members(addresses(local)),
-        Ask::Hash(_) if origin != Origin::Node => {
-            Reply::Refused("only a member may ask for a hash".to_owned())
+        Ask::Hash(_) | Ask::Snapshot if origin != Origin::Node => {
+            Reply::Refused("only a member may ask for that".to_owned())
         }
-        Ask::Hash(at) => Reply::Hash(local.roster.id(), local.hash(at, patience).await?),
+        Ask::Snapshot => Reply::Number(local.roster.id(), local.snapshot(patience).await?),
+        Ask::Hash(at) => Reply::Number(local.roster.id(), local.hash(at, patience).await?),
         Ask::Write { since, .. } | Ask::Read { since, .. } if since > local.program.version => {
             Reply::TooOld(local.roster.id())
         }
@@ -182,6 +186,42 @@ async fn handle(
             changes(local, after, query, wait.min(patience)).await?
         }
     })
+}
+
+impl Local {
+    /// Asks one member after the other for a [`Reply::Number`], all within `patience`.
+    pub(crate) async fn ask_all(
+        &self,
+        ask: Ask,
+        patience: Duration,
+    ) -> Result<BTreeMap<NodeId, u64>, Missed> {
+        let (env, (members, places)) = (&self.link.env, self.members());
+        let (deadline, mut numbers) = (env.now().saturating_add(patience), BTreeMap::new());
+        let pinned = Ask::Pinned(self.roster.clusters()[0], Box::new(ask.clone()));
+        for &id in members.members() {
+            let failed = |why: &str| Missed::NotDone(format!("cannot ask {id}: {why}"));
+            let left = deadline.since(env.now());
+            let reply = if id == self.roster.id() {
+                let own = Box::pin(handle(self, ask.clone(), Origin::Node, Encoding::Second));
+                Ok(env
+                    .timeout(left, own)
+                    .await
+                    .map_err(|_| failed("it is busy"))??)
+            } else {
+                let address = places.get(&id).ok_or_else(|| failed("it has no address"))?;
+                self.link.ask(address, Topic::Commands, &pinned, left).await
+            };
+            match reply {
+                Ok(Reply::Number(found, number)) if found == id => numbers.insert(id, number),
+                Ok(Reply::Refused(why)) | Err(CallError::Refused(why)) => {
+                    return Err(Missed::Final(Error::Refused(format!("on {id}, {why}"))));
+                }
+                Ok(_) => return Err(failed("another member has its address")),
+                Err(error) => return Err(failed(&error.to_string())),
+            };
+        }
+        Ok(numbers)
+    }
 }
 
 const fn settled(outcome: Outcome) -> Reply {

@@ -1,13 +1,13 @@
 //! Asks other processes for their calendars. That gives the stamps of commands, and shows who runs
 //! 0.1.0.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_clocks::Instant;
 use quorate_raft_node::{Membership, NodeId};
-use tokio::sync::{OnceCell, mpsc};
+use tokio::sync::mpsc;
 
 use crate::calls::{Link, is_too_new};
 use crate::local::Local;
@@ -16,6 +16,10 @@ use crate::lock;
 const PATIENCE: Duration = Duration::from_secs(2);
 /// How often a member that proposes commands asks again.
 const REFRESH: Duration = Duration::from_secs(10);
+/// The pause after a survey without a result.
+const PAUSE: Duration = Duration::from_millis(100);
+/// The monotonic clock drifts, and can stop while a machine sleeps. So an older median is not used.
+const MAX_AGE: Duration = Duration::from_secs(600);
 /// Calendars within this many µs agree.
 const CLOSE: u64 = 1_000_000;
 
@@ -33,7 +37,7 @@ impl Survey {
     pub(crate) async fn of(
         link: &Link,
         me: NodeId,
-        places: BTreeMap<NodeId, String>,
+        places: impl IntoIterator<Item = (NodeId, String)>,
         is_enough: impl Fn(&Self) -> bool,
     ) -> Self {
         let mut survey = Self {
@@ -64,13 +68,11 @@ impl Survey {
         survey
     }
 
-    /// The lower median of the voters' calendars. `None` without a second opinion.
+    /// The lower median of the calendars. `None` if other voters exist, and nobody has answered.
     pub(crate) fn median(&self, members: &Membership) -> Option<u64> {
-        let voters = self.clocks.iter().filter(|(id, _)| members.is_voter(**id));
-        let mut clocks = Vec::from_iter(voters.map(|(_, micros)| *micros));
+        let mut clocks = Vec::from_iter(self.clocks.values().copied());
         clocks.sort_unstable();
-        let middle = clocks.len().checked_sub(1)? / 2;
-        (clocks.len() > 1 || self.has_quorum(members)).then(|| clocks[middle])
+        (clocks.len() > 1 || self.has_quorum(members)).then(|| clocks[(clocks.len() - 1) / 2])
     }
 
     pub(crate) fn has_quorum(&self, members: &Membership) -> bool {
@@ -81,16 +83,33 @@ impl Survey {
     fn agrees(&self, members: &Membership) -> bool {
         let median = self.median(members).unwrap_or(0);
         let is_close = |micros: &u64| micros.abs_diff(median) <= CLOSE;
-        members.is_quorum(|id| self.clocks.get(&id).is_some_and(is_close))
+        self.clocks.len() > 1 && members.is_quorum(|id| self.clocks.get(&id).is_some_and(is_close))
     }
 }
 
-/// The voters' time, which the monotonic clock carries from one survey to the next.
-#[derive(Default)]
-pub(crate) struct Calendar {
-    first_survey: OnceCell<()>,
-    estimate: Arc<Mutex<Estimate>>,
+impl Local {
+    /// Asks the members at all their known addresses. A sole voter also asks the founders, which
+    /// may be about to join it.
+    pub(crate) fn survey(
+        &self,
+        is_enough: fn(&Survey, &Membership) -> bool,
+    ) -> impl Future<Output = (Survey, Membership)> + Send + use<> {
+        let (link, me, (members, recorded)) = (self.link.clone(), self.roster.id(), self.members());
+        let is_sole = members.is_quorum(|id| id == me);
+        let mut places = BTreeSet::from_iter(self.settings.founders.clone());
+        places
+            .retain(|(id, _)| members.contains(*id) || is_sole && !members.removed().contains(id));
+        places.extend(recorded);
+        async move {
+            let survey = Survey::of(&link, me, places, |so_far| is_enough(so_far, &members));
+            (survey.await, members)
+        }
+    }
 }
+
+/// The members' time, which the monotonic clock carries from one survey to the next.
+#[derive(Default)]
+pub(crate) struct Calendar(Arc<Mutex<Estimate>>);
 
 #[derive(Default)]
 struct Estimate {
@@ -99,32 +118,22 @@ struct Estimate {
 }
 
 impl Calendar {
-    /// The stamp for a command, or 0 if no other voter has ever answered. Only the first call waits.
-    pub(crate) async fn stamp(&self, local: &Local) -> u64 {
-        if !self.first_survey.initialized() {
-            Box::pin(self.first_survey.get_or_init(|| self.refresh(local))).await;
-        }
-        let (now, mut estimate) = (local.link.env.now(), lock(&self.estimate));
+    /// The stamp for a command. Begins a survey if one is due, and does not wait for it.
+    pub(crate) fn stamp(&self, local: &Local) -> Option<u64> {
+        let (now, mut estimate) = (local.link.env.now(), lock(&self.0));
         if now >= estimate.refresh_at {
-            estimate.refresh_at = now.saturating_add(PATIENCE);
-            local.spawn(Box::pin(self.refresh(local)));
+            estimate.refresh_at = now.saturating_add(REFRESH);
+            let (survey, estimate) = (local.survey(Survey::agrees), Arc::clone(&self.0));
+            local.spawn(Box::pin(async move {
+                let ((survey, members), mut estimate) = (survey.await, lock(&estimate));
+                match survey.median(&members) {
+                    Some(median) => estimate.median_at = Some((median, survey.began)),
+                    None => estimate.refresh_at = survey.began.saturating_add(PAUSE),
+                }
+            }));
         }
-        let at_now = |(median, at): (u64, _)| median.saturating_add(micros_since(at, now));
-        estimate.median_at.map_or(0, at_now)
-    }
-
-    fn refresh(&self, local: &Local) -> impl Future<Output = ()> + Send + use<> {
-        let (link, me) = (local.link.clone(), local.roster.id());
-        let ((members, places), estimate) = (local.members(), Arc::clone(&self.estimate));
-        async move {
-            let survey = Survey::of(&link, me, places, |so_far| so_far.agrees(&members)).await;
-            if let Some(median) = survey.median(&members) {
-                *lock(&estimate) = Estimate {
-                    median_at: Some((median, survey.began)),
-                    refresh_at: survey.began.saturating_add(REFRESH),
-                };
-            }
-        }
+        let (median, at) = estimate.median_at?;
+        (now.since(at) < MAX_AGE).then(|| median.saturating_add(micros_since(at, now)))
     }
 }
 

@@ -65,6 +65,7 @@ pub(crate) enum Command<S: Replicated> {
     ForgetLeader {
         reply: oneshot::Sender<bool>,
     },
+    Snapshot,
     SetFounding(Founding),
     SuggestAddress(NodeId, String),
     Explain {

@@ -88,6 +88,12 @@ impl<S: Replicated> Node<S> {
         self.inbox().post(Command::SetFounding(founding));
     }
 
+    /// Makes the next snapshot due at once.
+    #[doc(hidden)]
+    pub fn request_snapshot(&self) {
+        self.inbox().post(Command::Snapshot);
+    }
+
     /// Offers an address to try while `peer` is silent. On a host, it serves all groups.
     #[doc(hidden)]
     pub fn suggest_address(&self, peer: NodeId, address: String) {

@@ -116,7 +116,22 @@ fn visit_scalar<'de, V: Visitor<'de>>(head: Head<'_>, visitor: V) -> Read<V::Val
 }
 
 impl<'de> Decoder<'de> {
+    /// Small numbers and names take the short way.
+    #[inline]
     fn head(&mut self) -> Read<Head<'de>> {
+        let (head, rest) = match *self.rest {
+            [marker @ 0..=0x7f, ref rest @ ..] => (Head::Scalar(marker, marker.into()), rest),
+            [marker @ 0xa0..=0xbf, ref rest @ ..] if rest.len() >= usize::from(marker & 31) => {
+                let (text, rest) = rest.split_at(usize::from(marker & 31));
+                (Head::Text(text), rest)
+            }
+            _ => return self.any_head(),
+        };
+        self.rest = rest;
+        Ok(head)
+    }
+
+    fn any_head(&mut self) -> Read<Head<'de>> {
         let (head, rest) =
             split_head(self.rest).map_err(|_| Error::custom("the bytes end early"))?;
         self.rest = rest;

@@ -164,3 +164,22 @@ fn a_window_with_a_command_of_an_open_upgrade_has_no_digest() {
     });
     assert_eq!(has_digest, [true, false, false, false, true]);
 }
+
+#[test]
+fn a_mark_does_not_make_a_value_unwritable_that_changes_on_purpose() {
+    #[derive(Debug, Deserialize, PartialEq, Serialize)]
+    struct Cached {
+        mark: Option<Option<u8>>,
+        #[serde(skip_deserializing)]
+        hits: u8,
+    }
+    let cached = |hits| Cached {
+        mark: Some(None),
+        hits,
+    };
+    let bytes = Outcome::of(&cached(5), Encoding::Second)
+        .open()
+        .unwrap()
+        .unwrap();
+    assert_eq!(crate::codec::read(&bytes), Ok(cached(0)));
+}

@@ -115,7 +115,7 @@ async fn a_task_starts_again_if_its_token_is_replaced_between_two_looks() {
 /// Runs `round` with the leader and the follower of a new cluster, until the leader has kept its
 /// term. A busy machine can cause an election too. Each member has its own runtime, and a write
 /// needs both members.
-fn without_election<A: Stored>(round: impl Fn(&Settings, &Member<A>)) {
+fn without_election<A: Stored<Command = Bytes>>(round: impl Fn(&Settings, &Member<A>)) {
     block_until("a round without an election", || {
         let directory = tempdir().unwrap();
         let runtimes = [(); 2].map(|()| {
@@ -123,11 +123,12 @@ fn without_election<A: Stored>(round: impl Fn(&Settings, &Member<A>)) {
             builder.worker_threads(1).enable_all().build().unwrap()
         });
         let settings = founders::<2>(&directory);
-        let start = |at: usize| runtimes[at].block_on(Member::start(settings[at].clone()));
+        let start = |at: usize| runtimes[at].block_on(Member::<A>::start(settings[at].clone()));
         let members = [0, 1].map(|at| start(at).unwrap());
-        // The first leader needs its runtime to found the cluster.
-        let founded = members[0].read(ReadLevel::Linearizable, |_: &A, _| ());
-        runtimes[0].block_on(founded).unwrap();
+        // The founding and a member's first write need the runtimes of both.
+        for (runtime, member) in runtimes.iter().zip(&members) {
+            runtime.block_on(member.write(Bytes::new())).unwrap();
+        }
         let leader = async || (0..2).find_map(|at| Some((at, led_term(&members[at])?)));
         let (at, term) = runtimes[0].block_on(eventually("a leader", leader));
         round(&settings[at], &members[1 - at]);

@@ -191,3 +191,36 @@ async fn directories_in_format_2_keep_their_states_times_and_numbers() {
     assert_eq!((state.sum, state.migrations), (1_010, 1));
     assert!(matches!(stored.verify().await, Err(Error::Refused(_))));
 }
+
+#[tokio::test]
+async fn the_switch_replaces_the_snapshots_that_would_change_a_value() {
+    #[derive(Default, Deserialize, Serialize)]
+    #[serde(default)]
+    struct Lossy {
+        sum: u64,
+        mark: Mark,
+    }
+    impl App for Lossy {
+        type Command = Add;
+        type Response = u64;
+
+        fn apply(&mut self, _: Add) -> Result<u64, StoreError> {
+            self.mark = Some(None);
+            Ok(0)
+        }
+    }
+
+    let directory = copy_of("format-1/member");
+    let settings = settings(directory.path());
+    let member = Member::<Lossy>::start(settings.clone()).await.unwrap();
+    let before = member
+        .read(ReadLevel::Linearizable, |_, at| at.applied)
+        .await
+        .unwrap();
+    member.upgrade_encoding().await.unwrap();
+    stop(vec![member]).await;
+    let member = Member::<Lossy>::start(settings).await.unwrap();
+    let mark = member.read(ReadLevel::Linearizable, |state, _| state.mark);
+    assert_eq!(mark.await.unwrap(), Some(None));
+    assert!(member.status().snapshot > before);
+}

@@ -191,3 +191,34 @@ async fn a_context_is_the_same_on_all_members_and_after_a_restart() {
     stop(&members[1]).await;
     assert_eq!(all(&cluster.start(2).await).await, seen);
 }
+
+#[tokio::test]
+async fn no_command_runs_with_the_time_from_before_an_outage() {
+    #[derive(Default, Deserialize, Serialize)]
+    struct Clock;
+    impl App for Clock {
+        type Command = ();
+        type Response = SystemTime;
+
+        fn apply_in(&mut self, (): (), context: &Context) -> Result<SystemTime, StoreError> {
+            Ok(context.time())
+        }
+    }
+
+    let cluster = Cluster::of(2);
+    let (members, client) = (cluster.found::<Clock>().await, cluster.client::<Clock>());
+    let before = client.write(()).await.unwrap();
+    // With its snapshot, a member knows the format while it is alone.
+    members[0].upgrade_encoding().await.unwrap();
+    tokio::join!(stop(&members[0]), stop(&members[1]));
+    let _first = cluster.start::<Clock>(1).await;
+    assert!(
+        client
+            .with_timeout(Duration::from_secs(2))
+            .write(())
+            .await
+            .is_err()
+    );
+    let _second = cluster.start::<Clock>(2).await;
+    assert!(client.write(()).await.unwrap() > before);
+}

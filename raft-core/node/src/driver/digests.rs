@@ -149,8 +149,7 @@ impl<S: Replicated> Driver<'_, S> {
         self.send_digest(Some(to), version)
     }
 
-    /// Returns whether the member can be reached. A lost digest is not resent, because the next one
-    /// shows the same difference.
+    /// Returns whether the member can be reached. A lost digest is not resent.
     fn send_digest(&mut self, to: Option<NodeId>, digest: StateDigest) -> bool {
         let Some(to) = to.filter(|to| self.raft.reaches(*to)) else {
             return false;

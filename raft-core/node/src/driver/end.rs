@@ -138,6 +138,7 @@ impl<S: Replicated> Driver<'_, S> {
                 }
                 // Dropping the sender tells the caller that the node has stopped.
                 Command::ForgetLeader { .. }
+                | Command::Snapshot
                 | Command::SetFounding(_)
                 | Command::SuggestAddress(..)
                 | Command::Explain { .. }

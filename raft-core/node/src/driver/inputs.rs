@@ -153,6 +153,10 @@ impl<S: Replicated> Driver<'_, S> {
                     let _ = reply.send(self.raft.forget_leader(self.now));
                     self.publish_role(Cause::Request);
                 }
+                Command::Snapshot => {
+                    self.member.snapshots.is_wanted = true;
+                    self.snapshot_when_due();
+                }
                 Command::SetFounding(founding) => self.raft.set_founding(founding, self.now),
                 Command::SuggestAddress(peer, address) => {
                     self.offer(peer, Source::Settings, &address)

@@ -37,6 +37,8 @@ pub(super) struct Snapshots {
     state_bytes: u64,
     /// Whether the newest snapshot is damaged and must be replaced.
     pub(super) is_damaged: bool,
+    /// Whether the program has asked for a snapshot.
+    pub(super) is_wanted: bool,
     due: Due,
     /// Followers for which the newest snapshot is being read.
     pub(super) loading_for: BTreeSet<NodeId>,
@@ -98,6 +100,7 @@ impl Snapshots {
             durable: newest,
             state_bytes: 0,
             is_damaged: false,
+            is_wanted: false,
             due: Due::new(seed),
             loading_for: BTreeSet::new(),
             followers: BTreeSet::new(),
@@ -136,7 +139,7 @@ impl<S: Replicated> Driver<'_, S> {
         let by_bytes = every_bytes > 0 && bytes >= every_bytes;
         // A joining member can have applied entries before it knows any membership, and a snapshot
         // needs one.
-        (by_entries || by_bytes || snapshots.is_damaged)
+        (by_entries || by_bytes || snapshots.is_damaged || snapshots.is_wanted)
             && self.raft.membership_at(applied).is_some()
     }
 
@@ -144,6 +147,7 @@ impl<S: Replicated> Driver<'_, S> {
         if self.is_snapshot_due(self.member.apply.applied) {
             let snapshots = &mut self.member.snapshots;
             snapshots.is_damaged = false;
+            snapshots.is_wanted = false;
             snapshots.step = Step::Freezing;
             snapshots.due.begin();
             // The job queues behind the batches that the worker has, so the report names the
