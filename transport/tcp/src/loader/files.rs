@@ -54,6 +54,13 @@ impl Files {
         })
     }
 
+    /// Whether a path leads to a pipe or a device, where a second read could block for good.
+    pub(super) fn has_stream(&self) -> bool {
+        let paths = [&self.certificate, &self.key].into_iter();
+        let mut found = paths.chain(&self.authorities).flat_map(fs::metadata);
+        found.any(|it| !it.is_file() && !it.is_dir())
+    }
+
     /// Checks that the key is supported, and belongs to the certificate.
     pub(super) fn certified(&self, content: &Content) -> Result<CertifiedKey, TlsError> {
         let (chain, key) = (content.chain.clone(), content.key.clone_key());

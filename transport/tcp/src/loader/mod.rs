@@ -113,8 +113,9 @@ impl<T: Clone + Send + 'static> Loader<T> {
     fn check(&self) -> Vec<String> {
         let mut seen = lock(&self.seen);
         let mut warnings = Vec::new();
-        let read = self.files.read();
-        if read.as_ref() != Ok(&seen.content)
+        if !self.files.has_stream()
+            && let read = self.files.read()
+            && read.as_ref() != Ok(&seen.content)
             && let Err(error) = self.adopt(&mut seen, read)
         {
             warnings.push(format!(

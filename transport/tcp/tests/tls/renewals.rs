@@ -160,3 +160,27 @@ async fn a_node_warns_once_about_unusable_files_and_about_a_near_expiry() {
     assert_eq!(log.text().matches("expires in").count(), 1);
     assert_eq!(log.text().matches("the old ones stay in use").count(), 3);
 }
+
+/// A second read would find nothing, or wait for a writer.
+#[cfg(unix)]
+#[tokio::test]
+async fn a_key_from_a_pipe_is_read_once() {
+    use quorate_tcp::loader::{self, Loader};
+    use std::os::fd::AsRawFd;
+
+    let files = Files::new();
+    let tls = files.node(7, &Authority::new("one"));
+    let (pipe, mut input) = std::io::pipe().unwrap();
+    std::io::copy(&mut fs::File::open(tls.key).unwrap(), &mut input).unwrap();
+    drop(input);
+    let paths = loader::Files {
+        certificate: tls.certificate,
+        key: format!("/dev/fd/{}", pipe.as_raw_fd()).into(),
+        authorities: None,
+    };
+    let loader = Loader::new(paths, Box::new(|_, _, _| Ok(()))).unwrap();
+    let (sender, mut checks) = tokio::sync::mpsc::unbounded_channel();
+    let report = move |health| sender.send(health).unwrap();
+    tokio::spawn(Loader::follow(std::sync::Arc::downgrade(&loader), report));
+    assert_eq!(checks.recv().await.unwrap().failed_reloads, 0);
+}
