@@ -21,6 +21,9 @@ use crate::entry::MAX_HEAD_BYTES;
 use crate::{App, Error};
 
 pub(crate) const CLUSTER: &str = "quorate-raft";
+/// The advice for a member that announces a lower version than its cluster has.
+pub(crate) const RAISE_VERSION: &str =
+    "Upgrade it, or raise its `hold_version` (QUORATE_HOLD_VERSION)";
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The settings of a [`Member`](crate::Member). The same ones are right for its first start and for
@@ -94,7 +97,8 @@ pub struct Settings {
     pub timeout: Duration,
     /// The highest [`App::VERSION`] that this member announces. While any member holds the old
     /// version, no new command and no migration runs, and the old program can return. It does not
-    /// lower a version that the cluster has reached. The default is `None`.
+    /// lower a version that the cluster has reached: a member that holds less cannot join, or restore
+    /// a backup. The default is `None`.
     pub hold_version: Option<u32>,
     /// A [backup](crate::Member::backup) with which a **new cluster** begins. The default is
     /// `None`.

@@ -58,25 +58,19 @@ impl<A: Stored> Member<A> {
         let shared = Arc::new(settings.clone());
         let member = Self::around(node, link, shared, settings.contacts(), limits);
         let local = Arc::clone(member.local());
-        member
-            .local()
-            .spawn(take_part(local, settings, gate, A::VERSION));
+        member.local().spawn(take_part(local, settings, gate));
         member
     }
 }
 
 /// Gets the member a vote, and helps its node to reach the others.
-fn take_part(
-    local: Arc<Local>,
-    settings: Settings,
-    gate: Gate,
-    version: u32,
-) -> Boxed<'static, ()> {
+fn take_part(local: Arc<Local>, settings: Settings, gate: Gate) -> Boxed<'static, ()> {
     Box::pin(async move {
         local.suggest_addresses(&settings.founders);
         let join = async {
             let itself = settings.replaces_itself.then_some(settings.id);
             let replaces = settings.replaces.or(itself);
+            let version = local.announced_version();
             // The start has seen the cluster, which may be gone before a second look.
             let has_seen =
                 settings.beginning == Beginning::Skipped && settings.founding == Founding::Never;

@@ -7,6 +7,7 @@ pub(crate) use super::format::Saved;
 use crate::Stored;
 use crate::notes::NoteLog;
 use crate::replica::Replica;
+use crate::settings::RAISE_VERSION;
 
 /// The number after which the fencing tokens of a restored cluster continue. It is an error if it
 /// is below `newest`, the largest number in the backup. `after` is the operator's minimum.
@@ -27,7 +28,6 @@ pub fn continue_after(newest: u64, micros: u64, after: Option<u64>) -> Result<u6
 impl Saved {
     /// Opens the state. A state on disk lives in `folder`.
     pub(crate) fn load<A: Stored>(&self, folder: &Scratch) -> Result<Replica, StoreError> {
-        self.check_version::<A>()?;
         if !self.has_kind_of::<A>() {
             let kind = if self.head.is_in_memory {
                 "in memory"
@@ -64,7 +64,6 @@ impl Saved {
         if self.has_kind_of::<A>() && !self.has_kind_of::<Old>() {
             return self.load::<A>(folder);
         }
-        self.check_version::<A>()?;
         let (old, directory) = (self.load::<Old>(folder)?, folder.path.join("converted"));
         folder.files.create_directory(&directory)?;
         let mut app = A::open(&directory)?;
@@ -100,11 +99,11 @@ impl Saved {
         self.head.is_in_memory == A::IN_MEMORY.is_some()
     }
 
-    fn check_version<A: Stored>(&self) -> Result<(), String> {
-        let (version, own) = (self.head.backup.version, A::VERSION);
-        if version > own.max(1) {
+    pub(crate) fn check_version(&self, own: u32) -> Result<(), String> {
+        let version = self.head.backup.version;
+        if version > own {
             Err(format!(
-                "it has version {version}, but this program has `App::VERSION` {own}. Use a newer program"
+                "it has version {version}, but this program announces `App::VERSION` {own}. {RAISE_VERSION}"
             ))?;
         }
         Ok(())

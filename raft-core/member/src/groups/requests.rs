@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::table::Table;
 use crate::calls::{Link, Topic, reply};
+use crate::settings::RAISE_VERSION;
 use crate::{Error, Stored};
 
 /// The time between two attempts.
@@ -50,10 +51,10 @@ pub(super) enum HostRequest {
 impl<A: Stored> Table<A> {
     /// An older host would become a voter, and then stop at the group's state.
     pub(super) fn check_version(&self, id: GroupId, needed: u32) -> Result<(), Error> {
-        if needed > A::VERSION.max(1) {
-            let (me, own) = (self.host.id(), A::VERSION);
+        let (me, own) = (self.host.id(), self.settings.version::<A>());
+        if needed > own {
             return Err(Error::Refused(format!(
-                "{id} needs `App::VERSION` {needed}, but {me} has {own}. Upgrade that host first"
+                "{id} needs `App::VERSION` {needed}, but {me} has {own}. {RAISE_VERSION}"
             )));
         }
         Ok(())

@@ -204,7 +204,8 @@ impl<A: Stored> Table<A> {
                 let (local, address) = (Arc::clone(member.local()), self.options.address.clone());
                 member.local().spawn(Box::pin(async move {
                     let (me, gate) = (Some(local.roster.id()), Gate::new(true));
-                    local.roster.join(&address, A::VERSION, me, &gate).await;
+                    let version = local.announced_version();
+                    local.roster.join(&address, version, me, &gate).await;
                 }));
             }
             self.events.changed(id);

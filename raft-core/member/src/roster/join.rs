@@ -16,6 +16,7 @@ use super::handle::catch_up;
 use super::requests::{MemberChange, TURN};
 use super::{PAUSE, Roster};
 use crate::discovery::reached_version;
+use crate::settings::RAISE_VERSION;
 use crate::{Error, lock};
 
 const WARN_EVERY: Duration = Duration::from_secs(10);
@@ -102,7 +103,7 @@ impl Roster {
             let needed = reached_version(&self.link, &self.contacts).await;
             if needed > version.max(1) {
                 return Err(Error::Refused(format!(
-                    "it has reached version {needed}, but this program has `App::VERSION` {version}. Upgrade this member"
+                    "it has reached version {needed}, but this program announces `App::VERSION` {version}. {RAISE_VERSION}"
                 )));
             }
             let address = address.to_owned();

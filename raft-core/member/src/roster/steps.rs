@@ -11,6 +11,7 @@ use quorate_raft_node::{
 };
 
 use super::Handle;
+use crate::settings::RAISE_VERSION;
 
 /// What [`change`] does next.
 #[derive(Debug)]
@@ -49,7 +50,7 @@ pub enum Obstacle {
         id.0, old = old.0
     )]
     BothVote { id: NodeId, old: NodeId },
-    #[error("node {} has not announced `App::VERSION` {needed}, which the cluster has reached. Upgrade it", id.0)]
+    #[error("node {} has not announced `App::VERSION` {needed}, which the cluster has reached. {}", id.0, RAISE_VERSION)]
     TooOld { id: NodeId, needed: u32 },
     #[error("node {} is the only voter. Add another member first", .0.0)]
     OnlyVoter(NodeId),

@@ -114,10 +114,12 @@ impl First {
         version: u32,
     ) -> Result<(), StoreError> {
         let (env, settings) = (&at.env, &mut at.settings);
+        let version = settings.held(version);
         let folder = Scratch::folder(&**env, &settings.data)?;
         let mut first = if let Some(path) = &settings.restore {
             let restored = Saved::open(&**env.files(), path).and_then(|saved| {
-                let mut first = (self.load)(&saved, &folder)?;
+                saved.check_version(version)?;
+let mut first = (self.load)(&saved, &folder)?;
                 let micros = env.wall().as_nanos() / 1_000;
                 saved.renew(&mut first, micros, settings.restore_after)?;
                 tracing::warn!(file = %path.display(), "a new cluster begins with this backup, without later commands");
@@ -127,7 +129,7 @@ impl First {
             restored.map_err(|error| format!("cannot restore {}: {error}", path.display()))?
         } else {
             let mut first = self.value.ok_or("there is no first state")?;
-            first.control.found(settings.held(version));
+            first.control.found(version);
             first
         };
         if settings.prepares() {

@@ -380,6 +380,22 @@ async fn an_unusable_file_is_refused_with_its_reason() {
     }
 }
 
+#[tokio::test]
+async fn a_member_that_holds_an_earlier_version_neither_restores_nor_joins() {
+    let (cluster, running) = (Cluster::of(1), Member::for_test(InMemory::<2>(0)).await);
+    running.backup(cluster.file("backup")).await.unwrap();
+    let start = |mut settings: Settings| {
+        settings.hold_version = Some(1);
+        Member::<InMemory<2>>::start(settings)
+    };
+    let restored = start(cluster.restoring(1, "backup")).await;
+    assert_fails(restored, "QUORATE_HOLD_VERSION");
+    let mut settings = cluster.settings(2);
+    settings.join = vec![running.address()];
+    let joining = start(settings).await.unwrap();
+    assert_fails(end(&joining).await, "QUORATE_HOLD_VERSION");
+}
+
 /// Restores a fixture, whatever the calendar says.
 async fn check_fixture<A: Sum>(
     bytes: &[u8],
