@@ -64,6 +64,12 @@ impl Leader<'_> {
         if self.local.link.group.is_none() {
             Box::pin(self.found()).await;
         }
+        while self.local.check_founded().is_err() {
+            // The members that join meanwhile must be able to read the state.
+            let needed = &self.local.roster.needed_version;
+            needed.fetch_max(self.reached().await, Ordering::Relaxed);
+            self.local.link.env.sleep(PAUSE).await;
+        }
         // A recovery can lose the newest markers, so tokens also follow the calendar.
         let floor = self.local.link.micros();
         // The marker follows all entries of earlier leaders. So the state is current when the
@@ -136,7 +142,8 @@ impl Leader<'_> {
                 let mut told = status.state_versions.clone();
                 told.push((status.raft.id, own));
                 let version = |id| told.iter().find(|(member, _)| *member == id);
-                let members = status.raft.membership.members().iter();
+                let awaited = self.local.settings.awaited_founders(&status.raft);
+                let members = status.raft.membership.members().iter().chain(&awaited);
                 Vec::from_iter(members.map(|id| version(*id).map_or((*id, 0), |told| *told)))
             };
             if versions == recorded {

@@ -299,6 +299,9 @@ impl Route for Local {
         if !self.knows(Format::Released) {
             Box::pin(self.learn(ReadLevel::Local, patience)).await?;
         }
+        if matches!(entry, Entry::Open { .. }) {
+            self.check_founded().map_err(Missed::NotDone)?;
+        }
         let is_timed = self.knows(Format::Timed);
         let (stamp, mut since) = (is_timed.then(|| self.calendar.stamp(self)).flatten(), 0);
         if let Entry::Write(_, command) = entry {

@@ -104,9 +104,10 @@ pub struct Settings {
     /// `None`.
     ///
     /// Stop the old members. Give all founders an empty directory and the same file. They wait for
-    /// each other as with [`Founding::All`]. The one with the lowest id restores the state, and is
-    /// the only voter until the others have joined. Keep the setting until then. A state on disk
-    /// needs room for two copies meanwhile.
+    /// each other as with [`Founding::All`]. The one with the lowest id restores the state, and the
+    /// others join it. Writes wait until a majority of the founders votes: if a disk is lost before
+    /// that, begin again. A new version waits for all founders. Keep the setting on all members
+    /// until all founders vote. A state on disk needs room for two copies meanwhile.
     ///
     /// Only a member that would found a cluster reads the file. One that has data continues, and
     /// one that finds a cluster joins it. If a cluster appears or vanishes while a founder waits,
@@ -124,6 +125,8 @@ pub struct Settings {
     pub restore_after: Option<u64>,
     /// The start sets it.
     pub(crate) beginning: Beginning,
+    /// Whether the start was given a backup or a first state, even one that it does not use.
+    pub(crate) has_first_state: bool,
     tune: Tune,
 }
 
@@ -177,6 +180,7 @@ impl Settings {
             restore: None,
             restore_after: None,
             beginning: Beginning::Empty,
+            has_first_state: false,
             tune: Tune(Arc::new(|_| {})),
         }
     }

@@ -61,7 +61,8 @@ impl Directory {
         if settings.sets_damage_aside() && files.list(data).map_err(unusable)?.iter().any(is_kept) {
             settings.founding = Founding::Never;
         }
-        let is_given = settings.is_founder() && (has_value || settings.restore.is_some());
+        settings.has_first_state = has_value || settings.restore.is_some();
+        let is_given = settings.is_founder() && settings.has_first_state;
         let mut is_new = || log.disk_record().map(|it| it.state == DiskState::New);
         if is_prepared(id, &opened) && is_new().map_err(failed)? {
             if !is_given {

@@ -5,18 +5,20 @@
 //!    other member. So every other member receives the state from there.
 //! 3. It founds the cluster when all founders have answered that they are empty and have the same
 //!    backup. They then join.
+//! 4. When a majority of them votes, the cluster takes writes.
 //!
 //! Nobody has seen a prepared log before step 3, so each start discards it and begins again.
 
 use std::future::pending;
 
 use quorate_raft_node::env::System;
-use quorate_raft_node::{Config, Durable, NodeId, StoreError, prepare_log};
+use quorate_raft_node::{Config, Durable, NodeId, Status, StoreError, prepare_log};
 
 use super::Directory;
 use crate::any_node::on_node;
 use crate::backup::Scratch;
 use crate::backup::restore::Saved;
+use crate::local::Local;
 use crate::replica::{Replica, State};
 use crate::settings::Beginning;
 use crate::{Error, Member, Settings, Stored};
@@ -89,6 +91,33 @@ impl<A: Stored> Member<A> {
             node.leader().await.expect("the only member leads");
         });
         member
+    }
+}
+
+impl Local {
+    /// Fails before step 4, when one lost disk would lose writes, and one program could raise the
+    /// version. A first state has no sessions, so a check of new ones holds back all writes.
+    pub(crate) fn check_founded(&self) -> Result<(), String> {
+        let raft = self.roster.status().raft;
+        let needed = self.settings.founders.len() / 2 + 1;
+        // An operator may make the cluster smaller.
+        let count = raft.membership.voters().members().len() + raft.membership.removed().len();
+        if !self.settings.has_first_state || count >= needed || raft.previous_cluster.is_some() {
+            return Ok(());
+        }
+        Err(format!(
+            "the new cluster takes no writes until {needed} members vote. Check that all founders run and reach each other"
+        ))
+    }
+}
+
+impl Settings {
+    /// The founders that have yet to join. Each may have an older program, or hold its version.
+    pub(crate) fn awaited_founders(&self, raft: &Status) -> Vec<NodeId> {
+        let known = [raft.membership.members(), raft.membership.removed()].concat();
+        let is_early = raft.previous_cluster.is_none() && known.len() < self.founders.len();
+        let is_awaited = |id: &NodeId| self.has_first_state && is_early && !known.contains(id);
+        self.founders.keys().copied().filter(is_awaited).collect()
     }
 }
 

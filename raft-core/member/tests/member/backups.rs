@@ -16,6 +16,10 @@ impl<const VERSION: u32> App for InMemory<VERSION> {
     type Response = u64;
     const VERSION: u32 = VERSION;
 
+    fn since(_: &u64) -> u32 {
+        1
+    }
+
     fn apply(&mut self, more: u64) -> Result<u64, StoreError> {
         self.0 += more;
         Ok(self.0)
@@ -252,6 +256,47 @@ async fn founders_wait_until_all_have_the_same_file() {
     for member in &[first.await, second, third] {
         assert_eq!(member.write(0).await.unwrap(), 5);
     }
+}
+
+#[tokio::test]
+async fn the_first_founder_neither_writes_nor_upgrades_alone() {
+    let cluster = Cluster::of(2);
+    cluster.save::<InMemory>("backup", 5).await;
+    // It agrees to the restore, but gets no vote at this address.
+    let mut astray = cluster.restoring(2, "backup");
+    astray.advertise = Some(cluster.address(3));
+    let second = Member::<InMemory>::start(astray).await.unwrap();
+    let first = cluster.restore::<InMemory<2>>(1, "backup").await;
+    first.ready().await.unwrap();
+    let hasty = first.with_timeout(ELECTION_TIMEOUT);
+    assert_fails(hasty.write(6).await, "until 2 members vote");
+    stop(&second).await;
+    let second = cluster.restore::<InMemory>(2, "backup").await;
+    assert_eq!(second.write(7).await.unwrap(), 12);
+
+    // A cluster may shrink.
+    first.change(None, Some(second.id())).await.unwrap();
+    assert_eq!(first.write(8).await.unwrap(), 20);
+}
+
+#[tokio::test]
+async fn an_upgrade_waits_for_a_founder_that_has_not_joined() {
+    let cluster = Cluster::of(3);
+    cluster.save::<InMemory>("backup", 5).await;
+    let third = cluster.restore::<InMemory>(3, "backup").await;
+    let first = cluster.restore::<InMemory<2>>(1, "backup").await;
+    eventually("the consent of the third", async || {
+        let why = first.with_timeout(Duration::ZERO).ready().await.err()?;
+        let rest = format!("waits for {} to start", cluster.address(2));
+        why.to_string().contains(&rest).then_some(())
+    })
+    .await;
+    stop(&third).await;
+    let members = [first, cluster.restore(2, "backup").await];
+    token(&members).await;
+    members[0].write(6).await.unwrap();
+    let third = cluster.restore::<InMemory>(3, "backup").await;
+    assert_eq!(third.write(0).await.unwrap(), 11);
 }
 
 #[tokio::test]
