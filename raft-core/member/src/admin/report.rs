@@ -131,7 +131,7 @@ fn seat(node: &NodeStatus, id: NodeId) -> Seat {
         is_learner: raft.membership.is_learner(id),
         // Before a cluster has its id, the log records no disks.
         is_open: raft.cluster.is_some() && contact.is_none_or(|told| told.disk.is_none()),
-        behind: behind.or(leads.then_some(0)),
+        behind: behind.or_else(|| leads.then_some(0)),
         is_active: leads || peer.is_some_and(|peer| peer.active),
         diverged_at: diverged.map(|(_, index)| *index),
     }

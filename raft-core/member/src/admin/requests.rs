@@ -143,7 +143,7 @@ async fn report(local: &Local) -> Result<Report, Error> {
     (report.state_version, report.encoding) = state.ok().and_then(Result::ok).unzip();
     let (_, mut addresses) = local.members();
     for seat in &mut report.members {
-        seat.address = seat.address.take().or(addresses.remove(&seat.id));
+        seat.address = seat.address.take().or_else(|| addresses.remove(&seat.id));
     }
     Ok(report)
 }
