@@ -73,7 +73,9 @@ impl FileFaults {
         let doom = shared.doomed.remove(&(self.id, operation));
         let faults = &shared.plan.faults;
         let is_aimed_at = name.contains(self.aim);
-        if let Some(death) = death(operation).filter(|_| faults.has(Fault::Crashes)) {
+        // Nothing would restart the computer outside of the cluster.
+        let may_die = faults.has(Fault::Crashes) && self.id != NodeId(0);
+        if let Some(death) = death(operation).filter(|_| may_die) {
             if doom == Some(Fate::Dies) || is_aimed_at && self.left == Some(0) {
                 return die(&mut shared, self.id, death, name);
             }

@@ -239,7 +239,7 @@ impl<P: Program> Lab<P> {
         self.world.ids().collect()
     }
 
-    /// A computer for clients, with the id 0. It has the true time and no faults. Its tasks can
+    /// A computer for clients, with the id 0. It has the true time and never dies. Its tasks can
     /// spawn and wake tasks of other computers.
     pub fn outside(&self) -> Computer {
         self.outside.clone()

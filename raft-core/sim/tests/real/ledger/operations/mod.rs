@@ -159,7 +159,12 @@ impl Script<'_, '_> {
 
     /// All members get the new program, and one of them returns to the old one for a while.
     fn upgrade(&mut self) -> Result<(), Failure> {
-        let holder = self.hands.pick(&self.life.ids);
+        let mut members = self.life.ids.clone();
+        if self.life.has_first_state {
+            // The other founders are members only once they have joined the first one.
+            members.retain(|id| id.0 == 1 || with(|record| record.followed.contains_key(id)));
+        }
+        let holder = self.hands.pick(&members);
         with(|record| record.is_held = true);
         lock(&self.life.stage).hides_format = false;
         for &id in &self.life.ids {
