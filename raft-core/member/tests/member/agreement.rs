@@ -1,4 +1,5 @@
 //! Members that differ, and members that only seem to.
+#![allow(clippy::disallowed_types, reason = "the tests need a random order")]
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};

@@ -1,4 +1,5 @@
 //! Values of serde's whole data model, under each of its attributes.
+#![allow(clippy::disallowed_types, reason = "the tests need a random order")]
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt::Debug;
