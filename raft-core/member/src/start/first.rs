@@ -31,6 +31,9 @@ impl<A: Stored> Member<A> {
     /// member that has data or finds a cluster drops `first`, so the same call is right for every
     /// start. The rules of [`Settings::restore`] apply, and a backup there takes precedence.
     ///
+    /// The cluster begins at the version that this lowest founder announces. It refuses a founder
+    /// with an older program or a lower [`hold_version`](Settings::hold_version).
+    ///
     /// Open a state on disk outside of the member's directory. It gets a note, and is then copied.
     pub async fn found(settings: Settings, first: A) -> Result<Self, Error> {
         Self::start_with(settings, First::of(Some(first))).await
