@@ -36,8 +36,8 @@ impl Context {
         Self::new(index, time, seed ^ seed >> 31)
     }
 
-    /// The command's place in the log. The indexes grow, with gaps. They begin again in a cluster
-    /// that is restored or founded with a first state, so count in the state for lasting ids.
+    /// The command's place in the log. The indexes grow, with gaps. A restore or a recovery gives
+    /// those of the lost commands out again, and each group has its own.
     pub const fn index(&self) -> Index {
         self.index
     }
