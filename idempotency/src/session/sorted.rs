@@ -28,7 +28,8 @@ impl<T> Sorted<T> {
 
     fn position(&self, number: u64) -> Result<usize, usize> {
         match self.items.back() {
-            Some((last, _)) if *last >= number => self
+            Some((last, _)) if *last == number => Ok(self.items.len() - 1),
+            Some((last, _)) if *last > number => self
                 .items
                 .binary_search_by_key(&number, |(number, _)| *number),
             _ => Err(self.items.len()),
@@ -43,15 +44,21 @@ impl<T> Sorted<T> {
     /// Returns `false` and changes nothing if the number is in use.
     pub(super) fn insert(&mut self, number: u64, item: T) -> bool {
         let position = self.position(number);
-        if let Err(at) = position {
-            self.items.insert(at, (number, item));
+        match position {
+            Err(at) if at == self.items.len() => self.items.push_back((number, item)),
+            Err(at) => self.items.insert(at, (number, item)),
+            Ok(_) => {}
         }
         position.is_err()
     }
 
     pub(super) fn remove(&mut self, number: u64) -> Option<T> {
         let at = self.position(number).ok()?;
-        self.items.remove(at).map(|(_, item)| item)
+        let removed = match at {
+            0 => self.items.pop_front(),
+            _ => self.items.remove(at),
+        };
+        removed.map(|(_, item)| item)
     }
 
     pub(super) fn pop_first(&mut self) -> Option<(u64, T)> {

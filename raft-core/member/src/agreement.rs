@@ -23,7 +23,7 @@ use crate::serve::Ask;
 use crate::writer::{Missed, Retries};
 
 /// The entries in a window. All members must have the same number.
-const WINDOW: u64 = 256;
+const WINDOW: u64 = 1_024;
 /// How many comparisons of whole states can run at once.
 const MAX_COMPARISONS: usize = 8;
 /// An entry without an effect, which 0.1.0 can read.
@@ -39,7 +39,7 @@ pub(crate) fn digest_every(wanted: u64) -> u64 {
     }
 }
 
-/// The hashes of one member. They are not saved.
+/// The hashes of one member.
 #[derive(Default)]
 pub(crate) struct Hashes {
     /// The number of the current window. `None` before the first entry.
@@ -52,12 +52,18 @@ pub(crate) struct Hashes {
 }
 
 impl Hashes {
-    /// For a state before its first entry. Any other one misses the beginning of a window.
-    pub(crate) fn complete(index: Index) -> Self {
-        let mut hashes = Self::default();
-        hashes.reach(index);
-        hashes.sum = Some(0);
-        hashes
+    /// Starts the sum again, at an entry at which all members do so.
+    pub(crate) const fn restart(&mut self) {
+        self.sum = Some(0);
+    }
+
+    /// The window and its sum, so that a member can vouch for the entries after a snapshot.
+    pub(crate) fn saved(&self) -> Option<(u64, u64)> {
+        self.window.zip(self.sum)
+    }
+
+    pub(crate) fn restore(&mut self, saved: Option<(u64, u64)>) {
+        (self.window, self.sum) = saved.unzip();
     }
 
     pub(crate) fn reach(&mut self, index: Index) {

@@ -44,7 +44,7 @@ pub(crate) enum Failure {
 
 impl Outcome {
     pub(crate) fn of(response: &(impl Serialize + DeserializeOwned), encoding: Encoding) -> Self {
-        let mut bytes = Vec::with_capacity(16);
+        let mut bytes = codec::buffer();
         bytes.push(0);
         match codec::write_readable(encoding, &mut bytes, response) {
             Ok(()) => Self(codec::freeze(bytes)),

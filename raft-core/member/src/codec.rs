@@ -17,7 +17,7 @@ mod hasher;
 mod tests;
 mod walk;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
 use bytes::{Bytes, BytesMut};
 use serde::de::DeserializeOwned;
@@ -54,10 +54,24 @@ impl Encoding {
 const SHARED_BYTES: usize = 256;
 const MAX_SHORT_BYTES: usize = SHARED_BYTES / 4;
 
+thread_local! {
+    static SHARED: RefCell<BytesMut> = RefCell::default();
+    /// The buffer of the last short value.
+    static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
+
+/// An empty buffer for a value that will go to [`freeze`].
+#[inline]
+pub(crate) fn buffer() -> Vec<u8> {
+    let mut buffer = SPARE.try_with(Cell::take).unwrap_or_default();
+    buffer.clear();
+    buffer.reserve(MAX_SHORT_BYTES);
+    buffer
+}
+
 /// Like `Bytes::from`, which keeps two allocations for each value. Short values of one thread share
 /// theirs.
 pub(crate) fn freeze(value: Vec<u8>) -> Bytes {
-    thread_local!(static SHARED: RefCell<BytesMut> = RefCell::default());
     if value.len() > MAX_SHORT_BYTES {
         return value.into();
     }
@@ -69,7 +83,11 @@ pub(crate) fn freeze(value: Vec<u8>) -> Bytes {
         shared.extend_from_slice(&value);
         shared.split().freeze()
     });
-    copy.unwrap_or_else(|_| value.into())
+    let Ok(copy) = copy else {
+        return value.into();
+    };
+    let _ = SPARE.try_with(|spare| spare.set(value));
+    copy
 }
 
 /// Appends `value` to `out`, in the first encoding.
@@ -120,7 +138,7 @@ pub(crate) fn write_checked<T: Serialize + DeserializeOwned>(
     max_depth: usize,
 ) -> Result<(Vec<u8>, T), String> {
     let attempt = |marks: Option<Marks>| {
-        let mut bytes = Vec::with_capacity(64);
+        let mut bytes = buffer();
         match marks {
             Some(marks) => encode::write(&mut bytes, value, marks).map(drop)?,
             None => write(&mut bytes, value)?,

@@ -191,7 +191,8 @@ impl Entry {
     }
 
     pub(crate) fn encode_at(&self, stamp: Option<u64>) -> Bytes {
-        let mut out = Vec::with_capacity(40 + self.command_bytes());
+        let mut out = codec::buffer();
+        out.reserve(40 + self.command_bytes());
         let put = |out: &mut Vec<u8>, numbers: &[u64]| {
             numbers.iter().for_each(|number| put_varint(*number, out));
         };

@@ -221,10 +221,11 @@ impl<A: Stored> Member<A> {
     /// It needs a state in memory, an answer from every member, and no open upgrade of
     /// [`App::VERSION`](crate::App::VERSION).
     ///
-    /// Without any call, the leader compares the members' responses every 256 entries. It misses
-    /// those during such an upgrade, and those of a member that is away or far behind. It logs a
-    /// member that differs, and lists it in [`NodeStatus::diverged`](crate::NodeStatus::diverged)
-    /// while it leads. If it lists most members, its own state is wrong.
+    /// Without any call, the leader compares the members' responses every 1,024 entries. It misses
+    /// those during such an upgrade, those of a member that is away or far behind, and the first
+    /// ones after a state on disk or in format 1 was opened. It logs a member that differs, and lists
+    /// it in [`NodeStatus::diverged`](crate::NodeStatus::diverged) while it leads. If it lists most
+    /// members, its own state is wrong.
     ///
     /// Neither comparison stops anything. Mend the cause, let a sound member lead, and replace the
     /// others.

@@ -7,6 +7,8 @@
 //! ```text
 //! format u8 = 1 or 2, the writer's App::VERSION u32, length u64, the control state, the state; both as MessagePack
 //! ```
+//!
+//! In format 2, the control state can be the first of a pair, beside the [hashes](Hashes::saved).
 
 use std::any::Any;
 use std::cell::RefCell;
@@ -137,6 +139,7 @@ impl Replica {
 
     fn migrate(&mut self, from: u32) -> Result<(), StoreError> {
         for to in from + 1..=self.control.version() {
+            self.hashes.restart();
             let failed =
                 |error| format!("`App::upgrade` to version {to} has failed: {error}. {WAY_OUT}");
             self.app.upgrade(to).map_err(failed)?;
@@ -174,10 +177,11 @@ impl Replica {
         )?;
         let (format, version) = (self.control.format(), self.control.version());
         let (encoding, is_upgrading) = (self.control.encoding(), self.is_upgrading());
-        if format == Format::Unset {
-            self.hashes = Hashes::complete(index);
-        }
         self.hashes.reach(index);
+        // No command has run yet.
+        if self.control.token() == 0 && self.control.sessions() == 0 {
+            self.hashes.restart();
+        }
         let mut ran = None;
         let answer = self.control.apply(&entry, |command, time, key| {
             let context = Context::of(index, time, key);
@@ -210,7 +214,12 @@ impl Replica {
 
     /// Also returns where the state of the application begins.
     fn write_snapshot(&self) -> Result<(Bytes, usize), String> {
-        let control = codec::write_own(Vec::new(), &self.control);
+        let control = match self.hashes.saved() {
+            Some(window) if self.control.format() >= Format::Timed => {
+                codec::write_own(Vec::new(), &(&self.control, window))
+            }
+            _ => codec::write_own(Vec::new(), &self.control),
+        };
         let mut out = vec![self.control.format_number()];
         out.extend(self.app.version().to_le_bytes());
         out.extend((control.len() as u64).to_le_bytes());
@@ -226,10 +235,14 @@ impl Replica {
             Err("it is from another program, or from a newer quorate-raft")?;
         }
         let (written_by, length) = (reader.u32()?, reader.u64()?);
-        let control = codec::read(reader.bytes(length)?)?;
+        let (control, window) = match reader.bytes(length)? {
+            pair @ [0x92, ..] => codec::read(pair)?,
+            control => (codec::read(control)?, None),
+        };
         check_version(&control, self.app.version())?;
         self.read_state(written_by, reader.rest())?;
-        (self.control, self.hashes) = (control, Hashes::default());
+        self.control = control;
+        self.hashes.restore(window);
         self.end_streams();
         Ok(())
     }

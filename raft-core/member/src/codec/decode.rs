@@ -39,6 +39,8 @@ struct Decoder<'de> {
     levels_left: usize,
     /// The name of the struct that began last, which is the value of its `tag`.
     tag: Option<Name>,
+    /// The fields of that struct that have not been read.
+    fields: &'static [Name],
     /// Stays set if a type ignores the error.
     refusal: Option<Refusal>,
     /// The keys that an error has passed, from the inside out.
@@ -116,7 +118,7 @@ fn visit_scalar<'de, V: Visitor<'de>>(head: Head<'_>, visitor: V) -> Read<V::Val
 }
 
 impl<'de> Decoder<'de> {
-    /// Small numbers and names take the short way.
+    /// Small numbers, names and structs take the short way.
     #[inline]
     fn head(&mut self) -> Read<Head<'de>> {
         let (head, rest) = match *self.rest {
@@ -125,6 +127,7 @@ impl<'de> Decoder<'de> {
                 let (text, rest) = rest.split_at(usize::from(marker & 31));
                 (Head::Text(text), rest)
             }
+            [marker @ 0x80..=0x8f, ref rest @ ..] => (Head::Map((marker & 15).into()), rest),
             _ => return self.any_head(),
         };
         self.rest = rest;
@@ -255,7 +258,20 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
         }
     }
 
-    serde::forward_to_deserialize_any!(bytes byte_buf unit map identifier str string char);
+    serde::forward_to_deserialize_any!(bytes byte_buf unit map str string char);
+
+    /// The expected name needs no check of its UTF-8.
+    #[inline]
+    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+        if let ([name, fields @ ..], [marker @ 0xa0..=0xbf, rest @ ..]) = (self.fields, self.rest)
+            && name.len() == usize::from(marker & 31)
+            && let Some(rest) = rest.strip_prefix(name.as_bytes())
+        {
+            (self.fields, self.rest) = (fields, rest);
+            return visitor.visit_borrowed_str(name);
+        }
+        self.deserialize_any(visitor)
+    }
 
     methods! {
         deserialize_u8() deserialize_u16() deserialize_u32() deserialize_u64() deserialize_f32()
@@ -280,9 +296,10 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     fn deserialize_struct<V: Visitor<'de>>(
         self,
         name: Name,
-        _: &[Name],
+        fields: &'static [Name],
         visitor: V,
     ) -> Read<V::Value> {
+        self.fields = fields;
         self.tag = self.is_second.then_some(name);
         self.deserialize_seq(visitor)
     }

@@ -19,23 +19,26 @@ pub(crate) fn hash(value: &impl Serialize) -> Result<u64, String> {
 
 /// Fails with the path of the deepest part that differs.
 pub(super) fn compare<T: Serialize>(value: &T, back: &T) -> Result<(), String> {
-    let run = |value: &T, traces| {
+    let run = |value: &T, trace: Option<&mut Trace>| {
         let mut hasher = Hasher {
+            state: 0,
             sees_types: true,
-            traces,
-            ..Hasher::default()
+            trace,
         };
         // The tuple makes the whole value a part, which has a path.
-        walk(&mut hasher, &(value,)).map(|()| hasher)
+        walk(&mut hasher, &(value,)).map(|()| hasher.state)
     };
-    if run(value, false)?.state == run(back, false)?.state {
+    if run(value, None)? == run(back, None)? {
         return Ok(());
     }
-    Err(name_change(&run(value, true)?, &run(back, true)?))
+    let (mut before, mut after) = Default::default();
+    run(value, Some(&mut before))?;
+    run(back, Some(&mut after))?;
+    Err(name_change(&before, &after))
 }
 
 #[cold]
-fn name_change(value: &Hasher, back: &Hasher) -> String {
+fn name_change(value: &Trace, back: &Trace) -> String {
     let paths = value.sums.keys().chain(back.sums.keys());
     let changed = paths.filter(|path| value.sums.get(*path) != back.sums.get(*path));
     match changed.max_by_key(|path| path.len()) {
@@ -45,13 +48,16 @@ fn name_change(value: &Hasher, back: &Hasher) -> String {
 }
 
 #[derive(Default)]
-struct Hasher {
+struct Hasher<'a> {
     /// The hash of the current part so far.
     state: u64,
     /// Only their types tell the variants of an `untagged` enum apart.
     sees_types: bool,
-    /// Whether to fill `path` and `sums`.
-    traces: bool,
+    trace: Option<&'a mut Trace>,
+}
+
+#[derive(Default)]
+struct Trace {
     path: Vec<Name>,
     /// The sum of the hashes of all parts at each path.
     sums: BTreeMap<Vec<Name>, u64>,
@@ -71,7 +77,7 @@ fn mix(state: u64, word: u64) -> u64 {
     product as u64 ^ (product >> 64) as u64
 }
 
-impl Hasher {
+impl Hasher<'_> {
     #[inline]
     fn word(&mut self, kind: u64, word: u64) {
         self.state = mix(mix(self.state, kind), word);
@@ -86,16 +92,18 @@ impl Hasher {
             self.state = mix(self.state, u64::from_le_bytes(*word));
         }
     }
+}
 
+impl Trace {
     #[cold]
-    fn trace(&mut self, part: u64, path_length: usize) {
+    fn add(&mut self, part: u64, path_length: usize) {
         let sum = self.sums.entry(self.path.clone()).or_default();
         *sum = sum.wrapping_add(part);
         self.path.truncate(path_length);
     }
 }
 
-impl Sink for Hasher {
+impl Sink for Hasher<'_> {
     type Open = Open;
 
     #[inline]
@@ -105,7 +113,7 @@ impl Sink for Hasher {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn plain(&mut self, value: Plain<'_>) -> Done {
         let bits = |float: f64| if float.is_nan() { !0 } else { float.to_bits() };
         match value {
@@ -130,10 +138,11 @@ impl Sink for Hasher {
 
     #[inline]
     fn field(&mut self, name: Name) -> Done {
-        if self.traces {
-            self.path.push(name);
+        if let Some(trace) = &mut self.trace {
+            trace.path.push(name);
         }
-        self.plain(Plain::Text(name))
+        self.bytes(7, name.as_bytes());
+        Ok(())
     }
 
     #[inline]
@@ -141,7 +150,7 @@ impl Sink for Hasher {
         Ok(Open {
             shape,
             outer_state: take(&mut self.state),
-            path_length: self.path.len(),
+            path_length: self.trace.as_ref().map_or(0, |trace| trace.path.len()),
             parts: 0,
         })
     }
@@ -154,8 +163,8 @@ impl Sink for Hasher {
             Shape::Some | Shape::Tuple => mix(open.parts, part),
             Shape::List | Shape::Map => open.parts.wrapping_add(part),
         };
-        if self.traces {
-            self.trace(part, open.path_length);
+        if let Some(trace) = &mut self.trace {
+            trace.add(part, open.path_length);
         }
     }
 

@@ -198,6 +198,7 @@ macro_rules! parts {
                 key.serialize(Walk(self.0))
             })?
 
+            #[inline]
             fn $method<T: Serialize + ?Sized>(&mut self, $($field: Name,)? value: &T) -> Done {
                 $(self.0.field($field)?;)?
                 value.serialize(Walk(self.0))?;

@@ -155,8 +155,8 @@ fn a_window_with_a_command_of_an_open_upgrade_has_no_digest() {
         (1, Entry::Open { key: 7 }),
         (2, write(session, 0, plain())),
         (3, Entry::Versions(vec![(NodeId(1), 2)])),
-        (256, write(session, 1, plain())),
-        (257, write(session, 2, plain())),
+        (1_024, write(session, 1, plain())),
+        (1_025, write(session, 2, plain())),
     ]
     .map(|(index, entry)| {
         replica.apply(Index(index), &entry.encode());
@@ -182,4 +182,31 @@ fn a_mark_does_not_make_a_value_unwritable_that_changes_on_purpose() {
         .unwrap()
         .unwrap();
     assert_eq!(crate::codec::read(&bytes), Ok(cached(0)));
+}
+
+#[test]
+fn the_first_response_after_a_migration_or_a_snapshot_is_compared() {
+    let session = Ledger::new().open(7);
+    let digest = |first, restarts| {
+        let mut replica = Replica::first(Migrating(first));
+        let entries = [
+            switch(Encoding::Second),
+            Entry::Open { key: 7 },
+            write(session, 0, stamped(0)),
+            Entry::Versions(vec![(NodeId(1), 2)]),
+            write(session, 1, stamped(0)),
+            write(session, 2, stamped(0)),
+        ];
+        for (index, entry) in (1..).zip(entries) {
+            if restarts {
+                let snapshot = replica.snapshot();
+                replica = Replica::first(Migrating(0));
+                replica.restore(&snapshot).unwrap();
+            }
+            replica.apply(Index(index), &entry.encode());
+        }
+        replica.digest().unwrap()
+    };
+    assert_eq!(digest(0, false), digest(0, true));
+    assert_ne!(digest(0, false), digest(1, true));
 }

@@ -106,7 +106,7 @@ async fn hash_orders_restarts_snapshots_and_unequal_settings_raise_no_alarm() {
         let mut settings = cluster.settings(id);
         settings.tune(move |options| {
             (options.snapshot_every, options.keep_entries) = (70 + 30 * id, 10);
-            options.digest_every = [100, 50, 4_096][id as usize - 1];
+            options.digest_every = [100, 50, 200][id as usize - 1];
         });
         Member::start(settings).await.unwrap()
     };

@@ -73,5 +73,7 @@ fn settings(args: &RaftArgs, client: &ClientArgs) -> Result<ClientSettings, &'st
 /// An empty variable counts as unset, as it does for a member.
 fn or_variable<T: Clone + From<String>>(option: &Option<T>, name: &str) -> Option<T> {
     let value = std::env::var(name).unwrap_or_default().trim().to_owned();
-    option.clone().or((!value.is_empty()).then(|| value.into()))
+    option
+        .clone()
+        .or_else(|| (!value.is_empty()).then(|| value.into()))
 }
