@@ -114,8 +114,7 @@ impl Life {
             site,
             ids: (1..=plan.nodes).map(NodeId).collect(),
             has_first_state: beginning == 0,
-            // The first member is the only voter for a while, and then has only its own calendar.
-            ahead: (plan.nodes > 1 && random.below(3) == 0).then_some(NodeId(plan.nodes)),
+            ahead: (plan.nodes > 1 && random.below(3) == 0).then(|| NodeId(1 + random.below(2))),
             skew: (setup.settings.has_steady_clocks).then_some(plan.faults.clock_offset),
             setup: Arc::new(setup),
             stage: Mutex::new(Stage {
@@ -159,12 +158,7 @@ impl Script<'_, '_> {
 
     /// All members get the new program, and one of them returns to the old one for a while.
     fn upgrade(&mut self) -> Result<(), Failure> {
-        let mut members = self.life.ids.clone();
-        if self.life.has_first_state {
-            // The other founders are members only once they have joined the first one.
-            members.retain(|id| id.0 == 1 || with(|record| record.followed.contains_key(id)));
-        }
-        let holder = self.hands.pick(&members);
+        let holder = self.hands.pick(&self.life.ids);
         with(|record| record.is_held = true);
         lock(&self.life.stage).hides_format = false;
         for &id in &self.life.ids {
