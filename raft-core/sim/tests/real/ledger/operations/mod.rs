@@ -89,7 +89,7 @@ fn run<Old: Ledger, New: Ledger>(
     life.site.run((seed, plan, trace), main, &|hands| {
         let mut script = Script { hands, life: &life };
         script.found::<New>()?;
-        script.upgrade()?;
+        script.upgrade::<Old>()?;
         script.restore()?;
         script.examine::<New>()?;
         if life.ids.len() > 1 {
@@ -128,6 +128,10 @@ impl Life {
         self.ahead.is_none() && self.skew.is_some_and(|skew| skew < TIMEOUT)
     }
 
+    fn member<A: Ledger>(&self, id: NodeId) -> Option<Member<A>> {
+        lock(&self.stage).members.get(&id)?.downcast_ref().cloned()
+    }
+
     fn admin(&self, outside: &Computer, ids: &[NodeId]) -> Admin {
         let settings = ClientSettings::new(ids.iter().copied().map(Ports::address));
         Admin::on(self.site.ports.link(outside, TIMEOUT), settings)
@@ -157,8 +161,13 @@ impl Script<'_, '_> {
     }
 
     /// All members get the new program, and one of them returns to the old one for a while.
-    fn upgrade(&mut self) -> Result<(), Failure> {
-        let holder = self.hands.pick(&self.life.ids);
+    fn upgrade<Old: Ledger>(&mut self) -> Result<(), Failure> {
+        let (first, mut holder) = (self.life.ids[0], self.hands.pick(&self.life.ids));
+        let leader = (self.life.member::<Old>(first)).and_then(|it| it.status().raft.leader);
+        if self.life.has_first_state && leader.is_none() {
+            // The cluster may not exist yet. It begins at the version that this founder announces.
+            holder = first;
+        }
         with(|record| record.is_held = true);
         lock(&self.life.stage).hides_format = false;
         for &id in &self.life.ids {
@@ -246,12 +255,7 @@ impl Script<'_, '_> {
         let (life, outside) = (self.life, self.hands.outside.clone());
         let (leader, flawed) = (life.ids[0], self.hands.pick(&life.ids[1..]));
         let admin = || life.admin(&outside, &[leader]);
-        let member = |id| -> Member<A> {
-            lock(&life.stage).members[&id]
-                .downcast_ref()
-                .cloned()
-                .unwrap()
-        };
+        let member = |id| life.member::<A>(id).unwrap();
         let own = admin();
         assert_eq!(
             self.call(async move { own.transfer(Some(leader)).await })?,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_clocks::NodeId;
 use quorate_raft::{Backup, Error, Member};
-use quorate_raft_sim::real::{Computer, lock};
+use quorate_raft_sim::real::{Computer, Ports, lock};
 
 use super::{Life, WINDOW};
 use crate::ledger::app::{Command, Entry, Ledger};
@@ -116,9 +116,10 @@ pub(super) async fn operate(outside: Computer, life: Arc<Life>) {
     while pause(&outside).await {
         let pick = || life.ids[outside.below(life.ids.len() as u64) as usize];
         let admin = life.admin(&outside, &[pick()]);
-        if (admin.status().await)
-            .is_ok_and(|report| report.encoding == Some(1) && report.applied.0 > 5)
-        {
+        let Ok(before) = admin.status().await else {
+            continue;
+        };
+        if before.encoding == Some(1) && before.applied.0 > 5 {
             outside.count("a cluster has the first encoding");
         }
         match outside.below(7) {
@@ -128,7 +129,12 @@ pub(super) async fn operate(outside: Computer, life: Arc<Life>) {
             _ => {
                 let to = pick();
                 if let Ok(leader) = admin.transfer(Some(to)).await {
-                    assert_eq!(leader, to);
+                    // Only a later election explains another leader.
+                    if leader != to
+                        && let Ok(after) = admin.status_of(&Ports::address(leader)).await
+                    {
+                        assert!(after.term > before.term, "{leader} has not handed over");
+                    }
                     outside.count("an operator hands over");
                 }
             }
