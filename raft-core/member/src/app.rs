@@ -102,6 +102,9 @@ thread_local! {
 /// back changed is refused. In a response or a state, an `untagged` enum comes back as its first
 /// variant that fits, as in JSON. A `Vec<u8>` is a list of numbers, and `bytes::Bytes` is faster.
 ///
+/// Serde cannot read an integer of 128 bits under `tag`, `flatten` or `untagged`. A
+/// `deserialize_with` that adds an outer `Some` fails beside a plain `Some(None)` in the same value.
+///
 /// A cluster that 0.1.0 has founded keeps plain MessagePack until
 /// [`Member::upgrade_encoding`](crate::Member::upgrade_encoding). There, these values become `None`
 /// in responses and snapshots, and addresses under `tag` and `flatten` cannot be read.
