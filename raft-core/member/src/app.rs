@@ -15,8 +15,8 @@ use crate::codec::{self, Encoding};
 const MAX_STATE_DEPTH: usize = 256;
 
 thread_local! {
-    /// The last type that has run the default of [`App::upgrade`]. That changes nothing, and so must
-    /// end no stream of changes.
+    /// The last type that has run the default of [`App::upgrade`]. That changes nothing, and so
+    /// must end no stream of changes.
     pub(crate) static WITHOUT_MIGRATION: Cell<Option<TypeId>> = const { Cell::new(None) };
 }
 
@@ -103,7 +103,8 @@ thread_local! {
 /// variant that fits, as in JSON. A `Vec<u8>` is a list of numbers, and `bytes::Bytes` is faster.
 ///
 /// Serde cannot read an integer of 128 bits under `tag`, `flatten` or `untagged`. A
-/// `deserialize_with` that adds an outer `Some` fails beside a plain `Some(None)` in the same value.
+/// `deserialize_with` that adds an outer `Some` fails beside a plain `Some(None)` in the same
+/// value.
 ///
 /// A cluster that 0.1.0 has founded keeps plain MessagePack until
 /// [`Member::upgrade_encoding`](crate::Member::upgrade_encoding). There, these values become `None`

@@ -115,7 +115,8 @@ impl ControlState {
         self.keys.len()
     }
 
-    /// If the entry has a command that must run, calls `run` with it, the time and its session's key.
+    /// If the entry has a command that must run, calls `run` with it, the time and its session's
+    /// key.
     pub(crate) fn apply(
         &mut self,
         entry: &Entry,

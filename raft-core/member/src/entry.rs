@@ -86,7 +86,8 @@ pub(crate) struct Command {
     /// The token of the leader's task that wrote the command.
     pub(crate) token: Option<u64>,
     pub(crate) numbered: Option<Numbered>,
-    /// Only an entry from the log has one. Each attempt is [encoded](Entry::encode_at) with its own.
+    /// Only an entry from the log has one. Each attempt is [encoded](Entry::encode_at) with its
+    /// own.
     pub(crate) stamp: Option<u64>,
     pub(crate) bytes: Bytes,
 }

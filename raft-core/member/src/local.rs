@@ -223,8 +223,9 @@ impl Local {
         )
     }
 
-    /// Corrects what a refusal says about this member: the leader's list of versions can be outdated,
-    /// and is empty while all members hold their version. An empty list makes the writer retry.
+    /// Corrects what a refusal says about this member: the leader's list of versions can be
+    /// outdated, and is empty while all members hold their version. An empty list makes the writer
+    /// retry.
     fn with_own_version(&self, answer: Answer, since: u32) -> Answer {
         if let Answer::Settled(outcome) = &answer
             && !outcome.is_response()

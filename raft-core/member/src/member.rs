@@ -223,9 +223,9 @@ impl<A: Stored> Member<A> {
     ///
     /// Without any call, the leader compares the members' responses every 1,024 entries. It misses
     /// those during such an upgrade, those of a member that is away or far behind, and the first
-    /// ones after a state on disk or in format 1 was opened. It logs a member that differs, and lists
-    /// it in [`NodeStatus::diverged`](crate::NodeStatus::diverged) while it leads. If it lists most
-    /// members, its own state is wrong.
+    /// ones after a state on disk or in format 1 was opened. It logs a member that differs, and
+    /// lists it in [`NodeStatus::diverged`](crate::NodeStatus::diverged) while it leads. If it
+    /// lists most members, its own state is wrong.
     ///
     /// Neither comparison stops anything. Mend the cause, let a sound member lead, and replace the
     /// others.
@@ -237,8 +237,8 @@ impl<A: Stored> Member<A> {
     }
 
     /// Switches a cluster that 0.1.0 has founded to the [encoding](crate::App#encoding) that keeps
-    /// every value. All members must answer, and **none can return to 0.1.0** afterwards. Clients of
-    /// 0.1.0 keep working. Each member takes a snapshot, and the call can be repeated. Then
+    /// every value. All members must answer, and **none can return to 0.1.0** afterwards. Clients
+    /// of 0.1.0 keep working. Each member takes a snapshot, and the call can be repeated. Then
     /// [`verify`](Self::verify) shows whether an earlier restart has changed a value.
     pub async fn upgrade_encoding(&self) -> Result<(), Error> {
         self.local.upgrade_encoding(self.timeout()).await

@@ -52,7 +52,8 @@ pub struct NodeOptions {
     /// disables the comparison. The default is 4,096.
     pub digest_every: u64,
     /// Whether a member stays [listed](crate::NodeStatus::diverged) after an equal digest, until it
-    /// has another disk. Set it if a digest covers only the newest commands. The default is `false`.
+    /// has another disk. Set it if a digest covers only the newest commands. The default is
+    /// `false`.
     pub keeps_diverged: bool,
     /// The version of the state machine's code. Raise it with each change after which the same
     /// commands have other results. The members compare only states of equal versions, so a rolling

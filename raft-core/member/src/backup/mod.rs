@@ -38,7 +38,8 @@ pub struct Backup {
 
 impl<A: Stored> Member<A> {
     /// Saves the state and the writers' [numbers](crate::App::number) in one file, for
-    /// [`Settings::restore`](crate::Settings::restore). Works on every member, and needs a majority.
+    /// [`Settings::restore`](crate::Settings::restore). Works on every member, and needs a
+    /// majority.
     ///
     /// The file has every write that has returned before the call, and a checksum. Only its owner
     /// can read it. It replaces `path` when it is complete and durable, so a failure keeps an older

@@ -177,8 +177,8 @@ impl<R> Default for InMemory<R> {
     }
 }
 
-/// One file has the count, the version and the notes. A commit replaces the file if it must, and sometimes if it
-/// need not.
+/// One file has the count, the version and the notes. A commit replaces the file if it must, and
+/// sometimes if it need not.
 pub(super) struct OnDisk<R> {
     count: u64,
     version: u32,
