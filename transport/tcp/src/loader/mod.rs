@@ -5,6 +5,7 @@ mod advice;
 mod files;
 
 use std::fmt;
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
@@ -29,7 +30,8 @@ type Build<T> = dyn Fn(&Content, CertifiedKey, Option<T>) -> Result<T, TlsError>
 /// A configuration of TLS that follows its files.
 pub struct Loader<T> {
     files: Files,
-    build: Box<Build<T>>,
+    /// It has no state that a panic could break. The public handles are unwind safe.
+    build: AssertUnwindSafe<Box<Build<T>>>,
     /// Locked during a whole reload, so that older content never replaces newer content.
     seen: Mutex<Seen>,
     /// Never locked during I/O, so that a disk that hangs delays no handshake of a node.
@@ -64,7 +66,7 @@ impl<T: Clone + Send + 'static> Loader<T> {
         let warnings = Vec::new();
         Ok(Arc::new(Self {
             files,
-            build,
+            build: AssertUnwindSafe(build),
             seen: Mutex::new(Seen { content, warnings }),
             in_use: Mutex::new((built, health)),
         }))
@@ -141,7 +143,7 @@ impl<T: Clone + Send + 'static> Loader<T> {
     fn adopt(&self, seen: &mut Seen, read: Result<Content, TlsError>) -> Result<(), TlsError> {
         let adopted = read.and_then(|content| {
             let certified = self.files.certified(&content)?;
-            let built = (self.build)(&content, certified, Some(self.current()))?;
+            let built = (self.build.0)(&content, certified, Some(self.current()))?;
             tracing::info!(file = %self.files.certificate.display(), "loaded the certificates");
             let mut in_use = lock(&self.in_use);
             (in_use.0, in_use.1.expiries) = (built, content.expiries());
