@@ -157,9 +157,9 @@ mod writer;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-pub use admin::*;
+pub use admin::{Admin, Report, Seat};
 pub use app::{App, Note, Stored};
-pub use backup::*;
+pub use backup::Backup;
 pub use changes::{Change, Changes};
 pub use client::{Client, ClientSettings};
 pub use context::Context;
@@ -183,7 +183,9 @@ pub mod seam {
     pub use quorate_tcp::{CallError, Origin};
 
     pub use crate::address::{cluster_number, host_and_port, within_limit};
+    pub use crate::admin::Download;
     pub use crate::alone::Alone;
+    pub use crate::backup::{BackupCheck, continue_after};
     pub use crate::calls::{Boxed, Calls, Link};
     pub use crate::client::client;
     pub use crate::entry::SessionLimits;

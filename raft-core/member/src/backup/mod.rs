@@ -13,9 +13,7 @@ use quorate_raft_node::Index;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::files::{Scratch, blocking};
-#[doc(hidden)]
 pub use self::format::BackupCheck;
-#[doc(hidden)]
 pub use self::restore::continue_after;
 pub(crate) use self::save::{Chunks, save};
 use crate::{Error, Member, Stored};

@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use quorate_raft::{BackupCheck, GroupId, Groups, Note, Rest};
+use quorate_raft::seam::BackupCheck;
+use quorate_raft::{GroupId, Groups, Note, Rest};
 
 use super::*;
 

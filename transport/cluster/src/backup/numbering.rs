@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use quorate_raft::continue_after;
+use quorate_raft::seam::continue_after;
 
 /// The largest start. It leaves 7 × 10¹² numbers below 2⁵³, up to which JavaScript reads them
 /// exactly.

@@ -1,6 +1,7 @@
 //! `quorate backup --raft`.
 
-use quorate_raft::{BackupCheck, Error};
+use quorate_raft::Error;
+use quorate_raft::seam::BackupCheck;
 
 use super::BackupError;
 use super::save::{summarize, warning};
