@@ -39,6 +39,10 @@ pub(crate) fn digest_every(wanted: u64) -> u64 {
     }
 }
 
+/// The number of a window, and its sum so far. Format 2 saves it with the state, so that a member
+/// can vouch for its first responses after a restart.
+pub(crate) type Window = (u64, u64);
+
 /// The hashes of one member.
 #[derive(Default)]
 pub(crate) struct Hashes {
@@ -57,12 +61,11 @@ impl Hashes {
         self.sum = Some(0);
     }
 
-    /// The window and its sum, so that a member can vouch for the entries after a snapshot.
-    pub(crate) fn saved(&self) -> Option<(u64, u64)> {
+    pub(crate) fn saved(&self) -> Option<Window> {
         self.window.zip(self.sum)
     }
 
-    pub(crate) fn restore(&mut self, saved: Option<(u64, u64)>) {
+    pub(crate) fn restore(&mut self, saved: Option<Window>) {
         (self.window, self.sum) = saved.unzip();
     }
 

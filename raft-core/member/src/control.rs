@@ -19,8 +19,9 @@ use quorate_idempotency::{
 use quorate_raft_node::{NodeId, StoreError};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::agreement::Window;
 use crate::answer::{Answer, Failure, Outcome};
-use crate::codec::Encoding;
+use crate::codec::{self, Encoding};
 use crate::context::Time;
 use crate::entry::{Command, Entry, Numbered, SessionLimits, Ticket};
 use crate::format::Format;
@@ -97,6 +98,21 @@ impl ControlState {
     /// The first byte of snapshots and notes.
     pub(crate) fn format_number(&self) -> u8 {
         1 + u8::from(self.format_2.is_some())
+    }
+
+    /// Appends this state as MessagePack. With a window, it is the first of a pair.
+    pub(crate) fn save(&self, out: Vec<u8>, window: Option<Window>) -> Vec<u8> {
+        match window {
+            Some(window) => codec::write_own(out, &(self, window)),
+            None => codec::write_own(out, self),
+        }
+    }
+
+    pub(crate) fn load(bytes: &[u8]) -> Result<(Self, Option<Window>), String> {
+        match bytes {
+            [0x92, ..] => codec::read(bytes),
+            _ => Ok((codec::read(bytes)?, None)),
+        }
     }
 
     pub(crate) fn encoding(&self) -> Encoding {

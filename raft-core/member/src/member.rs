@@ -223,7 +223,7 @@ impl<A: Stored> Member<A> {
     ///
     /// Without any call, the leader compares the members' responses every 1,024 entries. It misses
     /// those during such an upgrade, those of a member that is away or far behind, and the first
-    /// ones after a state on disk or in format 1 was opened. It logs a member that differs, and
+    /// ones after a restart in [format 1](crate#formats). It logs a member that differs, and
     /// lists it in [`NodeStatus::diverged`](crate::NodeStatus::diverged) while it leads. If it
     /// lists most members, its own state is wrong.
     ///

@@ -8,11 +8,15 @@
 //! note   format u8 = 1 or 2, number, term, index (varints), then the control state as MessagePack if the number is 0, or else items
 //! item   length, entry without its command, length, outcome or nothing
 //! ```
+//!
+//! In format 2, a note can have a [`Window`]: beside the control state, or as an item without an
+//! entry.
 
 use bytes::Bytes;
 use quorate_clocks::codec::{Reader, put_varint};
 use quorate_raft_node::{Index, Position, StoreError, Term};
 
+use crate::agreement::Window;
 use crate::answer::Outcome;
 use crate::control::ControlState;
 use crate::entry::Entry;
@@ -26,6 +30,8 @@ const MIN_REPLACED_BYTES: usize = 16 << 10;
 pub(crate) struct NoteLog {
     /// The last entry that the state contains.
     pub(crate) applied: Position,
+    /// The hashes up to that entry.
+    pub(crate) window: Option<Window>,
     /// Ignores [`MIN_REPLACED_BYTES`], so that a short simulation replaces notes too.
     pub(crate) replaces_early: bool,
     /// The number of saved notes.
@@ -69,15 +75,20 @@ impl NoteLog {
         };
         self.count_note(number, note.len());
         if number == 0 {
-            *control = codec::read(reader.rest())?;
+            (*control, self.window) = ControlState::load(reader.rest())?;
             return Ok(());
         }
+        self.window = None;
         while !reader.rest().is_empty() {
             let mut part = || -> Result<Bytes, StoreError> {
                 let length = varint(&mut reader)?;
                 Ok(Bytes::copy_from_slice(reader.bytes(length)?))
             };
             let (entry, outcome) = (part()?, part()?);
+            if entry.is_empty() {
+                self.window = codec::read(&outcome)?;
+                continue;
+            }
             let entry = Entry::decode(&entry).ok_or("an entry needs a newer quorate-raft")?;
             control.apply(&entry, |_, _, _| Ok(Outcome(outcome)))?;
         }
@@ -86,7 +97,11 @@ impl NoteLog {
 
     /// Adds an entry to the next note. `head` is the entry without its command.
     pub(crate) fn add(&mut self, head: &[u8], ran: Option<&Outcome>) {
-        for part in [head, ran.map_or(&[], |outcome| &outcome.0)] {
+        self.add_item([head, ran.map_or(&[], |outcome| &outcome.0)]);
+    }
+
+    fn add_item(&mut self, parts: [&[u8]; 2]) {
+        for part in parts {
             put_varint(part.len() as u64, &mut self.items);
             self.items.extend_from_slice(part);
         }
@@ -109,9 +124,12 @@ impl NoteLog {
         for value in [number, self.applied.term.0, self.applied.index.0] {
             put_varint(value, &mut bytes);
         }
+        if let Some(window) = self.window {
+            self.add_item([&[], &codec::write_own(Vec::new(), &window)]);
+        }
         let items = std::mem::take(&mut self.items);
         if number == 0 {
-            bytes = codec::write_own(bytes, control);
+            bytes = control.save(bytes, self.window);
         } else {
             bytes.extend(items);
         }

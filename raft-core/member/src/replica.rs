@@ -8,7 +8,7 @@
 //! format u8 = 1 or 2, the writer's App::VERSION u32, length u64, the control state, the state; both as MessagePack
 //! ```
 //!
-//! In format 2, the control state can be the first of a pair, beside the [hashes](Hashes::saved).
+//! In format 2, the control state can be the first of a pair, beside a [`Window`].
 
 use std::any::Any;
 use std::cell::RefCell;
@@ -22,7 +22,7 @@ use quorate_raft_node::{
     StoreError,
 };
 
-use crate::agreement::{Hashes, MARKER};
+use crate::agreement::{Hashes, MARKER, Window};
 use crate::answer::{Answer, Outcome};
 use crate::app::{Unknown, WITHOUT_MIGRATION};
 use crate::changes::Subscribers;
@@ -79,7 +79,10 @@ impl Replica {
         let app = A::open(directory)?;
         let (notes, control) = NoteLog::read(app.notes()?)?;
         check_version(&control, A::VERSION)?;
+        let mut hashes = Hashes::default();
+        hashes.restore(notes.window);
         Ok(Self {
+            hashes,
             control,
             notes,
             ..Self::first(app)
@@ -195,6 +198,7 @@ impl Replica {
         check_version(&self.control, self.app.version())?;
         match &entry {
             Entry::Format { first, .. } if format == Format::Unset => self.adopt(first)?,
+            Entry::Format { .. } if format == Format::Released => self.hashes.restart(),
             // In format 1, some members have passed this entry with 0.1.0, which migrates nothing.
             Entry::Versions(_) if format >= Format::Timed => self.migrate(version)?,
             Entry::Tick { .. } if entry == MARKER => self.hashes.mark(index, || self.app.hash()),
@@ -207,19 +211,20 @@ impl Replica {
         Ok(answer)
     }
 
+    fn window(&self) -> Option<Window> {
+        let is_saved = self.control.format() >= Format::Timed;
+        self.hashes.saved().filter(|_| is_saved)
+    }
+
     fn commit(&mut self, must_sync: bool) -> Result<(), StoreError> {
+        self.notes.window = self.window();
         self.notes
             .commit(&self.control, must_sync, |note| self.app.commit(note))
     }
 
     /// Also returns where the state of the application begins.
     fn write_snapshot(&self) -> Result<(Bytes, usize), String> {
-        let control = match self.hashes.saved() {
-            Some(window) if self.control.format() >= Format::Timed => {
-                codec::write_own(Vec::new(), &(&self.control, window))
-            }
-            _ => codec::write_own(Vec::new(), &self.control),
-        };
+        let control = self.control.save(Vec::new(), self.window());
         let mut out = vec![self.control.format_number()];
         out.extend(self.app.version().to_le_bytes());
         out.extend((control.len() as u64).to_le_bytes());
@@ -235,10 +240,7 @@ impl Replica {
             Err("it is from another program, or from a newer quorate-raft")?;
         }
         let (written_by, length) = (reader.u32()?, reader.u64()?);
-        let (control, window) = match reader.bytes(length)? {
-            pair @ [0x92, ..] => codec::read(pair)?,
-            control => (codec::read(control)?, None),
-        };
+        let (control, window) = ControlState::load(reader.bytes(length)?)?;
         check_version(&control, self.app.version())?;
         self.read_state(written_by, reader.rest())?;
         self.control = control;

@@ -101,3 +101,16 @@ fn missing_or_reordered_notes_are_an_error_that_names_the_rule() {
         assert!(why.contains("`Stored::notes` must return all"), "{why}");
     }
 }
+
+#[test]
+fn only_the_window_of_the_last_note_counts() {
+    let mut disk = Disk::new();
+    for window in [Some((1, 7)), Some((1, 8)), None] {
+        disk.notes.window = window;
+        disk.apply(&Entry::Open { key: 1 });
+        disk.restart();
+        assert_eq!(disk.notes.window, window);
+    }
+    assert!(disk.saved[0].ends_with(&[0x92, 1, 7]));
+    assert!(disk.saved[1].ends_with(&[0, 3, 0x92, 1, 8]));
+}
