@@ -5,7 +5,8 @@
 //!
 //! For whole states, the caller asks each member to hash its state at the next [`MARKER`], writes
 //! one, and collects the hashes. Nobody has asked a member that replays its log, so old markers
-//! cost nothing.
+//! cost nothing. At last, all learn the usual hash. A member with another one salts its digests, so
+//! that each leader lists it.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -49,7 +50,9 @@ pub(crate) struct Hashes {
     /// The number of the current window. `None` before the first entry.
     window: Option<u64>,
     /// `None` if the window has an entry that this member cannot vouch for.
-    pub(crate) sum: Option<u64>,
+    sum: Option<u64>,
+    /// 0 unless the last comparison of whole states has shown that this member differs.
+    salt: Cell<u64>,
     /// At how many further markers to hash the state.
     wanted: Cell<usize>,
     states: VecDeque<(Index, Result<u64, String>)>,
@@ -67,6 +70,12 @@ impl Hashes {
 
     pub(crate) fn restore(&mut self, saved: Option<Window>) {
         (self.window, self.sum) = saved.unzip();
+        self.salt.set(0);
+        self.states.clear();
+    }
+
+    pub(crate) fn digest(&self) -> Option<u64> {
+        self.sum.map(|sum| sum ^ self.salt.get())
     }
 
     pub(crate) fn reach(&mut self, index: Index) {
@@ -86,31 +95,43 @@ impl Hashes {
 
     pub(crate) fn mark(&mut self, index: Index, hash: impl FnOnce() -> Result<u64, String>) {
         let Some(left) = self.wanted.get().checked_sub(1) else {
-            return self.add(None);
+            return;
         };
-        let hash = hash();
         self.wanted.set(left);
-        self.add(hash.clone().ok());
-        self.states.push_front((index, hash));
+        self.states.push_front((index, hash()));
         self.states.truncate(MAX_COMPARISONS);
     }
 }
 
 impl Local {
     /// The hash of the state at a marker. Without one, asks for a hash at the next marker.
-    pub(crate) async fn hash(&self, at: Option<Index>, patience: Duration) -> Result<u64, Missed> {
+    pub(crate) async fn hash(
+        &self,
+        at: Option<Index>,
+        usual: Option<u64>,
+        patience: Duration,
+    ) -> Result<u64, Missed> {
         let view = Arc::new(move |replica: &Replica, _| {
             let refused = |why| Missed::Final(Error::Refused(why));
             replica.check_comparable().map_err(refused)?;
-            let Hashes { wanted, states, .. } = &replica.hashes;
+            let Hashes {
+                wanted,
+                states,
+                salt,
+                ..
+            } = &replica.hashes;
             let Some(at) = at else {
                 wanted.set(MAX_COMPARISONS.min(wanted.get() + 1));
                 return Ok(0);
             };
-            match states.iter().find(|(index, _)| *index == at) {
-                Some((_, hash)) => hash.clone().map_err(refused),
-                None => Err(Missed::NotDone(format!("it has no hash for entry {at}"))),
+            let Some((_, hash)) = states.iter().find(|(index, _)| *index == at) else {
+                return Err(Missed::NotDone(format!("it has no hash for entry {at}")));
+            };
+            let hash = hash.clone().map_err(refused)?;
+            if let Some(usual) = usual {
+                salt.set(hash ^ usual);
             }
+            Ok(hash)
         });
         self.attempt_read(ReadLevel::Anywhere, view, patience)
             .await?
@@ -120,22 +141,24 @@ impl Local {
     /// counts.
     pub(crate) async fn verify(&self, timeout: Duration) -> Result<Vec<NodeId>, Error> {
         let deadline = self.link.env.now().saturating_add(timeout);
+        let left = move || deadline.since(self.link.env.now());
         let attempt = |patience| async move {
             self.learn(ReadLevel::Anywhere, patience).await?;
-            self.ask_all(Ask::Hash(None), patience).await?;
+            self.ask_all(Ask::Hash(None, None), patience).await?;
             // A large state takes long, and a retry would hash it again.
-            let left = || deadline.since(self.link.env.now());
-            let marker = self.propose(&MARKER, None, left()).await?;
-            self.ask_all(Ask::Hash(Some(marker.position.index)), left())
-                .await
+            let at = Some(self.propose(&MARKER, None, left()).await?.position.index);
+            Ok((at, self.ask_all(Ask::Hash(at, None), left()).await?))
         };
-        let hashes = Retries::within(&self.link, timeout).repeat(attempt).await?;
+        let (at, hashes) = Retries::within(&self.link, timeout).repeat(attempt).await?;
         let leader = self.roster.status().raft.leader;
         let usual = hashes.iter().max_by_key(|(id, hash)| {
             let equal = hashes.values().filter(|other| other == hash);
             (equal.count(), Some(**id) == leader)
         });
-        let differs = |id: &NodeId| usual.is_some_and(|(_, usual)| hashes[id] != *usual);
+        let usual = usual.map(|(_, hash)| *hash);
+        // The result stands even if a member misses it.
+        let _ = self.ask_all(Ask::Hash(at, usual), left() / 4).await;
+        let differs = |id: &NodeId| Some(hashes[id]) != usual;
         let different = Vec::from_iter(hashes.keys().copied().filter(differs));
         if !different.is_empty() {
             let (members, group) = (list(&different), self.link.group.map(|group| group.0));

@@ -279,7 +279,7 @@ impl StateMachine for Replica {
     type Response = Answer;
 
     fn digest(&self) -> Option<u64> {
-        self.hashes.sum
+        self.hashes.digest()
     }
 
     fn apply(&mut self, index: Index, command: &Bytes) -> Answer {
@@ -318,7 +318,7 @@ impl DurableStateMachine for Replica {
     type Response = Answer;
 
     fn digest(&self) -> Option<u64> {
-        self.hashes.sum
+        self.hashes.digest()
     }
 
     fn applied(&self) -> Result<Position, StoreError> {

@@ -47,7 +47,7 @@ pub(crate) enum Ask {
     /// A caller that sends this reads all replies and encodings.
     Pinned(Option<u128>, Box<Self>),
     /// See [`Local::hash`].
-    Hash(Option<Index>),
+    Hash(Option<Index>, Option<u64>),
     Snapshot,
     /// The changes after an entry or after the current state, which also answers `query`. If there
     /// are none, the member waits for one.
@@ -157,11 +157,13 @@ async fn handle(
         Ask::Pinned(..) => Reply::Refused("the request has two pins".to_owned()),
         Ask::Card => Reply::Card(Card::of(local).await),
         Ask::Members => Reply::Members(addresses(local)),
-        Ask::Hash(_) | Ask::Snapshot if origin != Origin::Node => {
+        Ask::Hash(..) | Ask::Snapshot if origin != Origin::Node => {
             Reply::Refused("only a member may ask for that".to_owned())
         }
         Ask::Snapshot => Reply::Number(local.roster.id(), local.snapshot(patience).await?),
-        Ask::Hash(at) => Reply::Number(local.roster.id(), local.hash(at, patience).await?),
+        Ask::Hash(at, usual) => {
+            Reply::Number(local.roster.id(), local.hash(at, usual, patience).await?)
+        }
         Ask::Write { since, .. } | Ask::Read { since, .. } if since > local.program.version => {
             Reply::TooOld(local.roster.id())
         }

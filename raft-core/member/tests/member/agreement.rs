@@ -160,3 +160,17 @@ async fn a_default_that_is_larger_than_a_command_stays_on_its_member() {
     members[0].write(()).await.unwrap();
     assert_eq!(members[0].verify().await.unwrap().len(), 1);
 }
+
+#[tokio::test]
+async fn each_leader_lists_a_member_that_verify_has_found() {
+    let cluster = Cluster::of(3);
+    let even: [Even; 2] = [cluster.start(1).await, cluster.start(2).await];
+    let odd = cluster.start::<Names<true>>(3).await;
+    odd.write(Do::SetBonus).await.unwrap();
+    assert_eq!(odd.verify().await.unwrap(), [odd.id()]);
+    for leader in &even {
+        leader.transfer(Some(leader.id())).await.unwrap();
+        let lists = async || (compare(&even).await == [odd.id()]).then_some(());
+        eventually("an alarm", lists).await;
+    }
+}

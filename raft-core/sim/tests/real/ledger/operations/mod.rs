@@ -23,8 +23,8 @@ use crate::site::{Hands, Site, TIMEOUT};
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 /// The number of commands in a first state.
 const FIRST_COUNT: u64 = 3;
-/// More than the entries between two comparisons of responses.
-const WINDOW: u64 = 260;
+/// Enough writes for many comparisons of responses.
+const MANY: u64 = 260;
 
 /// What the script, the members and their users share.
 struct Life {
@@ -269,7 +269,7 @@ impl Script<'_, '_> {
         };
         self.hands.call(flawed, planted)?.unwrap().unwrap();
         // Each write waits for the flawed member, so that no snapshot mends it.
-        for _ in 0..WINDOW {
+        for _ in 0..MANY {
             if member(leader).status().diverged.is_empty() {
                 let own = member(flawed);
                 self.hands.call(flawed, async move {

@@ -8,7 +8,7 @@ use quorate_clocks::NodeId;
 use quorate_raft::{Backup, Error, Member};
 use quorate_raft_sim::real::{Computer, Ports, lock};
 
-use super::{Life, WINDOW};
+use super::{Life, MANY};
 use crate::ledger::app::{Command, Entry, Ledger};
 use crate::ledger::callers::{entry, impatiently, judge, judge_change, new_client};
 use crate::ledger::record::{check, with};
@@ -56,8 +56,8 @@ async fn act<A: Ledger>(computer: &Computer, member: &Member<A>, life: &Life) {
             computer.count("a bad command is refused");
         }
         6 => {
-            // After a restart, a member compares responses only from its next window on.
-            for member in vec![member.clone(); WINDOW as usize / 3] {
+            // A burst brings the next window of the responses nearer.
+            for member in vec![member.clone(); MANY as usize / 3] {
                 computer.spawn(async move { drop(member.write(Command::Count).await) });
             }
         }
