@@ -4,9 +4,8 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use quorate_raft::{
-    Admin, App, BackupCheck, ClientSettings, Founding, Member, NodeId, Settings, StoreError,
-};
+use quorate_raft::seam::BackupCheck;
+use quorate_raft::{Admin, App, ClientSettings, Founding, Member, NodeId, Settings, StoreError};
 use quorate_test_kit::{PATIENCE, eventually, free_address, until};
 use tokio::process::Command;
 
