@@ -88,6 +88,8 @@ impl Saved {
             )
         })?;
         replica.control.restore(token);
+        // All members begin here, so they can compare their first responses.
+        replica.hashes.restore(Some((0, 0)));
         // The next note replaces all others, and has the new control state.
         replica.notes = NoteLog::default();
         // The state may contain indexes of the log as ids.
