@@ -83,7 +83,8 @@ impl Leader<'_> {
         );
     }
 
-    /// Gives a new cluster format 2 and this member's first state, unless a founder runs 0.1.0.
+    /// Switches a new cluster to format 2, and replicates this member's first state. Does nothing
+    /// if a founder answers as 0.1.0.
     async fn found(&self) {
         let mut obstacle: Option<String> = None;
         while !self.local.knows(Format::Released) {

@@ -72,7 +72,8 @@ impl<A: Stored> Table<A> {
         self.await_hosts(&group, deadline).await
     }
 
-    /// False beside any known host of 0.1.0: until that one is upgraded, all can return to 0.1.0.
+    /// False if a known host answers as 0.1.0. Only `hosts` must answer: other silent ones are
+    /// ignored.
     async fn reads_format_2(&self, hosts: &[NodeId], deadline: Instant) -> Result<bool, Error> {
         let attempt = |_| async {
             let known = self.settings.founders.clone();
