@@ -7,20 +7,25 @@
 //!
 //! ```
 //! use core::time::Duration;
-//! use quorate_clocks::{AtomicHybridClock, NodeId, SystemClock, WallTime};
+//! use quorate_clocks::{NodeClock, NodeId};
 //!
 //! // Each process has one clock. The wall clocks of two machines may differ by 250 ms.
-//! let here = AtomicHybridClock::new(Duration::from_millis(250));
-//! let there = AtomicHybridClock::new(Duration::from_millis(250));
+//! static HERE: NodeClock = NodeClock::new(NodeId(1), Duration::from_millis(250));
+//! static THERE: NodeClock = NodeClock::new(NodeId(2), Duration::from_millis(250));
 //!
-//! // Send the stamp of a write with the write, for example as `written.as_u64()`.
-//! let written = here.now(SystemClock::wall())?;
+//! fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     // Send the stamp of a write with the write.
+//!     let written = HERE.now()?;
+//!     let header = written.to_string();
 //!
-//! // The other machine is 80 ms behind. After it receives the write, its own writes are later.
-//! let behind = WallTime::from_millis(SystemClock::wall().as_millis() - 80);
-//! there.receive(NodeId(1), written, behind)?;
-//! assert!(there.now(behind)? > written);
-//! # Ok::<(), Box<dyn std::error::Error>>(())
+//!     // The other machine's next writes are later, even if its wall clock is behind.
+//!     THERE.receive(header.parse()?)?;
+//!     let later = THERE.now()?;
+//!     assert!(later > written);
+//!     // So are their numbers, in a `bigint` column.
+//!     assert!(i64::try_from(later.stamp)? > i64::try_from(written.stamp)?);
+//!     Ok(())
+//! }
 //! ```
 //!
 //! # Which clock to use
@@ -29,7 +34,7 @@
 //! |---|---|---|
 //! | measure time and set timeouts on one machine | [`Instant`] | be compared with those of other machines |
 //! | show a date to people | [`WallTime`] | order events |
-//! | order the events of all machines, close to wall time | [`HybridClock`], [`AtomicHybridClock`] for several threads | find conflicts |
+//! | order the events of all machines, close to wall time | `NodeClock`; [`HybridClock`] or [`AtomicHybridClock`] if you pass the time | find conflicts |
 //! | do that across crashes | [`DurableHybridClock`], [`AtomicDurableHybridClock`] | start without a disk |
 //! | order events without wall clocks | [`LamportClock`] | find conflicts, or say when an event happened |
 //! | tell a newer version from a conflict | [`VersionVector`], [`VectorClock`] | stay small with thousands of writers |
@@ -45,8 +50,8 @@
 //! | store stamps in JSON or SQL | [`PackedStamp`](PackedStamp#in-json) | |
 //! | test code that reads clocks | [`ManualClock`], [`LyingClocks`] | |
 //!
-//! [`SystemClock`] reads the machine's clocks. All others are told the time, so tests and
-//! simulations run the same code as production.
+//! [`SystemClock`] and `NodeClock` read the machine's clocks. All others are told the time, so
+//! tests and simulations run the same code as production.
 //!
 //! # Limits
 //!
@@ -63,7 +68,7 @@
 //!   the crate is `no_std`.
 //! - `alloc` (enabled by `std`): everything that needs a heap. Without it, there are hybrid,
 //!   Lamport, Bloom and interval clocks.
-//! - `system-clock`: [`SystemClock`].
+//! - `system-clock`: [`SystemClock`] and `NodeClock`.
 //! - `serde`: `Serialize` and `Deserialize` for stamps and identities. For JSON that a browser
 //!   reads, use the module `text`.
 //!
@@ -99,6 +104,7 @@ pub mod lying;
 mod manual;
 #[cfg(feature = "alloc")]
 pub mod matrix;
+mod parse;
 #[cfg(feature = "alloc")]
 pub mod pruning;
 pub mod random;
@@ -134,6 +140,7 @@ pub use instant::Instant;
 #[doc(inline)]
 pub use lamport::LamportClock;
 pub use manual::ManualClock;
+pub use parse::ParseTextError;
 pub use relation::{Causality, Relation};
 #[cfg(feature = "system-clock")]
 pub use system::SystemClock;

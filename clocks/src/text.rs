@@ -1,14 +1,21 @@
-//! Text forms of stamps and actors, for JSON.
+//! Text forms of stamps, identities and vectors, for JSON.
 //!
-//! By default, a stamp is a JSON number above 2⁵³. JavaScript rounds such numbers, so most stamps
-//! come back from a browser as another, often earlier stamp. A text comes back unchanged. It can
-//! also be the key of a map, and texts sort like the stamps.
+//! By default, a stamp or a random id is a JSON number above 2⁵³. JavaScript rounds such numbers,
+//! so a stamp comes back from a browser as another one, and a vector conflicts with itself. A text
+//! comes back unchanged. It can also be the key of a map, and texts of hybrid stamps sort like the
+//! stamps.
 //!
 //! | type | text |
 //! |---|---|
 //! | [`HybridStamp`](crate::HybridStamp) and other [`PackedStamp`]s | `001700000000000+00007` |
 //! | [`NodeStamp`] | `001700000000000+00007@n00000000000000000003` |
-//! | [`Actor`] | `n3.1`, in no special order |
+//! | `NodeId`, `Actor`, `Dot`, `LamportStamp` | `n3`, `n3.1`, `n3.1#7`, `7@n3` |
+//! | `VersionVector` | `{n1.1: 4, n3.1: 7}` |
+//! | `DotRange`, `CausalContext` | `n3.1: 5 to 7`, `{n3.1: 1 to 2, n3.1: 5 to 7}` |
+//! | [`PrunedVector`], [`Retired`], [`MatrixClock`] | the canonical bytes in hexadecimal |
+//!
+//! Without serde, `to_string` and `parse` work for all but the last row. Types with your own values
+//! have no text form: of a `DottedSet` or a `BroadcastMessage`, send the parts.
 //!
 //! Use this module with `#[serde(with = …)]` for a field, and [`AsText`] for the keys of a map, in
 //! an `Option` or in a list. Both also read the default form, so old data stays readable. In binary
@@ -43,12 +50,14 @@
 //! ```
 
 use alloc::string::String;
+use alloc::vec::Vec;
 use core::fmt;
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::{Actor, Incarnation, NodeId, NodeStamp, PackedStamp};
+use crate::parse::{NODE_STAMP, number};
+use crate::{MatrixClock, NodeStamp, PackedStamp, PrunedVector, Retired};
 
 /// Writes a value as text. For `#[serde(with = "quorate_clocks::text")]`.
 ///
@@ -111,7 +120,7 @@ pub trait Text: Serialize + for<'de> Deserialize<'de> {
 #[derive(Deserialize)]
 #[serde(
     untagged,
-    expecting = "neither a text nor the default form of a stamp or actor"
+    expecting = "neither a text nor the default form of a stamp or actor, or of a vector"
 )]
 enum Form<T> {
     Text(String),
@@ -143,7 +152,7 @@ impl<const COUNTER_BITS: u32> Text for PackedStamp<COUNTER_BITS> {
 }
 
 impl<const COUNTER_BITS: u32> Text for NodeStamp<COUNTER_BITS> {
-    const EXPECTED: &'static str = "a stamp and its node, such as 001700000000000+00007@n3";
+    const EXPECTED: &'static str = NODE_STAMP;
 
     fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.stamp.write(f)?;
@@ -151,33 +160,34 @@ impl<const COUNTER_BITS: u32> Text for NodeStamp<COUNTER_BITS> {
     }
 
     fn read(text: &str) -> Option<Self> {
-        let (stamp, node) = text.split_once("@n")?;
-        Some(Self {
-            stamp: stamp.parse().ok()?,
-            node: NodeId(number(node)?),
-        })
+        text.parse().ok()
     }
 }
 
-impl Text for Actor {
-    const EXPECTED: &'static str = "a node and its incarnation, such as n3.1";
+macro_rules! hexadecimal {
+    ($($type:ident),*) => {$(
+        impl Text for $type {
+            const EXPECTED: &'static str = concat!("a ", stringify!($type), " in hexadecimal");
 
-    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{self}")
-    }
+            fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                self.to_bytes().iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+            }
 
-    fn read(text: &str) -> Option<Self> {
-        let (node, incarnation) = text.strip_prefix('n')?.split_once('.')?;
-        let node = NodeId(number(node)?);
-        Some(Self::new(node, Incarnation(number(incarnation)?)))
-    }
+            fn read(text: &str) -> Option<Self> {
+                Self::from_bytes(&bytes(text)?).ok()
+            }
+        }
+    )*};
+}
+
+hexadecimal!(MatrixClock, PrunedVector, Retired);
+
+fn bytes(hexadecimal: &str) -> Option<Vec<u8>> {
+    let digit = |digit: Option<&u8>| char::from(*digit?).to_digit(16);
+    let byte = |pair: &[u8]| Some((digit(pair.first())? * 16 + digit(pair.get(1))?) as u8);
+    hexadecimal.as_bytes().chunks(2).map(byte).collect()
 }
 
 fn digits(largest: u64) -> usize {
     largest.ilog10() as usize + 1
-}
-
-fn number(text: &str) -> Option<u64> {
-    let is_number = text.bytes().all(|byte| byte.is_ascii_digit());
-    is_number.then(|| text.parse().ok())?
 }

@@ -16,8 +16,9 @@ pub(super) struct Rules {
 }
 
 impl Rules {
-    pub(super) fn new(max_drift: Duration) -> Self {
-        let drift = u64::try_from(max_drift.as_millis()).unwrap_or(u64::MAX);
+    pub(super) const fn new(max_drift: Duration) -> Self {
+        let whole = max_drift.as_secs().saturating_mul(1_000);
+        let drift = whole.saturating_add(max_drift.subsec_millis() as u64);
         Self {
             drift,
             carry: drift,

@@ -38,6 +38,16 @@ pub struct AtomicHybridClock<const COUNTER_BITS: u32 = 16> {
 
 impl AtomicHybridClock {
     /// Like [`HybridClock::new`](crate::HybridClock::new).
+    #[cfg(not(all(test, loom)))]
+    pub const fn new(max_drift: Duration) -> Self {
+        Self {
+            last: AtomicU64::new(0),
+            rules: Rules::new(max_drift),
+        }
+    }
+
+    /// The atomics of loom have no constant constructor.
+    #[cfg(all(test, loom))]
     pub fn new(max_drift: Duration) -> Self {
         Self::resume(PackedStamp::ZERO, max_drift)
     }

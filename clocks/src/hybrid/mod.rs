@@ -17,6 +17,9 @@ mod error;
 #[cfg(target_has_atomic = "64")]
 mod handle;
 mod look_ahead;
+#[cfg(all(feature = "system-clock", target_has_atomic = "64"))]
+#[cfg(not(all(test, loom)))]
+mod node_clock;
 mod node_stamp;
 mod overflow;
 #[cfg(target_has_atomic = "64")]
@@ -33,6 +36,9 @@ pub use durable::DurableHybridClock;
 pub use error::{HybridNowError, HybridReceiveError};
 #[cfg(target_has_atomic = "64")]
 pub use handle::{HandlesTaken, HybridHandle};
+#[cfg(all(feature = "system-clock", target_has_atomic = "64"))]
+#[cfg(not(all(test, loom)))]
+pub use node_clock::NodeClock;
 pub use node_stamp::NodeStamp;
 pub use overflow::Overflow;
 #[cfg(target_has_atomic = "64")]

@@ -1,6 +1,7 @@
 //! The stamps of hybrid clocks.
 
 use core::fmt;
+use core::num::TryFromIntError;
 use core::str::FromStr;
 
 use crate::{Causality, Relation, WallTime};
@@ -42,7 +43,7 @@ pub type HybridStamp = PackedStamp<16>;
 /// | column | value |
 /// |---|---|
 /// | `bytea` (PostgreSQL), `binary(8)` (MySQL), `blob` (SQLite) | `stamp.to_bytes()` |
-/// | `bigint` (PostgreSQL), `integer` (SQLite) | `stamp.as_u64() as i64`, until half of the years in the table above have passed since 1970: for a [`HybridStamp`], until 6429 |
+/// | `bigint` (PostgreSQL), `integer` (SQLite) | `i64::try_from(stamp)`, and back with `try_from` or `#[sqlx(try_from = "i64")]`. It fits until half of the years in the table above have passed since 1970: for a [`HybridStamp`], until 6429 |
 /// | `bigint unsigned` (MySQL) | `stamp.as_u64()` |
 /// | `uuid` or `bytea` (PostgreSQL), `binary(16)` (MySQL), `blob` (SQLite) | [`NodeStamp::to_bytes`](crate::NodeStamp::to_bytes), which also orders equal stamps of several nodes |
 ///
@@ -152,6 +153,24 @@ impl<const COUNTER_BITS: u32> fmt::Display for PackedStamp<COUNTER_BITS> {
     }
 }
 
+/// Reads a stamp from a `bigint`. Fails for a negative number.
+impl<const COUNTER_BITS: u32> TryFrom<i64> for PackedStamp<COUNTER_BITS> {
+    type Error = TryFromIntError;
+
+    fn try_from(number: i64) -> Result<Self, TryFromIntError> {
+        number.try_into().map(Self)
+    }
+}
+
+/// The stamp as a `bigint` that sorts like it. Fails for a [`HybridStamp`] after the year 6429.
+impl<const COUNTER_BITS: u32> TryFrom<PackedStamp<COUNTER_BITS>> for i64 {
+    type Error = TryFromIntError;
+
+    fn try_from(stamp: PackedStamp<COUNTER_BITS>) -> Result<Self, TryFromIntError> {
+        stamp.0.try_into()
+    }
+}
+
 /// Parses the output of [`Display`](fmt::Display): `1700000000000+7`.
 impl<const COUNTER_BITS: u32> FromStr for PackedStamp<COUNTER_BITS> {
     type Err = ParseStampError;
@@ -244,6 +263,12 @@ mod tests {
         assert!("0+65536".parse::<PackedStamp<20>>().is_ok());
     }
 
+    #[test]
+    fn numbers_that_would_sort_wrongly_are_refused() {
+        assert!(HybridStamp::try_from(-1).is_err());
+        assert!(i64::try_from(HybridStamp::from_u64(1 << 63)).is_err());
+    }
+
     proptest! {
         /// The columns that the documentation recommends.
         #[test]
@@ -251,7 +276,8 @@ mod tests {
             a in (0..YEAR_6429, any::<u16>()), b in (0..YEAR_6429, any::<u16>())
         ) {
             let stamp = |(millis, counter): (_, u16)| HybridStamp::new(millis, counter.into()).unwrap();
-            let number = |of| stamp(of).as_u64() as i64;
+            let number = |of| i64::try_from(stamp(of)).unwrap();
+            prop_assert_eq!(number(a).try_into(), Ok(stamp(a)));
             prop_assert_eq!(number(a).cmp(&number(b)), stamp(a).cmp(&stamp(b)));
         }
 

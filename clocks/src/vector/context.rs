@@ -201,7 +201,7 @@ impl CausalContext {
     }
 
     /// Adds a run, which must come after all others.
-    fn append(&mut self, run: DotRange) -> Result<(), DecodeError> {
+    pub(crate) fn append(&mut self, run: DotRange) -> Result<(), DecodeError> {
         let last = self.runs.last();
         if last.is_some_and(|last| *last >= run || join(*last, run).is_some()) {
             let what = "runs are not ascending, or touch";

@@ -46,7 +46,7 @@ impl VersionVector {
     }
 
     /// Adds an entry, which must come after all others.
-    fn append(&mut self, dot: Dot) -> Result<(), DecodeError> {
+    pub(crate) fn append(&mut self, dot: Dot) -> Result<(), DecodeError> {
         let entry = entry_of(dot);
         let last = self.entries.as_slice().last();
         if last.is_some_and(|last| last[..2] >= entry[..2]) {

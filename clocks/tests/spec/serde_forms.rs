@@ -6,7 +6,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use proptest::prelude::*;
-use quorate_clocks::text::AsText;
+use quorate_clocks::text::{AsText, Text};
 use quorate_clocks::{
     Actor, BroadcastMessage, CausalContext, Dot, DotRange, DottedSet, HybridStamp, Incarnation,
     Instant, LamportStamp, MatrixClock, NodeId, NodeStamp, PackedStamp, PrunedVector, Relation,
@@ -324,4 +324,34 @@ fn an_interval_does_not_end_before_it_begins() {
         &json("[3,5]", 2),
     );
     refuses::<TimeMessage>("cannot end at", &[&json("[5,3]", 2)]);
+}
+
+/// JavaScript rounds large numbers, and leaves strings alone.
+#[test]
+fn types_with_random_ids_are_one_string_and_still_read_their_default_form() {
+    #[track_caller]
+    fn check<T: Text + Debug + PartialEq>(value: T) {
+        let default = serde_json::to_value(&value).unwrap();
+        let value = AsText(value);
+        let text = serde_json::to_value(&value).unwrap();
+        assert!(text.is_string(), "{text}");
+        for json in [default, text] {
+            assert_eq!(serde_json::from_value::<AsText<T>>(json).unwrap(), value);
+        }
+        refuses::<AsText<T>>(T::EXPECTED, &[r#""""#, r#""0é0""#, r#""00a""#]);
+    }
+    let node = NodeId(0x9E37_79B9_7F4A_7C15);
+    let device = Actor::new(node, Incarnation(u64::MAX));
+    let vector = VersionVector::from(Dot::new(device, 3));
+    check(node);
+    check(LamportStamp { time: 3, node });
+    check(Dot::new(device, 3));
+    check(DotRange::new(device, 2, 3).unwrap());
+    check(CausalContext::from(&vector));
+    check(MatrixClock::with_members([A, device]).unwrap());
+    check(Retired::new().prune(&vector).unwrap());
+    check(Retired::new());
+    let json = r#""{n11400714819323198485.18446744073709551615: 3}""#;
+    survives(&AsText(vector.clone()), json);
+    check(vector);
 }
