@@ -9,20 +9,24 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_cells::driver::{Decision, Known, deadline_after};
+use quorate_cells::driver::{Decision, Known, Time, deadline_after};
 use quorate_cells::{CellError, SwapIn, Swapped};
 use quorate_clocks::Instant;
 use quorate_idempotency::{
     AttemptToken, Claim, Class, CompleteError, Completion, Fingerprint, Key, KeyStore, Request,
 };
-use tokio::time::{self, sleep, timeout};
+use tokio::sync::Mutex;
+use tokio::time::{self, sleep, timeout, timeout_at};
 
 use crate::events::note;
 use crate::heartbeat::Heartbeat;
 use crate::keys::{KeyCell, Keys};
 use crate::{Once, OnceError};
 
-/// One attempt at a key. [`Once::run`] passes it to the work.
+/// Work of this age causes a warning. It is also the default limit of [`Once::run`].
+pub(crate) const LONG_RUN: Duration = Duration::from_secs(10 * 60);
+
+/// One attempt at a key. [`Once`] passes it to the work.
 #[derive(Clone)]
 pub struct Run(Arc<State>);
 
@@ -34,8 +38,9 @@ struct State {
     token: AttemptToken,
     in_doubt: bool,
     longest_run: Duration,
-    /// The state of the key after the attempt was claimed.
-    known: Known,
+    /// The state of the key as this attempt last wrote it. Each write holds the lock, so that an
+    /// extension never changes the version under the write of an outcome.
+    known: Mutex<Known>,
     /// When the lease began, at the earliest.
     since: time::Instant,
     /// Whether the attempt has freed its key, has written its outcome in a transaction, or was
@@ -43,6 +48,7 @@ struct State {
     has_ended: AtomicBool,
     /// Whether the work has called [`Run::record_in`], with any result.
     uses_transaction: AtomicBool,
+    had_no_effect: AtomicBool,
 }
 
 /// The outcome of an attempt, to be recorded.
@@ -83,11 +89,12 @@ impl Run {
             fingerprint,
             token,
             in_doubt,
-            longest_run: once.longest_run,
-            known,
+            longest_run: once.renews_for(),
+            known: Mutex::new(known),
             since,
             has_ended: AtomicBool::new(false),
             uses_transaction: AtomicBool::new(false),
+            had_no_effect: AtomicBool::new(false),
         }))
     }
 
@@ -109,6 +116,15 @@ impl Run {
         self.0.in_doubt
     }
 
+    /// Says that this attempt has changed nothing, as when a connection was refused. Call this just
+    /// before the work returns its error. The key is then free, and a retry runs at once.
+    ///
+    /// A timeout does not prove that nothing happened. The doubt about an [earlier
+    /// attempt](Self::in_doubt) stays. This call is ignored if the work succeeds or panics.
+    pub fn had_no_effect(&self) {
+        self.0.had_no_effect.store(true, Ordering::Relaxed);
+    }
+
     /// Records `answer` in a transaction of the caller, so that the work and its record become
     /// durable together. Of all attempts at a key, at most one can commit.
     ///
@@ -126,10 +142,23 @@ impl Run {
         connection: &mut C,
         answer: Bytes,
     ) -> Result<Bytes, OnceError> {
-        self.0.uses_transaction.store(true, Ordering::Relaxed);
-        let ending = Ending::of(Class::Success, Some(answer.clone()));
-        write_in(self, store, connection, ending).await?;
+        let record = Some(answer.clone());
+        self.succeed_in(store, connection, record).await?;
         Ok(answer)
+    }
+
+    pub(crate) async fn succeed_in<C: ?Sized>(
+        &self,
+        store: &impl SwapIn<C>,
+        connection: &mut C,
+        record: Option<Bytes>,
+    ) -> Result<Completion, OnceError> {
+        self.0.uses_transaction.store(true, Ordering::Relaxed);
+        write_in(self, store, connection, Ending::of(Class::Success, record)).await
+    }
+
+    pub(crate) fn is_without_effect(&self) -> bool {
+        self.0.had_no_effect.load(Ordering::Relaxed)
     }
 
     pub(crate) fn uses_transaction(&self) -> bool {
@@ -176,15 +205,12 @@ pub async fn renewing<T>(run: &Run, work: impl Future<Output = T>) -> T {
             "an attempt takes over a request in doubt"
         );
     }
-    // After `abandoned`, the store forgets a key whose lease has expired.
-    let longest_run = run.0.longest_run.min(keys.policy.abandoned);
-    let end = deadline_after(longest_run.saturating_sub(since.elapsed()));
+    let end = deadline_after(run.0.longest_run.saturating_sub(since.elapsed()));
     let _listed = keys.local_attempts.list(&cell.name, *token, end);
     let mut renewals = pin!(async {
-        let lease = keys.policy.lease;
-        sleep((lease / 3).saturating_sub(since.elapsed())).await;
+        sleep((keys.policy.lease / 3).saturating_sub(since.elapsed())).await;
         // In a box, since few attempts come this far.
-        Box::pin(Heartbeat::of(&cell.name, *token).keep_up(&keys.driver, lease, end)).await;
+        Box::pin(run.0.renew_until(end)).await;
         std::future::pending().await
     });
     let mut work = pin!(work);
@@ -222,6 +248,9 @@ pub async fn report(run: &Run, mut ending: Ending) -> Result<Reported, OnceError
     };
     let (key, token) = (run.key(), run.token().0);
     match &reported {
+        Ok(Reported::Now) if ending.frees_key && run.is_without_effect() => {
+            note!(info, "no_effect", key, token, "the work had no effect");
+        }
         Ok(Reported::Now) if ending.class == Class::Indeterminate => {
             note!(
                 warn,
@@ -264,7 +293,8 @@ pub async fn release(run: &Run) {
         Ok(failed.map_or(Decision::Keep(()), Decision::Write))
     };
     state.has_ended.store(true, Ordering::Relaxed);
-    let freed = state.keys.change(&state.cell, &state.known, free).await;
+    let known = state.known.lock().await;
+    let freed = state.keys.change(&state.cell, &known, free).await;
     if let Err(error) = freed {
         let (scope, key) = (state.key.scope(), state.key.name());
         tracing::warn!(scope, key, %error, "a request that did not run stays in doubt");
@@ -272,16 +302,73 @@ pub async fn release(run: &Run) {
 }
 
 impl State {
+    async fn renew_until(&self, end: time::Instant) {
+        let (scope, key, longest_run) = (self.key.scope(), self.key.name(), self.longest_run);
+        let heartbeat = Heartbeat::of(&self.cell.name, self.token);
+        let beats = heartbeat.keep_up(&self.keys.driver, self.keys.policy.lease, end);
+        let warnings = async {
+            let mut age = LONG_RUN;
+            while age < longest_run {
+                sleep(age.saturating_sub(self.since.elapsed())).await;
+                tracing::warn!(
+                    scope,
+                    key,
+                    ?age,
+                    "the work takes long and keeps its key. If it can hang, set `longest_run`"
+                );
+                age *= 2;
+            }
+        };
+        let _ = tokio::join!(beats, warnings, timeout_at(end, self.keep_record()));
+        tracing::warn!(
+            scope,
+            key,
+            ?longest_run,
+            "the work has reached `longest_run`, so its lease ends and its key will be in doubt. Raise `longest_run` if the work is healthy"
+        );
+    }
+
+    /// Extends the key's record, which expires after `abandoned` in spite of heartbeats.
+    ///
+    /// This write is rare, because it fails an open transaction at REPEATABLE READ.
+    async fn keep_record(&self) {
+        let (driver, policy) = (&self.keys.driver, &self.keys.policy);
+        if self.longest_run <= policy.abandoned {
+            return;
+        }
+        let extend = |machine: &mut KeyStore, time: Time| {
+            let extended = machine.extend(time.now, &self.key, self.token, policy.lease);
+            Ok(extended.map_or(Decision::Keep(false), |_| Decision::Write(true)))
+        };
+        let period = policy.abandoned.max(policy.lease) / 2;
+        let mut pause = period.saturating_sub(self.since.elapsed());
+        loop {
+            sleep(pause).await;
+            let mut known = self.known.lock().await;
+            if self.has_ended.load(Ordering::Relaxed) {
+                return;
+            }
+            let deadline = deadline_after(policy.lease);
+            match driver.change(&self.cell, None, deadline, extend).await {
+                Ok(changed) if changed.answer => (*known, pause) = (changed.known, period),
+                // The attempt has lost its key. The old version makes its `record_in` fail.
+                Ok(_) => return,
+                // The heartbeats log that the store fails.
+                Err(_) => pause = policy.lease / 3,
+            }
+        }
+    }
+
     async fn swap_in<C: ?Sized>(
         &self,
         store: &impl SwapIn<C>,
         connection: &mut C,
         ending: &Ending,
     ) -> Result<Completion, OnceError> {
-        let token = self.token;
-        // The write expects the version of the cell that this attempt's claim wrote. A takeover
+        let (token, known) = (self.token, self.known.lock().await);
+        // The write expects the version of the cell that this attempt wrote last. A takeover
         // changes that version, so at most one attempt can commit its work with a record.
-        let prepared = (self.keys.driver).prepare(&self.cell, &self.known, |machine, time| {
+        let prepared = (self.keys.driver).prepare(&self.cell, &known, |machine, time| {
             self.complete(machine, time.now, token, ending)
         });
         let Ok((Ok(completion), swap)) = prepared else {
@@ -330,7 +417,8 @@ impl State {
             }
             Ok(Decision::Keep(other(retry)))
         };
-        self.keys.change(&self.cell, &self.known, change).await
+        let known = self.known.lock().await;
+        self.keys.change(&self.cell, &known, change).await
     }
 
     fn complete(

@@ -1,68 +1,88 @@
 //! Why a call failed.
+//!
+//! A message includes its direct cause, so that a plain log line is useful. `source` continues
+//! after that cause, so that a report of the whole chain shows each cause once.
+
+use std::error::Error;
+use std::fmt;
 
 use bytes::Bytes;
+use http::StatusCode;
 use quorate_cells::CellError;
 use quorate_idempotency::{AttemptToken, ClaimError, KeyError};
-use thiserror::Error;
 
 /// An error of any type.
-pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
+pub type BoxError = Box<dyn Error + Send + Sync>;
+
+/// Why [`Once::call`](crate::Once::call) or [`Once::spawn`](crate::Once::spawn) has no result.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum CallError<E> {
+    /// The work returned this error. Its key is in doubt, unless it [had no
+    /// effect](crate::Run::had_no_effect).
+    Work(E),
+    /// Another attempt runs, or has crashed within its lease. Retry later.
+    Busy,
+    /// An earlier attempt may have taken effect. Find out whether it did, and
+    /// [resolve](crate::Once::resolve) the key.
+    InDoubt,
+    /// The key was used with another input.
+    Mismatch,
+    /// The work is done and does not run again, but its result was not kept or does not fit the
+    /// type. This never happens with the result `()`.
+    ResultLost(BoxError),
+    /// [`Input`](OnceError::Input), or one of the other errors of [`Once::run`](crate::Once::run).
+    Other(OnceError),
+}
 
 /// Why a call of this crate failed. Each call lists its errors.
-#[derive(Debug, Error)]
+#[derive(Debug)]
 #[non_exhaustive]
 #[allow(missing_docs)]
 pub enum OnceError {
     /// The store failed, or did not answer in time.
-    #[error(transparent)]
-    Store(#[from] CellError),
+    Store(CellError),
     /// A cell is damaged, or a newer version of this program wrote it.
-    #[error("cannot read the cell {cell:?}: {source}")]
-    Unreadable { cell: String, source: BoxError },
+    Unreadable {
+        cell: String,
+        source: BoxError,
+    },
     /// The state of the key allows no further attempt.
-    #[error(transparent)]
-    Claim(#[from] ClaimError),
-    /// The work returned this error. Its key is in doubt, unless another attempt has taken over.
-    #[error("the work failed, and may have taken effect: {0}")]
-    Work(#[source] BoxError),
+    Claim(ClaimError),
+    /// The work returned this error. Its key is in doubt, unless another attempt has taken over, or
+    /// the work [had no effect](crate::Run::had_no_effect).
+    Work(BoxError),
     /// The work returned `answer`, but the store has not confirmed a record of it. A retry gets the
     /// answer, or finds the key in doubt.
-    #[error(
-        "the work has returned, but the store has not confirmed its record: {source}. A retry gets the answer, or finds the key in doubt"
-    )]
-    NotRecorded { answer: Bytes, source: Box<Self> },
+    NotRecorded {
+        answer: Bytes,
+        source: Box<Self>,
+    },
     /// The work called [`Run::record_in`](crate::Run::record_in), but did not commit. Its key is in
     /// doubt.
-    #[error(
-        "the transaction of {token} was not committed, or the database has lost it. Commit after `record_in`, before the work returns"
-    )]
-    NotCommitted { token: AttemptToken },
+    NotCommitted {
+        token: AttemptToken,
+    },
     /// Another attempt took over, the key was [resolved](crate::Once::resolve), or this attempt has
     /// recorded an answer before.
-    #[error(
-        "{token} was replaced, was resolved or has recorded an answer before. Roll back its transaction, and retry to get the outcome that counts"
-    )]
-    Superseded { token: AttemptToken },
+    Superseded {
+        token: AttemptToken,
+    },
     /// The store has no cell for the key.
-    #[error(
-        "this store has no claim of {token}: it is not the store of `Once::new`, or it has lost the claim. Roll back the transaction"
-    )]
-    NoClaim { token: AttemptToken },
+    NoClaim {
+        token: AttemptToken,
+    },
     /// The key has an outcome or another attempt, or is unknown, or the attempt is still at work.
-    #[error(
-        "cannot resolve {token}: it still runs, or its key is unknown, has an outcome or has another attempt. List the keys in doubt again"
-    )]
-    NotInDoubt { token: AttemptToken },
-    #[error("the period of a schedule is zero; pass the time between two slots")]
+    NotInDoubt {
+        token: AttemptToken,
+    },
     ZeroPeriod,
-    #[error("the name of the schedule does not fit into a key: {0}")]
-    ScheduleName(#[source] KeyError),
-    #[error("another attempt holds the key, so this call did not run the work. Retry later")]
+    ScheduleName(KeyError),
     Busy,
-    #[error("an earlier attempt may have taken effect. Check that, and call `Once::resolve`")]
     InDoubt,
-    #[error("the key was used with another fingerprint. Use a new key for other content")]
     Mismatch,
+    /// The `Serialize` of the input failed. The work was not called.
+    Input(BoxError),
 }
 
 impl OnceError {
@@ -70,6 +90,123 @@ impl OnceError {
         Self::Unreadable {
             cell: String::from_utf8_lossy(cell).into_owned(),
             source: source.into(),
+        }
+    }
+}
+
+impl fmt::Display for OnceError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&match self {
+            Self::Store(error) => error.to_string(),
+            Self::Claim(error) => error.to_string(),
+            Self::Unreadable { cell, source } => format!("cannot read the cell {cell:?}: {source}"),
+            Self::Work(error) => format!("the work failed, and may have taken effect: {error}"),
+            Self::NotRecorded { source, .. } => format!(
+                "the work has returned, but the store has not confirmed its record: {source}. A retry gets the answer, or finds the key in doubt"
+            ),
+            Self::NotCommitted { token } => format!(
+                "the transaction of {token} was not committed, or the database has lost it. Commit after `record_in`, before the work returns"
+            ),
+            Self::Superseded { token } => format!(
+                "{token} was replaced, was resolved or has recorded an answer before. Roll back its transaction, and retry to get the outcome that counts. If the work ran for longer than `longest_run`, raise that limit"
+            ),
+            Self::NoClaim { token } => format!(
+                "this store has no claim of {token}: it is not the store of `Once::new`, or it has lost the claim. Roll back the transaction"
+            ),
+            Self::NotInDoubt { token } => format!(
+                "cannot resolve {token}: it still runs, or its key is unknown, has an outcome or has another attempt. List the keys in doubt again"
+            ),
+            Self::ZeroPeriod => "the period of a schedule is zero; pass the time between two slots".into(),
+            Self::ScheduleName(error) => format!("the name of the schedule does not fit into a key: {error}"),
+            Self::Busy => "another attempt holds the key, so this call did not run the work. Retry later".into(),
+            Self::InDoubt => "an earlier attempt may have taken effect. Check that, and call `Once::resolve`".into(),
+            Self::Mismatch => "the key was used with another fingerprint. Use a new key for other content".into(),
+            Self::Input(error) => format!("cannot serialize the input of the work: {error}"),
+        })
+    }
+}
+
+impl Error for OnceError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        match self {
+            Self::Store(error) => error.source(),
+            Self::Work(source) | Self::Unreadable { source, .. } => source.source(),
+            Self::NotRecorded { source, .. } => source.source(),
+            _ => None,
+        }
+    }
+}
+
+impl From<CellError> for OnceError {
+    fn from(error: CellError) -> Self {
+        Self::Store(error)
+    }
+}
+
+impl From<ClaimError> for OnceError {
+    fn from(error: ClaimError) -> Self {
+        Self::Claim(error)
+    }
+}
+
+impl<E> CallError<E> {
+    /// The status for an HTTP client: 409 if the key is busy or in doubt, 422 for a mismatch, 503
+    /// if the store failed before the work, and otherwise 500.
+    ///
+    /// A lost result has 208 (Already Reported), since the work is done and retries should end.
+    pub fn status(&self) -> StatusCode {
+        match self {
+            Self::Busy | Self::InDoubt => StatusCode::CONFLICT,
+            Self::Mismatch => StatusCode::UNPROCESSABLE_ENTITY,
+            Self::ResultLost(_) => StatusCode::ALREADY_REPORTED,
+            Self::Other(OnceError::Store(_)) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Work(_) | Self::Other(_) => StatusCode::INTERNAL_SERVER_ERROR,
+        }
+    }
+
+    /// Converts this error without wrapping an error of the work, which so keeps its sources and
+    /// can be downcast: `.map_err(CallError::flatten::<anyhow::Error>)?`.
+    ///
+    /// After a plain `?`, downcast to `CallError<E>` to reach that error.
+    pub fn flatten<Flat: From<E> + From<Self>>(self) -> Flat {
+        match self {
+            Self::Work(error) => error.into(),
+            other => other.into(),
+        }
+    }
+}
+
+impl<E: fmt::Display> fmt::Display for CallError<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            // With `#`, anyhow and eyre print their causes.
+            Self::Work(error) => write!(f, "the work failed: {error:#}"),
+            Self::Busy => OnceError::Busy.fmt(f),
+            Self::InDoubt => OnceError::InDoubt.fmt(f),
+            Self::Mismatch => f.write_str("the key was used with another input. Use a new key"),
+            Self::ResultLost(why) => write!(f, "the work is done, but its result is lost: {why}"),
+            Self::Other(error) => error.fmt(f),
+        }
+    }
+}
+
+// The bound `E: Error` would exclude `anyhow::Error` and `BoxError`.
+impl<E: fmt::Debug + fmt::Display> Error for CallError<E> {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        match self {
+            Self::Other(error) => error.source(),
+            _ => None,
+        }
+    }
+}
+
+impl<E> From<OnceError> for CallError<E> {
+    fn from(error: OnceError) -> Self {
+        match error {
+            OnceError::Busy => Self::Busy,
+            OnceError::InDoubt => Self::InDoubt,
+            OnceError::Mismatch => Self::Mismatch,
+            other => Self::Other(other),
         }
     }
 }

@@ -11,10 +11,31 @@ macro_rules! note {
 }
 pub(crate) use note;
 
+/// Describes the counter and creates each series with 0, so that alerts see its first increase.
+pub(crate) fn register() {
+    #[cfg(feature = "metrics")]
+    {
+        metrics::describe_counter!("quorate_once_total", "Calls with a key, by outcome");
+        let outcomes = "ran failed no_effect replayed busy in_doubt mismatch marked duplicate \
+            store_error taken_over resolved";
+        for outcome in outcomes.split(' ') {
+            metrics::counter!("quorate_once_total", "outcome" => outcome).increment(0);
+        }
+    }
+}
+
 #[cfg_attr(not(feature = "metrics"), allow(unused_variables))]
 pub(crate) fn count(outcome: &'static str) {
     #[cfg(feature = "metrics")]
-    metrics::counter!("quorate_once_total", "outcome" => outcome).increment(1);
+    {
+        // A recorder may be installed after `Once::new`. Its address tells that it is new.
+        thread_local!(static RECORDER: std::cell::Cell<usize> = const { std::cell::Cell::new(0) });
+        let recorder = metrics::with_recorder(|recorder| std::ptr::from_ref(recorder).addr());
+        if RECORDER.replace(recorder) != recorder {
+            register();
+        }
+        metrics::counter!("quorate_once_total", "outcome" => outcome).increment(1);
+    }
 }
 
 /// Counts a call that gives up because it cannot claim its key.

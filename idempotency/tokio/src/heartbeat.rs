@@ -1,6 +1,6 @@
 //! Tells retries that a slow attempt is still running.
 //!
-//! An attempt does not renew its lease in the cell of its key. At REPEATABLE READ, a transaction
+//! Heartbeats are not written to the cell of the attempt's key. At REPEATABLE READ, a transaction
 //! that began before such a write could not record its answer there. So each slow attempt writes to
 //! a cell of its own, `alive/TOKEN/CELL_OF_THE_KEY`. A heartbeat only delays a takeover. The
 //! version of the key's cell still decides which attempt commits.

@@ -3,6 +3,8 @@
 
 mod admission;
 mod attempt;
+mod call;
+mod canonical;
 mod doubts;
 mod error;
 mod events;
@@ -16,7 +18,7 @@ pub use attempt::Run;
 #[doc(no_inline)]
 pub use bytes::Bytes;
 pub use doubts::{Doubts, Resolution};
-pub use error::{BoxError, OnceError};
+pub use error::{BoxError, CallError, OnceError};
 pub use once::{Mark, Once, Outcome};
 #[doc(no_inline)]
 pub use quorate_idempotency::{AttemptToken, Fingerprint, Key, Policy, PolicyError, Remember};

@@ -11,11 +11,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_cells::{CellStore, Swap, SwapIn, Swapped};
 use quorate_idempotency::{
-    Claim, Class, Fingerprint, Key, KeyStore, Limits, Policy, PolicyError, Remember,
+    AttemptToken, Claim, Class, Fingerprint, Key, KeyStore, Limits, Policy, PolicyError, Remember,
 };
 
-use crate::attempt::{Ending, Reported, renewing, report};
-use crate::events::{count_store_error, note};
+use crate::attempt::{Ending, LONG_RUN, Reported, renewing, report};
+use crate::events::{count_store_error, note, register};
 use crate::keys::{Keys, cell_name};
 use crate::waiting::Waiting;
 use crate::{BoxError, CLOCKS_DIFFER, OnceError, Run, admission};
@@ -31,7 +31,9 @@ pub struct Once {
     pub(crate) keys: Keys,
     pub(crate) is_repeatable: bool,
     pub(crate) longest_wait: Duration,
-    pub(crate) longest_run: Duration,
+    pub(crate) longest_run: Option<Duration>,
+    /// Whether this clone serves [`call`](Self::call), whose work has no limit by default.
+    pub(crate) is_typed: bool,
     pub(crate) waiting: Arc<Waiting>,
 }
 
@@ -64,29 +66,61 @@ pub enum Mark {
     Duplicate,
 }
 
+/// How [`Once::attempt`] ended.
+pub(crate) enum Ended<T, E> {
+    /// The work was not called.
+    Refused(Outcome),
+    Recorded(T),
+    Failed(E, AttemptToken),
+    /// A transaction has committed this record, and then the work has returned.
+    Committed(Option<Bytes>, Result<T, E>),
+}
+
 impl Once {
     /// Keeps its records in `store`.
     pub fn new(store: impl CellStore + 'static) -> Self {
+        register();
         Self {
             keys: Keys::new(Arc::new(store), Policy::default()),
             is_repeatable: false,
             longest_wait: Duration::ZERO,
-            longest_run: Duration::from_secs(10 * 60),
+            longest_run: None,
+            is_typed: false,
             waiting: Arc::default(),
         }
+    }
+
+    /// Sets how long answers, marks and keys in doubt are kept. Default: 24 hours. Choose more than
+    /// the time for which senders retry. Less than a second counts as a second.
+    ///
+    /// A later call of [`policy`](Self::policy) replaces this setting.
+    #[must_use]
+    pub fn keep_for(mut self, time: Duration) -> Self {
+        let policy = &mut self.keys.policy;
+        policy.abandoned = time.max(Duration::from_secs(1));
+        if let Remember::Replay { retain } | Remember::Applied { retain } = &mut policy.success {
+            *retain = policy.abandoned;
+        }
+        self
     }
 
     /// Sets how long keys are kept, and how long after a crash an attempt counts as running. Use
     /// the same policy in all processes.
     ///
     /// Three fields count here: [`Policy::success`] for answers and marks (default: 24 hours),
-    /// [`Policy::abandoned`] for keys in doubt (24 hours), and [`Policy::lease`] (30 seconds).
+    /// [`Policy::abandoned`] for keys in doubt (24 hours), and [`Policy::lease`] (30 seconds). If
+    /// `abandoned` has its default, a doubt lasts at least as long as an answer.
     ///
     /// # Errors
     ///
     /// Fails if the policy would run successful work again, or if its lease is zero.
-    pub fn policy(mut self, policy: Policy) -> Result<Self, PolicyError> {
+    pub fn policy(mut self, mut policy: Policy) -> Result<Self, PolicyError> {
         KeyStore::new(Limits::default()).set_policy(policy)?;
+        if let Remember::Replay { retain } | Remember::Applied { retain } = policy.success
+            && policy.abandoned == Policy::default().abandoned
+        {
+            policy.abandoned = policy.abandoned.max(retain);
+        }
         self.keys.policy = policy;
         Ok(self)
     }
@@ -114,18 +148,30 @@ impl Once {
         self
     }
 
-    /// Sets for how long the lease of an attempt is renewed. Default: 10 minutes. At most
-    /// [`Policy::abandoned`] counts, and zero disables renewals.
+    /// Sets for how long the lease of an attempt is renewed. Zero disables renewals.
+    ///
+    /// By default there is no limit, except for [`run`](Self::run): its default is 10 minutes, and
+    /// at most [`Policy::abandoned`] counts.
     ///
     /// Work that runs longer counts as hung. It goes on, but within one more [lease](Policy::lease)
     /// its key is in doubt.
     #[must_use]
     pub fn longest_run(mut self, longest: Duration) -> Self {
-        self.longest_run = longest;
+        self.longest_run = Some(longest);
         self
     }
 
+    pub(crate) fn renews_for(&self) -> Duration {
+        if self.is_typed {
+            return self.longest_run.unwrap_or(Duration::MAX);
+        }
+        (self.longest_run.unwrap_or(LONG_RUN)).min(self.keys.policy.abandoned)
+    }
+
     /// Runs `work` unless an earlier call with this key has done so, and records its answer.
+    ///
+    /// Prefer [`call`](Self::call), which takes your own types. Here the answer is bytes, and work
+    /// loses its key after 10 minutes unless you set [`longest_run`](Self::longest_run).
     ///
     /// `fingerprint` stands for the arguments of the work, so that a key which is used for other
     /// arguments is noticed. Pass `Fingerprint(0)` if the key says everything.
@@ -155,6 +201,37 @@ impl Once {
         W: FnOnce(Run) -> F,
         F: Future<Output = Result<Bytes, BoxError>>,
     {
+        let encode = |_: &Key, answer: &Bytes| Some(answer.clone());
+        match self.attempt(key, fingerprint, work, encode).await? {
+            Ended::Refused(outcome) => Ok(outcome),
+            Ended::Recorded(answer) => Ok(Outcome::Ran(answer)),
+            Ended::Failed(error, own) => Err(match error.downcast_ref() {
+                Some(&OnceError::Superseded { token }) if token == own => {
+                    OnceError::Superseded { token }
+                }
+                _ => OnceError::Work(error),
+            }),
+            Ended::Committed(record, result) => {
+                if let Err(error) = &result {
+                    let (scope, key) = (key.scope(), key.name());
+                    tracing::warn!(scope, key, %error, "the work failed, but its transaction was committed");
+                }
+                Ok(Outcome::Ran(
+                    record.or_else(|| result.ok()).unwrap_or_default(),
+                ))
+            }
+        }
+    }
+
+    /// Claims the key, runs the work, and reports its outcome. `encode` returns the record of a
+    /// result, or `None` to keep only the fact that the work ran.
+    pub(crate) async fn attempt<T, E, F: Future<Output = Result<T, E>>>(
+        &self,
+        key: &Key,
+        fingerprint: Fingerprint,
+        work: impl FnOnce(Run) -> F,
+        encode: fn(&Key, &T) -> Option<Bytes>,
+    ) -> Result<Ended<T, E>, OnceError> {
         // A failure has no answer, so a policy that keeps failures would replay it as a success.
         let mut once = self.clone();
         once.keys.policy.indeterminate = Remember::InDoubt;
@@ -166,23 +243,26 @@ impl Once {
                 Err(claim) => claim,
             };
             if let Some(ended) = admission::wait(&once, key, fingerprint, claim, deadline).await {
-                return Ok(Outcome::without_running(ended));
+                return Ok(Ended::Refused(Outcome::without_running(ended)));
             }
         };
         let attempt = async {
             let result = catch_panic(async { work(run.clone()).await }).await;
+            let record = match &result {
+                Ok(Ok(answer)) => encode(key, answer),
+                _ => None,
+            };
             // After `record_in`, only the transaction may record success. So a failure is reported
             // here. It is stored only if the transaction was not committed, and then it prevents a
             // late commit.
-            let ending = match &result {
-                Ok(Ok(answer)) if !run.uses_transaction() => {
-                    Ending::of(Class::Success, Some(answer.clone()))
-                }
+            let mut ending = match &result {
+                Ok(Ok(_)) if !run.uses_transaction() => Ending::of(Class::Success, record.clone()),
                 _ => Ending::of(Class::Indeterminate, None),
             };
+            ending.frees_key = matches!(result, Ok(Err(_))) && run.is_without_effect();
             let reported = report(&run, ending).await;
             let result = result.unwrap_or_else(|panic| resume_unwind(panic));
-            Outcome::after(&run, result, reported)
+            Ended::after(&run, result, record, reported)
         };
         renewing(&run, attempt).await
     }
@@ -275,36 +355,30 @@ impl Outcome {
             Claim::Run(_) | Claim::TakeOver(_) => Self::InDoubt,
         }
     }
+}
 
+impl<T, E> Ended<T, E> {
     /// Combines the result of the work with the store's answer to the report.
     fn after(
         run: &Run,
-        result: Result<Bytes, BoxError>,
+        result: Result<T, E>,
+        record: Option<Bytes>,
         reported: Result<Reported, OnceError>,
     ) -> Result<Self, OnceError> {
         let token = run.token();
         match (result, reported) {
-            (result, Ok(Reported::Before(retry))) => {
-                if let Err(error) = &result {
-                    let (scope, key) = (run.key().scope(), run.key().name());
-                    tracing::warn!(scope, key, %error, "the work failed, but its transaction was committed");
-                }
-                Ok(Self::Ran(match retry {
-                    Claim::Replay(recorded) => recorded,
-                    _ => result.unwrap_or_default(),
-                }))
+            (result, Ok(Reported::Before(Claim::Replay(kept)))) => {
+                Ok(Self::Committed(Some(kept), result))
             }
-            (Err(error), _) if matches!(error.downcast_ref(), Some(OnceError::Superseded { token: own }) if *own == token) => {
-                Err(OnceError::Superseded { token })
-            }
-            (Err(error), _) => Err(OnceError::Work(error)),
+            (result, Ok(Reported::Before(_))) => Ok(Self::Committed(None, result)),
+            (Err(error), _) => Ok(Self::Failed(error, token)),
             (Ok(_), Ok(Reported::Now)) if run.uses_transaction() => {
                 Err(OnceError::NotCommitted { token })
             }
-            (Ok(answer), Ok(Reported::Now)) => Ok(Self::Ran(answer)),
+            (Ok(answer), Ok(Reported::Now)) => Ok(Self::Recorded(answer)),
             (Ok(_), Ok(Reported::Superseded(_))) => Err(OnceError::Superseded { token }),
-            (Ok(answer), Err(error)) => Err(OnceError::NotRecorded {
-                answer,
+            (Ok(_), Err(error)) => Err(OnceError::NotRecorded {
+                answer: record.unwrap_or_default(),
                 source: error.into(),
             }),
         }

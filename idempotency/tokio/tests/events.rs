@@ -1,15 +1,18 @@
 //! Each outcome is an event and a count.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Mutex};
 
-use quorate_idempotency_tokio::{Fingerprint, Once, Outcome, Resolution};
+use metrics_util::debugging::{DebugValue, DebuggingRecorder};
+use quorate_idempotency_tokio::{Fingerprint, Once, Outcome, Resolution, Run};
+use tokio::time::sleep;
 use tracing::Level;
 
-use crate::world::{ANY, Database, Transaction, fail, hang, key, listed, succeed};
+use crate::world::{ANY, Database, SECOND, Transaction, fail, hang, key, listed, succeed};
 
 /// The outcomes of [`cause_each_outcome`] with their keys, besides `store_error`.
-const EVENTS: [(&str, &str); 12] = [
+const EVENTS: [(&str, &str); 13] = [
     ("ran", "a"),
     ("replayed", "a"),
     ("mismatch", "a"),
@@ -22,6 +25,7 @@ const EVENTS: [(&str, &str); 12] = [
     ("busy", "c"),
     ("marked", "d"),
     ("duplicate", "d"),
+    ("no_effect", "e"),
 ];
 
 async fn cause_each_outcome() {
@@ -51,6 +55,11 @@ async fn cause_each_outcome() {
             .unwrap();
         database.commit(transaction).await.unwrap();
     }
+    let refused = async |run: Run| {
+        run.had_no_effect();
+        Err("refused".into())
+    };
+    once.run(&key("e"), ANY, refused).await.unwrap_err();
     database.set_down(true);
     once.run(&key("e"), ANY, async |_| unreachable!())
         .await
@@ -94,12 +103,34 @@ async fn each_outcome_is_an_event_with_its_scope_and_key() {
         let fields = format!("outcome={outcome:?} scope=\"jobs\" key={key:?}");
         assert!(line.contains(&fields), "{line}");
     }
+
+    let once = Once::new(Database::default());
+    let long = async |_| {
+        sleep(1_500 * SECOND).await;
+        anyhow::Ok(())
+    };
+    once.call(&key("typed"), &(), long).await.unwrap();
+    let _hung = hang(&once, "bytes").await;
+    sleep(1_500 * SECOND).await;
+    let text = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
+    let warnings = text
+        .lines()
+        .filter(|line| line.contains("WARN") && line.contains("`longest_run`"));
+    let fields: Vec<_> = warnings
+        .map(|line| line.split_once("key=").unwrap().1)
+        .collect();
+    assert_eq!(
+        fields,
+        [
+            r#""typed" age=600s"#,
+            r#""typed" age=1200s"#,
+            r#""bytes" longest_run=600s"#
+        ]
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn each_outcome_is_counted_without_its_key() {
-    use metrics_util::debugging::{DebugValue, DebuggingRecorder};
-
     let recorder = DebuggingRecorder::new();
     let _guard = metrics::set_default_local_recorder(&recorder);
     cause_each_outcome().await;
@@ -123,4 +154,24 @@ async fn each_outcome_is_counted_without_its_key() {
     counted.sort();
     expected.sort();
     assert_eq!(counted, expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_series_exists_before_its_first_event_also_in_a_late_recorder() {
+    let [early, late] = [(); 2].map(|()| DebuggingRecorder::new());
+    let once = metrics::with_local_recorder(&early, || Once::new(Database::default()));
+    fail(&once, "without a recorder").await;
+    let _guard = metrics::set_default_local_recorder(&late);
+    fail(&once, "a").await;
+    for recorder in [&early, &late] {
+        let mut missing = BTreeSet::from(EVENTS.map(|(outcome, _)| outcome));
+        missing.insert("store_error");
+        for (key, _, description, _) in recorder.snapshotter().snapshot().into_vec() {
+            if key.key().name() == "quorate_once_total" {
+                assert!(description.is_some());
+                assert!(missing.remove(key.key().labels().next().unwrap().value()));
+            }
+        }
+        assert!(missing.is_empty(), "{missing:?}");
+    }
 }

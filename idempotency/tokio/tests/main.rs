@@ -1,5 +1,6 @@
 //! `Once` on stores in memory, with paused time.
 
+mod calls;
 mod crashes;
 mod doubts;
 mod events;
@@ -8,4 +9,5 @@ mod million;
 mod must_use;
 mod runs;
 mod transactions;
+mod values;
 mod world;

@@ -31,6 +31,8 @@ async fn each_request_with_a_key_counts_once() {
             counts.insert(key.key().labels().next().unwrap().value().to_owned(), count);
         }
     }
+    assert_eq!(counts["in_doubt"], 0);
+    counts.retain(|_, count| *count > 0);
     let expected = [
         ("mismatch", 1),
         ("ran", 1),

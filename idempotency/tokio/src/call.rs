@@ -1,0 +1,167 @@
+//! Work with the caller's own types for its input, its result and its error.
+
+use std::panic::resume_unwind;
+
+use bytes::Bytes;
+use quorate_cells::SwapIn;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tracing::Instrument as _;
+
+use crate::once::Ended;
+use crate::{BoxError, CallError, Fingerprint, Key, Once, OnceError, Run, canonical};
+
+impl Once {
+    /// Runs `work` unless an earlier call with this key has done so. Returns the result of the one
+    /// run, so `Ok` always means that the work is done.
+    ///
+    /// `input` stands for the arguments of the work: the same key with another input is refused.
+    /// Pass `&()` if the key says everything. See [inputs and results](crate#inputs-and-results).
+    ///
+    /// The work holds its key for as long as it lives, unless [`longest_run`](Self::longest_run) is
+    /// set. If it fails or panics, its key is in doubt, unless it [had no
+    /// effect](Run::had_no_effect). Dropping this future drops the work, which also leaves a doubt.
+    /// So use [`spawn`](Self::spawn) in the handler of a server.
+    ///
+    /// The error can have any type. If the compiler cannot infer it, end the work with
+    /// `anyhow::Ok(..)` or `Ok::<_, MyError>(..)`.
+    ///
+    /// # Errors
+    ///
+    /// See [`CallError`]. Once the transaction of [`Run::record_result_in`] is committed, its
+    /// result counts, even if the work fails afterwards.
+    ///
+    /// # Panics
+    ///
+    /// Passes on a panic of the work.
+    pub async fn call<T: Serialize + DeserializeOwned, E, F: Future<Output = Result<T, E>>>(
+        &self,
+        key: &Key,
+        input: &(impl Serialize + ?Sized),
+        work: impl FnOnce(Run) -> F,
+    ) -> Result<T, CallError<E>> {
+        self.call_with(key, fingerprint(input)?, work).await
+    }
+
+    /// Like [`call`](Self::call), in a task that starts at once and passes `input` to the work.
+    ///
+    /// The task goes on if the returned future is dropped, as when a client hangs up. If the
+    /// program ends before the work, the key is in doubt.
+    ///
+    /// ```
+    /// use http::StatusCode;
+    /// use quorate_idempotency_tokio::{Key, Once};
+    ///
+    /// # async fn charge(cents: u64) -> anyhow::Result<String> { Ok(cents.to_string()) }
+    /// async fn handler(once: Once, key: Key, cents: u64) -> Result<String, StatusCode> {
+    ///     let receipt = once.spawn(key, cents, |_run, cents| charge(cents));
+    ///     receipt.await.map_err(|error| error.status())
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// As `call`, and [`InDoubt`](CallError::InDoubt) if the runtime has shut down.
+    ///
+    /// # Panics
+    ///
+    /// Panics outside of a tokio runtime. The future passes on a panic of the work.
+    pub fn spawn<I, T, E, W, F>(
+        &self,
+        key: Key,
+        input: I,
+        work: W,
+    ) -> impl Future<Output = Result<T, CallError<E>>> + Send + use<I, T, E, W, F>
+    where
+        I: Serialize + Send + 'static,
+        T: Serialize + DeserializeOwned + Send + 'static,
+        E: Send + 'static,
+        W: FnOnce(Run, I) -> F + Send + 'static,
+        F: Future<Output = Result<T, E>> + Send + 'static,
+    {
+        let (once, fingerprint) = (self.clone(), fingerprint(&input));
+        let work = move |run| work(run, input);
+        let call = async move { once.call_with(&key, fingerprint?, work).await };
+        let task = tokio::spawn(call.in_current_span());
+        async {
+            match task.await {
+                Ok(result) => result,
+                Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
+                Err(_) => Err(CallError::InDoubt),
+            }
+        }
+    }
+
+    async fn call_with<T: Serialize + DeserializeOwned, E, F: Future<Output = Result<T, E>>>(
+        &self,
+        key: &Key,
+        fingerprint: Fingerprint,
+        work: impl FnOnce(Run) -> F,
+    ) -> Result<T, CallError<E>> {
+        let mut once = self.clone();
+        once.is_typed = true;
+        match once.attempt(key, fingerprint, work, encode).await? {
+            Ended::Refused(outcome) => decode(outcome.into_answer()?),
+            Ended::Recorded(result) => Ok(result),
+            Ended::Failed(error, _) => Err(CallError::Work(error)),
+            Ended::Committed(record, Ok(result)) => decode::<T, E>(record).or(Ok(result)),
+            Ended::Committed(record, Err(_)) => {
+                let (scope, key) = (key.scope(), key.name());
+                tracing::warn!(scope, key, "the work failed after its commit");
+                decode(record)
+            }
+        }
+    }
+}
+
+impl Run {
+    /// Like [`record_in`](Self::record_in), for the result of [`Once::call`] or [`Once::spawn`].
+    /// Call this last, commit, and then return the result from the work.
+    ///
+    /// # Errors
+    ///
+    /// As `record_in`. Roll the transaction back then.
+    pub async fn record_result_in<C: ?Sized, T: Serialize + DeserializeOwned>(
+        &self,
+        store: &impl SwapIn<C>,
+        connection: &mut C,
+        result: T,
+    ) -> Result<T, OnceError> {
+        let record = encode(self.key(), &result);
+        self.succeed_in(store, connection, record).await?;
+        Ok(result)
+    }
+}
+
+fn fingerprint(input: &(impl Serialize + ?Sized)) -> Result<Fingerprint, OnceError> {
+    match canonical::text(input) {
+        Ok(text) if text == canonical::UNIT => Ok(Fingerprint(0)),
+        Ok(text) => Ok(Fingerprint::of([("input", text.as_bytes())])),
+        Err(error) => Err(OnceError::Input(error.into())),
+    }
+}
+
+/// The record of a result, or `None` if a retry could not read the same value from it.
+fn encode<T: Serialize + DeserializeOwned>(key: &Key, result: &T) -> Option<Bytes> {
+    let checked = || -> Result<Bytes, BoxError> {
+        let json = serde_json::to_vec(result)?;
+        if canonical::text(&serde_json::from_slice::<T>(&json)?)? != canonical::text(result)? {
+            return Err("JSON changes the value, as it does with NaN and `Some(None)`".into());
+        }
+        Ok(json.into())
+    };
+    let (scope, key) = (key.scope(), key.name());
+    let warn = |error| tracing::warn!(scope, key, %error, "cannot keep the result for retries");
+    checked().map_err(warn).ok()
+}
+
+fn decode<T: DeserializeOwned, E>(record: Option<Bytes>) -> Result<T, CallError<E>> {
+    // A type such as `()` has only one value, so it needs no record.
+    if let (0, Ok(only)) = (size_of::<T>(), serde_json::from_str("null")) {
+        return Ok(only);
+    }
+    let not_kept =
+        "it was too large or not fit for JSON, the policy keeps none, or the key was resolved";
+    let json = record.ok_or_else(|| CallError::ResultLost(not_kept.into()))?;
+    serde_json::from_slice(&json).map_err(|error| CallError::ResultLost(error.into()))
+}
