@@ -5,6 +5,7 @@ mod clock;
 pub mod contract;
 #[doc(hidden)]
 pub mod driver;
+mod error;
 mod faulty;
 mod list;
 mod memory;
@@ -14,11 +15,12 @@ mod settle;
 mod store;
 
 pub use clock::CellClock;
+pub use error::{CellError, Source};
 pub use faulty::{Faults, FaultyCells};
 pub use list::{ListCells, Page};
 pub use memory::MemoryCells;
 pub use settle::settle;
 pub use store::{
-    BoxFuture, CellError, CellStore, Entry, MAX_KEY_BYTES, Seen, Source, Swap, SwapIn, Swapped,
-    Version, WriteId, check_key,
+    BoxFuture, CellStore, Entry, MAX_KEY_BYTES, Seen, Swap, SwapIn, Swapped, Version, WriteId,
+    check_key,
 };

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_transport::Backoff;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::{BoxFuture, CellError, CellStore, Swap, Swapped};
+use crate::{CellError, CellStore, Swap, Swapped};
 
 /// The delay between two tries is random. Its upper bound grows from the first value to the second.
 const SHORTEST_CEILING: Duration = Duration::from_millis(10);
@@ -49,7 +49,7 @@ pub async fn settle(
 ) -> Result<Swapped, CellError> {
     // The write's number is random, so it spreads the delays of clients that failed together.
     let seed = swap.write.0 as u64;
-    retry(deadline_after(within), seed, || store.swap(swap)).await
+    retry(deadline_after(within), seed, |_| false, || store.swap(swap)).await
 }
 
 /// The instant after `within`, but at most a year from now.
@@ -58,10 +58,12 @@ pub fn deadline_after(within: Duration) -> Instant {
 }
 
 /// Repeats a call until the store answers it or the deadline has come. `seed` chooses the delays.
-pub(crate) async fn retry<'a, T>(
+/// Ends early after an error that `is_final` accepts.
+pub(crate) async fn retry<T, F: Future<Output = Result<T, CellError>>>(
     deadline: Instant,
     seed: u64,
-    call: impl Fn() -> BoxFuture<'a, Result<T, CellError>>,
+    is_final: impl Fn(&CellError) -> bool,
+    call: impl Fn() -> F,
 ) -> Result<T, CellError> {
     let mut backoff = Backoff::new(SHORTEST_CEILING, LONGEST_CEILING, seed);
     let mut earlier = None;
@@ -75,11 +77,12 @@ pub(crate) async fn retry<'a, T>(
         // Invariant: `NotDone` is returned only if every copy was refused. A copy whose outcome is
         // unknown may still arrive, whatever happens to later copies.
         let error = match earlier.take() {
+            Some(CellError::Unknown(_)) if error.is_permanent() => error.into_unknown(),
             Some(unknown @ CellError::Unknown(_)) => unknown,
             _ => error,
         };
         let delay = backoff.next_delay();
-        if Instant::now() + delay >= deadline {
+        if is_final(&error) || Instant::now() + delay >= deadline {
             return Err(error);
         }
         earlier = Some(error);

@@ -8,13 +8,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::WallTime;
-use thiserror::Error;
+
+use crate::CellError;
 
 /// A future that can be sent to another thread.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
-
-/// The cause of a [`CellError`], from the client library of the store.
-pub type Source = Box<dyn std::error::Error + Send + Sync>;
 
 /// The longest key that every store takes. A key may contain any bytes.
 pub const MAX_KEY_BYTES: usize = 1_024;
@@ -53,6 +51,22 @@ pub trait CellStore: Send + Sync {
     /// After [`CellError::Unknown`] the write may be done, now or later. Send the same `swap` again
     /// to find out, as [`settle`](crate::settle) does.
     fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>>;
+
+    /// Like [`swap`](Self::swap), but waits at most briefly for a transaction that has locked the
+    /// cell. Its client may be frozen, and waiting calls would use up the connections.
+    ///
+    /// The default calls `swap`. Override it in a store with [`SwapIn`], and forward it in a store
+    /// that wraps another.
+    ///
+    /// # Errors
+    ///
+    /// As `swap`, and [`CellError::locked`].
+    fn swap_unless_locked<'a>(
+        &'a self,
+        swap: &'a Swap,
+    ) -> BoxFuture<'a, Result<Swapped, CellError>> {
+        self.swap(swap)
+    }
 }
 
 impl<S: CellStore + ?Sized> CellStore for Arc<S> {
@@ -62,6 +76,13 @@ impl<S: CellStore + ?Sized> CellStore for Arc<S> {
 
     fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
         (**self).swap(swap)
+    }
+
+    fn swap_unless_locked<'a>(
+        &'a self,
+        swap: &'a Swap,
+    ) -> BoxFuture<'a, Result<Swapped, CellError>> {
+        (**self).swap_unless_locked(swap)
     }
 }
 
@@ -207,26 +228,6 @@ pub enum Swapped {
     /// The cell has another version, so nothing was written. Some stores return the current content
     /// with this answer. For the others, load the cell.
     Conflict(Option<Seen>),
-}
-
-/// Why a store did not answer as asked.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum CellError {
-    /// The write was not done, and will not be done later.
-    #[error("the store did nothing: {0}")]
-    NotDone(#[source] Source),
-    /// The write may have been done, or may be done later. Only sending it again tells.
-    #[error("the store may have written the cell: {0}")]
-    Unknown(#[source] Source),
-    /// The store does not take values of this size. Nothing was written.
-    #[error("the value has {size} bytes, and this store takes at most {most}")]
-    #[allow(missing_docs)]
-    TooLarge { size: usize, most: usize },
-    /// Nothing was read or written.
-    #[error("the key has {size} bytes, and a cell's key has at most {MAX_KEY_BYTES}")]
-    #[allow(missing_docs)]
-    KeyTooLong { size: usize },
 }
 
 /// Refuses a key that some stores cannot take. Every store calls this before it reads.

@@ -22,7 +22,7 @@ use quorate_clocks::{Instant, WallTime};
 use tokio::time;
 
 use crate::settle::retry;
-use crate::{CellClock, CellError, CellStore, Entry, Seen, Swap, Swapped, Version};
+use crate::{CellClock, CellError, CellStore, Entry, Seen, Swap, Swapped, Version, rows};
 
 pub use crate::settle::deadline_after;
 pub use own_clock::OwnClock;
@@ -35,6 +35,9 @@ pub trait Machine {
     type State;
     /// Why a change failed.
     type Error: From<CellError>;
+
+    /// Whether transactions of the user write this cell, and can keep it locked.
+    const IN_TRANSACTIONS: bool = false;
 
     /// The key of the cell.
     fn key(&self) -> &Bytes;
@@ -97,7 +100,10 @@ pub struct Changed<T> {
 
 /// A store, and what this process knows about its time. Clones share both.
 #[derive(Clone)]
-pub struct Driver(Arc<Shared>);
+pub struct Driver {
+    shared: Arc<Shared>,
+    fails_fast: bool,
+}
 
 struct Shared {
     store: Arc<dyn CellStore>,
@@ -119,12 +125,28 @@ impl Driver {
         #[cfg(feature = "metrics")]
         let store = Arc::new(timed::Timed(store));
         let times = Mutex::default();
-        Self(Arc::new(Shared { store, own, times }))
+        Self {
+            shared: Arc::new(Shared { store, own, times }),
+            fails_fast: false,
+        }
+    }
+
+    /// A clone whose calls end at once if an error [is permanent](CellError::is_permanent), or if
+    /// the cell to replace [is locked](CellError::is_locked).
+    ///
+    /// Use it until work has begun. Renewals, releases and records retry until their deadline,
+    /// because somebody may mend the store in time.
+    #[must_use]
+    pub fn failing_fast(&self) -> Self {
+        Self {
+            fails_fast: true,
+            ..self.clone()
+        }
     }
 
     /// The clocks of this process.
     pub fn own_clock(&self) -> &OwnClock {
-        &self.0.own
+        &self.shared.own
     }
 
     /// Lets `decide` call the machine, and writes the new state. If another write comes first,
@@ -173,11 +195,10 @@ impl Driver {
                     }
                 }
             };
-            let sent = self.0.own.now();
-            let left = deadline.saturating_duration_since(time::Instant::now());
+            let sent = self.shared.own.now();
             // `settle` repeats the same write after a lost answer. Deciding again at that point
             // could apply the command twice.
-            known = match crate::settle(&*self.0.store, &swap, left).await? {
+            known = match self.settle::<M>(&swap, deadline).await? {
                 Swapped::Done {
                     version,
                     time: done,
@@ -237,16 +258,48 @@ impl Driver {
     ///
     /// Fails if the store has not answered by `deadline`.
     pub async fn load(&self, key: &[u8], deadline: time::Instant) -> Result<Known, CellError> {
-        let sent = self.0.own.now();
-        let seen = retry(deadline, sent.as_nanos(), || self.0.store.load(key)).await?;
+        let sent = self.shared.own.now();
+        let is_final = |error: &CellError| self.fails_fast && error.is_permanent();
+        let load = || self.shared.store.load(key);
+        let seen = retry(deadline, sent.as_nanos(), is_final, load).await?;
         Ok(self.learn(seen, sent))
+    }
+
+    /// Sends a write until its outcome is known, like [`crate::settle`].
+    async fn settle<M: Machine>(
+        &self,
+        swap: &Swap,
+        deadline: time::Instant,
+    ) -> Result<Swapped, CellError> {
+        // Transactions of the user only replace these cells. Other locks end by themselves.
+        let is_stuck = |error: &CellError| error.is_locked() && swap.expected.is_some();
+        let is_final =
+            |error: &CellError| self.fails_fast && (error.is_permanent() || is_stuck(error));
+        let store = &self.shared.store;
+        let send = || async {
+            if !M::IN_TRANSACTIONS {
+                return store.swap(swap).await;
+            }
+            let locked = match store.swap_unless_locked(swap).await {
+                Err(error) if error.is_locked() => error,
+                answer => return answer,
+            };
+            // A load needs no lock. Versions never come back, so another version decides the write.
+            match store.load(&swap.key).await {
+                Ok(seen) if seen.entry.as_ref().map(|it| it.version) != swap.expected => {
+                    Ok(rows::outcome(swap, seen))
+                }
+                _ => Err(locked),
+            }
+        };
+        retry(deadline, swap.write.0 as u64, is_final, send).await
     }
 
     /// Restores the machine, ready for its next command.
     fn open<M: Machine>(&self, machine: &M, known: &Known) -> Result<(M::State, Time), M::Error> {
         let key = machine.key();
         let mut state = machine.restore(known.0.as_ref().map(|entry| &entry.value))?;
-        let (own, wall) = (self.0.own.now(), self.0.own.wall());
+        let (own, wall) = (self.shared.own.now(), self.shared.own.wall());
         // One lock for both calls: another task may observe another version of this cell, whose
         // time does not fit this state.
         let mut times = self.times();
@@ -272,20 +325,23 @@ impl Driver {
     }
 
     fn answered(&self, time: Option<WallTime>, sent: Instant) {
-        let received = self.0.own.now();
+        let received = self.shared.own.now();
         let mut times = self.times();
         times.get_or_insert_default().answered(time, sent, received);
     }
 
     fn observe(&self, key: &[u8], version: Version, machine_time: Instant) {
-        let own = self.0.own.now();
+        let own = self.shared.own.now();
         let mut times = self.times();
         let times = times.get_or_insert_default();
         times.observe(key, version, machine_time, own);
     }
 
     fn times(&self) -> MutexGuard<'_, Option<CellClock>> {
-        self.0.times.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared
+            .times
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 

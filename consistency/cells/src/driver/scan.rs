@@ -40,7 +40,7 @@ impl<'a> Scan<'a> {
     ///
     /// # Errors
     ///
-    /// Fails if the store does not answer for 30 s.
+    /// Fails if the store does not answer for 30 s, or at once if its error is permanent.
     pub async fn current(&mut self) -> Result<Option<(Bytes, Bytes)>, CellError> {
         let (store, prefix) = (self.store, self.prefix);
         loop {
@@ -78,5 +78,5 @@ async fn patiently<'a, T: 'a>(
 ) -> Result<T, CellError> {
     #[cfg(feature = "metrics")]
     let call = move || super::timed::timed(name, call(), |_| "ok");
-    retry(deadline_after(PATIENCE), 0, call).await
+    retry(deadline_after(PATIENCE), 0, CellError::is_permanent, call).await
 }

@@ -18,10 +18,21 @@ impl CellStore for Timed {
     }
 
     fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
-        timed("swap", self.0.swap(swap), |swapped| match swapped {
-            Swapped::Done { .. } => "ok",
-            Swapped::Conflict(_) => "conflict",
-        })
+        timed("swap", self.0.swap(swap), result_of_swap)
+    }
+
+    fn swap_unless_locked<'a>(
+        &'a self,
+        swap: &'a Swap,
+    ) -> BoxFuture<'a, Result<Swapped, CellError>> {
+        timed("swap", self.0.swap_unless_locked(swap), result_of_swap)
+    }
+}
+
+fn result_of_swap(swapped: &Swapped) -> &'static str {
+    match swapped {
+        Swapped::Done { .. } => "ok",
+        Swapped::Conflict(_) => "conflict",
     }
 }
 

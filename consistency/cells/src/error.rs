@@ -1,0 +1,107 @@
+//! Why a call of a store failed, and whether a retry can help.
+
+use std::error::Error;
+use std::{fmt, iter};
+
+use crate::MAX_KEY_BYTES;
+
+/// The cause of a [`CellError`], from the client library of the store.
+pub type Source = Box<dyn Error + Send + Sync>;
+
+/// Why a store did not answer as asked.
+///
+/// The message includes the cause. [`Error::source`] skips the causes that the message shows.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum CellError {
+    /// The write was not done, and will not be done later.
+    ///
+    /// If the error is [permanent](Self::is_permanent) or the cell is [locked](Self::is_locked),
+    /// the error of the client library is the `source` of this field.
+    NotDone(Source),
+    /// The write may have been done, or may be done later. Only sending it again tells.
+    Unknown(Source),
+    /// The store does not take values of this size. Nothing was written.
+    #[allow(missing_docs)]
+    TooLarge { size: usize, most: usize },
+    /// Nothing was read or written.
+    #[allow(missing_docs)]
+    KeyTooLong { size: usize },
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("{0}. {1}")]
+struct Permanent(#[source] Source, &'static str);
+
+#[derive(Debug, thiserror::Error)]
+#[error("{0}. Another transaction has locked the cell; retry when it has ended")]
+struct Locked(#[source] Source);
+
+impl CellError {
+    /// A [`NotDone`](Self::NotDone) that is [permanent](Self::is_permanent). `advice` is a sentence
+    /// that says what to change.
+    pub fn permanent(cause: impl Into<Source>, advice: &'static str) -> Self {
+        Self::NotDone(Permanent(cause.into(), advice).into())
+    }
+
+    /// A [`NotDone`](Self::NotDone) for a write that found its cell [locked](Self::is_locked).
+    pub fn locked(cause: impl Into<Source>) -> Self {
+        Self::NotDone(Locked(cause.into()).into())
+    }
+
+    /// Turns [`NotDone`](Self::NotDone) into [`Unknown`](Self::Unknown), for a write that was sent
+    /// before. A permanent error stays permanent.
+    #[must_use]
+    pub fn into_unknown(self) -> Self {
+        match self {
+            Self::NotDone(cause) => Self::Unknown(cause),
+            other => other,
+        }
+    }
+
+    /// Whether retries fail until somebody changes the program or the store: a table or a right is
+    /// missing, the password is wrong, or the value is too large. Errors that a restart or a
+    /// failover causes are not permanent.
+    ///
+    /// A permanent error is [`Unknown`](Self::Unknown) if an earlier copy may have been done.
+    pub fn is_permanent(&self) -> bool {
+        match self {
+            Self::NotDone(cause) | Self::Unknown(cause) => cause.is::<Permanent>(),
+            Self::TooLarge { .. } | Self::KeyTooLong { .. } => true,
+        }
+    }
+
+    /// Whether the store works, but an open transaction has locked this cell.
+    pub fn is_locked(&self) -> bool {
+        matches!(self, Self::NotDone(cause) if cause.is::<Locked>())
+    }
+}
+
+impl fmt::Display for CellError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotDone(cause) => write!(f, "the store did nothing: {cause}"),
+            Self::Unknown(cause) => write!(f, "the store may have written the cell: {cause}"),
+            Self::TooLarge { size, most } => write!(
+                f,
+                "the value has {size} bytes, and this store takes at most {most}"
+            ),
+            Self::KeyTooLong { size } => write!(
+                f,
+                "the key has {size} bytes, and a cell's key has at most {MAX_KEY_BYTES}"
+            ),
+        }
+    }
+}
+
+impl Error for CellError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        let (Self::NotDone(cause) | Self::Unknown(cause)) = self else {
+            return None;
+        };
+        // Client libraries often print their own sources, too.
+        let shown = cause.to_string();
+        iter::successors(cause.source(), |&deeper| deeper.source())
+            .find(|deeper| !shown.contains(&deeper.to_string()))
+    }
+}
