@@ -9,7 +9,11 @@ use cargo_metadata::{DependencyKind, MetadataCommand, Package};
 const ALLOWED: &[(&str, &[&str])] = &[
     ("quorate-clocks", &[]),
     ("quorate-transport", &["quorate-clocks"]),
-    ("quorate-consistency", &["quorate-clocks"]),
+    ("quorate-session", &["quorate-clocks"]),
+    (
+        "quorate-consistency",
+        &["quorate-clocks", "quorate-session"],
+    ),
     ("quorate-cells", &["quorate-clocks", "quorate-transport"]),
     (
         "quorate-cells-sqlx",
@@ -278,7 +282,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
 ];
 
 /// For each pure crate, the external packages that it may depend on. None of them does I/O for us.
-const PURE: [(&str, &[&str]); 7] = [
+const PURE: [(&str, &[&str]); 8] = [
     // rustix and web-time are behind the feature `system-clock`, and only read the clock.
     (
         "quorate-clocks",
@@ -291,6 +295,7 @@ const PURE: [(&str, &[&str]); 7] = [
         "quorate-consistency",
         &["bytes", "serde", "serde_json", "thiserror"],
     ),
+    ("quorate-session", &["serde", "thiserror"]),
     // parking_lot is behind the feature `shared`, for stores that threads share.
     (
         "quorate-idempotency",

@@ -51,6 +51,9 @@
 //! The folder `examples` has complete programs: `session_token`, `choose_a_level`,
 //! `check_a_store`, `which_isolation` and `watch_a_store`.
 //!
+//! [`Level`], [`session`] and [`choose`] come from the crate `quorate-session`. Depend on that
+//! crate if you need no checker.
+//!
 //! # Limits
 //!
 //! - A check only sees what was recorded. Record a timeout as [`Outcome::Unknown`], never
@@ -81,8 +84,6 @@ extern crate alloc;
 struct Readme;
 
 pub mod audit;
-mod base64url;
-pub mod choose;
 #[cfg(feature = "std")]
 pub mod formats;
 pub mod history;
@@ -90,24 +91,22 @@ pub mod isolation;
 #[cfg(feature = "json")]
 #[doc = include_str!("json/grammar.md")]
 pub mod json;
-mod level;
 pub mod linearizability;
 pub mod model;
 pub mod picture;
-pub mod session;
 #[cfg(feature = "std")]
 mod sync;
 mod verdict;
 
 #[doc(inline)]
 pub use history::{History, Operation, Outcome};
-pub use level::{Level, LevelParseError};
 #[doc(inline)]
 pub use linearizability::{Budget, check};
 #[doc(inline)]
 pub use model::{KeyValue, Model, Register};
 #[doc(inline)]
 pub use picture::Picture;
+pub use quorate_session::{Guarantee, Level, LevelParseError, choose, session};
 pub use verdict::{Inconclusive, Verdict};
 
 #[doc(no_inline)]

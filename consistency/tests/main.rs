@@ -9,6 +9,8 @@ mod common {
 mod fuzz;
 mod isolation;
 mod models;
+mod quorums;
+mod reexports;
 mod spec;
 
 // The fuzz targets import their shared code from a crate of this name.

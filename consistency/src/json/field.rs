@@ -6,11 +6,12 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::Bytes;
+use quorate_session::base64url;
 use serde::de::{Error, MapAccess, Unexpected, Visitor};
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::{Expected, base64url};
+use crate::Expected;
 
 /// A type that has its own form in JSON.
 pub(crate) trait Field: Sized {

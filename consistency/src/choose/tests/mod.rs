@@ -1,4 +1,0 @@
-mod decisions;
-mod ledger;
-mod quorums;
-mod sla;
