@@ -10,6 +10,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("quorate-clocks", &[]),
     ("quorate-transport", &["quorate-clocks"]),
     ("quorate-session", &["quorate-clocks"]),
+    ("quorate-session-sqlx", &["quorate-session"]),
     (
         "quorate-consistency",
         &["quorate-clocks", "quorate-session"],
@@ -76,9 +77,9 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &[
             "quorate-cells",
             "quorate-cells-sqlx",
-            "quorate-consistency",
             "quorate-idempotency-tokio",
             "quorate-leases-tokio",
+            "quorate-session-sqlx",
         ],
     ),
     ("quorate-test-kit", &["quorate-clocks", "quorate-transport"]),

@@ -13,8 +13,6 @@ use sqlx::{PgPool, raw_sql};
 
 use crate::until_true;
 
-const LOG_POSITION: &str = include_str!("../src/bin/read_your_writes/log_position.sql");
-
 struct Server {
     _process: Process,
     address: String,
@@ -67,7 +65,6 @@ async fn users_see_their_changes_or_learn_that_they_are_lost() {
         return;
     };
     let pool = PgPool::connect(&primary.url()).await.unwrap();
-    raw_sql(LOG_POSITION).execute(&pool).await.unwrap();
     let table = "create table person (name text); insert into person values ('nobody')";
     raw_sql(table).execute(&pool).await.unwrap();
     let standby = primary.standby().unwrap();
@@ -91,7 +88,12 @@ async fn users_see_their_changes_or_learn_that_they_are_lost() {
     assert_eq!(name, "nobody");
     assert_eq!(server.read(&old).await.2, "nobody");
     on_standby("select pg_wal_replay_resume()").await;
-    until_true(&standby_pool, "select name = 'Ann' from person").await;
+    // The token can include records that only a later commit sends to the standby.
+    raw_sql("create table later ()")
+        .execute(&pool)
+        .await
+        .unwrap();
+    until_true(&standby_pool, "select to_regclass('later') is not null").await;
 
     // The primary crashes with a change that the standby never received.
     on_standby("alter system set primary_conninfo = ''").await;
@@ -119,4 +121,6 @@ async fn users_see_their_changes_or_learn_that_they_are_lost() {
     let server = Server::start(&standby, &next);
     assert_eq!(server.read(&token).await.2, "Anne");
     assert_eq!(server.read(&lost).await.0, 409);
+    drop(next);
+    assert_eq!(server.read(&token).await.2, "Anne");
 }

@@ -1,0 +1,50 @@
+//! The extractors of axum, and their rejection.
+
+use axum_core::extract::FromRequestParts;
+use axum_core::response::{IntoResponse, Response};
+use http::StatusCode;
+use http::request::Parts;
+
+use crate::{PgSession, Reader, SessionError, Writer};
+
+impl<S: Sync> FromRequestParts<S> for PgSession {
+    type Rejection = SessionError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, SessionError> {
+        session(parts).cloned()
+    }
+}
+
+impl<S: Sync> FromRequestParts<S> for Reader {
+    type Rejection = SessionError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, SessionError> {
+        session(parts)?.reader().await
+    }
+}
+
+impl<S: Sync> FromRequestParts<S> for Writer {
+    type Rejection = SessionError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, SessionError> {
+        session(parts)?.writer().await
+    }
+}
+
+fn session(parts: &Parts) -> Result<&PgSession, SessionError> {
+    parts.extensions.get().ok_or(SessionError::NoLayer)
+}
+
+impl IntoResponse for SessionError {
+    fn into_response(self) -> Response {
+        if let Self::Database(error) = &self {
+            tracing::warn!(%error, "{self}");
+        }
+        let status = match self {
+            Self::Lost | Self::PossiblyLost => StatusCode::CONFLICT,
+            Self::NoPrimary | Self::Database(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::NoLayer => StatusCode::INTERNAL_SERVER_ERROR,
+        };
+        (status, self.to_string()).into_response()
+    }
+}

@@ -1,0 +1,136 @@
+//! What a server tells an ordinary role about its log, and what follows for a session.
+
+use quorate_session::session::Position;
+use sqlx::{AssertSqlSafe, Executor, PgConnection, Row};
+
+use crate::SessionError;
+use crate::epoch::{Epoch, UNRECORDED};
+
+/// sqlx sends this setting when it connects. A pooler opens its own connections, and applies the
+/// settings of its clients with `SET`.
+const IS_DIRECT: &str = "(select source = 'client' from pg_settings where name = 'DateStyle')";
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Status {
+    pub(crate) standby: bool,
+    /// A standby can name its previous timeline for minutes after it has followed a failover.
+    pub(crate) epoch: Epoch,
+    /// How far a standby has replayed the log, or a primary has written it.
+    pub(crate) position: u64,
+    /// When the server started, in microseconds. Tells servers apart.
+    pub(crate) started: u64,
+    /// A primary has at most this much of the log of earlier epochs. Exact after a promotion.
+    inherited: u64,
+    /// Whether the server was a streaming standby at any time since its start.
+    streamed: bool,
+    /// Whether a standby is connected to a source of the log.
+    pub(crate) receiving: bool,
+    /// Whether the connection ends with its server, because no pooler is between them.
+    pub(crate) direct: bool,
+}
+
+impl Status {
+    /// Takes one round trip, and prepares no statement. A known `direct` saves the server work.
+    pub(crate) async fn ask(on: &mut PgConnection, direct: Option<bool>) -> sqlx::Result<Self> {
+        let direct = direct.map_or_else(|| IS_DIRECT.into(), |known| known.to_string());
+        let query = include_str!("status.sql").replace("{direct}", &direct);
+        let row = on.fetch_one(AssertSqlSafe(query)).await?;
+        let number = |name| row.try_get(name).map(i64::cast_unsigned);
+        let standby: bool = row.try_get("standby")?;
+        // When one of its processes crashes, a server recovers without a new start time.
+        let run = (!standby).then_some(number("started")? ^ number("replayed")?);
+        Ok(Self {
+            standby,
+            epoch: Epoch::new(number("database")?, run, number("timeline")?),
+            position: number("position")?,
+            started: number("started")?,
+            inherited: number("inherited")?,
+            streamed: row.try_get("streamed")?,
+            receiving: row.try_get("receiving")?,
+            direct: row.try_get("direct")?,
+        })
+    }
+
+    /// Whether this server is the primary of `epoch`, or a standby that names its timeline.
+    pub(crate) fn is_in(&self, epoch: Epoch) -> bool {
+        self.epoch == epoch || self.epoch == epoch.without_run()
+    }
+
+    pub(crate) fn end(&self) -> Position {
+        self.epoch.at(self.position)
+    }
+
+    /// Returns the index at which this primary has `seen`. `followed` says that the server is known
+    /// to have been a standby in the epoch of `seen`.
+    pub(crate) fn place(&self, seen: Position, followed: bool) -> Result<u64, SessionError> {
+        if seen == self.epoch.at(UNRECORDED) {
+            return Ok(self.position);
+        }
+        let epoch = Epoch(seen.epoch);
+        if seen.index == UNRECORDED || ![0, self.epoch.database()].contains(&epoch.database()) {
+            return Err(SessionError::PossiblyLost);
+        }
+        let (end, is_ancestor) = match self.epoch.timeline().checked_sub(epoch.timeline()) {
+            Some(0) if epoch == self.epoch || epoch == epoch.without_run() => (self.position, true),
+            // A restart, unless two standbys were promoted and chose the same number.
+            Some(0) => (self.inherited, !self.streamed),
+            // Timeline 2 comes from timeline 1, but timeline 3 can come from either of them.
+            Some(1) if followed || epoch.timeline() == 1 => (self.inherited, self.streamed),
+            _ => (self.inherited, false),
+        };
+        if seen.index > end {
+            return Err(SessionError::Lost);
+        }
+        is_ancestor
+            .then_some(seen.index)
+            .ok_or(SessionError::PossiblyLost)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_format_of_an_epoch_stays() {
+        assert_eq!(Epoch::new(16_777_214, Some(4), 7).0, 0x0000_0200_0005_0007);
+        assert_eq!(Epoch::new(1, None, 7).0, 0x0000_0200_0000_0007);
+    }
+
+    #[test]
+    fn a_primary_accepts_only_positions_of_its_own_history() {
+        let now = Epoch::new(1, Some(9), 3);
+        let earlier = |timeline| Epoch::new(1, Some(8), timeline);
+        let (lost, possibly) = ("Err(Lost)", "Err(PossiblyLost)");
+        for (seen, streamed, followed, expected) in [
+            (now.at(200), true, false, "Ok(200)"),
+            (now.at(201), true, false, lost),
+            (now.at(UNRECORDED), true, false, "Ok(200)"),
+            (Epoch(3).at(150), true, false, "Ok(150)"),
+            (earlier(3).at(100), false, false, "Ok(100)"),
+            (earlier(3).at(101), false, false, lost),
+            (earlier(3).at(100), true, false, possibly),
+            (earlier(3).at(UNRECORDED), false, false, possibly),
+            (earlier(2).at(100), true, true, "Ok(100)"),
+            (earlier(2).at(101), true, true, lost),
+            (earlier(2).at(100), true, false, possibly),
+            (earlier(2).at(100), false, true, possibly),
+            (earlier(1).at(100), true, true, possibly),
+            (earlier(4).at(100), true, false, possibly),
+            (Epoch::new(2, Some(9), 3).at(1), false, false, possibly),
+        ] {
+            let primary = Status {
+                standby: false,
+                epoch: now,
+                position: 200,
+                started: 0,
+                inherited: 100,
+                streamed,
+                receiving: false,
+                direct: true,
+            };
+            let found = format!("{:?}", primary.place(seen, followed));
+            assert_eq!(found, expected, "{seen}, {streamed}, {followed}");
+        }
+    }
+}
