@@ -69,6 +69,9 @@ impl Attempt {
     /// than the [limit](crate::IdempotencyLayer::body_limit), only its status and its headers are
     /// recorded. Methods of gRPC use [`record_grpc_in`](Self::record_grpc_in).
     ///
+    /// A process that freezes before its commit keeps this key locked. Retries get 409 until the
+    /// database ends the transaction: see `PgCells::with_stall_timeout`. SQLite blocks all keys.
+    ///
     /// ```
     /// # #[cfg(feature = "axum")] mod example {
     /// use axum::response::{IntoResponse, Response};
@@ -194,13 +197,13 @@ pub enum RecordError {
     /// Another attempt took over because the lease of this one was not renewed, or this one has
     /// recorded an answer before.
     #[error(
-        "{token} was replaced or has recorded an answer before, unless this is not the layer's store. Roll back the transaction"
+        "{token} was replaced or has recorded an answer before, unless this is not the layer's store. Roll back the transaction. If the handler ran for longer than `longest_run`, raise that limit"
     )]
     #[allow(missing_docs)]
     Superseded { token: AttemptToken },
     /// The body of the answer failed.
     #[error("cannot read the body of the answer: {0}")]
-    Body(#[source] BoxError),
+    Body(BoxError),
     /// The store failed.
     #[error(transparent)]
     Store(#[from] CellError),

@@ -18,6 +18,7 @@ use crate::body::Room;
 use crate::service::Idempotent;
 
 type ScopeOf = dyn Fn(&Parts) -> Option<String> + Send + Sync;
+pub(crate) type IdOf = dyn Fn(&Parts, &Bytes) -> Option<String> + Send + Sync;
 type FingerprintOf = dyn Fn(&Parts, &Bytes) -> Fingerprint + Send + Sync;
 
 /// Runs each request with an `Idempotency-Key` once, and gives every retry the same answer.
@@ -50,6 +51,7 @@ type FingerprintOf = dyn Fn(&Parts, &Bytes) -> Fingerprint + Send + Sync;
 pub struct IdempotencyLayer {
     pub(crate) once: Once,
     pub(crate) scope_of: Arc<ScopeOf>,
+    pub(crate) id_of: Option<Arc<IdOf>>,
     pub(crate) fingerprint_of: Option<Arc<FingerprintOf>>,
     pub(crate) methods: Arc<[Method]>,
     pub(crate) own_headers: Arc<[HeaderName]>,
@@ -76,6 +78,7 @@ impl IdempotencyLayer {
         Self {
             once: Once::new(store),
             scope_of: Arc::new(scope),
+            id_of: None,
             fingerprint_of: None,
             methods: [Method::POST, Method::PATCH].into(),
             own_headers: Arc::default(),
@@ -95,6 +98,37 @@ impl IdempotencyLayer {
     #[must_use]
     pub fn required(mut self) -> Self {
         self.is_required = true;
+        self
+    }
+
+    /// Takes the key from anywhere in a request, such as the id of a webhook's event. The header
+    /// `Idempotency-Key` is then ignored.
+    ///
+    /// `None` or an empty text means that the request has no key. Any other text is a key: it is
+    /// hashed if it is longer than 255 bytes, is not printable ASCII, or starts with `#`. The layer
+    /// reads the body first, so its [limit](Self::body_limit) also applies without a key.
+    ///
+    /// Check the sender's signature outside of this layer, or a forged request can take the key of
+    /// a real one. If a redelivery has other bytes, also set [`fingerprint`](Self::fingerprint).
+    ///
+    /// ```
+    /// use quorate_cells::MemoryCells;
+    /// use quorate_idempotency_http::IdempotencyLayer;
+    ///
+    /// let layer = IdempotencyLayer::new(MemoryCells::new(), |_| Some("the bank".to_owned()))
+    ///     .key_from(|_, body| {
+    ///         let event: serde_json::Value = serde_json::from_slice(body).ok()?;
+    ///         Some(event["id"].as_str()?.to_owned())
+    ///     })
+    ///     .required();
+    /// # let _ = layer;
+    /// ```
+    #[must_use]
+    pub fn key_from(
+        mut self,
+        of: impl Fn(&Parts, &Bytes) -> Option<String> + Send + Sync + 'static,
+    ) -> Self {
+        self.id_of = Some(Arc::new(of));
         self
     }
 
@@ -169,7 +203,7 @@ impl IdempotencyLayer {
     ///
     /// A handler that runs longer counts as hung. It goes on, but within one more
     /// [lease](Policy::lease) its request is in doubt, and on a [`repeatable`](Self::repeatable)
-    /// route a retry replaces it.
+    /// route a retry replaces it. A warning is logged at the limit.
     #[must_use]
     pub fn longest_run(mut self, longest: Duration) -> Self {
         self.once = self.once.longest_run(longest);
@@ -192,7 +226,8 @@ impl IdempotencyLayer {
     ///
     /// Default: success and final refusals for 24 hours, and a lease of 30 seconds. For answers
     /// that contain secrets, set [`Policy::success`] to
-    /// [`Remember::Applied`](crate::Remember::Applied).
+    /// [`Remember::Applied`](crate::Remember::Applied). If [`Policy::abandoned`] has its default,
+    /// a doubt lasts at least as long as a successful answer.
     ///
     /// # Errors
     ///

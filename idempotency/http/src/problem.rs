@@ -89,6 +89,9 @@ pub enum Problem {
         "the server cannot use an Idempotency-Key with gRPC-Web. Its IdempotencyLayer must be inside of the layer that translates gRPC-Web"
     )]
     GrpcWeb,
+    /// 400: the route needs a key, and [`key_from`](crate::IdempotencyLayer::key_from) found none.
+    #[error("the request lacks the id by which this route recognizes a retry; send it with its id")]
+    NoId,
 }
 
 /// Clients may compare the `type` of a problem, so this identifier must never change.
@@ -101,6 +104,7 @@ impl Problem {
     const fn parts(&self) -> (&'static str, u16, u16, &'static str) {
         match self {
             Self::Missing => ("Missing", 400, 3, "Idempotency-Key is missing"),
+            Self::NoId => ("NoId", 400, 3, "The request has no id"),
             Self::Invalid(_) => ("Invalid", 400, 3, "Idempotency-Key is invalid"),
             Self::Broken => ("Broken", 400, 3, "The request is incomplete"),
             Self::TooLarge { .. } => ("TooLarge", 413, 8, "The request is too large"),
@@ -190,6 +194,7 @@ mod tests {
         let invalid = Invalid(quorate_idempotency::Key::new("", "").unwrap_err());
         let refusals = [
             Missing,
+            NoId,
             invalid,
             TooLarge { most: 1 },
             Mismatch,

@@ -20,6 +20,7 @@ use tracing::{Instrument as _, Span};
 use crate::admission::Identity;
 use crate::attempt::Attempt;
 use crate::body::{Body, Buffer, End, boxed};
+use crate::layer::IdOf;
 use crate::run::{Handler, run};
 use crate::task::Task;
 use crate::{BoxError, IdempotencyLayer, Problem, grpc};
@@ -40,6 +41,12 @@ const TASK_BYTES: usize = 4 << 10;
 pub struct Idempotent<S> {
     handler: S,
     layer: Arc<IdempotencyLayer>,
+}
+
+enum KeySource {
+    Header(Key),
+    /// The function of [`IdempotencyLayer::key_from`], which needs the body.
+    Chosen(Arc<IdOf>),
 }
 
 impl<S> Idempotent<S> {
@@ -140,8 +147,8 @@ where
 async fn serve<E: Send + 'static>(
     layer: Arc<IdempotencyLayer>,
     handler: Handler<E>,
-    key: Key,
-    parts: Parts,
+    key: KeySource,
+    mut parts: Parts,
     body: Body,
 ) -> Result<Response<Body>, E> {
     let is_grpc = grpc::is_grpc(&parts.headers);
@@ -151,6 +158,14 @@ async fn serve<E: Send + 'static>(
     // The key is claimed when the body is complete, or a slow client would use up the lease.
     let body = match layer.read(body, is_grpc).await {
         Ok(body) => body,
+        Err(problem) => return Ok(problem.answer(is_grpc)),
+    };
+    let key = match layer.key_in(key, &parts, &body.data) {
+        Ok(key) => key,
+        Err(Problem::NoId) if !layer.is_required => {
+            parts.extensions.insert(Problem::NoId);
+            return handler(Request::from_parts(parts, body.followed_by(None))).await;
+        }
         Err(problem) => return Ok(problem.answer(is_grpc)),
     };
     let identity = Identity {
@@ -175,8 +190,8 @@ async fn serve<E: Send + 'static>(
 }
 
 impl IdempotencyLayer {
-    /// The key of a request, or `None` if the request bypasses the layer.
-    fn key_of(&self, request: &Parts) -> Result<Option<Key>, Problem> {
+    /// The source of a request's key, or `None` if the request bypasses the layer.
+    fn key_of(&self, request: &Parts) -> Result<Option<KeySource>, Problem> {
         let (is_grpc, path) = (grpc::is_grpc(&request.headers), request.uri.path());
         if !self.methods.contains(&request.method) || (is_grpc && grpc::is_standard_service(path)) {
             return Ok(None);
@@ -184,7 +199,11 @@ impl IdempotencyLayer {
         let mut listed = self.bidirectional.iter().flat_map(|paths| paths.iter());
         let is_bidirectional = is_grpc && listed.any(|listed| listed == path);
         let values = request.headers.get_all(IDEMPOTENCY_KEY);
-        if values.iter().next().is_none() {
+        let may_have_key = match self.id_of {
+            Some(_) => !is_bidirectional,
+            None => values.iter().next().is_some(),
+        };
+        if !may_have_key {
             return if self.is_required && !is_bidirectional {
                 Err(Problem::Missing)
             } else {
@@ -199,13 +218,30 @@ impl IdempotencyLayer {
             tracing::error!("{}", Problem::GrpcWeb);
             return Err(Problem::GrpcWeb);
         }
+        if let Some(id_of) = &self.id_of {
+            return Ok(Some(KeySource::Chosen(id_of.clone())));
+        }
+        let values = values.iter().map(HeaderValue::as_bytes);
+        let key = Key::parse_headers(&self.scope(request)?, values).map_err(Problem::Invalid)?;
+        Ok(key.map(KeySource::Header))
+    }
+
+    fn key_in(&self, source: KeySource, request: &Parts, body: &Bytes) -> Result<Key, Problem> {
+        let id = match source {
+            KeySource::Header(key) => return Ok(key),
+            KeySource::Chosen(id_of) => id_of(request, body).filter(|id| !id.is_empty()),
+        };
+        let name = part_of_key(id.ok_or(Problem::NoId)?);
+        Key::new(&self.scope(request)?, &name).map_err(Problem::Invalid)
+    }
+
+    fn scope(&self, request: &Parts) -> Result<String, Problem> {
         let user = (self.scope_of)(request).filter(|user| !user.is_empty());
         let Some(user) = user else {
             tracing::error!("{}", Problem::NoUser);
             return Err(Problem::NoUser);
         };
-        let values = values.iter().map(HeaderValue::as_bytes);
-        Key::parse_headers(&scope_named(user), values).map_err(Problem::Invalid)
+        Ok(part_of_key(user))
     }
 
     async fn read(&self, mut body: Body, is_grpc: bool) -> Result<Buffer, Problem> {
@@ -255,14 +291,14 @@ impl IdempotencyLayer {
     }
 }
 
-/// The scope for a user. The scope of a key is short and printable ASCII, so other names are
-/// hashed.
-fn scope_named(user: String) -> String {
-    let is_plain = !user.starts_with('#') && Key::new(&user, "any").is_ok();
+/// The scope for a user, or the name for an id. Both are short and printable ASCII, so other texts
+/// are hashed.
+fn part_of_key(text: String) -> String {
+    let is_plain = !text.starts_with('#') && Key::new(&text, "any").is_ok();
     if is_plain {
-        user
+        text
     } else {
-        format!("#{}", Fingerprint::of([("user", user.as_bytes())]))
+        format!("#{}", Fingerprint::of([("user", text.as_bytes())]))
     }
 }
 
@@ -272,10 +308,10 @@ mod tests {
 
     #[test]
     fn every_user_has_a_scope_of_his_own() {
-        assert_eq!(scope_named("tenant-7".to_owned()), "tenant-7");
-        let hashed = scope_named("José".to_owned());
+        assert_eq!(part_of_key("tenant-7".to_owned()), "tenant-7");
+        let hashed = part_of_key("José".to_owned());
         let users = ["José", "Jose", &"x".repeat(300), &"x".repeat(301), &hashed];
-        let scopes = users.map(|user| scope_named(user.to_owned()));
+        let scopes = users.map(|user| part_of_key(user.to_owned()));
         for (at, scope) in scopes.iter().enumerate() {
             assert!(Key::new(scope, "any").is_ok());
             assert!(!scopes[..at].contains(scope), "{scope}");

@@ -132,6 +132,9 @@ impl Run {
     /// of [`Once::new`], and `connection` the one with the open transaction. If the store refuses
     /// the size of the answer, retries get [`Outcome::Replayed(None)`](crate::Outcome::Replayed).
     ///
+    /// A process that freezes before its commit keeps this key locked. Retries are busy until the
+    /// database ends the transaction: see `PgCells::with_stall_timeout`. SQLite blocks all keys.
+    ///
     /// # Errors
     ///
     /// [`Superseded`](OnceError::Superseded), [`NoClaim`](OnceError::NoClaim) or

@@ -183,8 +183,9 @@ impl Once {
     ///
     /// # Errors
     ///
-    /// - The work was not called: [`Store`](OnceError::Store) after retries for one lease,
-    ///   [`Unreadable`](OnceError::Unreadable), [`Claim`](OnceError::Claim).
+    /// - The work was not called: [`Store`](OnceError::Store) after retries for one lease, or at
+    ///   once if no retry can help, [`Unreadable`](OnceError::Unreadable),
+    ///   [`Claim`](OnceError::Claim).
     /// - The work was called: [`Work`](OnceError::Work), [`NotCommitted`](OnceError::NotCommitted),
     ///   [`NotRecorded`](OnceError::NotRecorded), [`Superseded`](OnceError::Superseded).
     ///
@@ -272,7 +273,8 @@ impl Once {
     /// Call this first, do the work in the same transaction, and commit. The mark and the work
     /// become durable together, so nothing is ever in doubt. Of two open transactions that mark one
     /// key, at most one commits. The SQL stores let the second one wait for the first. It then gets
-    /// [`Mark::Duplicate`], or an error of the database at a strict isolation level.
+    /// [`Mark::Duplicate`], or an error of the database at a strict isolation level. PostgreSQL
+    /// and MariaDB wait for at most 2 seconds, and then fail with an error that `is_locked`.
     ///
     /// A mark is kept at least as long as [`Policy::success`] says, by default 24 hours from the
     /// first call. A duplicate that comes later may count as new. Marks are separate from the keys

@@ -4,6 +4,7 @@
 mod nightly_job;
 mod once;
 mod read_your_writes;
+mod webhook;
 
 use quorate_test_kit::eventually;
 use sqlx::{PgPool, query_scalar};

@@ -13,5 +13,6 @@ mod server;
 mod store;
 mod transactions;
 mod waiting;
+mod webhooks;
 mod work;
 mod world;
