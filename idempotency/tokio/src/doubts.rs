@@ -130,7 +130,8 @@ impl Once {
             Err(OnceError::NotInDoubt { token })
         };
         let deadline = deadline_after(keys.policy.lease);
-        keys.driver.change(&cell, None, deadline, resolve).await?;
+        let driver = keys.driver.failing_fast();
+        driver.change(&cell, None, deadline, resolve).await?;
         note!(
             info,
             "resolved",
@@ -208,7 +209,8 @@ impl Keys {
     /// Judges a key as a retry would.
     async fn examine(&self, cell: &KeyCell) -> Result<Finding, OnceError> {
         let deadline = deadline_after(self.policy.lease);
-        let (machine, time) = self.driver.look(cell, deadline).await?;
+        let driver = self.driver.failing_fast();
+        let (machine, time) = driver.look(cell, deadline).await?;
         let certain = machine.in_doubt(time.now).pop();
         let has_expired = certain.is_some();
         // The time of a cell can be far behind the wall clock. Retries find the key until the
@@ -227,7 +229,7 @@ impl Keys {
             return Ok(Finding::Clear);
         }
         let heartbeat = Heartbeat::of(&cell.name, token);
-        let (beat, time) = self.driver.look(&heartbeat, deadline).await?;
+        let (beat, time) = driver.look(&heartbeat, deadline).await?;
         Ok(if has_expired && beat.until <= time.now {
             Finding::InDoubt(key, token)
         } else if beat.until <= likely(time) {

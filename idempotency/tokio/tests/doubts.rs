@@ -138,3 +138,34 @@ async fn a_key_whose_cell_is_behind_the_wall_clock_stays_listed() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn resolving_fails_at_once_without_the_right_to_read_or_to_write() {
+    use quorate_cells::{BoxFuture, CellError, CellStore, Seen, Swap, Swapped};
+
+    struct ReadOnly(Option<Database>);
+    fn denied<T>() -> BoxFuture<'static, Result<T, CellError>> {
+        Box::pin(async { Err(CellError::permanent("denied", "Grant the right")) })
+    }
+    impl CellStore for ReadOnly {
+        fn load<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<Seen, CellError>> {
+            match &self.0 {
+                Some(database) => database.load(key),
+                None => denied(),
+            }
+        }
+
+        fn swap<'a>(&'a self, _: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
+            denied()
+        }
+    }
+    let (database, key) = (Database::default(), key("a"));
+    let once = Once::new(database.clone());
+    fail(&once, "a").await;
+    let token = listed(&once, &database).await[0].1;
+    for readable in [None, Some(database)] {
+        let once = Once::new(ReadOnly(readable));
+        let resolved = tokio::time::timeout(LEASE / 2, once.resolve(&key, token, Resolution::Done));
+        assert!(matches!(resolved.await, Ok(Err(OnceError::Store(_)))));
+    }
+}
