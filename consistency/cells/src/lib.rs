@@ -8,6 +8,8 @@ pub mod driver;
 mod error;
 mod faulty;
 mod list;
+#[doc(hidden)]
+pub mod locks;
 mod memory;
 #[doc(hidden)]
 pub mod rows;

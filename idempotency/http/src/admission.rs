@@ -43,14 +43,16 @@ impl IdempotencyLayer {
             let claim = match timeout(PATIENCE, &mut claiming).await {
                 Ok(Ok(Ok(run))) => return Admission::Run(Attempt::new(self, run)),
                 Ok(Ok(Err(claim))) => claim,
-                // A lease shorter than `PATIENCE` ends the claim first, with a store error.
-                Ok(Err(OnceError::Store(_))) | Err(_) if self.fails_open => {
+                Err(_) if self.fails_open => {
                     shell::count_store_error();
                     return Admission::Unprotected;
                 }
                 Ok(Err(error)) => {
                     shell::count_store_error();
                     tracing::error!(%error, "the state of an idempotency key cannot be used");
+                    if self.fails_open && matches!(error, OnceError::Store(_)) {
+                        return Admission::Unprotected;
+                    }
                     return Admission::Answer(Problem::StoreDown.answer(identity.is_grpc));
                 }
                 Err(_) => {

@@ -100,25 +100,30 @@ impl Keys {
         writes: impl Fn(&Claim) -> bool,
     ) -> Result<Claimed, OnceError> {
         let (started, deadline) = (time::Instant::now(), deadline_after(within));
-        let cell = self.cell(request.key());
+        let (cell, driver) = (self.cell(request.key()), self.driver.failing_fast());
+        let in_progress = |token, time: Time| Claim::InProgress {
+            token,
+            until: time.now.saturating_add(self.policy.lease),
+            retry_after: self.policy.lease,
+        };
         // The attempt whose heartbeat was found to have ended. Only this one may be taken over.
         let mut without_heartbeat = None;
         loop {
+            // The answer if a transaction has locked the cell. Its attempt may still commit.
+            // The token is 0 if the cell names no running attempt.
+            let mut if_locked = None;
             let decide = |machine: &mut KeyStore, time: Time| {
                 // Read before `claim`, which replaces the attempt in `machine`.
-                let unreported =
-                    unreported(machine, request).filter(|token| Some(*token) != without_heartbeat);
+                let running = unreported(machine, request);
+                if_locked = (!machine.is_empty())
+                    .then(|| in_progress(running.unwrap_or(AttemptToken(0)), time));
+                let unreported = running.filter(|token| Some(*token) != without_heartbeat);
                 let claim = machine.claim(time.now, request)?;
                 let overdue = unreported.filter(|_| matches!(claim, Claim::TakeOver(_)));
                 if let Some(token) = overdue
                     && self.local_attempts.has(&cell.name)
                 {
-                    let in_progress = Claim::InProgress {
-                        token,
-                        until: time.now.saturating_add(self.policy.lease),
-                        retry_after: self.policy.lease,
-                    };
-                    return Ok(Decision::Keep((in_progress, None)));
+                    return Ok(Decision::Keep((in_progress(token, time), None)));
                 }
                 // This closure cannot wait for the heartbeat's cell. So a takeover is discarded for
                 // now, and `overdue` asks the code below to load that cell.
@@ -128,11 +133,20 @@ impl Keys {
                     Decision::Keep((claim, overdue))
                 })
             };
-            let changed = self.driver.change(&cell, known, deadline, decide).await?;
+            let changed = match driver.change(&cell, known, deadline, decide).await {
+                Err(OnceError::Store(error)) if error.is_locked() => {
+                    return Ok(Claimed {
+                        claim: if_locked.ok_or(error)?,
+                        known: Known::default(),
+                        since: started,
+                    });
+                }
+                changed => changed?,
+            };
             let (mut claim, overdue) = changed.answer;
             if let Some(token) = overdue {
                 let heartbeat = Heartbeat::of(&cell.name, token);
-                let Some(in_progress) = heartbeat.in_progress(&self.driver, deadline).await? else {
+                let Some(in_progress) = heartbeat.in_progress(&driver, deadline).await? else {
                     // Decide again. If the attempt has completed meanwhile, the write of the
                     // takeover conflicts, and the driver decides with the new state.
                     (known, without_heartbeat) = (Some(changed.known), overdue);
@@ -195,6 +209,8 @@ fn unreported(machine: &KeyStore, request: Request<'_>) -> Option<AttemptToken> 
 impl Machine for KeyCell {
     type State = KeyStore;
     type Error = OnceError;
+
+    const IN_TRANSACTIONS: bool = true;
 
     fn key(&self) -> &Bytes {
         &self.name

@@ -112,7 +112,7 @@ impl EtcdCells {
         if let Some(keep) = swap.keep {
             let lasting = self.leases.lasting(keep, &self.client).await;
             // The write itself was not sent, so a failed grant leaves its cell unchanged.
-            lease = lasting.map_err(|error| CellError::NotDone(error.into()))?;
+            lease = lasting.map_err(not_done)?;
         }
         let options = PutOptions::new().with_lease(lease);
         let expected = swap.expected.map_or(ABSENT, |Version(revision)| {
@@ -201,8 +201,8 @@ fn version(revision: i64) -> Version {
 /// The value of a key is the write id in 16 bytes, and then the value of the cell.
 fn entry(found: &KeyValue) -> Result<Entry, CellError> {
     let Some((_, value)) = found.value().split_at_checked(16) else {
-        let message = "the key contains something else than a cell; choose another prefix";
-        return Err(CellError::NotDone(message.into()));
+        let message = "the key contains something else than a cell";
+        return Err(CellError::permanent(message, "Choose another prefix"));
     };
     Ok(Entry {
         version: version(found.mod_revision()),
@@ -228,8 +228,21 @@ fn classify(error: Error) -> CellError {
         _ => false,
     };
     if refused {
-        CellError::NotDone(error.into())
+        not_done(error)
     } else {
         CellError::Unknown(error.into())
+    }
+}
+
+/// An expired token is not permanent, because [`Login`] renews it.
+fn not_done(error: Error) -> CellError {
+    let says =
+        |text| matches!(&error, Error::GRpcStatus(status) if status.message().contains(text));
+    if says("permission denied") {
+        CellError::permanent(error, "Grant `readwrite` on the prefix of the cells")
+    } else if says("authentication failed") || says("user name is empty") {
+        CellError::permanent(error, "Check the user and the password")
+    } else {
+        CellError::NotDone(error.into())
     }
 }

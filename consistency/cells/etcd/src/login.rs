@@ -32,7 +32,7 @@ impl Login {
         let running = self.running.lock().await;
         if self.count.load(SeqCst) == count {
             let refreshed = client.refresh_token().await;
-            refreshed.map_err(|error| CellError::NotDone(error.into()))?;
+            refreshed.map_err(crate::not_done)?;
             self.count.fetch_add(1, SeqCst);
         }
         drop(running);

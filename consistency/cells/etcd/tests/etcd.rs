@@ -235,12 +235,20 @@ async fn logs_in_again(tokens: &str) -> Result<(), etcd_client::Error> {
         admin.user_add(user, "secret", None).await?;
         admin.user_grant_role(user, "root").await?;
     }
+    admin.user_add("stranger", "secret", None).await?;
     admin.auth_enable().await?;
     let log_in = async |user| {
         let options = ConnectOptions::new().with_user(user, "secret");
         Client::connect([server.url()], Some(options)).await
     };
     let cells = EtcdCells::new(log_in("app").await?, "cells/");
+
+    for client in [log_in("stranger").await?, admin] {
+        let cells = EtcdCells::new(client, "cells/");
+        let swap = Swap::new("key", None, "value").keep_for(DAY);
+        assert!(cells.load(b"key").await.unwrap_err().is_permanent());
+        assert!(cells.swap(&swap).await.unwrap_err().is_permanent());
+    }
 
     // Setting a password ends the user's tokens, as their expiry does.
     let set_password = async |password| {
@@ -258,6 +266,7 @@ async fn logs_in_again(tokens: &str) -> Result<(), etcd_client::Error> {
 
     set_password("other").await?;
     let refused = cells.swap(&Swap::new("key", None, "value")).await;
+    assert!(refused.as_ref().is_err_and(CellError::is_permanent));
     let Err(CellError::NotDone(reason)) = refused else {
         panic!("expected a refusal, got {refused:?}");
     };

@@ -6,8 +6,8 @@ use std::fmt;
 
 use bytes::Bytes;
 use k8s_openapi::api::coordination::v1::Lease;
-use kube::api::{ListParams, Patch, PatchParams, PostParams};
-use kube::core::Status;
+use kube::api::{GetParams, ListParams, Patch, PatchParams, PostParams};
+use kube::core::{Request, Status};
 use kube::{Api, Client, Error};
 use quorate_cells::{
     BoxFuture, CellError, CellStore, ListCells, Page, Seen, Source, Swap, Swapped, Version,
@@ -37,6 +37,29 @@ impl KubeCells {
     pub fn new(client: Client, namespace: &str) -> Self {
         let api = Api::namespaced(client, namespace);
         Self { api }
+    }
+
+    /// Runs `call`, and finds out whether its error is permanent.
+    ///
+    /// A server that starts refuses calls until it has read the roles. So a refusal only counts if
+    /// the server is ready, and then refuses again.
+    async fn classified<T, F>(&self, call: impl Fn() -> F) -> Result<T, CellError>
+    where
+        F: Future<Output = Result<T, Source>>,
+    {
+        match call().await {
+            Err(error) if advice(&error).is_some() && self.check_ready().await.is_ok() => {}
+            answer => return answer.map_err(CellError::NotDone),
+        }
+        call().await.map_err(|error| match advice(&error) {
+            Some(advice) => CellError::permanent(error, advice),
+            None => CellError::NotDone(error),
+        })
+    }
+
+    async fn check_ready(&self) -> Result<String, Source> {
+        let request = Request::new("").get("readyz", &GetParams::default())?;
+        Ok(self.api.clone().into_client().request_text(request).await?)
     }
 
     /// A `GET` without a `resourceVersion` is linearizable.
@@ -108,7 +131,7 @@ impl CellStore for KubeCells {
     fn load<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<Seen, CellError>> {
         Box::pin(async move {
             check_key(key)?;
-            self.get(key).await.map(seen).map_err(CellError::NotDone)
+            self.classified(|| self.get(key)).await.map(seen)
         })
     }
 
@@ -117,7 +140,8 @@ impl CellStore for KubeCells {
             swap.check(Self::MAX_VALUE_BYTES)?;
             // kube repeats a request after 429, 503 and 504. So even a refusal can follow a copy
             // that was done.
-            self.write(swap).await.map_err(CellError::Unknown)
+            let answer = self.classified(|| self.write(swap)).await;
+            answer.map_err(CellError::into_unknown)
         })
     }
 }
@@ -128,7 +152,7 @@ impl ListCells for KubeCells {
         prefix: &'a [u8],
         cursor: Option<&'a [u8]>,
     ) -> BoxFuture<'a, Result<Page, CellError>> {
-        Box::pin(async move { self.page(prefix, cursor).await.map_err(CellError::NotDone) })
+        Box::pin(self.classified(move || self.page(prefix, cursor)))
     }
 }
 
@@ -137,6 +161,18 @@ impl fmt::Debug for KubeCells {
         f.debug_struct("KubeCells")
             .field("url", &self.api.resource_url())
             .finish()
+    }
+}
+
+/// What to change if no retry can help. 401 may pass, because the client renews its token.
+fn advice(error: &Source) -> Option<&'static str> {
+    let Error::Api(status) = error.downcast_ref()? else {
+        return None;
+    };
+    match status.code {
+        403 => Some("The Role needs `get`, `create`, `patch` and `list` on leases"),
+        404 if status.details.as_ref()?.kind == "namespaces" => Some("Create the namespace"),
+        _ => None,
     }
 }
 

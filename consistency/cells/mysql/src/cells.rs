@@ -1,5 +1,6 @@
 //! Cells as rows of the table `quorate_cell`.
 
+use quorate_cells::locks::LockedKeys;
 use quorate_cells::rows::{self, CellRow};
 use quorate_cells::{
     BoxFuture, CellError, CellStore, ListCells, Page, Seen, Swap, SwapIn, Swapped, Version,
@@ -8,7 +9,9 @@ use quorate_cells::{
 use sqlx::{Connection, MySqlConnection, MySqlPool};
 
 use crate::CREATE_TABLES;
-use crate::connection::{Lent, NO_SUCH_SAVEPOINT, fetch, literal, number, only, transact};
+use crate::connection::{
+    Lent, NO_SUCH_SAVEPOINT, fetch, is_locked, literal, number, only, transact,
+};
 
 /// When the statement began, in microseconds since 1970. It ignores the time zone. A write may wait
 /// for a lock, so the time of its answer comes from a statement after it.
@@ -22,10 +25,12 @@ const STATEMENT_BYTES: usize = 8 << 10;
 /// How many expired cells one transaction deletes.
 const BATCH: usize = 500;
 
+/// How often a write finds its cell locked before it gives up.
+const TRIES_TO_REPLACE: usize = 4;
+
 const DUPLICATE_KEY: u16 = 1062;
-/// Errors that undo or prevent a write: a changed row, a missing database, right or table, a lock
-/// timeout, a deadlock, and three kinds of read-only mode.
-const REFUSALS: [u16; 9] = [1020, 1046, 1142, 1146, 1205, 1213, 1290, 1792, 1836];
+/// Errors that undo a write: a changed row, a deadlock, and three kinds of read-only mode.
+const REFUSALS: [u16; 5] = [1020, 1213, 1290, 1792, 1836];
 
 /// Cells in a MySQL or MariaDB database. Clones share the pool.
 ///
@@ -34,6 +39,7 @@ const REFUSALS: [u16; 9] = [1020, 1046, 1142, 1146, 1205, 1213, 1290, 1792, 1836
 #[derive(Clone, Debug)]
 pub struct MySqlCells {
     pub(crate) pool: MySqlPool,
+    locked: LockedKeys,
 }
 
 impl MySqlCells {
@@ -42,7 +48,8 @@ impl MySqlCells {
 
     /// Cells in the tables that [`create_tables`](Self::create_tables) made in the pool's database.
     pub fn new(pool: MySqlPool) -> Self {
-        Self { pool }
+        let locked = LockedKeys::default();
+        Self { pool, locked }
     }
 
     /// Creates the tables if they do not exist. Instances that start at the same time may all call
@@ -50,9 +57,14 @@ impl MySqlCells {
     ///
     /// # Errors
     ///
-    /// Fails if the database does not answer. Also fails without the right `create`, even if the
-    /// tables exist.
+    /// Fails if the database does not answer. If a table is missing, it also fails without the
+    /// right `create`.
     pub async fn create_tables(&self) -> sqlx::Result<()> {
+        // `create table if not exists` needs that right even if the table exists.
+        let probe = "select 1 from quorate_cell, quorate_fence limit 0";
+        if transact::<()>(&self.pool, probe).await.is_ok() {
+            return Ok(());
+        }
         let statements = CREATE_TABLES.trim_end_matches(';');
         transact::<()>(&self.pool, statements).await.map(drop)
     }
@@ -66,23 +78,54 @@ impl MySqlCells {
     pub async fn delete_expired(&self) -> sqlx::Result<u64> {
         // Deleting by a range of `keep_until` would lock cells that have not expired, and the gaps
         // between them.
-        let find =
-            format!("select cell_key from quorate_cell where keep_until < {NOW} limit {BATCH}");
-        let mut deleted = 0;
+        let (mut deleted, mut skipped) = (0, 0);
         loop {
-            let keys: Vec<(Vec<u8>,)> = transact(&self.pool, &find).await?;
-            if keys.is_empty() {
+            let find = format!(
+                "select cell_key from quorate_cell where keep_until < {NOW} order by keep_until, cell_key limit {skipped}, {BATCH}"
+            );
+            let expired = transact(&self.pool, &find).await?;
+            if expired.is_empty() {
                 return Ok(deleted);
             }
-            let keys: Vec<_> = keys.iter().map(|(key,)| literal(key)).collect();
+            // A delete that waits for one locked cell would keep the rest of its batch locked.
+            let unlocked = format!(
+                "select cell_key {} limit {BATCH} for update /*!80001 skip locked */ /*M!100600 skip locked */",
+                from_keys(&expired)
+            );
+            let unlocked = transact(&self.pool, &unlocked).await?;
+            skipped += expired.len() - unlocked.len();
+            if unlocked.is_empty() {
+                continue;
+            }
             let delete = format!(
-                "delete quorate_cell from quorate_cell force index (primary) where cell_key in ({}) and keep_until < {NOW}; \
-                 select row_count()",
-                keys.join(", ")
+                "delete quorate_cell {} and keep_until < {NOW}; select row_count()",
+                from_keys(&unlocked)
             );
             let (batch,): (i64,) = only(transact(&self.pool, &delete).await?)?;
             deleted += batch.unsigned_abs();
         }
+    }
+
+    async fn swap_cell(
+        &self,
+        swap: &Swap,
+        write: fn(&Swap) -> String,
+    ) -> Result<Swapped, CellError> {
+        swap.check(Self::MAX_VALUE_BYTES)?;
+        let mut lent = Lent::from(&self.pool).await.map_err(not_done)?;
+        check_packet(&mut lent.connection, swap).await?;
+        // A duplicate key must not raise an error, which would skip the commit. The row count
+        // is the same for new and existing keys, so the write id in the cell shows who wrote
+        // it.
+        let on_duplicate = match swap.expected {
+            None => "on duplicate key update write_id = write_id",
+            Some(_) => "",
+        };
+        let foreign_value = format!("if(write_id = {}, null, value)", id(swap.write.0));
+        let (write, select) = (write(swap), select(&swap.key, &foreign_value));
+        let statements = format!("{write} {on_duplicate}; {select}");
+        let rows = lent.transact(&statements).await;
+        Ok(rows::outcome(swap, rows.and_then(seen).map_err(classify)?))
     }
 }
 
@@ -96,22 +139,22 @@ impl CellStore for MySqlCells {
     }
 
     fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
+        Box::pin(self.swap_cell(swap, write))
+    }
+
+    fn swap_unless_locked<'a>(
+        &'a self,
+        swap: &'a Swap,
+    ) -> BoxFuture<'a, Result<Swapped, CellError>> {
         Box::pin(async move {
-            swap.check(Self::MAX_VALUE_BYTES)?;
-            let mut lent = Lent::from(&self.pool).await.map_err(not_done)?;
-            check_packet(&mut lent.connection, swap).await?;
-            // A duplicate key must not raise an error, which would skip the commit. The row count
-            // is the same for new and existing keys, so the write id in the cell shows who wrote
-            // it.
-            let on_duplicate = match swap.expected {
-                None => "on duplicate key update write_id = write_id",
-                Some(_) => "",
-            };
-            let foreign_value = format!("if(write_id = {}, null, value)", id(swap.write.0));
-            let (write, select) = (write(swap), select(&swap.key, &foreign_value));
-            let statements = format!("{write} {on_duplicate}; {select}");
-            let rows = lent.transact(&statements).await;
-            Ok(rows::outcome(swap, rows.and_then(seen).map_err(classify)?))
+            // The server cannot wait for less than a second. Duplicates lock the cell for a moment.
+            for _ in 1..swap.expected.map_or(1, |_| TRIES_TO_REPLACE) {
+                match self.swap_cell(swap, write_unless_locked).await {
+                    Err(error) if error.is_locked() => {}
+                    answer => return answer,
+                }
+            }
+            self.swap_cell(swap, write_unless_locked).await
         })
     }
 }
@@ -131,13 +174,22 @@ impl SwapIn<MySqlConnection> for MySqlCells {
                 return Err(no_transaction());
             }
             check_packet(connection, swap).await?;
+            // Only MariaDB can limit the wait of one statement. 50 s is the server's default.
+            let limit = match swap.expected {
+                None => format!(
+                    "/*M!100300 set statement innodb_lock_wait_timeout = \
+                     if(@@innodb_lock_wait_timeout = 50, {}, @@innodb_lock_wait_timeout) for */",
+                    self.locked.wait_for(swap).as_secs()
+                ),
+                Some(_) => String::new(),
+            };
             // sqlx does not notice when the server ends a transaction. With `autocommit = 1`, the
             // release then fails before the write.
             let statements = format!(
-                "savepoint quorate; release savepoint quorate; {}; select row_count(), {NOW}",
+                "savepoint quorate; release savepoint quorate; {limit} {}; select row_count(), {NOW}",
                 write(swap)
             );
-            match fetch(connection, &statements).await.and_then(only) {
+            let answer = match fetch(connection, &statements).await.and_then(only) {
                 Ok((1_i64, micros)) => Ok(rows::done(swap, micros)),
                 Ok(_) => Ok(Swapped::Conflict(None)),
                 Err(error) => match number(&error) {
@@ -145,7 +197,9 @@ impl SwapIn<MySqlConnection> for MySqlCells {
                     Some(NO_SUCH_SAVEPOINT) => Err(no_transaction()),
                     _ => Err(classify(error)),
                 },
-            }
+            };
+            self.locked.note(swap, &answer);
+            answer
         })
     }
 }
@@ -170,6 +224,13 @@ impl ListCells for MySqlCells {
             Ok(rows::page(rows))
         })
     }
+}
+
+/// The clauses that find these cells, and lock no others.
+fn from_keys(keys: &[(Vec<u8>,)]) -> String {
+    let keys: Vec<_> = keys.iter().map(|(key,)| literal(key)).collect();
+    let keys = keys.join(", ");
+    format!("from quorate_cell force index (primary) where cell_key in ({keys})")
 }
 
 /// Reads a [`CellRow`]. `value` is the expression for its last column.
@@ -198,6 +259,18 @@ fn write(swap: &Swap) -> String {
     }
 }
 
+/// Like [`write()`], and fails at once if the row is locked. Each server skips the comment that is
+/// for the other one.
+fn write_unless_locked(swap: &Swap) -> String {
+    // MySQL's test locks a gap if the row is missing. Two inserts into that gap would deadlock.
+    let free_gap = swap.expected.map_or("commit and chain no release;", |_| "");
+    let (key, write) = (literal(&swap.key), write(swap));
+    format!(
+        "set @quorate = 0 /*!80001 + (select count(*) from quorate_cell where cell_key = {key} for update nowait) */; \
+         {free_gap} /*M!100300 set statement innodb_lock_wait_timeout = 0 for */ {write}"
+    )
+}
+
 fn id(number: u128) -> String {
     literal(number.to_be_bytes())
 }
@@ -221,16 +294,25 @@ fn no_transaction() -> CellError {
 }
 
 fn not_done(error: sqlx::Error) -> CellError {
-    CellError::NotDone(error.into())
+    let advice = match number(&error) {
+        Some(1146) => "Call `create_tables`",
+        Some(1142 | 1143) => "Grant `select`, `insert`, `update` and `delete`",
+        Some(1044..=1046 | 1049 | 1698) => "Check the user, the password and the database's name",
+        _ if is_locked(&error) => return CellError::locked(error),
+        _ => return CellError::NotDone(error.into()),
+    };
+    CellError::permanent(error, advice)
 }
 
 /// Whether a write that failed may have been done. Any error that is not a known refusal may come
 /// after the commit.
 fn classify(error: sqlx::Error) -> CellError {
     let is_replica = matches!(error, sqlx::Error::Configuration(_));
-    if is_replica || number(&error).is_some_and(|number| REFUSALS.contains(&number)) {
-        not_done(error)
+    let is_refusal = number(&error).is_some_and(|number| REFUSALS.contains(&number));
+    let error = not_done(error);
+    if is_replica || is_refusal || error.is_permanent() || error.is_locked() {
+        error
     } else {
-        CellError::Unknown(error.into())
+        error.into_unknown()
     }
 }

@@ -10,6 +10,7 @@ use sqlx::{AssertSqlSafe, FromRow, MySql, MySqlConnection, MySqlPool, raw_sql};
 
 /// Ends a transaction whatever `completion_type` says.
 const COMMIT: &str = "commit and no chain no release";
+const ROLLBACK: &str = "rollback and no chain no release";
 
 /// Fails with [`SEVERAL_ROWS`] on a read-only server, so that the statements after it do not run.
 /// The server itself would answer reads, and let an administrator write. MariaDB shows these
@@ -48,9 +49,15 @@ impl Lent {
         let text = format!(
             "{COMMIT}; set transaction isolation level repeatable read; start transaction; {statements}; {COMMIT}"
         );
-        let rows = fetch(&mut self.connection, &text).await?;
-        self.give_back();
-        Ok(rows)
+        let rows = fetch(&mut self.connection, &text).await;
+        self.reusable = match &rows {
+            // The retries of a locked key must not open a connection each.
+            Err(error) if is_locked(error) => {
+                fetch::<()>(&mut self.connection, ROLLBACK).await.is_ok()
+            }
+            rows => rows.is_ok(),
+        };
+        rows
     }
 }
 
@@ -94,6 +101,11 @@ pub(crate) fn only<R>(mut rows: Vec<R>) -> sqlx::Result<R> {
 pub(crate) fn number(error: &sqlx::Error) -> Option<u16> {
     let error = error.as_database_error()?;
     Some(error.try_downcast_ref::<MySqlDatabaseError>()?.number())
+}
+
+/// Whether a statement gave up on a lock: after a timeout, or because of MySQL's `nowait`.
+pub(crate) fn is_locked(error: &sqlx::Error) -> bool {
+    matches!(number(error), Some(1205 | 3572))
 }
 
 /// A literal that no character set or `sql_mode` changes, and into which nothing can be injected.

@@ -1,11 +1,13 @@
 //! The redb database in its file: how it is created, checked, and opened again after a failure.
 
+use std::borrow::Borrow;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf, absolute};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{PoisonError, RwLock};
 
+use quorate_cells::{CellError, Source};
 use redb::backends::FileBackend;
 use redb::{Database, Error};
 
@@ -81,6 +83,17 @@ impl CellFile {
             self.has_failed.store(false, Ordering::Relaxed);
         }
         Ok(())
+    }
+}
+
+/// The error for a call that has written nothing.
+pub(crate) fn not_done(error: impl Borrow<Error> + Into<Source>) -> CellError {
+    use ErrorKind::{NotFound, PermissionDenied, ReadOnlyFilesystem};
+    match error.borrow() {
+        Error::Io(io) if matches!(io.kind(), NotFound | PermissionDenied | ReadOnlyFilesystem) => {
+            CellError::permanent(error, "The file must exist, and allow writes")
+        }
+        _ => CellError::NotDone(error.into()),
     }
 }
 

@@ -103,7 +103,7 @@ impl RedbCells {
         };
         let read = spawn_blocking(read).await;
         let read = read.map_err(|error| CellError::NotDone(error.into()))?;
-        read.map_err(|error| CellError::NotDone(error.into()))
+        read.map_err(file::not_done)
     }
 
     async fn swap_cell(&self, swap: &Swap) -> Result<Swapped, CellError> {

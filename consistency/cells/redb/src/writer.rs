@@ -7,7 +7,7 @@ use redb::Error;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::clock::Clock;
-use crate::file::CellFile;
+use crate::file::{CellFile, not_done};
 use crate::tables::Tables;
 
 /// The most writes that share one commit.
@@ -75,11 +75,10 @@ struct Failed {
 
 impl Failed {
     fn answer(&self) -> CellError {
-        let source = self.error.clone().into();
         if self.may_be_done {
-            CellError::Unknown(source)
+            CellError::Unknown(self.error.clone().into())
         } else {
-            CellError::NotDone(source)
+            not_done(self.error.clone())
         }
     }
 }

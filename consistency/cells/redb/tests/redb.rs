@@ -198,8 +198,12 @@ async fn writes_fail_while_the_file_has_no_name() {
     let swap = Swap::new("key", None, "value");
     fs::rename(&path, &away).unwrap();
     for _ in 0..2 {
-        let error = format!("{:?}", cells.swap(&swap).await.unwrap_err());
-        assert!(error.contains("was deleted or moved"), "{error}");
+        let error = cells.swap(&swap).await.unwrap_err();
+        assert!(error.is_permanent(), "{error}");
+        assert!(
+            error.to_string().contains("was deleted or moved"),
+            "{error}"
+        );
     }
     fs::rename(&away, &path).unwrap();
     assert!(matches!(cells.swap(&swap).await, Ok(Swapped::Done { .. })));

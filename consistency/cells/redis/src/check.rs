@@ -8,7 +8,7 @@ use futures_util::future::join;
 use quorate_cells::CellError;
 use quorate_clocks::{Instant, SystemClock};
 use redis::aio::ConnectionLike;
-use redis::{RedisError, RedisResult, cmd};
+use redis::{ErrorKind, RedisError, RedisResult, Value, cmd};
 use thiserror::Error;
 
 /// The shortest time between two checks of a server that has passed.
@@ -45,10 +45,16 @@ async fn info(
     section: &str,
     field: &str,
 ) -> RedisResult<String> {
-    let text: String = cmd("INFO")
+    let answer = cmd("INFO")
         .arg(section)
         .query_async(&mut connection)
         .await?;
+    // A cluster answers with one text for each node.
+    if matches!(answer, Value::Map(_)) {
+        let advice = "cannot check a cluster; use `RedisCells::connect_cluster` or `without_check`";
+        return Err((ErrorKind::InvalidClientConfig, advice).into());
+    }
+    let text: String = redis::from_redis_value(answer)?;
     let value = text.lines().find_map(|line| line.strip_prefix(field));
     Ok(value.unwrap_or("unknown").to_owned())
 }

@@ -7,7 +7,9 @@ use bytes::{Buf, Bytes};
 use quorate_cells::{CellError, Entry, Seen, Swap, Swapped, Version};
 use quorate_clocks::WallTime;
 use redis::aio::ConnectionLike;
-use redis::{Pipeline, RedisError, RedisResult, Script};
+use redis::{Pipeline, RedisError, RedisResult};
+
+use crate::script::Script;
 
 /// The value under a key is the write id in 16 bytes, and then the value of the cell. `GETEX`
 /// without options reads like `GET`, but replicas refuse it.
@@ -45,8 +47,7 @@ pub(crate) async fn load(
     mut connection: impl ConnectionLike,
     key: &[u8],
 ) -> Result<Seen, CellError> {
-    let script = LOAD.key(key);
-    let answer = script.invoke_async(&mut connection).await;
+    let answer = LOAD.run(&mut connection, &[key], None::<u8>).await;
     let (time, content) = answer.map_err(classify)?;
     seen(time, content)
 }
@@ -63,12 +64,9 @@ pub(crate) async fn swap(
         return Ok(swapped);
     }
     let expected = swap.expected.map(|Version(write)| write.to_be_bytes());
-    let mut script = SWAP.key(key);
-    script
-        .arg(expected.as_ref().map_or(&[][..], |expected| expected))
-        .arg(content(swap))
-        .arg(expiry(swap));
-    let answer = script.invoke_async(&mut connection).await;
+    let expected = expected.as_ref().map_or(&[][..], |expected| expected);
+    let arguments = (expected, content(swap), expiry(swap));
+    let answer = SWAP.run(&mut connection, &[key], arguments).await;
     let answer: Vec<u8> = answer.map_err(classify)?;
     let mut rest = &answer[..];
     let mut number = || rest.try_get_u32().map(u64::from);
@@ -148,8 +146,8 @@ fn seen(time: Time, content: Content) -> Result<Seen, CellError> {
 
 fn entry(content: Vec<u8>) -> Result<Entry, CellError> {
     let Some(write) = content.first_chunk().copied() else {
-        let message = "the key contains something else than a cell; choose another prefix";
-        return Err(CellError::NotDone(message.into()));
+        let message = "the key contains something else than a cell";
+        return Err(CellError::permanent(message, "Choose another prefix"));
     };
     Ok(Entry {
         version: Version(u128::from_be_bytes(write)),
@@ -170,5 +168,22 @@ pub(crate) fn classify(error: RedisError) -> CellError {
         CellError::NotDone(error.into())
     } else {
         CellError::Unknown(error.into())
+    }
+}
+
+/// Marks the refusals that no retry mends. Within scripts and logins, only their texts tell.
+pub(crate) fn mark_permanent(error: CellError) -> CellError {
+    let text = error.to_string().to_uppercase();
+    let says = |words: [&str; 3]| words.iter().any(|word| text.contains(word));
+    let advice = if says(["NOPERM", "ACL FAILURE", "THE USER EXECUTING THE SCRIPT"]) {
+        "Allow `+evalsha +eval +script|load +get +getex +set +time +info` and the keys of the prefix"
+    } else if says(["WRONGPASS", "NOAUTH", "DB INDEX IS OUT OF RANGE"]) {
+        "Check the user, the password and the number of the database"
+    } else {
+        return error;
+    };
+    match error {
+        CellError::NotDone(cause) => CellError::permanent(cause, advice),
+        other => other,
     }
 }

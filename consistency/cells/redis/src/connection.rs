@@ -10,15 +10,16 @@ use redis::aio::ConnectionLike;
 use redis::{RedisError, RedisResult, ServerErrorKind};
 
 use crate::check::Unfit;
+use crate::cluster::Cluster;
 
 /// A connection is replaced when a call was sent this long ago, and no call was answered since.
 ///
 /// The connection's own timeout is not enough, because callers may drop their calls earlier.
-const SILENCE: Duration = Duration::from_secs(1);
+pub(crate) const SILENCE: Duration = Duration::from_secs(1);
 
 /// A server that answers but cannot write is left at most once in this time. Its name may still
 /// point at it.
-const LEAVE_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const LEAVE_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
 pub(crate) enum Connection<C> {
@@ -27,6 +28,7 @@ pub(crate) enum Connection<C> {
     /// A `ConnectionManager`, which reconnects after the server has closed its connection.
     Managed(C, Arc<Mutex<Leaving>>),
     Replaced(Arc<Mutex<Slot<C>>>),
+    Cluster(Cluster<C>),
 }
 
 pub(crate) struct Slot<C> {
@@ -75,6 +77,7 @@ impl<C: ConnectionLike + Clone> Connection<C> {
             Self::Given(connection) | Self::Managed(connection, _) => {
                 return Ok((connection.clone(), 0));
             }
+            Self::Cluster(cluster) => return Ok((lock(&cluster.current).clone(), 0)),
             Self::Replaced(slot) => slot,
         };
         let (attempt, number) = lock(slot).attempt();
@@ -112,7 +115,7 @@ impl<C: ConnectionLike + Clone> Connection<C> {
                 let _ = commands.exec_async(&mut manager.clone()).await;
             }
             Self::Given(_) if is_replica => return advise_connect(error),
-            Self::Managed(..) | Self::Given(_) => {}
+            Self::Managed(..) | Self::Given(_) | Self::Cluster(_) => {}
         }
         error
     }
@@ -162,7 +165,7 @@ impl Leaving {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -1,9 +1,11 @@
 #![doc = include_str!("../README.md")]
 
 mod check;
+mod cluster;
 mod commands;
 mod connection;
 mod list;
+mod script;
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,6 +18,8 @@ use redis::{RedisError, RedisResult};
 use thiserror::Error;
 
 use check::{Check, Unfit};
+use cluster::Cluster;
+use commands::mark_permanent;
 use connection::Connection;
 
 /// Cells in Redis or Valkey. Clones share the connection.
@@ -100,6 +104,9 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
     /// fails on it is [`CellError::Unknown`]. And a [`Swapped::Conflict`] has two possible reasons:
     /// another write came first, or the first copy of this write was done and then overwritten. The
     /// value must tell them apart, as with [`quorate_cells::settle`].
+    ///
+    /// A `ClusterConnection` stays with a silent primary, so prefer
+    /// [`connect_cluster`](Self::connect_cluster).
     pub fn without_check(connection: C, prefix: &str) -> Self {
         Self {
             connection: Connection::given(connection),
@@ -107,6 +114,32 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
             check: None,
             may_resend: true,
         }
+    }
+
+    /// Like [`without_check`](Self::without_check), and follows the failovers of a Redis Cluster.
+    ///
+    /// `connect` must open a new `ClusterConnection`, or fail within a limited time. Give its client
+    /// the addresses of several nodes. A call fails after a second without an answer. After a call
+    /// has failed or was dropped, a task on this runtime connects again, at most once a second. The
+    /// old connection serves the other nodes meanwhile.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the first `connect` does.
+    pub async fn connect_cluster<F>(
+        connect: impl Fn() -> F + Send + 'static,
+        prefix: &str,
+    ) -> Result<Self, SetupError>
+    where
+        C: Send + 'static,
+        F: Future<Output = RedisResult<C>> + Send + 'static,
+    {
+        Ok(Self {
+            connection: Connection::Cluster(Cluster::connect(connect).await?),
+            prefix: prefix.as_bytes().into(),
+            check: None,
+            may_resend: true,
+        })
     }
 
     async fn checked(mut self) -> Result<Self, SetupError> {
@@ -130,17 +163,19 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
         F: Future<Output = Result<T, CellError>>,
     {
         let begun = self.connection.begin().await;
-        let (connection, number) = begun.map_err(|error| CellError::NotDone(error.into()))?;
-        let answer = match &self.check {
-            Some(check) => check.guard(connection.clone(), send(connection)).await,
-            None => send(connection).await,
+        let (connection, number) =
+            begun.map_err(|error| mark_permanent(CellError::NotDone(error.into())))?;
+        let answer = match (&self.check, &self.connection) {
+            (Some(check), _) => check.guard(connection.clone(), send(connection)).await,
+            (None, Connection::Cluster(cluster)) => cluster.watch(send(connection)).await,
+            (None, _) => send(connection).await,
         };
         match answer {
             Ok(answer) => {
                 self.connection.answered(number);
                 Ok(answer)
             }
-            Err(error) => Err(self.connection.failed(number, error).await),
+            Err(error) => Err(mark_permanent(self.connection.failed(number, error).await)),
         }
     }
 }
@@ -161,9 +196,7 @@ impl<C: ConnectionLike + Clone + Send + Sync> CellStore for RedisCells<C> {
             let key = self.key(&swap.key);
             let answer = self.call(|connection| commands::swap(connection, &key, swap));
             match answer.await {
-                Err(CellError::NotDone(source)) if self.may_resend => {
-                    Err(CellError::Unknown(source))
-                }
+                Err(error) if self.may_resend => Err(error.into_unknown()),
                 answer => answer,
             }
         })

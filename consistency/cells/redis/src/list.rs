@@ -5,9 +5,10 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 use quorate_cells::{CellError, Page};
 use redis::aio::ConnectionLike;
-use redis::{ErrorKind, Script, ServerErrorKind};
+use redis::{ErrorKind, ServerErrorKind};
 
 use crate::commands::classify;
+use crate::script::Script;
 
 /// How many keys one `SCAN` looks at. It stops after the bucket of its hash table in which it
 /// reaches this number, so it can return a few more.
@@ -50,22 +51,19 @@ pub(crate) async fn page(
         .flat_map(|byte| [b'\\', *byte])
         .collect();
     pattern.push(b'*');
-    let mut script = LIST.prepare_invoke();
     // `SCAN` sees one node of a cluster. These two keys have the same slot only if the prefix has a
     // hash tag, which puts all cells into that slot. So a cluster either runs the script where all
     // cells are, or refuses it.
-    script
-        .key([own_prefix, b"\0list a"].concat())
-        .key([own_prefix, b"\0list b"].concat())
-        .arg((cursor.unwrap_or_default(), pattern, COUNT))
-        .arg(WRITE_ID_BYTES + Page::MAX_VALUE_BYTES);
-    let answer = script.invoke_async(&mut connection).await;
+    let [one, other] = [b"\0list a", b"\0list b"].map(|name| [own_prefix, name].concat());
+    let last_offset = WRITE_ID_BYTES + Page::MAX_VALUE_BYTES;
+    let arguments = (cursor.unwrap_or_default(), pattern, COUNT, last_offset);
+    let answer = LIST.run(&mut connection, &[&one, &other], arguments).await;
     let (next, found): Answer = answer.map_err(|error| {
         if error.kind() != ErrorKind::Server(ServerErrorKind::CrossSlot) {
             return classify(error);
         }
-        let message = "cannot list cells that are spread over a cluster; that needs a prefix with a hash tag, such as {cells}:";
-        CellError::NotDone(message.into())
+        let message = "cannot list cells that are spread over a cluster";
+        CellError::permanent(message, "Use a prefix with a hash tag, such as {cells}:")
     })?;
     if found.len() > Page::MAX_CELLS {
         let message = format!(

@@ -26,12 +26,17 @@ impl Redis {
     /// Starts a cluster whose only node has all slots. It refuses calls for about two more seconds.
     /// Needs Redis 7.
     pub fn cluster_of_one() -> Option<Self> {
-        let bus = free_address().port().to_string();
-        let cluster = ["--cluster-enabled", "yes", "--cluster-port", &bus];
-        let server = Self::start_in(Home::new(), free_address().port(), &cluster)?;
+        let server = Self::cluster_node(free_address().port())?;
         let has_slots = answers(server.port, "CLUSTER ADDSLOTSRANGE 0 16383", "+OK");
         assert!(has_slots, "CLUSTER ADDSLOTSRANGE failed");
         Some(server)
+    }
+
+    /// Starts a node without slots or peers. Other nodes reach it on the port `bus`.
+    pub fn cluster_node(bus: u16) -> Option<Self> {
+        let bus = bus.to_string();
+        let cluster = ["--cluster-enabled", "yes", "--cluster-port", &bus];
+        Self::start_in(Home::new(), free_address().port(), &cluster)
     }
 
     /// Starts a server that replicates this one. Its first synchronisation may still be running.

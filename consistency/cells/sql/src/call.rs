@@ -11,6 +11,7 @@
 
 use std::time::Duration;
 
+use quorate_cells::locks::SHORT_WAIT;
 use quorate_cells::{Swap, Version};
 
 use crate::{Schema, bytes, uuid};
@@ -280,6 +281,13 @@ impl Call {
     fn argument(&self, number: usize) -> &str {
         self.arguments[number - 1].as_deref().unwrap_or("null")
     }
+}
+
+/// Limits the wait of `statement` for locks. The statements of one text are one transaction, so the
+/// setting ends with them, also behind a pooler.
+pub fn unless_locked(statement: String) -> String {
+    let millis = SHORT_WAIT.as_millis();
+    format!("set local lock_timeout = {millis}; {statement}")
 }
 
 /// A statement that answers with the qualified name of the function and its `$6`, if the role may

@@ -5,7 +5,7 @@ pub mod call;
 mod schema;
 
 use bytes::Bytes;
-use quorate_cells::{Entry, Page, Seen, Swap, Swapped, Version};
+use quorate_cells::{CellError, Entry, Page, Seen, Swap, Swapped, Version};
 use quorate_clocks::WallTime;
 use thiserror::Error;
 
@@ -34,6 +34,8 @@ delete from quorate_cell where key in (
     limit 1000 for update skip locked
 )";
 
+const CHECK_LOGIN: &str = "Check the user, the password and the name of the database";
+
 /// Reads a cell. The answer has one row.
 pub fn load(key: &[u8]) -> String {
     Schema::default().load(key)
@@ -48,6 +50,41 @@ pub fn swap(swap: &Swap) -> String {
     Schema::default().swap(swap)
 }
 
+/// Like [`swap`], but fails with SQLSTATE 55P03 after waiting 25 ms for a lock. Pass its errors to
+/// [`classify`].
+pub fn swap_unless_locked(swap: &Swap) -> String {
+    Schema::default().swap_unless_locked(swap)
+}
+
+/// Marks `error` as [permanent](CellError::is_permanent) or [locked](CellError::is_locked), if the
+/// server's `sqlstate` and `message` say so.
+pub fn classify(error: CellError, sqlstate: &str, message: &str) -> CellError {
+    let advice = match sqlstate {
+        "55P03" => None,
+        "42P01" | "3F000" => Some("Call `create_tables`, or check the schema"),
+        "42501" => {
+            Some("Grant `usage` on the schema, and `select`, `insert`, `update` and `delete`")
+        }
+        // Cloud services check tokens with PAM, and the program may be renewing its token.
+        _ if message.starts_with("PAM ") => return error,
+        "28000" | "28P01" | "3D000" => Some(CHECK_LOGIN),
+        // PgBouncer has one code for all its errors.
+        "08P01"
+            if message.starts_with("no such ") || message.ends_with("authentication failed") =>
+        {
+            Some(CHECK_LOGIN)
+        }
+        _ => return error,
+    };
+    let (CellError::NotDone(cause) | CellError::Unknown(cause)) = error else {
+        return error;
+    };
+    match advice {
+        Some(advice) => CellError::permanent(cause, advice),
+        None => CellError::locked(cause),
+    }
+}
+
 /// The answer to a write for which [`swap`] had no row. `seen` was loaded after that, in a
 /// statement of its own: within one statement, PostgreSQL shows the cell as it was before the other
 /// writer.
@@ -58,6 +95,8 @@ pub fn after_conflict(swap: &Swap, seen: Seen) -> Swapped {
 /// Like [`swap`], in a transaction of your own. It fails with SQLSTATE 25P01 if no transaction is
 /// open. At SERIALIZABLE, it does not conflict with writes of other keys. Pass the first row of the
 /// answer to [`parse_swap_in`].
+///
+/// Unless `lock_timeout` is set, creating a cell fails with 55P03 after waiting 2 s for a lock.
 pub fn swap_in(swap: &Swap) -> String {
     Schema::default().swap_in(swap)
 }

@@ -1,7 +1,9 @@
 //! The statements for the tables of one schema.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use quorate_cells::locks::LONG_WAIT;
 use quorate_cells::{Page, Swap};
 use thiserror::Error;
 
@@ -86,10 +88,29 @@ impl Schema {
         Call::swap(swap).statement(self)
     }
 
+    /// See [`swap_unless_locked`](crate::swap_unless_locked).
+    pub fn swap_unless_locked(&self, swap: &Swap) -> String {
+        call::unless_locked(self.swap(swap))
+    }
+
     /// See [`swap_in`](crate::swap_in).
     pub fn swap_in(&self, swap: &Swap) -> String {
+        self.swap_in_within(swap, LONG_WAIT)
+    }
+
+    #[doc(hidden)]
+    pub fn swap_in_within(&self, swap: &Swap, wait: Duration) -> String {
+        let mut write = Call::swap(swap).in_transaction(self);
+        if swap.expected.is_none() {
+            // Neither `select` has a row. The second one restores the caller's setting.
+            let millis = wait.as_millis();
+            write = format!(
+                "select '' where case set_config('quorate.lock_timeout', current_setting('lock_timeout'), true) \
+                 when '0' then set_config('lock_timeout', '{millis}', true) is null end; {write}; \
+                 select '' where set_config('lock_timeout', current_setting('quorate.lock_timeout'), true) is null"
+            );
+        }
         // The server refuses a savepoint outside of a transaction, and then skips the write.
-        let write = Call::swap(swap).in_transaction(self);
         format!("savepoint quorate; release quorate; {write}")
     }
 

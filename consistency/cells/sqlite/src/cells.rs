@@ -224,7 +224,16 @@ fn code(error: &sqlx::Error) -> Option<u32> {
 }
 
 fn not_done(error: sqlx::Error) -> CellError {
-    CellError::NotDone(error.into())
+    let extended = error.as_database_error().and_then(|error| error.code());
+    let advice = match extended.as_deref() {
+        Some("1") if error.to_string().contains("no such table") => "Call `create_tables`",
+        // The other kinds of `SQLITE_READONLY` end when another process has recovered the file.
+        Some("8" | "1032" | "1544") => "Allow writes to the file and its directory",
+        // `SQLITE_CANTOPEN` and `SQLITE_NOTADB`.
+        Some("14" | "26") => "Check the path of the file, and the limit for open files",
+        _ => return CellError::NotDone(error.into()),
+    };
+    CellError::permanent(error, advice)
 }
 
 /// Whether a write that failed may have been done. After an error of the disk, the commit may be in

@@ -1,16 +1,19 @@
 //! Cells as rows of the table `quorate_cell`. `quorate-cells-sql` has the statements.
 
+use std::convert::identity;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
+use quorate_cells::locks::LockedKeys;
 use quorate_cells::{
-    BoxFuture, CellError, CellStore, ListCells, Page, Seen, Source, Swap, SwapIn, Swapped, Version,
+    BoxFuture, CellError, CellStore, ListCells, Page, Seen, Swap, SwapIn, Swapped, Version,
     check_key,
 };
 use sqlx::postgres::{PgDatabaseError, PgSeverity};
 use sqlx::{AssertSqlSafe, PgConnection, PgPool, Row as _, raw_sql};
 use tracing::info;
 
-use crate::connection::{Connections, Pooled, first_text, has_code};
+use crate::connection::{Connections, Pooled, first_text, has_code, limit_stalls};
 use crate::sql::call::{self, Call};
 use crate::sql::{self, ParseError, Schema, SchemaError};
 
@@ -24,6 +27,8 @@ pub struct PgCells {
     pub(crate) connections: Connections,
     pub(crate) schema: Schema,
     function: Arc<Mutex<Function>>,
+    locked: LockedKeys,
+    stall_timeout: Option<Duration>,
 }
 
 /// Whether the database has the PL/pgSQL function of [`call`].
@@ -37,6 +42,9 @@ enum Function {
     Present(Arc<str>),
     Absent,
 }
+
+/// Adds to the text of a statement before it is sent.
+type Wrap = fn(String) -> String;
 
 const NO_ACTIVE_SQL_TRANSACTION: &str = "25P01";
 /// The function is gone, its schema is gone, or the role lacks a right.
@@ -53,6 +61,8 @@ impl PgCells {
             connections: Connections::new(pool),
             schema: Schema::default(),
             function: Arc::default(),
+            locked: LockedKeys::default(),
+            stall_timeout: None,
         }
     }
 
@@ -68,6 +78,19 @@ impl PgCells {
             function: Arc::default(),
             ..self
         })
+    }
+
+    /// Lets the server end a transaction whose client stalls for this time after
+    /// [`swap_in`](SwapIn::swap_in), which `record_in` and `admit_in` call. By default the settings
+    /// of the connection apply, and without them a frozen client keeps its key locked forever.
+    ///
+    /// Choose more than the longest pause between two statements of such a transaction. It works
+    /// like [`PgFence::with_stall_timeout`](crate::PgFence::with_stall_timeout), and does not
+    /// replace it for fences.
+    #[must_use]
+    pub fn with_stall_timeout(mut self, timeout: Duration) -> Self {
+        self.stall_timeout = Some(timeout);
+        self
     }
 
     /// Creates the tables if they do not exist. Instances that start at the same time may all call
@@ -119,7 +142,7 @@ impl PgCells {
     }
 
     async fn load_on(&self, connection: &mut Pooled, key: &[u8]) -> Result<Seen, CellError> {
-        let answer = self.run(connection, &Call::load(key)).await?;
+        let answer = self.run(connection, &Call::load(key), identity).await?;
         let answer = answer.unwrap_or_default();
         let seen = sql::parse(answer.strip_prefix(call::SEEN).unwrap_or(&answer));
         if seen == Err(ParseError::Standby) {
@@ -128,12 +151,12 @@ impl PgCells {
         seen.map_err(|error| CellError::NotDone(error.into()))
     }
 
-    async fn swap_cell(&self, swap: &Swap) -> Result<Swapped, CellError> {
+    async fn swap_cell(&self, swap: &Swap, wrap: Wrap) -> Result<Swapped, CellError> {
         swap.check(Self::MAX_VALUE_BYTES)?;
         let mut connection = self.connections.acquire().await.map_err(not_done)?;
         // After a conflict, an error is `Unknown`, because an earlier copy of this write may have
         // been done.
-        let seen = match self.run(&mut connection, &Call::swap(swap)).await? {
+        let seen = match self.run(&mut connection, &Call::swap(swap), wrap).await? {
             Some(answer) => match answer.strip_prefix(call::SEEN) {
                 Some(cell) => sql::parse(cell).map_err(|error| CellError::Unknown(error.into()))?,
                 None => return done(swap, &answer),
@@ -154,37 +177,50 @@ impl PgCells {
         swap.check(Self::MAX_VALUE_BYTES)?;
         // An error would abort the caller's transaction, whose role and `search_path` are unknown.
         // So the function is not used.
-        match first_text(connection, self.schema.swap_in(swap)).await {
+        let mut statements = self.schema.swap_in_within(swap, self.locked.wait_for(swap));
+        statements.extend(self.stall_timeout.map(limit_stalls));
+        let answer = match first_text(connection, statements).await {
             Ok(row) => sql::parse_swap_in(swap, row.as_deref()).map_err(|error| CellError::Unknown(error.into())),
             Err(error) if has_code(&error, NO_ACTIVE_SQL_TRANSACTION) => Err(CellError::NotDone(
                 "cannot write the cell in a transaction: the connection has none. Call `begin` first".into(),
             )),
             Err(error) => Err(classify(error)),
-        }
+        };
+        self.locked.note(swap, &answer);
+        answer
     }
 
-    async fn list_cells(&self, prefix: &[u8], cursor: Option<&[u8]>) -> Result<Page, Source> {
-        let mut connection = self.connections.acquire().await?;
+    async fn list_cells(&self, prefix: &[u8], cursor: Option<&[u8]>) -> Result<Page, CellError> {
+        let mut connection = self.connections.acquire().await.map_err(not_done)?;
         let list = raw_sql(AssertSqlSafe(self.schema.list(prefix, cursor)));
         let rows = list.fetch_all(&mut *connection).await;
         connection.set_answered();
-        let rows = rows?;
+        let rows = rows.map_err(not_done)?;
         let texts: sqlx::Result<Vec<&str>> = rows.iter().map(|row| row.try_get(0)).collect();
-        Ok(sql::parse_page(texts?)?)
+        sql::parse_page(texts.map_err(not_done)?).map_err(|error| CellError::NotDone(error.into()))
     }
 
     /// Runs `call` by the function if possible, and otherwise as a plain statement.
-    async fn run(&self, connection: &mut Pooled, call: &Call) -> Result<Option<String>, CellError> {
+    async fn run(
+        &self,
+        connection: &mut Pooled,
+        call: &Call,
+        wrap: Wrap,
+    ) -> Result<Option<String>, CellError> {
         let function = self.find_function(connection).await.map_err(not_done)?;
         if let Some(function) = &function {
-            match connection.first_text(call.by_function(function)).await {
+            match connection
+                .first_text(wrap(call.by_function(function)))
+                .await
+            {
                 Err(error) if CANNOT_CALL.iter().any(|code| has_code(&error, code)) => {}
                 answer => return answer.map_err(classify),
             }
         }
-        let answer = connection.first_text(call.statement(&self.schema)).await;
-        // If both fail, the cause is the table.
-        if function.is_some() && answer.is_ok() {
+        let statement = wrap(call.statement(&self.schema));
+        let answer = connection.first_text(statement).await;
+        // If this fails too, the cause is the table, and the function may come with it.
+        if answer.is_ok() {
             self.work_without_function();
         }
         answer.map_err(classify)
@@ -199,9 +235,8 @@ impl PgCells {
         }
         let found = connection.first_text(call::find_function(&self.schema));
         let found = found.await?.map(Arc::from);
-        match &found {
-            Some(name) => *self.function() = Function::Present(Arc::clone(name)),
-            None => self.work_without_function(),
+        if let Some(name) = &found {
+            *self.function() = Function::Present(Arc::clone(name));
         }
         Ok(found)
     }
@@ -228,7 +263,14 @@ impl CellStore for PgCells {
     }
 
     fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
-        Box::pin(self.swap_cell(swap))
+        Box::pin(self.swap_cell(swap, identity))
+    }
+
+    fn swap_unless_locked<'a>(
+        &'a self,
+        swap: &'a Swap,
+    ) -> BoxFuture<'a, Result<Swapped, CellError>> {
+        Box::pin(self.swap_cell(swap, call::unless_locked))
     }
 }
 
@@ -238,15 +280,12 @@ impl ListCells for PgCells {
         prefix: &'a [u8],
         cursor: Option<&'a [u8]>,
     ) -> BoxFuture<'a, Result<Page, CellError>> {
-        Box::pin(async move {
-            self.list_cells(prefix, cursor)
-                .await
-                .map_err(CellError::NotDone)
-        })
+        Box::pin(self.list_cells(prefix, cursor))
     }
 }
 
-/// Fails with [`CellError::NotDone`] if no transaction is open on the connection.
+/// Fails with [`CellError::NotDone`] if no transaction is open on the connection. Creating a cell
+/// waits for a lock [for a limited time](crate#frozen-transactions).
 impl SwapIn<PgConnection> for PgCells {
     fn swap_in<'a>(
         &'a self,
@@ -267,7 +306,10 @@ fn done(swap: &Swap, answer: &str) -> Result<Swapped, CellError> {
 }
 
 fn not_done(error: sqlx::Error) -> CellError {
-    CellError::NotDone(error.into())
+    let refusal = error.as_database_error();
+    let said = refusal.and_then(|it| Some((it.code()?.into_owned(), it.message().to_owned())));
+    let (sqlstate, message) = said.unwrap_or_default();
+    sql::classify(CellError::NotDone(error.into()), &sqlstate, &message)
 }
 
 /// Whether a statement that failed may have been done.
@@ -284,7 +326,7 @@ fn classify(error: sqlx::Error) -> CellError {
             error.severity() == PgSeverity::Error && error.code() != STATEMENT_COMPLETION_UNKNOWN
         });
     if rolled_back {
-        CellError::NotDone(error.into())
+        not_done(error)
     } else {
         CellError::Unknown(error.into())
     }

@@ -170,3 +170,12 @@ pub(crate) fn has_code(error: &sqlx::Error, code: &str) -> bool {
     let found = error.as_database_error().and_then(|error| error.code());
     found.is_some_and(|found| found == code)
 }
+
+/// Statements to append, so that the server ends the open transaction if its client stalls.
+pub(crate) fn limit_stalls(timeout: Duration) -> String {
+    let millis = timeout.as_millis().clamp(1, i32::MAX as u128);
+    // The line break ends a comment of the caller.
+    format!(
+        "\n; set local idle_in_transaction_session_timeout = {millis}; set local tcp_user_timeout = {millis}"
+    )
+}

@@ -66,6 +66,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     // With a pool of its own, the layer can renew the leases of requests that wait for a
     // connection.
     let cells = PgCells::new(PgPool::connect(&database).await?);
+    // A server that freezes before its commit would otherwise keep its keys locked.
+    let cells = cells.with_stall_timeout(Duration::from_secs(10));
     cells.create_tables().await?;
 
     let once = IdempotencyLayer::new(cells.clone(), |request| {

@@ -1,4 +1,5 @@
 //! Payments on a private PostgreSQL server.
 
+mod frozen;
 mod killed;
 mod slow;

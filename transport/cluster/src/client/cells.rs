@@ -153,11 +153,18 @@ const fn seen(entry: Option<Entry>) -> Seen {
 }
 
 fn done<T>(outcome: Outcome<T>) -> Result<T, CellError> {
+    use ProblemKind::{BadName, Forbidden, HttpsRequired, Unauthorized};
+    let kind = outcome.refusal();
     match outcome {
         Outcome::Ok(answer) => Ok(answer),
         Outcome::Refused(problem) => {
             let source = Source::from(format!("{}: {}", problem.title, problem.detail));
-            Err(CellError::NotDone(source))
+            Err(match kind {
+                Some(Unauthorized | Forbidden | HttpsRequired | BadName) => {
+                    CellError::permanent(source, "Check the client's settings and the prefix")
+                }
+                _ => CellError::NotDone(source),
+            })
         }
         Outcome::Unknown(failure) => Err(CellError::Unknown(failure.into())),
         Outcome::Failed(failure) => Err(CellError::NotDone(failure.into())),

@@ -196,6 +196,7 @@ async fn a_missing_namespace_fails_the_first_write() {
     let cells = KubeCells::new(space.client, "missing");
     assert_eq!(cells.load(b"key").await.unwrap().entry, None);
     let error = cells.swap(&Swap::new("key", None, "")).await.unwrap_err();
+    assert!(error.is_permanent(), "{error}");
     let expected = r#"namespaces "missing" not found"#;
     assert!(error.to_string().contains(expected), "{error}");
 }

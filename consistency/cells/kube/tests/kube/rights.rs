@@ -78,6 +78,7 @@ async fn the_role_of_the_readme_suffices_and_errors_name_a_missing_right() {
         ("create", created),
         ("patch", patched),
     ] {
+        assert!(error.is_permanent(), "{error}");
         let expected =
             format!(r#""system:serviceaccount:shop:shop" cannot {verb} resource "leases""#);
         assert!(error.to_string().contains(&expected), "{error}");

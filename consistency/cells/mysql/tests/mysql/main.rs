@@ -4,5 +4,6 @@ mod cells;
 mod connections;
 mod fence;
 mod once;
+mod refusals;
 mod server;
 mod transactions;

@@ -135,3 +135,40 @@ async fn the_commands_in_the_readme_are_enough() -> RedisResult<()> {
     done(unchecked.swap(&new_cell()).await);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wrong_login_or_a_missing_right_is_permanent() -> RedisResult<()> {
+    let Some((server, admin, cells)) = setup().await else {
+        return Ok(());
+    };
+    command(&admin, "ACL SETUSER reader on >secret ~* +@all -set").await?;
+    command(&admin, "ACL SETUSER other on >secret ~other:* +@all").await?;
+    command(&admin, "CONFIG SET requirepass secret").await?;
+    for (login, database) in [
+        ("reader:secret@", 0),
+        ("other:secret@", 0),
+        ("reader:wrong@", 0),
+        ("", 0),
+        (":secret@", 99),
+    ] {
+        let url = format!("redis://{login}127.0.0.1:{}/{database}", server.port());
+        let client = redis::Client::open(url)?;
+        let connect = move || {
+            let client = client.clone();
+            async move { client.get_multiplexed_async_connection().await }
+        };
+        let cells = RedisCells::connect_without_check(connect, "cells:");
+        // On a busy machine, the error can be a timeout.
+        let refused = async || {
+            cells
+                .swap(&new_cell())
+                .await
+                .err()
+                .filter(CellError::is_permanent)
+        };
+        quorate_test_kit::eventually(&format!("a refusal of {login:?}"), refused).await;
+    }
+    command(&admin, "CONFIG SET min-replicas-to-write 1").await?;
+    assert!(!cells.swap(&new_cell()).await.unwrap_err().is_permanent());
+    Ok(())
+}

@@ -2,6 +2,7 @@
 
 mod cells;
 mod checks;
+mod cluster;
 mod connection;
 mod failover;
 mod listing;

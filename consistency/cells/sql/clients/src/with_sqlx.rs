@@ -45,19 +45,27 @@ impl Cells {
         answer.inspect_err(|_| connection.close_on_drop())
     }
 
-    async fn read(&self, key: &[u8]) -> Result<Seen, Source> {
-        let parse = |rows: Vec<String>| sql::parse(&rows.concat());
-        self.ask(&sql::load(key), parse).await
-    }
-
-    async fn write(&self, swap: &Swap) -> Result<Swapped, Source> {
+    async fn write(&self, swap: &Swap, text: fn(&Swap) -> String) -> Result<Swapped, CellError> {
+        swap.check(MAX_VALUE_BYTES)?;
         let parse = |rows: Vec<String>| rows.first().map(|row| sql::parse(row)).transpose();
         let version = Version(swap.write.0);
-        Ok(match self.ask(&sql::swap(swap), parse).await? {
-            Some(Seen { time, .. }) => Swapped::Done { version, time },
-            None => sql::after_conflict(swap, self.read(&swap.key).await?),
-        })
+        Ok(
+            match self.ask(&text(swap), parse).await.map_err(classify)? {
+                Some(Seen { time, .. }) => Swapped::Done { version, time },
+                None => sql::after_conflict(swap, self.load(&swap.key).await?),
+            },
+        )
     }
+}
+
+/// `Unknown` is always true. The caller sends the write again to find out.
+fn classify(cause: Source) -> CellError {
+    let refusal = cause
+        .downcast_ref()
+        .and_then(sqlx::Error::as_database_error);
+    let said = refusal.and_then(|it| Some((it.code()?.into_owned(), it.message().to_owned())));
+    let (sqlstate, message) = said.unwrap_or_default();
+    sql::classify(CellError::Unknown(cause), &sqlstate, &message)
 }
 
 /// Call this first in a transaction. Roll back if it returns `false`: a later lease holder has
@@ -82,16 +90,20 @@ impl CellStore for Cells {
     fn load<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<Seen, CellError>> {
         Box::pin(async {
             check_key(key)?;
-            self.read(key).await.map_err(CellError::NotDone)
+            let parse = |rows: Vec<String>| sql::parse(&rows.concat());
+            self.ask(&sql::load(key), parse).await.map_err(classify)
         })
     }
 
     fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
-        Box::pin(async {
-            swap.check(MAX_VALUE_BYTES)?;
-            // `Unknown` is always true. The caller sends the write again to find out.
-            self.write(swap).await.map_err(CellError::Unknown)
-        })
+        Box::pin(self.write(swap, sql::swap))
+    }
+
+    fn swap_unless_locked<'a>(
+        &'a self,
+        swap: &'a Swap,
+    ) -> BoxFuture<'a, Result<Swapped, CellError>> {
+        Box::pin(self.write(swap, sql::swap_unless_locked))
     }
 }
 
@@ -104,7 +116,7 @@ impl SwapIn<PgConnection> for Cells {
         Box::pin(async {
             swap.check(MAX_VALUE_BYTES)?;
             let rows = rows(transaction, &sql::swap_in(swap)).await;
-            let rows = rows.map_err(CellError::Unknown)?;
+            let rows = rows.map_err(classify)?;
             let swapped = sql::parse_swap_in(swap, rows.first().map(String::as_str));
             swapped.map_err(|error| CellError::Unknown(error.into()))
         })
@@ -119,7 +131,7 @@ impl ListCells for Cells {
     ) -> BoxFuture<'a, Result<Page, CellError>> {
         Box::pin(async move {
             let page = self.ask(&sql::list(prefix, cursor), sql::parse_page).await;
-            page.map_err(CellError::NotDone)
+            page.map_err(classify)
         })
     }
 }

@@ -30,6 +30,8 @@ async fn write_twice<C>(cells: &impl SwapIn<C>, transaction: &mut C) {
     let Ok(Swapped::Done { version, .. }) = cells.swap_in(transaction, &create).await else {
         panic!("the cell was not created");
     };
+    let locked = cells.swap_unless_locked(&create).await.unwrap_err();
+    assert!(locked.is_locked(), "{locked}");
     let again = cells.swap_in(transaction, &create).await.unwrap();
     assert_eq!(again, Swapped::Conflict(None));
     let replace = Swap::new("key", Some(version), "second");
@@ -79,11 +81,13 @@ async fn sqlx_0_8_has_cells_transactions_and_fences() {
         assert_eq!((raised.unwrap(), checked.unwrap()), (passes, passes));
         transaction.rollback().await.unwrap();
     }
+    connection.execute("drop table quorate_cell").await.unwrap();
+    assert!(cells.load(b"key").await.unwrap_err().is_permanent());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tokio_postgres_has_cells_transactions_and_fences() {
-    let Some((server, _)) = server().await else {
+    let Some((server, mut connection)) = server().await else {
         return;
     };
     let manager = Manager::new(server.url().parse().unwrap(), tokio_postgres::NoTls);
@@ -111,4 +115,6 @@ async fn tokio_postgres_has_cells_transactions_and_fences() {
         assert_eq!((raised.unwrap(), checked.unwrap()), (passes, passes));
         transaction.rollback().await.unwrap();
     }
+    connection.execute("drop table quorate_cell").await.unwrap();
+    assert!(cells.load(b"key").await.unwrap_err().is_permanent());
 }

@@ -117,3 +117,35 @@ async fn a_cancelled_call_settles_and_leaves_no_transaction_in_the_pool() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_missing_table_or_a_read_only_file_is_permanent_and_a_busy_file_is_not() {
+    let db = Database::new().await;
+    let open = |options| {
+        quorate_cells_sqlite::SqliteCells::new(sqlx::SqlitePool::connect_lazy_with(options))
+    };
+    let read_only = open(db.options.clone().read_only(true));
+    read_only.create_tables().await.unwrap();
+    let other = db
+        .options
+        .clone()
+        .filename(db.options.get_filename().with_extension("other"));
+    let swap = Swap::new("key", None, "");
+    for (cells, advice) in [
+        (read_only, "Allow writes"),
+        (
+            open(other.clone().create_if_missing(false)),
+            "Check the path",
+        ),
+        (open(other), "create_tables"),
+    ] {
+        let error = cells.swap(&swap).await.unwrap_err();
+        assert!(
+            error.is_permanent() && error.to_string().contains(advice),
+            "{error}"
+        );
+    }
+    let _writing = db.begin().await;
+    let busy = db.other(Duration::ZERO).swap(&swap).await.unwrap_err();
+    assert!(!busy.is_permanent(), "{busy}");
+}

@@ -9,6 +9,7 @@ mod grants;
 mod lost_answers;
 mod neighbours;
 mod paths;
+mod refusals;
 mod schemas;
 mod server;
 mod settings;

@@ -1,0 +1,131 @@
+//! Locked cells, and errors that no retry mends.
+
+use std::time::Duration;
+
+use quorate_cells::{CellStore, Swap, SwapIn};
+use quorate_cells_mysql::MySqlCells;
+use quorate_idempotency_tokio::{Fingerprint, Key, Once, OnceError, Outcome, Policy};
+use quorate_test_kit::soon;
+use sqlx::MySqlPool;
+use tokio::task::JoinSet;
+
+use crate::server::{Database, done, execute, number};
+
+fn key(number: u32) -> Key {
+    Key::new("orders", &number.to_string()).unwrap()
+}
+
+async fn run(once: Once, number: u32) -> Result<Outcome, OnceError> {
+    once.run(&key(number), Fingerprint(0), async |_| Ok("done".into()))
+        .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn locked_keys_are_busy_and_keep_no_connection() {
+    let Some(db) = Database::new().await else {
+        return;
+    };
+    let single = db.single(db.port, "do 1");
+    let connection = number(&single, "select connection_id()").await;
+    let once = Once::new(MySqlCells::new(single.clone())).repeatable();
+    let mut frozen = db.pool.begin().await.unwrap();
+    for number in 0..50 {
+        let key = key(number);
+        let failed = once.run(&key, Fingerprint(0), async |_| Err("lost".into()));
+        failed.await.unwrap_err();
+        let lock = format!(
+            "select * from quorate_cell where cell_key = 'idempotency/6/orders/{number}' for update"
+        );
+        execute(&mut *frozen, &lock).await;
+    }
+    let retries: JoinSet<_> = (0..50).map(|number| run(once.clone(), number)).collect();
+    assert!(matches!(run(once.clone(), 50).await, Ok(Outcome::Ran(_))));
+    for retry in retries.join_all().await {
+        assert_eq!(retry.unwrap(), Outcome::Busy);
+    }
+    assert_eq!(number(&single, "select connection_id()").await, connection);
+    assert_eq!(
+        number(&single, "select @@innodb_lock_wait_timeout").await,
+        50
+    );
+    frozen.rollback().await.unwrap();
+    assert!(matches!(run(once, 0).await, Ok(Outcome::Ran(_))));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_duplicate_gives_up_on_a_frozen_mark() {
+    let Some(db) = Database::new().await else {
+        return;
+    };
+    let mark = Swap::new("mark", None, "");
+    let mut frozen = db.pool.begin().await.unwrap();
+    done(db.cells.swap_in(&mut *frozen, &mark).await);
+    // The second duplicate would exceed its limit if it waited like the first.
+    for limit in [
+        "set max_statement_time = 30",
+        "set max_statement_time = 1.9",
+    ] {
+        let mut duplicate = db.single(db.port, limit).begin().await.unwrap();
+        let error = db.cells.swap_in(&mut *duplicate, &mark).await.unwrap_err();
+        assert!(error.is_locked(), "{error}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sweep_skips_a_locked_cell() {
+    let Some(db) = Database::new().await else {
+        return;
+    };
+    let expired = |key| Swap::new(key, None, "").keep_for(Duration::ZERO);
+    done(db.cells.swap(&expired("a")).await);
+    let version = done(db.cells.swap(&expired("b")).await);
+    done(db.cells.swap(&expired("c")).await);
+    let mut frozen = db.pool.begin().await.unwrap();
+    done(
+        db.cells
+            .swap_in(&mut *frozen, &Swap::new("b", Some(version), ""))
+            .await,
+    );
+    assert_eq!(
+        soon("the sweep", db.cells.delete_expired()).await.unwrap(),
+        2
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn four_rights_suffice_and_a_wrong_setup_ends_a_call_at_once() {
+    let Some(db) = Database::new().await else {
+        return;
+    };
+    let root = (*db.pool.connect_options()).clone();
+    for (user, rights) in [
+        ("writer", "select, insert, update, delete"),
+        ("reader", "select"),
+    ] {
+        let grant = format!(
+            "create user {user}; grant {rights} on quorate_cell to {user}; grant {rights} on quorate_fence to {user}"
+        );
+        execute(&db.pool, &grant).await;
+    }
+    let cells = |options| MySqlCells::new(MySqlPool::connect_lazy_with(options));
+    let writer = cells(root.clone().username("writer"));
+    writer.create_tables().await.unwrap();
+    assert!(matches!(
+        run(Once::new(writer), 0).await,
+        Ok(Outcome::Ran(_))
+    ));
+    for (options, advice) in [
+        (root.clone().username("reader"), "Grant"),
+        (root.clone().password("wrong"), "Check the user"),
+        (root.clone().database("unknown"), "database's name"),
+        (root.database("test"), "create_tables"),
+    ] {
+        let forever = Policy {
+            lease: Duration::from_secs(3_600),
+            ..Policy::default()
+        };
+        let once = Once::new(cells(options)).policy(forever).unwrap();
+        let error = soon("the error", run(once, 1)).await.unwrap_err();
+        assert!(error.to_string().contains(advice), "{error}");
+    }
+}

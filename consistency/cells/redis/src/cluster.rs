@@ -1,0 +1,68 @@
+//! Replaces the connection to a cluster when one node is silent.
+//!
+//! The client keeps sending to a silent primary after its replica has taken over. Only a new
+//! connection finds the new primary. Connecting waits for the silent node too, so it happens in a
+//! task, while the old connection serves the other nodes.
+
+use std::sync::{Arc, Mutex};
+
+use quorate_cells::CellError;
+use redis::RedisResult;
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
+
+use crate::connection::{LEAVE_INTERVAL, SILENCE, lock};
+
+#[derive(Clone)]
+pub(crate) struct Cluster<C> {
+    pub(crate) current: Arc<Mutex<C>>,
+    /// Asks the task for a new connection. The task ends with the last clone.
+    replace: mpsc::Sender<()>,
+}
+
+impl<C> Cluster<C> {
+    pub(crate) async fn connect<F>(connect: impl Fn() -> F + Send + 'static) -> RedisResult<Self>
+    where
+        C: Send + 'static,
+        F: Future<Output = RedisResult<C>> + Send + 'static,
+    {
+        let current = Arc::new(Mutex::new(connect().await?));
+        let (replace, mut requests) = mpsc::channel(1);
+        let shared = Arc::clone(&current);
+        tokio::spawn(async move {
+            while requests.recv().await.is_some() {
+                // After a failure, the next call without an answer asks again.
+                if let Ok(connection) = connect().await {
+                    *lock(&shared) = connection;
+                }
+                sleep(LEAVE_INTERVAL).await;
+            }
+        });
+        Ok(Self { current, replace })
+    }
+
+    /// Limits the time of `call`, and asks for a new connection unless it succeeds.
+    pub(crate) async fn watch<T>(
+        &self,
+        call: impl Future<Output = Result<T, CellError>>,
+    ) -> Result<T, CellError> {
+        let mut unanswered = Unanswered(Some(&self.replace));
+        let silent =
+            |_| CellError::Unknown(format!("the key's node was silent for {SILENCE:?}").into());
+        let answer = timeout(SILENCE, call).await.map_err(silent)??;
+        unanswered.0.take();
+        Ok(answer)
+    }
+}
+
+/// Asks when it is dropped, because callers may give up before [`SILENCE`] is over.
+struct Unanswered<'a>(Option<&'a mpsc::Sender<()>>);
+
+impl Drop for Unanswered<'_> {
+    fn drop(&mut self) {
+        if let Some(replace) = self.0 {
+            // A full channel already has a request.
+            let _ = replace.try_send(());
+        }
+    }
+}

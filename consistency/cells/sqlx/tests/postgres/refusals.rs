@@ -1,0 +1,95 @@
+//! Locked cells, and errors that no retry mends.
+
+use std::time::Duration;
+
+use quorate_cells::{CellStore, ListCells, Swap, SwapIn};
+use quorate_cells_sqlx::PgCells;
+use quorate_test_kit::soon;
+use sqlx::postgres::PgPoolOptions;
+use sqlx::{PgExecutor, PgPool};
+
+use crate::server::{SERVER, create, done, empty_schema, execute, in_schema};
+
+async fn lock_timeout(on: impl PgExecutor<'_>) -> String {
+    sqlx::query_scalar("show lock_timeout")
+        .fetch_one(on)
+        .await
+        .unwrap()
+}
+
+#[tokio::test]
+async fn writes_give_up_on_a_locked_cell_and_leave_the_settings_alone() {
+    let Some((_, pool)) = in_schema("locked").await else {
+        return;
+    };
+    let options = (*pool.connect_options()).clone();
+    let single = PgPoolOptions::new()
+        .max_connections(1)
+        .connect_lazy_with(options);
+    let cells = PgCells::new(single.clone());
+    let mark = Swap::new("mark", None, "");
+    let mut frozen = pool.begin().await.unwrap();
+    done(cells.swap_in(&mut *frozen, &mark).await);
+    assert_eq!(lock_timeout(&mut *frozen).await, "0");
+
+    let refused = soon("a refusal", cells.swap_unless_locked(&mark)).await;
+    assert!(refused.unwrap_err().is_locked());
+    done(cells.swap_unless_locked(&create("")).await);
+    assert_eq!(lock_timeout(&single).await, "0");
+    // The second duplicate would exceed this timeout if it waited like the first.
+    for begin in ["begin", "begin; set local statement_timeout = 1900"] {
+        let mut duplicate = pool.begin_with(begin).await.unwrap();
+        let refused = soon("a refusal", cells.swap_in(&mut *duplicate, &mark)).await;
+        assert!(refused.unwrap_err().is_locked());
+    }
+    let own = "begin; set local lock_timeout = '1h'; set local statement_timeout = 200";
+    let mut patient = pool.begin_with(own).await.unwrap();
+    let error = cells.swap_in(&mut *patient, &mark).await.unwrap_err();
+    assert!(error.to_string().contains("statement timeout"), "{error}");
+}
+
+#[tokio::test]
+async fn a_stall_timeout_frees_the_cell_of_a_frozen_transaction() {
+    let Some((cells, pool)) = in_schema("stalled_cell").await else {
+        return;
+    };
+    let cells = cells.with_stall_timeout(Duration::from_millis(100));
+    let mut frozen = pool.begin().await.unwrap();
+    done(
+        cells
+            .swap_in(&mut *frozen, &Swap::new("key", None, ""))
+            .await,
+    );
+    done(soon("the write", cells.swap(&Swap::new("key", None, ""))).await);
+    assert!(frozen.commit().await.is_err());
+}
+
+#[tokio::test]
+async fn a_missing_table_right_role_or_database_is_permanent() {
+    let Some(pool) = empty_schema("permanent").await else {
+        return;
+    };
+    execute(&pool, "create role stranger login").await;
+    let port = SERVER.as_ref().unwrap().port();
+    for (user, database, advice) in [
+        ("postgres", "postgres", "create_tables"),
+        ("stranger", "postgres", "Grant"),
+        ("unknown", "postgres", "Check the user"),
+        ("postgres", "unknown", "name of the database"),
+    ] {
+        let url = format!("postgres://{user}@127.0.0.1:{port}/{database}");
+        let cells = PgCells::new(PgPool::connect_lazy(&url).unwrap());
+        let cells = cells.with_schema("permanent").unwrap();
+        for error in [
+            cells.load(b"key").await.unwrap_err(),
+            cells.swap(&create("")).await.unwrap_err(),
+            cells.list(b"", None).await.unwrap_err(),
+        ] {
+            assert!(
+                error.is_permanent() && error.to_string().contains(advice),
+                "{error}"
+            );
+            assert!(std::error::Error::source(&error).is_none(), "{error:?}");
+        }
+    }
+}
