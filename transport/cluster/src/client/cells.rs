@@ -9,7 +9,7 @@ use quorate_cells::{
 };
 use quorate_consistency::Level;
 
-use super::{Client, Outcome, Route, WriteOptions};
+use super::{Client, Failure, Outcome, Route, WriteOptions};
 use crate::api::{MAX_NAME_BYTES, MAX_VALUE_BYTES, ProblemKind};
 
 /// The size of the write id, which comes before the value of the cell.
@@ -153,20 +153,23 @@ const fn seen(entry: Option<Entry>) -> Seen {
 }
 
 fn done<T>(outcome: Outcome<T>) -> Result<T, CellError> {
-    use ProblemKind::{BadName, Forbidden, HttpsRequired, Unauthorized};
+    use ProblemKind::{BadName, Forbidden, Unauthorized};
     let kind = outcome.refusal();
     match outcome {
         Outcome::Ok(answer) => Ok(answer),
         Outcome::Refused(problem) => {
             let source = Source::from(format!("{}: {}", problem.title, problem.detail));
             Err(match kind {
-                Some(Unauthorized | Forbidden | HttpsRequired | BadName) => {
-                    CellError::permanent(source, "Check the client's settings and the prefix")
+                Some(Unauthorized | Forbidden | BadName) => {
+                    CellError::permanent(source, "Check the client's token and the prefix")
                 }
                 _ => CellError::NotDone(source),
             })
         }
         Outcome::Unknown(failure) => Err(CellError::Unknown(failure.into())),
+        Outcome::Failed(failure @ Failure::Address { .. }) => {
+            Err(CellError::permanent(failure, "Correct the address"))
+        }
         Outcome::Failed(failure) => Err(CellError::NotDone(failure.into())),
     }
 }

@@ -4,10 +4,11 @@ use std::slice::from_ref;
 use std::sync::Arc;
 
 use quorate::client::{Client, QuorateCells};
+use quorate::serve::{MemberOptions, Server};
 use quorate_cells::{CellStore, Swap, Swapped, contract, settle};
 use quorate_test_kit::PATIENCE;
 
-use super::support::{Running, directory, single, three};
+use super::support::{Running, directory, options, single, three};
 
 fn cells(nodes: &[Running]) -> QuorateCells {
     let addresses = nodes.iter().map(|node| node.http.address());
@@ -45,4 +46,19 @@ async fn each_write_is_done_once_while_the_leader_stops() {
     stopped.unwrap();
     let seen = cells.load(b"number").await.unwrap();
     assert_eq!(seen.entry.unwrap().value, "99");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_missing_token_is_permanent() {
+    let dir = directory();
+    let file = dir.path().join("token");
+    std::fs::write(&file, super::access::DATA).unwrap();
+    let mut options = MemberOptions::from(options(1, dir.path().join("data")));
+    options.data_token_file = Some(file);
+    let server = Server::start(options).await.unwrap();
+    let client = Client::new([server.http_address().to_string()], PATIENCE);
+    let cells = QuorateCells::new(client, "cells/");
+    assert!(cells.load(b"key").await.unwrap_err().is_permanent());
+    let written = cells.swap(&Swap::new("key", None, "")).await;
+    assert!(written.unwrap_err().is_permanent());
 }

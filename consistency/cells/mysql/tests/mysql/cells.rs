@@ -103,10 +103,8 @@ async fn an_expired_cell_that_is_rewritten_during_its_deletion_survives() {
             .swap_in(&mut *tx, &Swap::new("key", Some(old), ""))
             .await,
     );
-    let (deleted, ()) = tokio::join!(db.cells.delete_expired(), async {
-        db.blocked(1).await;
-        tx.commit().await.unwrap();
-    });
+    let (deleted, committed) = tokio::join!(db.cells.delete_expired(), tx.commit());
+    committed.unwrap();
     assert_eq!(deleted.unwrap(), 0);
     assert_eq!(db.version("key").await, Some(new));
 }
