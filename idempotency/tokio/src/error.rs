@@ -83,6 +83,8 @@ pub enum OnceError {
     Mismatch,
     /// The `Serialize` of the input failed. The work was not called.
     Input(BoxError),
+    /// A cron expression or its time zone was refused.
+    Cron(String),
 }
 
 impl OnceError {
@@ -121,6 +123,7 @@ impl fmt::Display for OnceError {
             Self::Busy => "another attempt holds the key, so this call did not run the work. Retry later".into(),
             Self::InDoubt => "an earlier attempt may have taken effect. Check that, and call `Once::resolve`".into(),
             Self::Mismatch => "the key was used with another fingerprint. Use a new key for other content".into(),
+            Self::Cron(why) => format!("cannot schedule {why}. A valid example is \"0 3 * * *\" in \"Europe/Berlin\""),
             Self::Input(error) => format!("cannot serialize the input of the work: {error}"),
         })
     }

@@ -11,6 +11,7 @@ mod events;
 mod heartbeat;
 mod keys;
 mod once;
+mod schedule;
 mod slot;
 mod waiting;
 
@@ -22,6 +23,7 @@ pub use error::{BoxError, CallError, OnceError};
 pub use once::{Mark, Once, Outcome};
 #[doc(no_inline)]
 pub use quorate_idempotency::{AttemptToken, Fingerprint, Key, Policy, PolicyError, Remember};
+pub use schedule::Schedule;
 pub use slot::next_slot;
 
 /// Cells are kept this much longer than needed, since the clocks of a store's servers differ.

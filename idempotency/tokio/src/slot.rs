@@ -1,13 +1,13 @@
 //! Keys for the slots of a schedule.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quorate_clocks::{SystemClock, WallTime};
 use quorate_idempotency::Key;
 use tokio::time::{Instant, sleep};
 
-use crate::OnceError;
+use crate::{OnceError, Run};
 
 /// No user of `quorate-idempotency-http` gets this scope, so no request can take the key of a slot.
 const SCOPE: &str = "#slot";
@@ -20,6 +20,9 @@ static LATEST: AtomicU64 = AtomicU64::new(0);
 
 /// Sleeps until the next multiple of `period` since 1970 (UTC), and returns the key of the slot
 /// that begins then.
+///
+/// Prefer [`Once::every`](crate::Once::every). With this call, a new process does not finish the
+/// current slot, and the runs of two slots can overlap.
 ///
 /// All processes get the same key for a slot, so [`Once::run`](crate::Once::run) lets one of them
 /// do the job. The key has the scope `#slot`, and a name such as `report@1798369200`, with the
@@ -88,12 +91,23 @@ fn skipped() -> u128 {
     (paused.saturating_duration_since(std::time::Instant::now())).as_nanos()
 }
 
-fn key_of(name: &str, start: u128) -> Result<Key, OnceError> {
+pub(crate) fn key_of(name: &str, start: u128) -> Result<Key, OnceError> {
     let name = match (start / 1_000_000_000, start % 1_000_000_000) {
         (seconds, 0) => format!("{name}@{seconds}"),
         (seconds, nanos) => format!("{name}@{seconds}.{nanos:09}"),
     };
     Key::new(SCOPE, &name).map_err(OnceError::ScheduleName)
+}
+
+impl Run {
+    /// When the slot of a scheduled job began. `None` for all other keys.
+    pub fn slot(&self) -> Option<SystemTime> {
+        let (_, start) = self.key().name().rsplit_once('@')?;
+        let (seconds, nanos) = start.split_once('.').unwrap_or((start, "0"));
+        let start = UNIX_EPOCH.checked_add(Duration::from_secs(seconds.parse().ok()?))?;
+        let start = start.checked_add(Duration::from_nanos(nanos.parse().ok()?));
+        start.filter(|_| self.key().scope() == SCOPE)
+    }
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ mod crashes;
 mod doubts;
 mod events;
 mod formats;
+mod jobs;
 mod million;
 mod must_use;
 mod runs;

@@ -1,6 +1,7 @@
 //! The recipes as real processes, on private PostgreSQL servers.
 #![allow(clippy::disallowed_types, reason = "starts processes")]
 
+mod cron;
 mod nightly_job;
 mod once;
 mod read_your_writes;

@@ -11,7 +11,7 @@ use quorate_idempotency_tokio::{Fingerprint, Key, Once, Outcome};
 use quorate_leases_tokio::Leases;
 use quorate_test_kit::{Process, soon};
 use quorate_test_servers::Postgres;
-use sqlx::{PgPool, query, query_scalar, raw_sql};
+use sqlx::{PgPool, query, raw_sql};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -21,8 +21,10 @@ use crate::until_true;
 
 const CONSUMER: &str = env!("CARGO_BIN_EXE_consumer");
 const JOB: &str = env!("CARGO_BIN_EXE_scheduled_job");
-/// Seconds between two slots of the job.
-const PERIOD: &str = "0.1";
+/// Seconds between two slots of the job: so many that a test stays in one slot.
+const PERIOD: &str = "1700000000";
+const IS_DONE: &str = "select exists (select from quorate_cell where key = 'schedule/report' and get_byte(value, 21) = 0)";
+const TWICE: &str = "select from report group by slot having count(*) > 1";
 
 async fn database() -> Option<(Postgres, PgPool)> {
     let postgres = Postgres::start()?;
@@ -139,32 +141,27 @@ async fn a_slot_has_one_report_wherever_its_replica_is_killed() {
         return;
     };
     let cells = PgCells::new(pool.clone());
-    let later = FaultyCells::new(cells.clone(), Faults::NONE, 0);
-    later.move_clock_forward(Duration::from_secs(60));
-    let successor = Once::new(later).repeatable();
-    let (mut taken_over, mut replayed) = (0, 0);
+    let mut finished_by_successor = 0;
     for steps in 1.. {
         let has_finished = kill_after(steps, &postgres, JOB, "").await;
-        let claimed = "select substring(encode(key, 'escape') from 'report@.*') from quorate_cell where key like 'idempotency/%'";
-        let slots: Vec<String> = query_scalar(claimed).fetch_all(&pool).await.unwrap();
-        for name in &slots {
-            let slot = Key::new("#slot", name).unwrap();
-            let outcome = successor.run(&slot, Fingerprint(0), async |_| {
-                let report = query("insert into report values ($1)").bind(name);
-                report.execute(&pool).await?;
-                Ok("done".into())
-            });
-            match outcome.await.unwrap() {
-                Outcome::Ran(_) => taken_over += 1,
-                Outcome::Replayed(_) => replayed += 1,
-                other => panic!("after {steps} steps: {other:?}"),
-            }
+        finished_by_successor += 1 - count(&pool, "select from report").await;
+        // For the successor, the lease of the killed replica has ended.
+        let later = FaultyCells::new(cells.clone(), Faults::NONE, 0);
+        later.move_clock_forward(Duration::from_secs(60));
+        let (once, period) = (Once::new(later), PERIOD.parse().unwrap());
+        let successor = once.every("report", Duration::from_secs(period), async |_| {
+            let report = query("insert into report values ('late')");
+            report.execute(&pool).await.map(drop)
+        });
+        tokio::select! {
+            ended = successor => panic!("{ended:?}"),
+            () = until_true(&pool, IS_DONE) => {}
         }
-        assert_eq!(count(&pool, "select from report").await, slots.len());
+        assert_eq!(count(&pool, "select from report").await, 1, "{steps} steps");
         let clear = "delete from report; delete from quorate_cell";
         raw_sql(clear).execute(&pool).await.unwrap();
         if has_finished {
-            return assert!(taken_over >= 4 && replayed >= 1);
+            return assert!((8..steps).contains(&finished_by_successor));
         }
     }
 }
@@ -174,15 +171,53 @@ async fn three_replicas_write_one_report_in_each_slot() {
     let Some((postgres, pool)) = database().await else {
         return;
     };
-    let replicas = [(); 3].map(|()| start(JOB, [&postgres.url(), PERIOD], ""));
-    for replica in &replicas {
-        for _ in 0..8 {
-            replica.line().unwrap();
-        }
-    }
+    let _replicas = [(); 3].map(|()| start(JOB, [&postgres.url(), "0.1"], ""));
     until_true(&pool, "select count(*) >= 8 from report").await;
-    let twice = "select from report group by slot having count(*) > 1";
-    assert_eq!(count(&pool, twice).await, 0);
+    assert_eq!(count(&pool, TWICE).await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn slow_the_report_of_the_night_is_written_once_through_a_deploy_and_a_failover() {
+    let Some((primary, pool)) = database().await else {
+        return;
+    };
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let [own, server] = [listener.local_addr().unwrap().port(), primary.port()];
+    let url = (primary.url()).replace(&format!(":{server}/"), &format!(":{own}/"));
+    let (fail_over, port) = watch::channel(server);
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            tokio::spawn(relay(
+                client,
+                *port.borrow(),
+                watch::Sender::new(usize::MAX),
+            ));
+        }
+    });
+    let mut lock = pool.begin().await.unwrap();
+    raw_sql("lock report in share mode")
+        .execute(&mut *lock)
+        .await
+        .unwrap();
+    let old = [(); 3].map(|()| start(JOB, [&url], ""));
+    let is_at_work =
+        "select exists (select from pg_locks where not granted and relation = 'report'::regclass)";
+    until_true(&pool, is_at_work).await;
+    let _new = [(); 3].map(|()| start(JOB, [&url], ""));
+    drop((old, lock));
+
+    let standby = primary.standby().unwrap();
+    let next = PgPool::connect(&standby.url()).await.unwrap();
+    let have_looked = "select count(*) >= 3 from pg_stat_activity where state = 'idle' and query ~* '^\\s*select.*quorate_cell'";
+    until_true(&pool, have_looked).await;
+    fail_over.send_replace(standby.port());
+    drop((pool, primary));
+    raw_sql("select pg_promote()").execute(&next).await.unwrap();
+    until_true(&next, IS_DONE).await;
+    let at_three = "select from report where (to_timestamp(substr(slot, 8)::bigint) at time zone 'Europe/Berlin')::time = '03:00'";
+    assert_ne!(count(&next, at_three).await, 0);
+    assert_eq!(count(&next, TWICE).await, 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,25 +1,25 @@
-//! Writes one report in each period, on any number of replicas: `scheduled_job DATABASE_URL 3600`.
-use quorate_idempotency_tokio::{Fingerprint, Once, next_slot};
+//! One report at 03:00 in Berlin, on any number of replicas: `scheduled_job URL [EVERY_SECONDS]`.
+use quorate_idempotency_tokio::{Once, Schedule};
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let argument = |at| std::env::args().nth(at).ok_or("give a URL and seconds");
-    let period = std::time::Duration::try_from_secs_f64(argument(2)?.parse()?)?;
-    let pool = sqlx::PgPool::connect(&argument(1)?).await?;
+async fn main() -> anyhow::Result<std::convert::Infallible> {
+    tracing_subscriber::fmt().init();
+    let schedule = match std::env::args().nth(2) {
+        None => Schedule::cron("0 3 * * *", "Europe/Berlin")?,
+        Some(seconds) => std::time::Duration::try_from_secs_f64(seconds.parse()?)?.into(),
+    };
+    let pool = sqlx::PgPool::connect(&std::env::args().nth(1).expect("a URL")).await?;
     let cells = quorate_cells_sqlx::PgCells::new(pool.clone());
     cells.create_tables().await?;
-    // The other replicas wait, and take over 30 s after a crash.
-    let once = Once::new(cells.clone()).repeatable().wait(period / 2);
-    loop {
-        let slot = next_slot("report", period).await?;
-        let outcome = once.run(&slot, Fingerprint(0), async |run| {
-            let mut tx = pool.begin().await?;
-            let report = sqlx::query("insert into report values ($1)").bind(slot.name());
-            report.execute(&mut *tx).await?;
-            let answer = run.record_in(&cells, &mut *tx, "done".into()).await?;
-            tx.commit().await?;
-            Ok(answer)
-        });
-        println!("{}: {:?}", slot.name(), outcome.await);
-    }
+    let once = Once::new(cells.clone());
+    let job = once.every("report", schedule, async |run| {
+        let mut tx = pool.begin().await?;
+        let report = sqlx::query("insert into report values ($1)").bind(run.key().name());
+        report.execute(&mut *tx).await?;
+        run.record_result_in(&cells, &mut *tx, ()).await?;
+        tx.commit().await?;
+        println!("{}", run.key().name());
+        anyhow::Ok(())
+    });
+    Ok(job.await?)
 }

@@ -1,0 +1,269 @@
+//! Jobs on a schedule, with several replicas and paused time.
+
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, UNIX_EPOCH};
+
+use quorate_cells::{CellStore, Faults, FaultyCells, MemoryCells, Swap};
+use quorate_clocks::SplitMix64;
+use quorate_idempotency_tokio::{BoxError, Once, OnceError, Run, next_slot};
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
+
+use crate::world::{ANY, Database, SECOND};
+
+const MINUTE: Duration = Duration::from_secs(60);
+const HOUR: Duration = Duration::from_secs(3_600);
+
+/// What the runs of all replicas did. Slots are in seconds since 1970.
+#[derive(Clone, Default)]
+struct Runs(Arc<Mutex<Log>>);
+
+#[derive(Clone, Debug, Default)]
+struct Log {
+    begun: Vec<u64>,
+    done: Vec<u64>,
+    running: usize,
+    most_at_once: usize,
+}
+
+struct Running(Runs);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.0.0.lock().unwrap().running -= 1;
+    }
+}
+
+impl Runs {
+    fn log(&self) -> Log {
+        self.0.lock().unwrap().clone()
+    }
+
+    async fn work(&self, run: &Run, takes: Duration) {
+        let slot = run.slot().unwrap().duration_since(UNIX_EPOCH).unwrap();
+        let _running = {
+            let mut log = self.0.lock().unwrap();
+            log.begun.push(slot.as_secs());
+            log.running += 1;
+            log.most_at_once = log.most_at_once.max(log.running);
+            Running(self.clone())
+        };
+        sleep(takes).await;
+        self.0.lock().unwrap().done.push(slot.as_secs());
+    }
+
+    fn replica(
+        &self,
+        store: impl CellStore + 'static,
+        period: Duration,
+        takes: Duration,
+    ) -> JoinHandle<()> {
+        self.ending_with(store, period, takes, || Ok(()))
+    }
+
+    fn ending_with(
+        &self,
+        store: impl CellStore + 'static,
+        period: Duration,
+        takes: Duration,
+        end: fn() -> Result<(), BoxError>,
+    ) -> JoinHandle<()> {
+        let runs = self.clone();
+        tokio::spawn(async move {
+            let work = async move |run| {
+                runs.work(&run, takes).await;
+                end()
+            };
+            let Err(error) = Once::new(store).every("job", period, work).await;
+            panic!("{error}");
+        })
+    }
+}
+
+/// Sleeps until a slot has just begun. Returns its start.
+async fn start_of_a_slot(store: &impl CellStore, period: Duration) -> u64 {
+    let now = store.load(b"").await.unwrap().time.unwrap().as_millis() / 1_000;
+    let start = (now + 1).next_multiple_of(period.as_secs());
+    sleep(Duration::from_secs(start - now)).await;
+    start
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_slot_runs_once_on_three_replicas_however_long_it_takes() {
+    let first = start_of_a_slot(&MemoryCells::new(), HOUR).await;
+    let runs = Database::with_and_without_clock().map(|database| {
+        let runs = Runs::default();
+        for _ in 0..3 {
+            runs.replica(database.clone(), HOUR, 15 * MINUTE);
+        }
+        runs
+    });
+    sleep(4 * HOUR).await;
+    for Log { begun, .. } in runs.map(|runs| runs.log()) {
+        assert!(begun.len() >= 4 && begun[0] <= first, "{begun:?}");
+        assert!(begun.is_sorted_by(|a, b| a + 3_600 == *b), "{begun:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deploy_loses_no_slot_even_if_the_next_is_due_before_the_takeover() {
+    for period in [10 * SECOND, HOUR] {
+        let (cells, runs) = (MemoryCells::new(), Runs::default());
+        let slot = start_of_a_slot(&cells, period).await;
+        let start = || runs.replica(cells.clone(), period, 8 * SECOND);
+        let mut new = Vec::new();
+        for old in [start(), start(), start()] {
+            sleep(2 * SECOND).await;
+            new.push(start());
+            old.abort();
+        }
+        sleep(MINUTE).await;
+        let log = runs.log();
+        assert_eq!((&log.begun[..2], log.done[0]), (&[slot; 2][..], slot));
+        new.iter().for_each(JoinHandle::abort);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn runs_never_overlap_or_go_back_with_kills_failures_and_a_rude_store() {
+    for seed in 0..12 {
+        let (cells, runs) = (MemoryCells::new(), Runs::default());
+        let mut random = SplitMix64::new(seed);
+        let mut start = || {
+            let number = random.next_u64();
+            let store = FaultyCells::new(cells.clone(), Faults::COMMON, number);
+            // Replicas disagree on the slot that is due.
+            store.move_clock_forward(SECOND * (number % 3) as u32);
+            let end = [|| Ok(()), || Err("no luck".into())][seed as usize % 2];
+            runs.ending_with(store, 2 * SECOND, 3 * SECOND, end)
+        };
+        let mut replicas = [start(), start(), start(), start()];
+        for round in 0..8 {
+            sleep(50 * SECOND).await;
+            std::mem::replace(&mut replicas[round % 4], start()).abort();
+        }
+        replicas.iter().for_each(JoinHandle::abort);
+        let mut log = runs.log();
+        log.begun.dedup();
+        let is_right = log.most_at_once == 1 && log.begun.is_sorted() && log.begun.len() > 3;
+        assert!(is_right, "seed {seed}: {log:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slot_that_fails_or_panics_is_retried_ever_later_and_yields_to_the_next() {
+    for end in [|| Err("no luck".into()), || panic!("a bug")] {
+        let (cells, runs) = (MemoryCells::new(), Runs::default());
+        let slot = start_of_a_slot(&cells, HOUR).await;
+        let replicas = [(); 3].map(|()| runs.ending_with(cells.clone(), HOUR, Duration::ZERO, end));
+        sleep(HOUR + 5 * SECOND).await;
+        // After 0, 1, 3, 7, ... 2,047 seconds.
+        let expected = [&[slot; 12][..], &[slot + 3_600; 3]].concat();
+        assert_eq!(runs.log().begun, expected);
+        replicas.iter().for_each(JoinHandle::abort);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_repeats_no_slot_and_catches_up_with_the_latest_one() {
+    let (cells, runs, month) = (MemoryCells::new(), Runs::default(), 720 * HOUR);
+    let slot = start_of_a_slot(&cells, month).await;
+    for downtime in [month / 2, 3 * month, SECOND] {
+        let replica = runs.replica(cells.clone(), month, SECOND);
+        sleep(MINUTE).await;
+        replica.abort();
+        sleep(downtime).await;
+    }
+    assert_eq!(runs.log().begun, [slot, slot + 3 * month.as_secs()]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slot_that_was_committed_right_before_a_crash_is_not_repeated_weeks_later() {
+    let month = 720 * HOUR;
+    for (downtime, later_slots) in [(month / 2, 0), (2 * month, 1)] {
+        let (database, runs) = (Database::default(), Runs::default());
+        let slot = start_of_a_slot(&database, month).await;
+        let once = Once::new(database.clone());
+        let job = once.every("job", month, async |run| {
+            database.work(run, "").await?;
+            std::future::pending::<Result<(), BoxError>>().await
+        });
+        tokio::time::timeout(SECOND, job).await.unwrap_err();
+        assert_eq!(database.effects(), 1);
+        sleep(downtime).await;
+        let replica = runs.replica(database, month, SECOND);
+        sleep(MINUTE).await;
+        assert_eq!(
+            runs.log().begun,
+            vec![slot + downtime.as_secs(); later_slots]
+        );
+        replica.abort();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_job_outlasts_a_store_that_is_down_and_a_clock_that_goes_back() {
+    let (database, runs) = (Database::default(), Runs::default());
+    let slot = start_of_a_slot(&database, HOUR).await;
+    let ahead = FaultyCells::new(database.clone(), Faults::NONE, 0);
+    ahead.move_clock_forward(2 * HOUR);
+    database.set_down(true);
+    let replica = runs.replica(ahead, HOUR, SECOND);
+    sleep(5 * MINUTE).await;
+    database.set_down(false);
+    sleep(MINUTE).await;
+    replica.abort();
+    runs.replica(database, HOUR, SECOND);
+    sleep(3 * HOUR).await;
+    assert_eq!(runs.log().begun, [slot + 2 * 3_600, slot + 3 * 3_600]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_caller_of_next_slot_shares_the_slots() {
+    let (cells, runs) = (MemoryCells::without_clock(), Runs::default());
+    let once = Once::new(cells.clone());
+    let slot = next_slot("job", HOUR).await.unwrap();
+    let older = once.run(&slot, ANY, async |run| {
+        runs.replica(cells, HOUR, SECOND);
+        runs.work(&run, MINUTE).await;
+        Ok("done".into())
+    });
+    older.await.unwrap().into_answer().unwrap();
+    sleep(HOUR + 10 * MINUTE).await;
+    let begun = runs.log().begun;
+    assert_eq!(begun[1..], [begun[0] + 3_600]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_progress_has_a_fixed_format() {
+    let (cells, runs) = (MemoryCells::new(), Runs::default());
+    // The slot at 4,000,000,000 s is open, and had two tries, the last one at 1 ns.
+    let slot = b"\x01\x00\x00\x90\x9D\xCE\xDA\x82\x37";
+    let open = [&slot[..], b"\x01\0\0\0\0\0\0\0\x02\0\0\0\x01"].concat();
+    let _ = cells.swap(&Swap::new("schedule/job", None, open)).await;
+    runs.replica(cells.clone(), HOUR, SECOND);
+    sleep(MINUTE).await;
+    assert_eq!(runs.log().done, [4_000_000_000]);
+    let done = cells
+        .load(b"schedule/job")
+        .await
+        .unwrap()
+        .entry
+        .unwrap()
+        .value;
+    assert_eq!((&done[..9], &done[17..]), (&slot[..], &b"\x03\0\0\0\0"[..]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_no_retry_mends_ends_the_call() {
+    let cells = MemoryCells::new();
+    let _ = cells.swap(&Swap::new("schedule/newer", None, "\x02")).await;
+    let once = Once::new(cells);
+    let every = |name, period| once.every(name, period, async |_| Err("the work ran"));
+    let zero = every("job", Duration::ZERO).await;
+    assert!(matches!(zero, Err(OnceError::ZeroPeriod)));
+    let name = every("a\nb", HOUR).await;
+    assert!(matches!(name, Err(OnceError::ScheduleName(_))));
+    let newer = every("newer", HOUR).await;
+    assert!(matches!(newer, Err(OnceError::Unreadable { .. })));
+}
