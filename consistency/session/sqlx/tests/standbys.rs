@@ -176,7 +176,8 @@ async fn restart(primary: &Postgres, standby: &Postgres) {
     let poolers = [primary, standby].map(|server| PgBouncer::start(server).unwrap());
     let pooled =
         PgReplicas::new(pool(&poolers[0].url()), [pool(&poolers[1].url())]).with_timeout(PATIENCE);
-    let direct = replicas(primary.port(), &[standby.port()]);
+    let shared = pool(&url(standby.port()));
+    let direct = PgReplicas::new(pool(&primary.url()), [shared.clone()]).with_timeout(PATIENCE);
     let mut bob = User::named(&pooled, "Bob").await;
     catch_up(standby, primary).await;
     for (replicas, transactions) in [(&direct, "0"), (&pooled, "1")] {
@@ -193,7 +194,9 @@ async fn restart(primary: &Postgres, standby: &Postgres) {
 
     set(standby, "recovery_min_apply_delay = '1h'").await;
     crash(standby).await;
-    assert_eq!(sql(standby, READ).await, "nobody@standby");
+    // The program itself is the first to use the new connection.
+    let name: String = sqlx::query_scalar(READ).fetch_one(&shared).await.unwrap();
+    assert_eq!(name, "nobody@standby");
     for replicas in [&direct, &pooled] {
         assert_eq!(bob.read(replicas).await, "Bob@primary");
         User::default().read_until(replicas, "nobody@standby").await;
