@@ -115,7 +115,8 @@ impl Local {
             .await?;
         self.note_format(format);
         let failed = self.roster.status().counters.snapshots_failed;
-        loop {
+        let began = self.link.env.now();
+        while self.link.env.now().since(began) < patience {
             let status = self.roster.status();
             if status.snapshot >= applied {
                 return Ok(status.snapshot.0);
@@ -128,5 +129,6 @@ impl Local {
             on_node!(&self.node, |node| node.request_snapshot());
             self.link.env.sleep(Duration::from_millis(200)).await;
         }
+        Err(Missed::NotDone("its snapshot is not saved yet".to_owned()))
     }
 }
