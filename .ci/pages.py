@@ -5,6 +5,8 @@
     .ci/pages.py optimised   the commands that need an optimised build
     .ci/pages.py others      all other commands
 
+Further arguments choose among the pages.
+
 A command is a line with `$ ` in a `console` block. The commands of a page share one shell, which
 begins in the checkout. Each command must succeed, and print the lines that the block shows below
 it. `...` stands for any text. A command with "Ctrl-C" in its comment runs beside the next ones, and
@@ -165,13 +167,13 @@ def follow(page: str, kind: str, shell: Shell) -> int:
 
 
 def main() -> None:
-    if sys.argv[1:] not in (["tests"], ["optimised"], ["others"]):
+    if sys.argv[1:2] not in (["tests"], ["optimised"], ["others"]):
         sys.exit(__doc__)
     # A script's background jobs ignore SIGINT and SIGQUIT, and the commands would inherit that.
     for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM):
         signal.signal(number, signal.default_int_handler)
     count = 0
-    for page in PAGES:
+    for page in sys.argv[2:] or PAGES:
         with tempfile.TemporaryDirectory() as home:
             count += follow(page, sys.argv[1], Shell(Path(home)))
     if count == 0:

@@ -18,6 +18,7 @@ jobs:
           - .ci/run format python planted_bugs_fit clippy
           - .ci/run tests
           - .ci/run pages
+          - .ci/long embedding
           - .ci/run thorough
           - .ci/run loom
           - .ci/long docs no_std tls outside
