@@ -34,13 +34,14 @@ impl Once {
     /// # Panics
     ///
     /// Passes on a panic of the work.
-    pub async fn call<T: Serialize + DeserializeOwned, E, F: Future<Output = Result<T, E>>>(
+    pub fn call<T: Serialize + DeserializeOwned, E, F: Future<Output = Result<T, E>>>(
         &self,
         key: &Key,
         input: &(impl Serialize + ?Sized),
         work: impl FnOnce(Run) -> F,
-    ) -> Result<T, CallError<E>> {
-        self.call_with(key, fingerprint(input)?, work).await
+    ) -> impl Future<Output = Result<T, CallError<E>>> {
+        // The future does not hold the input, which so need not be `Sync`.
+        self.call_with(key, fingerprint(input), work)
     }
 
     /// Like [`call`](Self::call), in a task that starts at once and passes `input` to the work.
@@ -81,7 +82,7 @@ impl Once {
     {
         let (once, fingerprint) = (self.clone(), fingerprint(&input));
         let work = move |run| work(run, input);
-        let call = async move { once.call_with(&key, fingerprint?, work).await };
+        let call = async move { once.call_with(&key, fingerprint, work).await };
         let task = tokio::spawn(call.in_current_span());
         async {
             match task.await {
@@ -95,12 +96,12 @@ impl Once {
     async fn call_with<T: Serialize + DeserializeOwned, E, F: Future<Output = Result<T, E>>>(
         &self,
         key: &Key,
-        fingerprint: Fingerprint,
+        fingerprint: Result<Fingerprint, OnceError>,
         work: impl FnOnce(Run) -> F,
     ) -> Result<T, CallError<E>> {
         let mut once = self.clone();
         once.is_typed = true;
-        match once.attempt(key, fingerprint, work, encode).await? {
+        match once.attempt(key, fingerprint?, work, encode).await? {
             Ended::Refused(outcome) => decode(outcome.into_answer()?),
             Ended::Recorded(result) => Ok(result),
             Ended::Failed(error, _) => Err(CallError::Work(error)),

@@ -11,8 +11,8 @@
 //! | bytes | `b` and their fingerprint, as the field `bytes` |
 //! | unit, `None`, `Some(7)` | `()`, `none`, `?7` |
 //! | sequence, tuple | `[7,8,]`; sorted for a `HashSet` |
-//! | map, struct | `[key:value,]`, sorted, and without the fields that are `None` |
-//! | other variant | its name as a string, and its content |
+//! | map, struct | `m[key:value,]`, sorted, and without the fields that are `None` |
+//! | other variant | its name as a string, and its content; named fields have no `m` |
 
 use std::any::type_name;
 
@@ -22,9 +22,6 @@ use serde_json::{Error, Result};
 
 pub(crate) const UNIT: &str = "()";
 const NONE: &str = "none";
-/// With its feature `arbitrary_precision`, `serde_json` writes a number as a struct with this
-/// field.
-const JSON_NUMBER: &str = "$serde_json::private::Number";
 
 pub(crate) fn text(value: &(impl Serialize + ?Sized)) -> Result<String> {
     value.serialize(Canonical)
@@ -35,11 +32,10 @@ struct Canonical;
 /// The parts of a sequence, a map or a struct.
 #[derive(Default)]
 struct Parts {
-    variant: String,
+    prefix: String,
     ordered: String,
     unordered: Vec<String>,
     key: String,
-    json_number: Option<String>,
 }
 
 /// Defines the methods of [`Serializer`] that have one type of result.
@@ -89,10 +85,10 @@ impl Serializer for Canonical {
         serialize_seq(_: Option<usize>) => Parts::default();
         serialize_tuple(_: usize) => Parts::default();
         serialize_tuple_struct(_: &str, _: usize) => Parts::default();
-        serialize_tuple_variant(_: &str, _: u32, variant: &str, _: usize) => Parts::of(variant)?;
-        serialize_map(_: Option<usize>) => Parts::default();
-        serialize_struct(_: &str, _: usize) => Parts::default();
-        serialize_struct_variant(_: &str, _: u32, variant: &str, _: usize) => Parts::of(variant)?;
+        serialize_tuple_variant(_: &str, _: u32, name: &str, _: usize) => Parts::after(text(name)?);
+        serialize_map(_: Option<usize>) => Parts::after("m".into());
+        serialize_struct(_: &str, _: usize) => Parts::after("m".into());
+        serialize_struct_variant(_: &str, _: u32, name: &str, _: usize) => Parts::after(text(name)?);
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<String> {
@@ -135,11 +131,11 @@ fn float(value: f64) -> String {
 }
 
 impl Parts {
-    fn of(variant: &str) -> Result<Self> {
-        Ok(Self {
-            variant: text(variant)?,
+    fn after(prefix: String) -> Self {
+        Self {
+            prefix,
             ..Self::default()
-        })
+        }
     }
 
     fn element(&mut self, value: impl Serialize) -> Result<()> {
@@ -160,13 +156,7 @@ impl Parts {
 
     fn field(&mut self, name: &str, value: impl Serialize) -> Result<()> {
         let value = text(&value)?;
-        if let (JSON_NUMBER, Some((_, digits))) = (name, value.split_once('"')) {
-            let as_float = digits
-                .parse()
-                .ok()
-                .filter(|_| digits.contains(['.', 'e', 'E']));
-            self.json_number = Some(as_float.map_or_else(|| digits.into(), float));
-        } else if value != NONE {
+        if value != NONE {
             self.unordered.push(format!("{}:{value},", text(name)?));
         }
         Ok(())
@@ -175,7 +165,7 @@ impl Parts {
     fn finish(mut self) -> String {
         self.unordered.sort_unstable();
         self.ordered.extend(self.unordered);
-        (self.json_number).unwrap_or_else(|| format!("{}[{}]", self.variant, self.ordered))
+        format!("{}[{}]", self.prefix, self.ordered)
     }
 }
 

@@ -93,6 +93,7 @@ impl Once {
     /// Sets how long answers, marks and keys in doubt are kept. Default: 24 hours. Choose more than
     /// the time for which senders retry. Less than a second counts as a second.
     ///
+    /// Use the same time in all processes, also in one that only [resolves](Self::resolve) keys.
     /// A later call of [`policy`](Self::policy) replaces this setting.
     #[must_use]
     pub fn keep_for(mut self, time: Duration) -> Self {
@@ -154,7 +155,7 @@ impl Once {
     /// at most [`Policy::abandoned`] counts.
     ///
     /// Work that runs longer counts as hung. It goes on, but within one more [lease](Policy::lease)
-    /// its key is in doubt.
+    /// its key is in doubt. Only [`every`](Self::every) drops such work.
     #[must_use]
     pub fn longest_run(mut self, longest: Duration) -> Self {
         self.longest_run = Some(longest);

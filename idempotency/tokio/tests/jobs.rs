@@ -3,11 +3,13 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
-use quorate_cells::{CellStore, Faults, FaultyCells, MemoryCells, Swap};
+use quorate_cells::{
+    BoxFuture, CellError, CellStore, Faults, FaultyCells, MemoryCells, Seen, Swap, Swapped,
+};
 use quorate_clocks::SplitMix64;
 use quorate_idempotency_tokio::{BoxError, Once, OnceError, Run, next_slot};
 use tokio::task::JoinHandle;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::world::{ANY, Database, SECOND};
 
@@ -266,4 +268,87 @@ async fn what_no_retry_mends_ends_the_call() {
     assert!(matches!(name, Err(OnceError::ScheduleName(_))));
     let newer = every("newer", HOUR).await;
     assert!(matches!(newer, Err(OnceError::Unreadable { .. })));
+}
+
+#[tokio::test(start_paused = true)]
+async fn work_that_hangs_is_dropped_at_its_limit_and_tried_again() {
+    struct Service(Once, Runs);
+    impl Service {
+        async fn serve(&self) {
+            let job = self.0.every("job", HOUR, async |run| {
+                let takes = if run.in_doubt() { SECOND } else { 9 * HOUR };
+                self.1.work(&run, takes).await;
+                Ok::<_, Box<dyn std::error::Error>>(())
+            });
+            job.await.unwrap();
+        }
+    }
+    for replicas in [1, 3] {
+        let (cells, runs) = (MemoryCells::new(), Runs::default());
+        let slot = start_of_a_slot(&cells, HOUR).await;
+        for _ in 0..replicas {
+            let service = Service(Once::new(cells.clone()).longest_run(MINUTE), runs.clone());
+            tokio::spawn(async move { service.serve().await });
+        }
+        sleep(HOUR + 5 * MINUTE).await;
+        let log = runs.log();
+        assert_eq!((log.done, log.most_at_once), (vec![slot, slot + 3_600], 1));
+    }
+}
+
+/// Holds the chosen writes back until an instant.
+struct Stalled(MemoryCells, fn(&Swap) -> bool, Instant);
+
+impl CellStore for Stalled {
+    fn load<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<Seen, CellError>> {
+        self.0.load(key)
+    }
+
+    fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
+        Box::pin(async {
+            if self.1(swap) {
+                sleep_until(self.2).await;
+            }
+            self.0.swap(swap).await
+        })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_claim_of_a_slot_that_was_given_up_runs_nothing() {
+    let (cells, runs) = (MemoryCells::new(), Runs::default());
+    let is_claim = |swap: &Swap| swap.key.starts_with(b"idempotency/");
+    let slow = Stalled(cells.clone(), is_claim, Instant::now() + 20 * SECOND);
+    runs.replica(slow, SECOND, SECOND);
+    sleep(SECOND).await;
+    runs.ending_with(cells, SECOND, SECOND, || Err("no luck".into()));
+    sleep(MINUTE).await;
+    let log = runs.log();
+    assert!(log.most_at_once == 1 && log.begun.is_sorted(), "{log:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_try_that_could_not_be_counted_leaves_no_doubt() {
+    let is_count = |swap: &Swap| swap.key == "schedule/job" && swap.expected.is_some();
+    let slow = Stalled(MemoryCells::new(), is_count, Instant::now() + MINUTE);
+    let (once, doubts) = (Once::new(slow), Mutex::new(Vec::new()));
+    let job = once.every("job", HOUR, async |run| {
+        doubts.lock().unwrap().push(run.in_doubt());
+        anyhow::Ok(())
+    });
+    tokio::time::timeout(2 * MINUTE, job).await.unwrap_err();
+    assert!(!doubts.lock().unwrap()[0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_error_ends_a_call_that_has_worked() {
+    let cells = MemoryCells::new();
+    start_of_a_slot(&cells, HOUR).await;
+    let replica = Runs::default().replica(cells.clone(), HOUR, SECOND);
+    sleep(MINUTE).await;
+    let entry = cells.load(b"schedule/job").await.unwrap().entry.unwrap();
+    let damage = Swap::new("schedule/job", Some(entry.version), "\x02");
+    let _ = cells.swap(&damage).await;
+    sleep(2 * MINUTE).await;
+    assert!(!replica.is_finished());
 }

@@ -70,7 +70,7 @@ async fn the_formats_of_an_input_and_a_result_are_pinned() {
         CString::from(c"x"),
     );
     let text = format!(
-        r#"[[4"Cash,6"Coupon2"é,5"Split[-1,true,],4"Card[3"fee:f3fe0000000000000,6"number:7,],],[10:none,2:?(),],[1,2,],nan,b{},]"#,
+        r#"[[4"Cash,6"Coupon2"é,5"Split[-1,true,],4"Card[3"fee:f3fe0000000000000,6"number:7,],],m[10:none,2:?(),],[1,2,],nan,b{},]"#,
         Fingerprint::of([("bytes", &b"x"[..])])
     );
     let json = r#"["Cash",{"Coupon":"é"},{"Split":[-1,true]},{"Card":{"number":7,"fee":0.5,"note":null}}]"#;
@@ -98,6 +98,7 @@ async fn only_the_value_of_an_input_counts() {
     assert!(is_same_input(f64::NAN, -f64::NAN).await);
     assert!(!is_same_input(f64::NAN, f64::INFINITY).await);
     assert!(!is_same_input(vec![1, 2], vec![2, 1]).await);
+    assert!(!is_same_input(json!({"a": []}), json!({"a": {}})).await);
     assert!(!is_same_input(None::<()>, Some(None::<()>)).await);
     assert!(!is_same_input(["a", "b"], ["a,1\"b"]).await);
 
@@ -107,8 +108,8 @@ async fn only_the_value_of_an_input_counts() {
         #[serde(rename = "$serde_json::private::Number")]
         digits: &'static str,
     }
-    let numbers = ["-7", "0.10", "1e3"].map(|digits| Number { digits });
-    assert!(is_same_input(numbers, json!([-7, 0.1, 1e3])).await);
+    let [one, more] = ["1.0", "1.000000000000000001"].map(|digits| Number { digits });
+    assert!(!is_same_input(one, more).await);
 }
 
 #[tokio::test]
@@ -140,4 +141,11 @@ async fn a_replay_equals_the_result_or_is_an_error() {
     check(Some("x".repeat(MOST_BYTES)), false).await;
     // A deploy has changed the type.
     assert_eq!(replay::<u32>(Payment::Cash).await, None);
+}
+
+#[tokio::test]
+async fn a_call_can_be_spawned_with_an_input_that_is_not_sync() {
+    let (once, input) = (Once::new(Database::default()), std::cell::Cell::new(7));
+    let call = async move { once.call(&key("a"), &input, async |_| anyhow::Ok(())).await };
+    tokio::spawn(call).await.unwrap().unwrap();
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use quorate_cells::driver::{Decision, Driver, deadline_after};
 use quorate_clocks::Instant;
 use quorate_idempotency::{Claim, Request};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::progress::{Progress, ProgressCell};
 use super::{Rule, Schedule};
@@ -44,7 +44,9 @@ impl Once {
     ///   change of the schedule. Slots that have passed without a start are skipped. Work that must
     ///   not run late can check [`Run::slot`].
     /// - **Runs do not overlap** while their claims hold. A claim is renewed as in
-    ///   [`call`](Self::call). Work that is frozen or cut off for a lease loses it, and goes on.
+    ///   [`call`](Self::call), and ends when the work commits its result. Work that is frozen or
+    ///   cut off for a lease loses it, and goes on. If [`longest_run`](Self::longest_run) is set,
+    ///   work is dropped a third of a lease after it, which counts as an error.
     /// - **A slot that has begun is tried again** after an error, a panic, a crash or a deploy, as
     ///   with [`repeatable`](Self::repeatable). So commit with [`Run::record_result_in`], or check
     ///   [`Run::in_doubt`]. The delay doubles from a second to an hour. When a later slot is due, a
@@ -53,8 +55,11 @@ impl Once {
     /// - **The store's clock counts**, or the own one if the store has none. If it goes back, the
     ///   job waits until it has caught up. After a run at a date far ahead, give the job a new name.
     ///
-    /// Slots have the keys of [`next_slot`](crate::next_slot), with `Fingerprint(0)`. Each try calls
-    /// a clone of `work`. An idle process loads one cell each minute.
+    /// Slots have the keys of [`next_slot`](crate::next_slot), with `Fingerprint(0)`. When you
+    /// switch from that call, the current slot runs again if its key is no longer kept.
+    ///
+    /// Each try calls a clone of `work`, so keep its state behind a reference. An idle process
+    /// loads one cell each minute.
     ///
     /// ```no_run
     /// # use quorate_idempotency_tokio::{Once, OnceError};
@@ -180,10 +185,14 @@ impl Job<'_> {
                 return Err(counted.err());
             }
             self.has_worked = true;
-            let error = match catch_panic(async { work(run).await }).await {
-                Ok(Ok(())) => return Ok(()),
-                Ok(Err(error)) => format!("{error:#}"),
-                Err(_) => "it panicked".into(),
+            // The last renewal outlasts this limit, so the work ends before another try begins.
+            let renewed = self.once.longest_run.unwrap_or(Duration::MAX);
+            let limit = renewed.saturating_add(self.once.keys.policy.lease / 3);
+            let error = match timeout(limit, catch_panic(async { work(run).await })).await {
+                Ok(Ok(Ok(()))) => return Ok(()),
+                Ok(Ok(Err(error))) => format!("{error:#}"),
+                Ok(Err(_)) => "it panicked".into(),
+                Err(_) => format!("it was dropped after {limit:?}; see `longest_run`"),
             };
             tracing::error!(slot = key.name(), error, "the job failed");
             Err(None)
