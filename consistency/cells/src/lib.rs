@@ -7,6 +7,7 @@ pub mod contract;
 pub mod driver;
 mod error;
 mod faulty;
+mod fencing;
 mod list;
 #[doc(hidden)]
 pub mod locks;
@@ -19,6 +20,7 @@ mod store;
 pub use clock::CellClock;
 pub use error::{CellError, Source};
 pub use faulty::{Faults, FaultyCells};
+pub use fencing::Fencing;
 pub use list::{ListCells, Page};
 pub use memory::MemoryCells;
 pub use settle::settle;

@@ -143,8 +143,15 @@ pub enum FenceError<E> {
     #[allow(missing_docs)]
     OutOfRange { size: usize, token: u64 },
     /// The database did not answer as expected.
-    #[error(transparent)]
-    Sql(#[from] E),
+    // No `source`: the messages of sqlx include their causes.
+    #[error("{0}")]
+    Sql(E),
+}
+
+impl<E> From<E> for FenceError<E> {
+    fn from(error: E) -> Self {
+        Self::Sql(error)
+    }
 }
 
 fn cause(token: u64, newest: u64) -> &'static str {

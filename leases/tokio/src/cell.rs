@@ -9,9 +9,10 @@ use quorate_cells::driver::{Decision, Driver, Known, Machine, Time, deadline_aft
 use quorate_clocks::Instant;
 use quorate_leases::{AcquireError, Ask, FencingToken, LeaseTable, Refusal, RenewError};
 
+use crate::Leases;
 use crate::clock::sleep_until;
 use crate::events::{Expired, Reported};
-use crate::table::{Failure, Table, vouches};
+use crate::table::{Failure, State, Table, vouches};
 
 /// Executes the requests of one holder.
 pub(crate) struct TableCell {
@@ -57,7 +58,7 @@ pub(crate) enum Denied {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Doubt {
     version: Option<Version>,
-    pub(crate) remaining: Duration,
+    remaining: Duration,
 }
 
 impl From<Failure> for Denied {
@@ -85,12 +86,12 @@ impl From<RenewError> for Denied {
 }
 
 impl TableCell {
-    pub(crate) fn new(driver: Driver, name: Arc<str>, owner: Arc<str>) -> Self {
+    pub(crate) fn new(leases: &Leases, name: Arc<str>) -> Self {
         Self {
-            driver,
-            table: Table::of(&name),
+            driver: leases.driver.clone(),
+            table: leases.table(&name),
             name,
-            owner,
+            owner: Arc::clone(&leases.owner),
             written: None,
             granted: Granted {
                 token: FencingToken::NONE,
@@ -118,11 +119,14 @@ impl TableCell {
         let written = self.written.take();
         // An outdated `written` is safe for a write, whose swap then conflicts. But a refusal
         // writes nothing, so an `Acquire` would never notice that the lease has become free.
-        let known = written.filter(|_| !matches!(ask, Ask::Acquire { .. }));
-        let (driver, cell) = (self.driver.clone(), self.table.clone());
+        let (driver, known) = match ask {
+            Ask::Acquire { .. } => (self.driver.failing_fast(), None),
+            _ => (self.driver.clone(), written),
+        };
+        let cell = self.table.clone();
         // Runs again after each conflict, on the newer table. Its answer counts only once the swap
         // has succeeded.
-        let decide = |table: &mut LeaseTable, time| {
+        let decide = |State { table, .. }: &mut State, time| {
             let decided = match ask {
                 Ask::Acquire { request, ttl } => self.acquire(table, time, request.as_u128(), ttl),
                 Ask::Renew { token, ttl } => self.renew(table, time, token, ttl),

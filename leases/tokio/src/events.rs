@@ -31,18 +31,17 @@ impl Reported {
         replaced: Option<Expired>,
     ) -> Self {
         info!(%lease, %owner, %token, "acquired the lease");
-        count("granted");
+        count("granted", 1);
         if let Some(Expired {
             owner: from,
             token: from_token,
         }) = replaced
         {
             info!(%lease, %owner, %token, %from, %from_token, "took over an expired lease");
-            count("taken_over");
+            count("taken_over", 1);
         }
         #[cfg(feature = "metrics")]
-        let held =
-            metrics::gauge!(description: "Leases that this process holds", "quorate_leases_held");
+        let held = held();
         #[cfg(feature = "metrics")]
         held.increment(1);
         Self {
@@ -71,10 +70,10 @@ impl Drop for Reported {
         } = &*self;
         if *why == EndReason::Released {
             info!(%lease, %owner, %token, "released the lease");
-            count("released");
+            count("released", 1);
         } else {
             warn!(%lease, %owner, %token, %why, "lost the lease");
-            count("lost");
+            count("lost", 1);
         }
         #[cfg(feature = "metrics")]
         self.held.decrement(1);
@@ -84,13 +83,27 @@ impl Drop for Reported {
 /// This process, which is named `by`, has revoked the grant of `owner`.
 pub(crate) fn revoked(lease: &str, owner: &str, token: FencingToken, by: &str) {
     warn!(%lease, %owner, %token, %by, "revoked the lease");
-    count("revoked");
+    count("revoked", 1);
+}
+
+/// Creates all series. An alert cannot see the first increase of a series that was absent before.
+pub(crate) fn register() {
+    for event in ["granted", "taken_over", "released", "lost", "revoked"] {
+        count(event, 0);
+    }
+    #[cfg(feature = "metrics")]
+    held().increment(0);
 }
 
 #[cfg(feature = "metrics")]
-fn count(event: &'static str) {
-    metrics::counter!(description: "What happened to leases in this process", "quorate_lease_events_total", "event" => event).increment(1);
+fn held() -> metrics::Gauge {
+    metrics::gauge!(description: "Leases that this process holds", "quorate_leases_held")
+}
+
+#[cfg(feature = "metrics")]
+fn count(event: &'static str, times: u64) {
+    metrics::counter!(description: "What happened to leases in this process", "quorate_lease_events_total", "event" => event).increment(times);
 }
 
 #[cfg(not(feature = "metrics"))]
-const fn count(_event: &str) {}
+const fn count(_event: &str, _times: u64) {}

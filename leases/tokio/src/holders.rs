@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use quorate_cells::ListCells;
 use quorate_cells::driver::{Decision, Machine, Scan, Time, deadline_after};
-use quorate_leases::{Acquire, AcquireError, FencingToken, Lease, LeaseTable, Limits, StealError};
+use quorate_leases::{Acquire, AcquireError, FencingToken, Lease, Limits, StealError};
+use tokio::time::Instant;
 
-use crate::table::{Failure, PREFIX, Table, vouches};
+use crate::table::{Failure, PREFIX, State, Table, vouches};
 use crate::{LeaseError, Leases, events};
 
 /// The owner of the grant that blocks a revoked lease. The number of its request is the token that
@@ -60,11 +61,14 @@ impl Leases {
     /// # Errors
     ///
     /// [`LeaseError`] if the name is empty or longer than 255 bytes, if the cell is unreadable, or
-    /// if the store gives no answer for as long as a lease lasts.
+    /// if the store gives no answer for as long as a lease lasts. A missing table or right ends
+    /// the call at once.
     pub async fn holder(&self, name: &str) -> Result<Option<Holder>, LeaseError> {
-        let cell = checked_table(name)?;
-        let looked = self.driver.look(&cell, deadline_after(self.ttl)).await;
-        let (table, time) = looked.map_err(|failure| failure.into_error(name, self.ttl))?;
+        let (cell, driver) = (checked_table(self, name)?, self.driver.failing_fast());
+        let started = Instant::now();
+        let looked = driver.look(&cell, deadline_after(self.ttl)).await;
+        let (State { table, .. }, time) =
+            looked.map_err(|failure| failure.into_error(name, started.elapsed()))?;
         Ok(table.get(time.now, name).map(|lease| Holder {
             owner: lease.owner.into(),
             token: lease.token,
@@ -116,9 +120,10 @@ impl Leases {
     /// As [`holder`](Self::holder). If the store did not answer, the grant may be revoked.
     /// Repeating the call is safe.
     pub async fn revoke(&self, name: &str, token: FencingToken) -> Result<bool, LeaseError> {
-        let cell = checked_table(name)?;
+        let (cell, driver) = (checked_table(self, name)?, self.driver.failing_fast());
+        let started = Instant::now();
         let mut revoked_owner = None;
-        let decide = |table: &mut LeaseTable, time: Time| {
+        let decide = |State { table, .. }: &mut State, time: Time| {
             revoked_owner = None;
             let Some(lease) = table.get(time.now, name) else {
                 return Ok(Decision::Keep(false));
@@ -140,11 +145,10 @@ impl Leases {
                 Err(_) => Ok(Decision::Keep(false)),
             }
         };
-        let changed = self
-            .driver
+        let changed = driver
             .change(&cell, None, deadline_after(self.ttl), decide)
             .await;
-        let changed = changed.map_err(|failure| failure.into_error(name, self.ttl))?;
+        let changed = changed.map_err(|failure| failure.into_error(name, started.elapsed()))?;
         if let Some(owner) = revoked_owner {
             events::revoked(name, &owner, token, &self.owner);
         }
@@ -159,12 +163,12 @@ fn revoked_by(lease: &Lease<'_>) -> Option<FencingToken> {
     token.filter(|_| lease.owner == REVOKED)
 }
 
-fn checked_table(name: &str) -> Result<Table, AcquireError> {
+fn checked_table(leases: &Leases, name: &str) -> Result<Table, AcquireError> {
     let (bytes, max) = (name.len(), Limits::default().max_name_bytes.into());
     if bytes == 0 || bytes > max {
         return Err(AcquireError::Name { bytes, max });
     }
-    Ok(Table::of(name))
+    Ok(leases.table(name))
 }
 
 /// A listing in progress, from [`Leases::list`].
@@ -191,9 +195,11 @@ impl Holders<'_> {
             let name = String::from_utf8_lossy(key.get(PREFIX.len()..).unwrap_or_default());
             // Most cells are released, and need no further call. For the others, only a load tells
             // the time.
-            let is_candidate = Table::of(&name)
+            let is_candidate = self
+                .leases
+                .table(&name)
                 .restore(Some(&value))
-                .map(|table| table.get(table.now(), &name).is_some());
+                .map(|State { table, .. }| table.get(table.now(), &name).is_some());
             let holder = match is_candidate {
                 Ok(true) => self.leases.holder(&name).await,
                 Ok(false) => Ok(None),

@@ -1,11 +1,10 @@
 //! Keeps one lease, from the request to the release.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_cells::CellError;
-use quorate_cells::driver::{Driver, OwnClock};
+use quorate_cells::driver::OwnClock;
 use quorate_clocks::Instant;
 use quorate_leases::{
     Ask, FlagPublisher, HolderEvent, HolderRequest, LeaseFlag, LeaseHolder, Refusal,
@@ -13,17 +12,18 @@ use quorate_leases::{
 use tokio::sync::{oneshot, watch};
 use tracing::warn;
 
-use crate::LeaseError;
-use crate::cell::{Answer, Denied, Doubt, TableCell};
+use crate::cell::{Answer, Denied, TableCell};
 use crate::clock::sleep_until;
 use crate::events::Reported;
 use crate::lease::{Term, Until};
+use crate::lines::Place;
 use crate::table::Failure;
+use crate::{LeaseError, Leases};
 
 /// The result of the request for a lease. `None` if somebody else holds it.
 pub(crate) type Outcome = Result<Option<Term>, LeaseError>;
 
-/// Does the I/O of one [`LeaseHolder`], which makes all decisions.
+/// Does the I/O of one [`LeaseHolder`], which decides how long the lease is held.
 pub(crate) struct Keeper {
     name: Arc<str>,
     holder: LeaseHolder,
@@ -31,12 +31,14 @@ pub(crate) struct Keeper {
     clock: OwnClock,
     /// Whether to wait while somebody else holds the lease.
     waits: bool,
+    // Declared before `until`, so the next request has its turn when a release returns.
+    place: Place,
     /// Set until the store answers for the first time.
     silent_since: Option<Instant>,
     /// Taken when the request is decided.
     outcome: Option<oneshot::Sender<Outcome>>,
     /// Closed when nobody wants or uses the lease any more.
-    guard: oneshot::Sender<Infallible>,
+    guard: watch::Sender<()>,
     reported: Option<Reported>,
     flag: LeaseFlag,
     // Declared before `until`, so it is dropped first. Tasks that wake when `until` closes must
@@ -47,17 +49,18 @@ pub(crate) struct Keeper {
 
 impl Keeper {
     pub(crate) fn new(
+        leases: &Leases,
         name: Arc<str>,
-        owner: Arc<str>,
         holder: LeaseHolder,
-        driver: &Driver,
         waits: bool,
         outcome: oneshot::Sender<Outcome>,
-        guard: oneshot::Sender<Infallible>,
+        guard: watch::Sender<()>,
     ) -> Self {
+        let Leases { driver, lines, .. } = leases;
         let (publisher, flag) = LeaseFlag::new();
         Self {
-            cell: TableCell::new(driver.clone(), Arc::clone(&name), owner),
+            cell: TableCell::new(leases, Arc::clone(&name)),
+            place: lines.join(Arc::clone(&name), waits, leases.poll(), guard.clone()),
             name,
             holder,
             clock: driver.own_clock().clone(),
@@ -88,8 +91,12 @@ impl Keeper {
     /// Safety does not depend on this task running in time. The flag holds a deadline that workers
     /// compare with their own reading of the clock, so a hanging store call cannot prolong a term.
     async fn keep(&mut self) -> Result<(), LeaseError> {
-        let mut now = self.clock.now();
-        self.silent_since = Some(now);
+        self.silent_since = Some(self.clock.now());
+        tokio::select! {
+            () = self.place.await_releases(self.holder.config().ttl / 3) => {}
+            () = self.guard.closed() => {}
+        }
+        let mut now = self.await_turn(Duration::ZERO).await;
         self.holder.acquire(now);
         loop {
             // Only a closed guard shows that the work has stopped, which the holder requires before
@@ -101,6 +108,7 @@ impl Keeper {
                 // answer arrives.
                 self.report(now);
             }
+            let unasked = self.holder.clone();
             // One request at a time: if a renewal overtook the release, successors would wait for a
             // whole lease.
             // `now` was read before the request is sent, so the deadline that counts from it is
@@ -109,7 +117,14 @@ impl Keeper {
                 let answer = self.ask(request.ask).await;
                 now = self.clock.now();
                 if !self.handle(request, answer, now)? {
-                    return Ok(());
+                    if !self.waits {
+                        self.outcome.take().map(|outcome| outcome.send(Ok(None)));
+                        return Ok(());
+                    }
+                    // The line says when to ask again. The holder would insist on its own pause,
+                    // so it forgets this attempt, which has granted nothing.
+                    self.holder = unasked;
+                    now = self.await_turn(self.place.until_next_poll()).await;
                 }
             } else {
                 let Some(next) = self.holder.poll_timeout() else {
@@ -124,6 +139,17 @@ impl Keeper {
             }
             self.report(now);
         }
+    }
+
+    /// Waits until a request that waits for the lease should ask the store, and returns the time.
+    async fn await_turn(&mut self, pause: Duration) -> Instant {
+        if self.waits {
+            tokio::select! {
+                () = self.place.await_turn(pause) => {}
+                () = self.guard.closed() => {}
+            }
+        }
+        self.clock.now()
     }
 
     /// Sends a request to the store. If the caller does not wait for the lease and the other holder
@@ -149,7 +175,7 @@ impl Keeper {
         }
     }
 
-    /// Returns `false` if the lease is held by somebody else, and nobody waits for it.
+    /// Returns `false` if the lease is held by somebody else.
     fn handle(
         &mut self,
         HolderRequest { ticket, ask, .. }: HolderRequest,
@@ -159,10 +185,15 @@ impl Keeper {
         if !matches!(answer, Err(Denied::Failed(_))) {
             self.silent_since = None;
         }
+        let acquires = matches!(ask, Ask::Acquire { .. });
+        if acquires && answer.is_err() {
+            self.place.handle_refused();
+        }
         let refusal = match answer {
             Ok(Answer { token, remaining }) => {
                 match ask {
                     Ask::Acquire { .. } => {
+                        self.place.handle_granted();
                         self.holder.handle_granted(ticket, token, remaining, now)
                     }
                     Ask::Renew { .. } => self.holder.handle_renewed(ticket, remaining, now),
@@ -170,9 +201,11 @@ impl Keeper {
                 };
                 return Ok(true);
             }
+            Err(Denied::Refused(Refusal::Held { .. })) if acquires => return Ok(false),
+            Err(Denied::Doubtful(_)) => return Ok(false),
             Err(Denied::Refused(refusal)) => refusal,
-            Err(Denied::Doubtful(Doubt { remaining, .. })) => Refusal::Held { remaining },
-            Err(Denied::Failed(Failure::Store(source))) => {
+            // A holder outlasts even a permanent error, because somebody may mend it in time.
+            Err(Denied::Failed(Failure::Store(source))) if !(acquires && source.is_permanent()) => {
                 warn!(lease = %self.name, error = %source, "the store did not answer; trying again");
                 self.check_patience(source, now)?;
                 Refusal::Unavailable
@@ -182,13 +215,6 @@ impl Keeper {
             }
         };
         self.holder.handle_refused(ticket, refusal, now);
-        if matches!(refusal, Refusal::Held { .. })
-            && !self.waits
-            && let Some(outcome) = self.outcome.take()
-        {
-            let _ = outcome.send(Ok(None));
-            return Ok(false);
-        }
         Ok(true)
     }
 

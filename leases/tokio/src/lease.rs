@@ -1,13 +1,13 @@
 //! The handles of a held lease, for the work that runs under it.
 
-use std::convert::Infallible;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use quorate_cells::Fencing;
 use quorate_cells::driver::OwnClock;
 use quorate_clocks::Instant;
 use quorate_leases::{EndReason, FencingToken, LeaseFlag, Pass};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 
 use crate::Lost;
 use crate::clock::sleep_until;
@@ -23,11 +23,11 @@ use crate::clock::sleep_until;
 pub struct Lease {
     term: Term,
     /// Closed to release the lease.
-    guard: oneshot::Receiver<Infallible>,
+    guard: watch::Receiver<()>,
 }
 
 impl Lease {
-    pub(crate) const fn new(term: Term, guard: oneshot::Receiver<Infallible>) -> Self {
+    pub(crate) const fn new(term: Term, guard: watch::Receiver<()>) -> Self {
         Self { term, guard }
     }
 
@@ -93,7 +93,7 @@ impl Term {
     ///
     /// If the store loses writes and its clock goes back too, two terms can have the same
     /// [`token`](Self::token). A fence that also compares this number admits only one of them, as
-    /// `raise_fence_for` of `quorate-cells-sqlx` does.
+    /// `cells.fence(&term)` of the SQL stores does.
     pub const fn grant(&self) -> u128 {
         self.grant
     }
@@ -141,5 +141,11 @@ impl Term {
             lost = self.lost() => Err(lost),
             done = work => Ok(done),
         }
+    }
+}
+
+impl Fencing for Term {
+    fn fencing(&self) -> (&str, u64, u128) {
+        (&self.name, self.token().0, self.grant)
     }
 }

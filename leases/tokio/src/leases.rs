@@ -1,4 +1,4 @@
-//! Acquiring leases, and elections.
+//! The settings of leases, and acquiring them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,14 +8,17 @@ use quorate_cells::driver::{Driver, OwnClock};
 use quorate_cells::{BoxFuture, CellStore, Source};
 use quorate_clocks::Incarnation;
 use quorate_leases::{AcquireError, FencingToken, HolderConfig, LeaseHolder, Limits};
-use tokio::sync::oneshot;
-use tracing::warn;
+use tokio::sync::{oneshot, watch};
 
+use crate::election::Candidate;
 use crate::keeper::Keeper;
+use crate::lines::{self, Lines};
 use crate::renewals::Renewals;
-use crate::{Lease, LeaseError, Term};
+use crate::table::Table;
+use crate::{Lease, LeaseError, events};
 
 const DEFAULT_TTL: Duration = Duration::from_secs(10);
+const DEFAULT_KEEP_UNUSED: Duration = Duration::from_secs(30 * 86_400);
 
 /// Acquires leases whose records are in a store. Create one for the process, and clone it.
 ///
@@ -28,7 +31,10 @@ pub struct Leases {
     /// holder's lease expires.
     pub(crate) driver: Driver,
     renewals: Renewals,
+    pub(crate) lines: Lines,
     pub(crate) ttl: Duration,
+    poll: Option<Duration>,
+    keep_unused: Duration,
     pub(crate) owner: Arc<str>,
     fence: Option<Arc<RaiseFence>>,
 }
@@ -47,7 +53,7 @@ impl Leases {
     ///
     /// Panics if the operating system cannot start a thread.
     pub fn new(store: impl CellStore + 'static) -> Self {
-        Self::with(store, OwnClock::system(), Renewals::on_own_thread())
+        Self::of_this_process(store, Renewals::on_own_thread())
     }
 
     /// Like [`new`](Self::new), but opens the store on the renewing thread. So the leases are
@@ -69,11 +75,12 @@ impl Leases {
     {
         let renewals = Renewals::on_own_thread();
         let store = renewals.run(connect).await?;
-        Ok(Self::with(store, OwnClock::system(), renewals))
+        Ok(Self::of_this_process(store, renewals))
     }
 
     /// Renews the leases on the current tokio runtime, and measures them by its clock. For tests
-    /// that pause the time.
+    /// that pause the time. Each call stands for another process: a release wakes only the requests
+    /// of this value and its clones.
     ///
     /// # Panics
     ///
@@ -82,26 +89,60 @@ impl Leases {
         Self::with(store, OwnClock::tokio(), Renewals::on_this_runtime())
     }
 
+    fn of_this_process(store: impl CellStore + 'static, renewals: Renewals) -> Self {
+        Self {
+            lines: lines::OF_THIS_PROCESS.clone(),
+            ..Self::with(store, OwnClock::system(), renewals)
+        }
+    }
+
     pub(crate) fn with(
         store: impl CellStore + 'static,
         clock: OwnClock,
         renewals: Renewals,
     ) -> Self {
+        events::register();
         Self {
             driver: Driver::new(Arc::new(store), clock),
             renewals,
+            lines: Lines::default(),
             ttl: DEFAULT_TTL,
+            poll: None,
+            keep_unused: DEFAULT_KEEP_UNUSED,
             owner: this_process().into(),
             fence: None,
         }
     }
 
     /// Sets how long a lease lasts after its holder died: 1 s to 1 h, by default 10 s. The holder
-    /// renews it after a third of this time. Whoever waits asks again after a tenth to a fifth of
-    /// it.
+    /// renews it after a third of this time.
     #[must_use]
     pub fn with_ttl(self, ttl: Duration) -> Self {
         Self { ttl, ..self }
+    }
+
+    /// Sets how often a waiting request asks the store: after one to two times `every`. That is how
+    /// it notices a release by another process. The default is a tenth of the time to live. The
+    /// time is rounded into the range from 1 ms to the time to live.
+    #[must_use]
+    pub fn with_poll(self, every: Duration) -> Self {
+        let poll = Some(every);
+        Self { poll, ..self }
+    }
+
+    /// Sets when the store may delete the record of a name after its last use: by default after 30
+    /// days, and never before one time to live. Shorten it if each order or file has its own name.
+    /// A store without a clock, such as etcd, keeps all names.
+    ///
+    /// Tokens follow the store's clock, so they still grow after a name was deleted. For that,
+    /// `unused` must be longer than any step back of that clock, and than the time to live of other
+    /// processes that use the name.
+    #[must_use]
+    pub fn forget_after(self, unused: Duration) -> Self {
+        Self {
+            keep_unused: unused,
+            ..self
+        }
     }
 
     /// Sets the name by which [`holder`](Self::holder) and [`list`](Self::list) show this process:
@@ -115,8 +156,10 @@ impl Leases {
         Self { owner, ..self }
     }
 
-    /// Raises a fence before each lease is handed out. From then on the fence refuses the writes of
-    /// all earlier holders.
+    /// Raises a fence of your own, which compares only tokens, before each lease is handed out.
+    ///
+    /// For data in PostgreSQL, MySQL or SQLite, call `cells.fence(&lease)` instead. That fence also
+    /// holds if a store that lost writes gives one token to two holders.
     ///
     /// `raise` gets the name of the lease and its token. If it fails, the lease is released.
     ///
@@ -129,7 +172,6 @@ impl Leases {
     ///
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), quorate_leases_tokio::LeaseError> {
-    /// // Usually a row in the database that the work writes to.
     /// let fence = Arc::new(AtomicFence::new());
     /// let raised = Arc::clone(&fence);
     /// let leases = Leases::new(MemoryCells::new()).with_fence(move |_name, token| {
@@ -161,26 +203,27 @@ impl Leases {
     /// Acquires a lease, and waits while somebody else holds it. To wait no longer, drop the
     /// future.
     ///
-    /// There is no queue: of those who wait, the first one that asks after the release gets the
-    /// lease.
+    /// A release wakes the request of this process that has waited longest, also one of another
+    /// `Leases`. Other processes [poll](Self::with_poll), and have no queue. To let them in, a
+    /// process that has handed a lease on for ten poll times leaves it free for two.
     ///
     /// # Errors
     ///
     /// [`LeaseError`] if the name or the owner is empty or longer than 255 bytes, if the fence
     /// cannot be raised, or if the store gives no answer at all for as long as a lease lasts. A
-    /// store that fails later is asked again until it answers.
+    /// store that fails later is asked again until it answers. An error that no retry can mend,
+    /// such as a missing table or right, ends the call at once.
     pub async fn acquire(&self, name: &str) -> Result<Lease, LeaseError> {
-        loop {
-            if let Some(lease) = self.request(name, true).await? {
-                return Ok(lease);
-            }
-        }
+        Candidate::new(self, name).win().await
     }
 
     /// Acquires a lease, or returns `None` if somebody else holds it. Do the work only for `Some`,
     /// and keep the lease until the work ends.
     ///
-    /// This can wait if the store has no clock, as etcd, or if its clock went back. If the wall
+    /// If this process has just dropped the lease, the call waits for that release, for at most a
+    /// third of the time to live.
+    ///
+    /// It can also wait if the store has no clock, as etcd, or if its clock went back. If the wall
     /// clock of this process is then past the other holder's time, or far behind it, the call
     /// watches the lease. It returns `None` after the next renewal or release, and the lease if
     /// there is neither for the holder's time to live.
@@ -189,79 +232,28 @@ impl Leases {
     ///
     /// As [`acquire`](Self::acquire).
     pub async fn try_acquire(&self, name: &str) -> Result<Option<Lease>, LeaseError> {
-        self.request(name, false).await
-    }
-
-    /// Runs `work` on one process at a time, of all those that call this with the same name.
-    ///
-    /// Waits until this process leads, runs `work`, and returns its result. If the process loses
-    /// the lease, `work` is dropped, and starts again in a later [`Term`] when the process leads
-    /// again. Dropping the future of `lead` drops the work, and then releases the lease.
-    ///
-    /// In a spawned task, write `async move |term|`, and let the closure own what it uses. The
-    /// compiler cannot prove that an async closure which borrows is `Send`, and reports
-    /// "implementation of `Send` is not general enough".
-    ///
-    /// ```
-    /// use quorate_cells::MemoryCells;
-    /// use quorate_leases_tokio::Leases;
-    ///
-    /// # async fn write(title: &str, token: u64) -> String { format!("{title} {token}") }
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let (leases, title) = (Leases::new(MemoryCells::new()), String::from("sales"));
-    /// let task = tokio::spawn(async move {
-    ///     leases.lead("report", async move |term| write(&title, term.token().0).await).await
-    /// });
-    /// assert!(task.await??.starts_with("sales"));
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    ///
-    /// As [`acquire`](Self::acquire), but only until `work` has started for the first time. Later
-    /// failures of the store or the fence are logged, and it tries again.
-    pub async fn lead<T>(
-        &self,
-        name: &str,
-        mut work: impl AsyncFnMut(Term) -> T,
-    ) -> Result<T, LeaseError> {
-        let mut has_led = false;
-        loop {
-            let lease = match self.acquire(name).await {
-                Err(error @ (LeaseError::Store { .. } | LeaseError::Fence { .. })) if has_led => {
-                    warn!(lease = name, %error, "cannot lead; trying again");
-                    tokio::time::sleep(self.ttl / 10).await;
-                    continue;
-                }
-                answer => answer?,
-            };
-            has_led = true;
-            let term = Term::clone(&lease);
-            if let Ok(done) = lease.run_while_held(work(term)).await {
-                lease.release().await;
-                return Ok(done);
-            }
-        }
+        self.request(name, false, None).await
     }
 
     /// Returns `None` if somebody else holds the lease, or got it before the fence was raised.
-    async fn request(&self, name: &str, waits: bool) -> Result<Option<Lease>, LeaseError> {
-        let (holder, owner) = (self.new_holder()?, Arc::clone(&self.owner));
+    /// `running` is dropped when the keeper has ended, which is after the release.
+    pub(crate) async fn request(
+        &self,
+        name: &str,
+        waits: bool,
+        running: Option<watch::Receiver<()>>,
+    ) -> Result<Option<Lease>, LeaseError> {
+        // The program may have installed its recorder after it created this value.
+        events::register();
+        let holder = self.new_holder()?;
         let (outcome, decided) = oneshot::channel();
         // Closed when this future or the lease is dropped.
-        let (in_use, guard) = oneshot::channel();
-        let keeper = Keeper::new(
-            name.into(),
-            owner,
-            holder,
-            &self.driver,
-            waits,
-            outcome,
-            in_use,
-        );
-        self.renewals.spawn(keeper.run());
+        let (in_use, guard) = watch::channel(());
+        let keeper = Keeper::new(self, name.into(), holder, waits, outcome, in_use);
+        self.renewals.spawn(async move {
+            keeper.run().await;
+            drop(running);
+        });
         let Ok(decided) = decided.await else {
             return Err(LeaseError::Stopped { name: name.into() });
         };
@@ -284,6 +276,17 @@ impl Leases {
         }
     }
 
+    pub(crate) fn poll(&self) -> Duration {
+        let every = self.poll.unwrap_or(self.ttl / 10);
+        every.min(self.ttl).max(Duration::from_millis(1))
+    }
+
+    pub(crate) fn table(&self, name: &str) -> Table {
+        // A delayed write can create a deleted cell again, with an old token. After one time to
+        // live, its grant has expired before it arrives.
+        Table::of(name, self.keep_unused.max(self.ttl))
+    }
+
     fn new_holder(&self) -> Result<LeaseHolder, LeaseError> {
         let (ttl, limits) = (self.ttl, Limits::default());
         let (min, max) = (limits.min_ttl, limits.max_ttl);
@@ -291,7 +294,6 @@ impl Leases {
             return Err(AcquireError::Ttl { ttl, min, max }.into());
         }
         let config = HolderConfig {
-            // This is also the jitter of each retry, so it spreads out the waiting processes.
             min_pause: ttl / 10,
             max_pause: ttl / 10,
             ..HolderConfig::new(ttl)
@@ -317,7 +319,7 @@ fn this_process() -> String {
 }
 
 /// Two processes on one host, or two tasks of one process, must never have the same number.
-fn random() -> u64 {
+pub(crate) fn random() -> u64 {
     getrandom::u64().expect("the operating system gives random numbers")
 }
 

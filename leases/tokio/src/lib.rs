@@ -4,17 +4,20 @@
 
 mod cell;
 mod clock;
+mod election;
 mod error;
 mod events;
 mod holders;
 mod keeper;
 mod lease;
 mod leases;
+mod lines;
 mod renewals;
 mod table;
 #[cfg(test)]
 mod tests;
 
+pub use election::WorkResult;
 pub use error::{LeaseError, Lost};
 pub use holders::{Holder, Holders};
 pub use lease::{Lease, Term};

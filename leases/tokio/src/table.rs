@@ -13,17 +13,18 @@ use crate::LeaseError;
 /// The key of a cell is this and the name of the lease.
 pub(crate) const PREFIX: &str = "lease/";
 
-/// How long a store keeps the cell of a name that is no longer used. Programs may use a name for
-/// each order or file.
-///
-/// Tokens follow the time, so those of a new cell are larger than those of a cell that was deleted.
-/// Without a clock in the store this is the own wall clock, which may have gone back, so such cells
-/// are kept forever.
-const KEEP_UNUSED: Duration = Duration::from_secs(30 * 86_400);
-
 /// The table in the cell with this key.
 #[derive(Clone)]
-pub(crate) struct Table(Bytes);
+pub(crate) struct Table {
+    key: Bytes,
+    keep_unused: Duration,
+}
+
+/// The value of a cell, and how long the store keeps it after a release.
+pub(crate) struct State {
+    pub(crate) table: LeaseTable,
+    keep_unused: Duration,
+}
 
 /// Why the table did not decide about a command.
 #[derive(Debug)]
@@ -57,20 +58,21 @@ impl From<CellError> for Failure {
 }
 
 impl Table {
-    pub(crate) fn of(name: &str) -> Self {
-        Self(format!("{PREFIX}{name}").into())
+    pub(crate) fn of(name: &str, keep_unused: Duration) -> Self {
+        let key = format!("{PREFIX}{name}").into();
+        Self { key, keep_unused }
     }
 }
 
 impl Machine for Table {
-    type State = LeaseTable;
+    type State = State;
     type Error = Failure;
 
     fn key(&self) -> &Bytes {
-        &self.0
+        &self.key
     }
 
-    fn restore(&self, value: Option<&Bytes>) -> Result<LeaseTable, Failure> {
+    fn restore(&self, value: Option<&Bytes>) -> Result<State, Failure> {
         let limits = Limits {
             // A revocation replaces a grant for any time that is left. `Leases` checks the time to
             // live of its holders.
@@ -78,25 +80,32 @@ impl Machine for Table {
             min_ttl: Duration::ZERO,
             ..Limits::default()
         };
-        match value {
-            Some(value) => LeaseTable::restore(limits, value).map_err(Failure::Unreadable),
-            None => Ok(LeaseTable::new(limits)),
-        }
+        let table = match value {
+            Some(value) => LeaseTable::restore(limits, value).map_err(Failure::Unreadable)?,
+            None => LeaseTable::new(limits),
+        };
+        let keep_unused = self.keep_unused;
+        Ok(State { table, keep_unused })
     }
 
-    fn snapshot(table: &LeaseTable) -> Bytes {
-        table.snapshot().into()
+    fn snapshot(state: &State) -> Bytes {
+        state.table.snapshot().into()
     }
 
-    fn now(table: &LeaseTable) -> Instant {
-        table.now()
+    fn now(state: &State) -> Instant {
+        state.table.now()
     }
 
-    fn keep(_: &LeaseTable, time: Time) -> Option<Duration> {
-        time.store.map(|_| KEEP_UNUSED)
+    /// Tokens follow the time, so those of a new cell are larger than those of a deleted one. So a
+    /// cell stays until the store's clock, which may have gone back, is past the cell's time and
+    /// its grant. Without a store clock, tokens follow any wall clock, and the cell stays forever.
+    fn keep(State { table, keep_unused }: &State, time: Time) -> Option<Duration> {
+        let grant = table.leases(time.now).next();
+        let used_until = grant.map_or(time.now, |grant| grant.expires_at);
+        Some(used_until.since(time.store?).saturating_add(*keep_unused))
     }
 
-    fn skip_tokens_to(table: &mut LeaseTable, next: u64) {
+    fn skip_tokens_to(State { table, .. }: &mut State, next: u64) {
         table.skip_tokens_to(FencingToken(next));
     }
 }

@@ -2,12 +2,14 @@
 
 use std::ops::{Deref, DerefMut};
 
+use quorate_cells::Fencing;
 use quorate_cells::rows::{self, FenceRow, Holder};
 use sqlx::mysql::MySqlTransactionManager;
 use sqlx::{MySqlConnection, MySqlPool, SqlStr, raw_sql};
 use sqlx_core::transaction::TransactionManager;
 
 use crate::MySqlCells;
+use crate::cluster::{is_conflict, witness};
 use crate::connection::{Lent, NO_SUCH_SAVEPOINT, fetch, literal, number, transact};
 
 /// After a deadlock, the server ends the transaction and frees the fence. Without `autocommit = 0`,
@@ -17,21 +19,35 @@ const BEGIN: &str = "set @quorate_autocommit = @@autocommit; set autocommit = 0;
 const CHECK_STILL_OPEN: &str = "release savepoint quorate_fence";
 const RESTORE_AUTOCOMMIT: &str = "set autocommit = @quorate_autocommit";
 
+/// In a cluster, an old holder causes conflicts until its server has applied the raise.
+const MAX_CONFLICTS: u32 = 100;
+
 /// Why a fence was not raised, or a transaction not begun.
 pub type FenceError = rows::FenceError<sqlx::Error>;
 
 impl MySqlCells {
-    /// Refuses all other holders of `resource` whose tokens are not larger. Call it when you got
-    /// the lease, before you read or write what it protects. `token` and `grant` are those of the
-    /// lease's `Term`.
+    /// Raises the fence with the name of `lease`, which then refuses all earlier holders. Call it
+    /// with a `Lease` or a `Term`, before you read or write what the lease protects.
     ///
     /// Waits for the open transactions of earlier holders, for at most `innodb_lock_wait_timeout`.
     /// Transactions that begin later queue behind it. Repeating it is harmless, and does not wait.
+    /// In a cluster, the open transactions of earlier holders on other servers fail instead.
     ///
     /// # Errors
     ///
     /// [`FenceError::Stale`] if a larger token was raised before, or the same token for another
     /// grant. Release the lease.
+    pub async fn fence(&self, lease: &impl Fencing) -> Result<MySqlFence, FenceError> {
+        let (resource, token, grant) = lease.fencing();
+        self.raise_fence_for(resource, token, grant).await
+    }
+
+    /// Like [`fence`](Self::fence), for a resource with another name than its lease, or a token
+    /// from another lock service. The token must be from 1 to 2^63 - 1.
+    ///
+    /// # Errors
+    ///
+    /// As [`fence`](Self::fence).
     pub async fn raise_fence_for(
         &self,
         resource: &str,
@@ -39,20 +55,20 @@ impl MySqlCells {
         grant: u128,
     ) -> Result<MySqlFence, FenceError> {
         let holder = Holder::new(resource, token, grant)?;
-        let select = select(&holder);
-        let mut fence = transact(&self.pool, &select).await?.pop();
-        if holder.is_above(fence.as_ref()) {
-            let (resource, grant) = (literal(resource), literal(holder.grant));
-            // The second assignment changes `newest`, so the one that compares it must come first.
-            let raise = format!(
-                "insert into quorate_fence (resource, newest, grant_id) values ({resource}, {token}, {grant}) on duplicate key update \
-                 grant_id = if(newest < {token}, {grant}, grant_id), newest = greatest(newest, {token}); {select}"
-            );
-            fence = transact(&self.pool, &raise).await?.pop();
+        let fence = MySqlFence {
+            pool: self.pool.clone(),
+            holder,
+            witness: witness(&self.pool, resource).await?,
+        };
+        let mut conflicts = 0;
+        loop {
+            match fence.raise().await {
+                Err(FenceError::Sql(error)) if is_conflict(&error) && conflicts < MAX_CONFLICTS => {
+                    conflicts += 1
+                }
+                raised => return raised.map(|()| fence),
+            }
         }
-        holder.check(fence)?;
-        let pool = self.pool.clone();
-        Ok(MySqlFence { pool, holder })
     }
 }
 
@@ -61,11 +77,13 @@ impl MySqlCells {
 pub struct MySqlFence {
     pool: MySqlPool,
     holder: Holder,
+    /// The statement that makes a commit conflict with a raise on another server.
+    witness: Option<String>,
 }
 
 impl MySqlFence {
     /// Begins a transaction in which the token is the newest. No successor can raise the fence
-    /// before it has ended.
+    /// before it has ended. In a cluster, a raise on another server makes it fail instead.
     ///
     /// Transactions may overlap, but one must not wait for another to begin: the second one queues
     /// behind a successor that waits for the first one.
@@ -81,7 +99,29 @@ impl MySqlFence {
         let check = format!("{} lock in share mode", select(&self.holder));
         let mut fence: Vec<FenceRow> = fetch(&mut lent.connection, &check).await?;
         self.holder.check(fence.pop())?;
-        Ok(FencedTransaction(lent))
+        let witness = self.witness.clone();
+        Ok(FencedTransaction { lent, witness })
+    }
+
+    async fn raise(&self) -> Result<(), FenceError> {
+        let Self { pool, holder, .. } = self;
+        let (select, token) = (select(holder), holder.token);
+        let mut fence = transact(pool, &select).await?.pop();
+        if holder.is_above(fence.as_ref()) {
+            let (resource, grant) = (literal(&*holder.resource), literal(holder.grant));
+            // The second assignment changes `newest`, so the one that compares it must come first.
+            let raise = format!(
+                "insert into quorate_fence (resource, newest, grant_id) values ({resource}, {token}, {grant}) on duplicate key update \
+                 grant_id = if(newest < {token}, {grant}, grant_id), newest = greatest(newest, {token}); {select}"
+            );
+            fence = transact(pool, &raise).await?.pop();
+        }
+        holder.check(fence)?;
+        // Also for a repeated raise, because the first one may have ended before this step.
+        if let Some(witness) = &self.witness {
+            transact::<()>(pool, witness).await?;
+        }
+        Ok(())
     }
 }
 
@@ -99,7 +139,10 @@ fn select(holder: &Holder) -> String {
 /// connection.
 #[derive(Debug)]
 #[must_use = "dropping the transaction rolls it back, and the fence protects nothing outside it"]
-pub struct FencedTransaction(Lent);
+pub struct FencedTransaction {
+    lent: Lent,
+    witness: Option<String>,
+}
 
 impl FencedTransaction {
     /// Commits the transaction.
@@ -121,6 +164,9 @@ impl FencedTransaction {
             }
             checked => checked?,
         };
+        if let Some(witness) = &self.witness {
+            fetch::<()>(&mut self.lent.connection, witness).await?;
+        }
         MySqlTransactionManager::commit(&mut self).await?;
         self.give_back().await;
         Ok(())
@@ -140,7 +186,7 @@ impl FencedTransaction {
     async fn give_back(mut self) {
         let restored = raw_sql(RESTORE_AUTOCOMMIT).execute(&mut *self).await;
         if restored.is_ok() {
-            self.0.give_back();
+            self.lent.give_back();
         }
     }
 }
@@ -149,12 +195,12 @@ impl Deref for FencedTransaction {
     type Target = MySqlConnection;
 
     fn deref(&self) -> &MySqlConnection {
-        &self.0.connection
+        &self.lent.connection
     }
 }
 
 impl DerefMut for FencedTransaction {
     fn deref_mut(&mut self) -> &mut MySqlConnection {
-        &mut self.0.connection
+        &mut self.lent.connection
     }
 }

@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 
 mod cells;
+mod cluster;
 mod connection;
 mod fence;
 

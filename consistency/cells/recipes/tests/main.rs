@@ -2,7 +2,7 @@
 #![allow(clippy::disallowed_types, reason = "starts processes")]
 
 mod cron;
-mod nightly_job;
+mod leader;
 mod once;
 mod read_your_writes;
 mod webhook;

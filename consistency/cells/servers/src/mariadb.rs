@@ -23,6 +23,34 @@ pub struct MariaDb {
 impl MariaDb {
     /// Starts a server with the empty database `test`. The user `root` needs no password.
     pub fn start() -> Option<Self> {
+        Self::start_with(&[], "ready for connections")
+    }
+
+    /// Starts two such servers as a Galera cluster. Debian installs Galera with MariaDB.
+    pub fn galera() -> Option<[Self; 2]> {
+        let node = |own, joins: &str| {
+            let transfers = free_address();
+            let options =
+                format!("gmcast.listen_addr=tcp://{own};ist.recv_addr={transfers};gcache.size=8M");
+            let settings = [
+                "--binlog-format=row",
+                "--innodb-autoinc-lock-mode=2",
+                "--wsrep-on",
+                "--wsrep-provider=/usr/lib/galera/libgalera_smm.so",
+                // Both nodes are empty, so there is nothing to copy.
+                "--wsrep-sst-method=skip",
+                &format!("--wsrep-provider-options={options}"),
+                &format!("--wsrep-node-address={own}"),
+                &format!("--wsrep-cluster-address=gcomm://{joins}"),
+            ];
+            Self::start_with(&settings, "Synchronized with group")
+        };
+        let first = free_address();
+        Some([node(first, "")?, node(free_address(), &first.to_string())?])
+    }
+
+    /// The server is ready when it listens, and has logged `awaited`.
+    fn start_with(settings: &[&str], awaited: &str) -> Option<Self> {
         let (install, mariadbd) = (find("mariadb-install-db")?, find("mariadbd")?);
         let (home, port) = (Home::new(), free_address().port());
         let path = home.path().display();
@@ -36,19 +64,19 @@ impl MariaDb {
         ];
         home.run(&install, &[&common[..], &accounts].concat());
 
-        fs::write(home.path().join("init.sql"), "create database test;\n")
-            .expect("the directory can be written");
-        let mut arguments: Vec<_> = common.into_iter().map(str::to_owned).collect();
+        // A statement would fail on a node that has not joined its cluster yet.
+        home.run(Path::new("mkdir"), &["data/test"]);
+        let mut arguments: Vec<String> =
+            common.iter().chain(settings).map(|&it| it.into()).collect();
         arguments.extend([
             "--bind-address=127.0.0.1".into(),
             format!("--port={port}"),
             format!("--socket={path}/socket"),
-            format!("--init-file={path}/init.sql"),
             "--max-connections=500".into(),
         ]);
         let ready = |home: &Path| {
             fs::read_to_string(home.join("log"))
-                .is_ok_and(|log| log.contains("ready for connections"))
+                .is_ok_and(|log| log.contains("ready for connections.") && log.contains(awaited))
         };
         Some(Self {
             _server: home.serve("KILL", &mariadbd, &arguments, ready),

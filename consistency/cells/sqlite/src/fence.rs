@@ -2,11 +2,13 @@
 
 use std::ops::{Deref, DerefMut};
 
+use quorate_cells::Fencing;
 use quorate_cells::rows::{self, FenceRow, Holder};
 use sqlx::{Transaction, query, query_as};
 use sqlx_sqlite::{Sqlite, SqliteConnection, SqlitePool};
 
 use crate::SqliteCells;
+use crate::notice::Notice;
 
 const SELECT: &str = "select newest, grant_id from quorate_fence where resource = ?1";
 const RAISE: &str = "insert into quorate_fence (resource, newest, grant_id) values (?1, ?2, ?3) \
@@ -16,17 +18,28 @@ const RAISE: &str = "insert into quorate_fence (resource, newest, grant_id) valu
 pub type FenceError = rows::FenceError<sqlx::Error>;
 
 impl SqliteCells {
-    /// Refuses all other holders of `resource` whose tokens are not larger. Call it when you got
-    /// the lease, before you read or write what it protects. `token` and `grant` are those of the
-    /// lease's `Term`.
+    /// Raises the fence with the name of `lease`, which then refuses all earlier holders. Call it
+    /// with a `Lease` or a `Term`, before you read or write what the lease protects.
     ///
     /// Waits for the open write transaction of the file, for at most the pool's `busy_timeout`.
-    /// Repeating it is harmless, and does not write.
+    /// Fenced transactions that begin later let it go first. Repeating it is harmless, and does not
+    /// write.
     ///
     /// # Errors
     ///
     /// [`FenceError::Stale`] if a larger token was raised before, or the same token for another
     /// grant. Release the lease.
+    pub async fn fence(&self, lease: &impl Fencing) -> Result<SqliteFence, FenceError> {
+        let (resource, token, grant) = lease.fencing();
+        self.raise_fence_for(resource, token, grant).await
+    }
+
+    /// Like [`fence`](Self::fence), for a resource with another name than its lease, or a token
+    /// from another lock service. The token must be from 1 to 2^63 - 1.
+    ///
+    /// # Errors
+    ///
+    /// As [`fence`](Self::fence).
     pub async fn raise_fence_for(
         &self,
         resource: &str,
@@ -35,18 +48,23 @@ impl SqliteCells {
     ) -> Result<SqliteFence, FenceError> {
         let holder = Holder::new(resource, token, grant)?;
         let mut connection = self.acquire().await?;
+        let notice = Notice::of(&mut connection).await?;
         let mut fence = select(&mut connection, &holder).await?;
         if holder.is_above(fence.as_ref()) {
             let raise = query(RAISE)
                 .bind(resource)
                 .bind(holder.token)
                 .bind(&holder.grant[..]);
-            raise.execute(&mut *connection).await?;
+            notice.show_during(raise.execute(&mut *connection)).await?;
             fence = select(&mut connection, &holder).await?;
         }
         holder.check(fence)?;
         let pool = self.pool.clone();
-        Ok(SqliteFence { pool, holder })
+        Ok(SqliteFence {
+            pool,
+            holder,
+            notice,
+        })
     }
 }
 
@@ -55,6 +73,7 @@ impl SqliteCells {
 pub struct SqliteFence {
     pool: SqlitePool,
     holder: Holder,
+    notice: Notice,
 }
 
 impl SqliteFence {
@@ -66,7 +85,15 @@ impl SqliteFence {
     /// [`FenceError::Stale`] if a successor has raised the fence, or if the fence went back.
     /// Release the lease.
     pub async fn begin(&self) -> Result<FencedTransaction, FenceError> {
-        let mut transaction = self.pool.begin_with("begin immediate").await?;
+        let mut transaction = loop {
+            let transaction = self.pool.begin_with("begin immediate").await?;
+            // Checked with the lock, because a raise may have come while this call waited for it.
+            if !self.notice.is_shown() {
+                break transaction;
+            }
+            transaction.rollback().await?;
+            self.notice.gone().await;
+        };
         let fence = select(&mut transaction, &self.holder).await?;
         self.holder.check(fence)?;
         Ok(FencedTransaction(transaction))

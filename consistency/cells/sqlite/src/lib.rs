@@ -2,6 +2,7 @@
 
 mod cells;
 mod fence;
+mod notice;
 
 pub use cells::SqliteCells;
 pub use fence::{FenceError, FencedTransaction, SqliteFence};

@@ -9,6 +9,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_cells::Fencing;
 use sqlx::postgres::PgTransactionManager;
 use sqlx::{AssertSqlSafe, PgConnection, SqlSafeStr, raw_sql};
 use sqlx_core::transaction::TransactionManager;
@@ -28,9 +29,8 @@ const SERIALIZATION_FAILURE: &str = "40001";
 const UNDEFINED_COLUMN: &str = "42703";
 
 impl PgCells {
-    /// Refuses all other holders of `resource` whose tokens are not larger. Call it when you got
-    /// the lease, before you read or write what it protects. `token` and `grant` are those of the
-    /// lease's `Term`.
+    /// Raises the fence with the name of `lease`, which then refuses all earlier holders. Call it
+    /// with a `Lease` or a `Term`, before you read or write what the lease protects.
     ///
     /// A store that has lost writes can give one token to two holders. The id of the grant tells
     /// them apart, and only the first one to raise the fence passes.
@@ -39,34 +39,44 @@ impl PgCells {
     /// Transactions that begin later queue behind it. To limit the wait for a holder that hangs,
     /// see [`PgFence::with_stall_timeout`].
     ///
-    /// Repeating it is harmless, and does not wait. A token must be above zero and fit into a
-    /// `bigint`.
+    /// Repeating it is harmless, and does not wait.
     ///
     /// # Errors
     ///
     /// - [`FenceError::Stale`] if a larger token was raised before, or the same token for another
     ///   grant. Release the lease.
     /// - [`FenceError::NeedsMigration`] if the table has no columns for grants.
+    pub async fn fence(&self, lease: &impl Fencing) -> Result<PgFence, FenceError> {
+        let (resource, token, grant) = lease.fencing();
+        self.raise_fence_for(resource, token, grant).await
+    }
+
+    /// Like [`fence`](Self::fence), for a resource with another name than its lease, or a token
+    /// from another lock service. The token must be from 1 to 2^63 - 1.
+    ///
+    /// # Errors
+    ///
+    /// As [`fence`](Self::fence).
     pub async fn raise_fence_for(
         &self,
         resource: &str,
         token: u64,
         grant: u128,
     ) -> Result<PgFence, FenceError> {
-        self.fence(resource, token, Some(grant)).raise().await
+        self.unraised(resource, token, Some(grant)).raise().await
     }
 
     /// Like [`raise_fence_for`](Self::raise_fence_for), but compares only tokens. Two holders with
-    /// the same token both pass.
+    /// the same token both pass, so prefer [`fence`](Self::fence).
     ///
     /// # Errors
     ///
     /// [`FenceError::Stale`] if a larger token was raised before.
     pub async fn raise_fence(&self, resource: &str, token: u64) -> Result<PgFence, FenceError> {
-        self.fence(resource, token, None).raise().await
+        self.unraised(resource, token, None).raise().await
     }
 
-    fn fence(&self, resource: &str, token: u64, grant: Option<u128>) -> PgFence {
+    fn unraised(&self, resource: &str, token: u64, grant: Option<u128>) -> PgFence {
         PgFence {
             connections: self.connections.clone(),
             schema: self.schema.clone(),
@@ -316,14 +326,20 @@ pub enum FenceError {
     #[allow(missing_docs)]
     Stale { resource: Arc<str>, token: u64 },
     /// The database did not answer as expected.
-    #[error(transparent)]
-    Sql(#[from] sqlx::Error),
-    /// The table `quorate_fence` has no columns for grants, which [`PgCells::raise_fence_for`]
-    /// needs.
+    // No `source`: the messages of sqlx include their causes.
+    #[error("{0}")]
+    Sql(sqlx::Error),
+    /// The table `quorate_fence` has no columns for grants, which [`PgCells::fence`] needs.
     #[error("the table of the fences has no columns for grants; let its owner run `{migration}`")]
     #[non_exhaustive]
     NeedsMigration {
         /// The statement that adds the columns.
         migration: String,
     },
+}
+
+impl From<sqlx::Error> for FenceError {
+    fn from(error: sqlx::Error) -> Self {
+        Self::Sql(error)
+    }
 }

@@ -174,3 +174,14 @@ async fn each_call_of_the_store_is_timed_with_its_result() {
     );
     assert_eq!(calls, store.calls() as usize);
 }
+
+#[tokio::test]
+async fn all_series_exist_before_the_first_event() {
+    let recorder = DebuggingRecorder::new();
+    let _default = metrics::set_default_local_recorder(&recorder);
+    let _leases = process(&BreakableCells::new(MemoryCells::new()));
+    let series = recorder.snapshotter().snapshot().into_vec();
+    let count = |value| series.iter().filter(|it| it.3 == value).count();
+    assert_eq!(count(DebugValue::Counter(0)), 5);
+    assert_eq!(count(DebugValue::Gauge(0.0.into())), 1);
+}

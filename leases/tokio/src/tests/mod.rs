@@ -2,12 +2,14 @@
 
 mod clocks;
 mod crashes;
+mod elections;
 mod events;
 mod formats;
 mod holders;
 mod known_bugs;
 mod listing;
 mod losses;
+mod short_locks;
 mod simulation;
 mod store;
 mod threads;

@@ -15,6 +15,8 @@ pub(super) enum State {
     /// Takes this long, half of it before the call is executed.
     Slow(Duration),
     Refuses,
+    /// Refuses with a permanent error.
+    Forbids,
     /// Executes the writes, and loses their answers.
     LosesAnswers,
     /// Never answers.
@@ -68,6 +70,7 @@ impl<S> BreakableCells<S> {
                 answer
             }
             State::Refuses => Err(CellError::NotDone("the store is down".into())),
+            State::Forbids => Err(CellError::permanent("denied", "Grant it")),
             State::Hangs => std::future::pending().await,
         }
     }

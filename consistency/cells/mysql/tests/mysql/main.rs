@@ -3,6 +3,7 @@
 mod cells;
 mod connections;
 mod fence;
+mod galera;
 mod once;
 mod refusals;
 mod server;

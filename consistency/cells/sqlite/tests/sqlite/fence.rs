@@ -1,8 +1,9 @@
+use std::error::Error;
 use std::time::Duration;
 
 use quorate_cells_sqlite::FenceError;
 use quorate_leases_tokio::Leases;
-use quorate_test_kit::PATIENCE;
+use quorate_test_kit::{PATIENCE, soon, until};
 
 use crate::file::{Database, execute};
 
@@ -15,6 +16,10 @@ async fn a_fenced_transaction_blocks_the_next_raise() {
     impatient.raise_fence_for("report", 1, 1).await.unwrap();
     let blocked = impatient.raise_fence_for("report", 2, 2).await;
     assert!(matches!(blocked, Err(FenceError::Sql(_))));
+    assert!(
+        blocked.unwrap_err().source().is_none(),
+        "the message has the cause"
+    );
     let successor = async {
         db.other(PATIENCE)
             .raise_fence_for("report", 2, 2)
@@ -45,11 +50,7 @@ async fn a_lease_has_one_holder_and_its_fence_refuses_the_one_before() {
     assert!(there.try_acquire("report").await.unwrap().is_none());
     first.release().await;
     let second = there.acquire("report").await.unwrap();
-    let new = db
-        .cells
-        .raise_fence_for("report", second.token().0, second.grant())
-        .await
-        .unwrap();
+    let new = db.cells.fence(&second).await.unwrap();
     stale(old.begin().await, "newer holder");
     new.begin().await.unwrap().rollback().await.unwrap();
 }
@@ -93,6 +94,33 @@ async fn a_raise_that_is_overtaken_does_not_lower_the_fence() {
     );
     // The fence has token 3 and still the first grant.
     db.cells.raise_fence_for("report", 3, 1).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_waiting_raise_goes_before_the_next_transaction() {
+    let db = Database::new().await;
+    let notice = db.options.get_filename().with_extension("db-quorate-raise");
+    let successor = db.other(PATIENCE);
+    for token in 1..6 {
+        let old = db.cells.raise_fence_for("report", token, 1).await.unwrap();
+        let tx = old.begin().await.unwrap();
+        let (raised, ()) = tokio::join!(successor.raise_fence_for("report", token + 1, 1), async {
+            until("a waiting raise", || notice.exists()).await;
+            tx.commit().await.unwrap();
+            stale(old.begin().await, "newer holder");
+        });
+        assert!(raised.is_ok() && !notice.exists());
+    }
+}
+
+#[tokio::test]
+#[allow(clippy::disallowed_methods, reason = "leaves a file")]
+async fn a_process_that_died_in_a_raise_does_not_block_transactions() {
+    let db = Database::new().await;
+    let fence = db.cells.raise_fence_for("report", 1, 1).await.unwrap();
+    let notice = db.options.get_filename().with_extension("db-quorate-raise");
+    std::fs::write(notice, "").unwrap();
+    drop(soon("a transaction", fence.begin()).await.unwrap());
 }
 
 #[track_caller]

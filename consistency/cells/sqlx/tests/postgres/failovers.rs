@@ -31,7 +31,7 @@ impl Holder {
         let cells = PgCells::new(pool(url, &[]).await);
         let leases = Leases::new(cells.clone()).with_ttl(Duration::from_secs(6));
         let lease = soon("a grant", leases.acquire("job")).await?;
-        let fence = cells.raise_fence_for("job", lease.token().0, lease.grant());
+        let fence = cells.fence(&lease);
         Ok(Self {
             name: name.into(),
             fence: fence.await?,

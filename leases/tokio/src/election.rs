@@ -1,0 +1,191 @@
+//! Elections: work that runs on one process at a time.
+
+use std::fmt::Display;
+
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tracing::warn;
+
+use crate::{Lease, LeaseError, Leases, Term};
+
+impl Leases {
+    /// Runs `work` on one process at a time, of all those that use this name, until `stop` ends.
+    ///
+    /// Each time this process becomes the leader, a clone of `work` is called with the new
+    /// [`Term`]. The work returns `()` or a `Result`.
+    ///
+    /// | when | then |
+    /// |---|---|
+    /// | `stop` ends | drops the work, and returns `None` |
+    /// | the work succeeds | returns its value |
+    /// | the work fails | logs the error, releases the lease, and competes again after a pause |
+    /// | the lease is lost | drops the work, and competes again |
+    ///
+    /// The pause lets another process lead. It is a fifth of the time to live, and at least two
+    /// [poll times](Self::with_poll).
+    ///
+    /// The lease is released before this returns, so the process can exit at once. If the store
+    /// does not answer, this waits for at most one time to live, and the lease expires by itself.
+    ///
+    /// ```
+    /// use quorate_leases_tokio::{LeaseError, Leases, Term};
+    ///
+    /// struct Relay {
+    ///     leases: Leases,
+    /// }
+    ///
+    /// impl Relay {
+    ///     async fn run(&self, stop: impl Future) -> Result<(), LeaseError> {
+    ///         self.leases.lead_until("relay", stop, |term| self.forward(term)).await?;
+    ///         Ok(())
+    ///     }
+    ///
+    ///     async fn forward(&self, term: Term) -> std::io::Result<()> {
+    ///         println!("leading with {}", term.token());
+    ///         std::future::pending().await
+    ///     }
+    /// }
+    ///
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let relay = Relay { leases: Leases::new(quorate_cells::MemoryCells::new()) };
+    /// let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
+    /// let task = tokio::spawn(async move { relay.run(stopped).await });
+    /// drop(stop);
+    /// task.await??;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// As [`acquire`](Self::acquire), but only until `work` has started for the first time. Later
+    /// failures of the store or the fence are logged, and it tries again.
+    pub async fn lead_until<R: WorkResult, F: Future<Output = R>>(
+        &self,
+        name: &str,
+        stop: impl Future,
+        work: impl FnOnce(Term) -> F + Clone,
+    ) -> Result<Option<R::Value>, LeaseError> {
+        let mut candidate = Candidate::new(self, name);
+        let keepers = candidate.keepers.clone();
+        let terms = async move {
+            loop {
+                let lease = candidate.win().await?;
+                let work = work.clone()(Term::clone(&lease));
+                match lease.run_while_held(work).await.map(R::into_result) {
+                    Ok(Ok(value)) => return Ok(Some(value)),
+                    Ok(Err(error)) => warn!(lease = name, %error, "the work failed; stepping down"),
+                    Err(_lost) => continue,
+                }
+                lease.release().await;
+                sleep((self.ttl / 5).max(self.poll() * 2)).await;
+            }
+        };
+        let ended = tokio::select! {
+            biased;
+            _ = stop => Ok(None),
+            ended = terms => ended,
+        };
+        // The work is dropped, and then its lease. A request in flight releases a late grant too.
+        let _ = timeout(self.ttl, keepers.closed()).await;
+        ended
+    }
+
+    /// Like [`lead_until`](Self::lead_until) without a stop, but returns the first result of
+    /// `work`, also an error. Prefer `lead_until` in a service.
+    ///
+    /// Dropping the future drops the work, and then releases the lease in the background. If the
+    /// process exits first, nobody leads until the lease has expired.
+    ///
+    /// In a spawned task, `work` must own all that it uses. Otherwise the compiler reports
+    /// "implementation of `Send` is not general enough".
+    ///
+    /// # Errors
+    ///
+    /// As [`lead_until`](Self::lead_until).
+    pub async fn lead<T>(
+        &self,
+        name: &str,
+        mut work: impl AsyncFnMut(Term) -> T,
+    ) -> Result<T, LeaseError> {
+        let mut candidate = Candidate::new(self, name);
+        loop {
+            let lease = candidate.win().await?;
+            let term = Term::clone(&lease);
+            if let Ok(done) = lease.run_while_held(work(term)).await {
+                lease.release().await;
+                return Ok(done);
+            }
+        }
+    }
+}
+
+/// What the work of [`Leases::lead_until`] returns: `()` or a `Result`.
+pub trait WorkResult {
+    /// The value of work that succeeded.
+    type Value;
+
+    /// The value, or the text to log.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the work has failed.
+    fn into_result(self) -> Result<Self::Value, String>;
+}
+
+impl WorkResult for () {
+    type Value = ();
+
+    fn into_result(self) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+impl<T, E: Display> WorkResult for Result<T, E> {
+    type Value = T;
+
+    fn into_result(self) -> Result<T, String> {
+        self.map_err(|error| format!("{error:#}"))
+    }
+}
+
+/// Acquires one lease again and again.
+pub(crate) struct Candidate<'a> {
+    leases: &'a Leases,
+    name: &'a str,
+    has_led: bool,
+    /// Closed while no keeper runs for this candidate.
+    keepers: watch::Sender<()>,
+}
+
+impl<'a> Candidate<'a> {
+    pub(crate) fn new(leases: &'a Leases, name: &'a str) -> Self {
+        Self {
+            leases,
+            name,
+            has_led: false,
+            keepers: watch::Sender::new(()),
+        }
+    }
+
+    /// Waits for the next term. After the first one, it outlasts failures of the store and fence.
+    pub(crate) async fn win(&mut self) -> Result<Lease, LeaseError> {
+        use LeaseError::{Fence, Store};
+        loop {
+            let running = Some(self.keepers.subscribe());
+            match self.leases.request(self.name, true, running).await {
+                Ok(Some(lease)) => {
+                    self.has_led = true;
+                    return Ok(lease);
+                }
+                Ok(None) => {}
+                Err(error @ (Store { .. } | Fence { .. })) if self.has_led => {
+                    warn!(lease = self.name, %error, "cannot lead; trying again");
+                    sleep(self.leases.ttl / 10).await;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+}

@@ -1,0 +1,234 @@
+//! Hands a released lease to the request of this process that has waited longest.
+//!
+//! A line only says when to ask the store, which alone grants leases. Nobody knows whether two
+//! `Leases` have the same store, so all requests for a name share a line. A request that is woken
+//! and refused wakes the next one. Each request also polls, so one that hangs delays the others
+//! only briefly.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep_until, timeout};
+
+use crate::leases::random;
+
+/// How long other requests leave a released lease to the one whose turn it is.
+const HEAD_START: Duration = Duration::from_secs(1);
+
+/// After handing a lease on for this many poll times, a process leaves it free for two. Other
+/// processes only poll, and would hardly ever find it free otherwise.
+const STREAK_POLLS: u32 = 10;
+
+/// The lines by the names of their leases. A line exists while it has a request.
+#[derive(Clone, Default)]
+pub(crate) struct Lines(Arc<Mutex<BTreeMap<Arc<str>, Line>>>);
+
+pub(crate) static OF_THIS_PROCESS: LazyLock<Lines> = LazyLock::new(Lines::default);
+
+#[derive(Default)]
+struct Line {
+    /// By their numbers, in the order of arrival. Holders are included.
+    requests: BTreeMap<u64, Request>,
+    arrivals: u64,
+    turn: Option<Turn>,
+    /// Since when this process has handed the lease on.
+    streak: Option<Instant>,
+}
+
+struct Request {
+    waits: bool,
+    wake: Arc<Notify>,
+    /// Closed when nobody wants or uses the lease any more.
+    guard: watch::Sender<()>,
+    /// Its receivers see when the request leaves the line.
+    present: watch::Sender<()>,
+}
+
+/// Which request may ask for a released lease, and from when.
+#[derive(Clone, Copy, Eq, PartialEq)]
+struct Turn {
+    number: u64,
+    from: Instant,
+}
+
+/// The place of a request in its line. Drop it after the release.
+pub(crate) struct Place {
+    lines: Lines,
+    name: Arc<str>,
+    number: u64,
+    poll: Duration,
+    wake: Arc<Notify>,
+    /// The turn in which the store was asked last.
+    asked_in: Option<Turn>,
+    was_granted: bool,
+}
+
+impl Lines {
+    pub(crate) fn join(
+        &self,
+        name: Arc<str>,
+        waits: bool,
+        poll: Duration,
+        guard: watch::Sender<()>,
+    ) -> Place {
+        let wake = Arc::new(Notify::new());
+        let request = Request {
+            waits,
+            wake: Arc::clone(&wake),
+            guard,
+            present: watch::Sender::new(()),
+        };
+        let mut lines = self.lock();
+        let line = lines.entry(Arc::clone(&name)).or_default();
+        line.arrivals += 1;
+        line.requests.insert(line.arrivals, request);
+        Place {
+            lines: self.clone(),
+            name,
+            number: line.arrivals,
+            poll,
+            wake,
+            asked_in: None,
+            was_granted: false,
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, Line>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Place {
+    /// Waits for the releases of earlier requests that were dropped, for at most `within`.
+    pub(crate) async fn await_releases(&self, within: Duration) {
+        let dropped: Vec<_> = self.in_line(|line| {
+            let earlier = line.requests.range(..self.number).map(|(_, it)| it);
+            let dropped = earlier.filter(|it| it.guard.is_closed());
+            dropped.map(|it| it.present.subscribe()).collect()
+        });
+        let released = async {
+            for mut present in dropped {
+                let _ = present.changed().await;
+            }
+        };
+        let _ = timeout(within, released).await;
+    }
+
+    /// Waits for the turn of this request, or until `pause` has passed and no other has its turn.
+    pub(crate) async fn await_turn(&mut self, pause: Duration) {
+        let next_poll = Instant::now() + pause;
+        loop {
+            let turn = self.in_line(|line| line.turn);
+            let due = match turn {
+                Some(turn) if turn.number == self.number => turn.from,
+                Some(turn) => next_poll.max(turn.from + HEAD_START),
+                None => next_poll,
+            };
+            if due <= Instant::now() {
+                self.asked_in = turn;
+                return;
+            }
+            tokio::select! {
+                () = sleep_until(due) => {}
+                () = self.wake.notified() => {}
+            }
+        }
+    }
+
+    /// One to two poll times, at random, which spreads out the waiting processes.
+    pub(crate) fn until_next_poll(&self) -> Duration {
+        self.poll + self.poll * (random() % 1_000) as u32 / 1_000
+    }
+
+    pub(crate) fn handle_granted(&mut self) {
+        self.was_granted = true;
+        self.in_line(|line| {
+            line.turn = None;
+            let request = line.requests.entry(self.number);
+            request.and_modify(|request| request.waits = false);
+        });
+    }
+
+    /// Passes the turn on, unless it came after the store was asked: that refusal is outdated.
+    pub(crate) fn handle_refused(&self) {
+        self.in_line(|line| {
+            if line.turn == self.asked_in {
+                line.pass_turn_of(self.number);
+            }
+        });
+    }
+
+    fn in_line<T>(&self, act: impl FnOnce(&mut Line) -> T) -> T {
+        let mut lines = self.lines.lock();
+        let line = lines.get_mut(&self.name).expect("a place has a line");
+        let result = act(line);
+        if line.requests.is_empty() {
+            lines.remove(&self.name);
+        }
+        result
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        self.in_line(|line| {
+            line.requests.remove(&self.number);
+            if self.was_granted {
+                line.hand_on(self.poll);
+            } else {
+                line.pass_turn_of(self.number);
+            }
+        });
+    }
+}
+
+impl Line {
+    fn hand_on(&mut self, poll: Duration) {
+        let mut from = Instant::now();
+        if from >= *self.streak.get_or_insert(from) + poll * STREAK_POLLS {
+            self.streak = None;
+            from += poll * 2;
+        }
+        self.wake_after(0, from);
+    }
+
+    fn pass_turn_of(&mut self, number: u64) {
+        if let Some(turn) = self.turn.filter(|turn| turn.number == number) {
+            self.wake_after(number, turn.from);
+        }
+    }
+
+    /// Gives the turn to the first waiting request that arrived after `number`.
+    fn wake_after(&mut self, number: u64, from: Instant) {
+        let next = self.requests.range(number + 1..).find(|(_, it)| it.waits);
+        self.turn = next.map(|(&number, _)| Turn { number, from });
+        match next {
+            Some((_, request)) => request.wake.notify_one(),
+            None => self.streak = None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_cells::MemoryCells;
+
+    use super::*;
+    use crate::Leases;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_name_is_forgotten_with_its_last_request() {
+        let leases = Leases::on_this_runtime(MemoryCells::new());
+        let lease = leases.acquire("job").await.unwrap();
+        assert!(leases.try_acquire("job").await.unwrap().is_none());
+        timeout(HEAD_START, leases.acquire("job"))
+            .await
+            .unwrap_err();
+        leases.acquire("").await.unwrap_err();
+        assert_eq!(leases.lines.lock().len(), 1);
+        lease.release().await;
+        assert!(leases.lines.lock().is_empty());
+    }
+}

@@ -1,0 +1,167 @@
+//! Locks that many tasks hold briefly, and names that are used once.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use quorate_cells::{Faults, FaultyCells, MemoryCells};
+use quorate_test_kit::{soon, until};
+use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::known_bugs::{TTL, process, stores};
+use super::store::{BreakableCells, State};
+use crate::{Lease, Leases};
+
+const CALL: Duration = Duration::from_millis(2);
+const WORK: Duration = Duration::from_millis(20);
+const HOUR: Duration = Duration::from_secs(3_600);
+
+/// Another `Leases` in the process of `leases`.
+fn beside(leases: &Leases, store: &BreakableCells) -> Leases {
+    let mut other = process(store);
+    other.lines = leases.lines.clone();
+    other
+}
+
+async fn waiter(leases: Leases) -> JoinHandle<Lease> {
+    let task = tokio::spawn(async move { leases.acquire("job").await.unwrap() });
+    sleep(CALL * 2).await;
+    task
+}
+
+#[tokio::test(start_paused = true)]
+async fn tasks_get_the_lock_in_order_without_a_pause_or_a_herd() {
+    for store in stores() {
+        store.set(State::Slow(CALL));
+        let (leases, order) = (process(&store), Arc::new(Mutex::new(Vec::new())));
+        let (first, mut tasks) = (leases.acquire("job").await.unwrap(), JoinSet::new());
+        for task in 0..20 {
+            let (leases, store, order) = (leases.clone(), store.clone(), Arc::clone(&order));
+            tasks.spawn(async move {
+                for _ in 0..3 {
+                    let lease = beside(&leases, &store).acquire("job").await.unwrap();
+                    order.lock().unwrap().push(task);
+                    sleep(WORK).await;
+                    if task % 2 == 0 {
+                        lease.release().await;
+                    }
+                }
+            });
+            sleep(CALL * 2).await;
+        }
+        first.release().await;
+        let (started, calls) = (Instant::now(), store.calls());
+        tasks.join_all().await;
+        assert_eq!(*order.lock().unwrap(), Vec::from_iter(0..20).repeat(3));
+        assert!(started.elapsed() <= (WORK + CALL * 3) * 60);
+        assert!(store.calls() - calls <= 4 * 60);
+    }
+}
+
+#[tokio::test]
+async fn a_release_wakes_a_request_of_another_leases_value() {
+    let [store, _] = stores();
+    let leases = || Leases::new(store.clone()).with_ttl(HOUR);
+    let (first, other) = (leases().acquire("woken").await.unwrap(), leases());
+    let calls = store.calls();
+    let (second, ()) = tokio::join!(soon("the lease", other.acquire("woken")), async {
+        until("a refusal", || store.calls() > calls).await;
+        drop(first);
+    });
+    assert!(second.unwrap().is_held());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_release_while_a_refusal_is_on_its_way_is_not_missed() {
+    let [store, _] = stores();
+    let (leases, slow) = (process(&store), BreakableCells::new(store.inner.clone()));
+    let first = leases.acquire("job").await.unwrap();
+    slow.set(State::Slow(CALL * 3));
+    let second = waiter(beside(&leases, &slow)).await;
+    first.release().await;
+    assert!(timeout(WORK, second).await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_that_are_cancelled_or_hang_or_use_another_store_are_passed_over() {
+    for (state, within) in [(State::Works, WORK), (State::Hangs, TTL / 5)] {
+        let [store, elsewhere] = stores();
+        let leases = process(&store);
+        let first = leases.acquire("job").await.unwrap();
+        let _held = beside(&leases, &elsewhere).acquire("job").await.unwrap();
+        let cancelled = waiter(leases.clone()).await;
+        let refused = waiter(beside(&leases, &elsewhere)).await;
+        let last = waiter(leases.clone()).await;
+        elsewhere.set(state);
+        drop(first);
+        cancelled.abort();
+        assert!(timeout(within, last).await.is_ok() && !refused.is_finished());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn busy_tasks_do_not_starve_another_process() {
+    for store in stores() {
+        let (busy, mut tasks) = (process(&store), JoinSet::new());
+        for leases in [busy.clone(), busy.clone(), busy] {
+            tasks.spawn(async move {
+                while let Ok(_lease) = leases.acquire("job").await {
+                    sleep(WORK * 10).await;
+                }
+            });
+        }
+        // The other process loses every race.
+        let far = BreakableCells::new(store.inner.clone());
+        far.set(State::Slow(CALL));
+        for _ in 0..3 {
+            sleep(TTL / 2).await;
+            assert!(timeout(TTL * 4, process(&far).acquire("job")).await.is_ok());
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn try_acquire_succeeds_right_after_a_drop() {
+    for store in stores() {
+        let (leases, fast) = (process(&store), BreakableCells::new(store.inner.clone()));
+        store.set(State::Slow(WORK));
+        drop(leases.acquire("job").await.unwrap());
+        let again = beside(&leases, &fast).try_acquire("job").await;
+        assert!(again.unwrap().is_some());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_poll_time_sets_how_often_another_process_asks() {
+    for (poll, span) in [
+        (Duration::ZERO, CALL * 5),
+        (WORK, WORK * 10),
+        (Duration::MAX, TTL * 10),
+    ] {
+        let [store, _] = stores();
+        let _held = process(&store).acquire("job").await.unwrap();
+        let counted = BreakableCells::new(store.inner.clone());
+        let other = process(&counted).with_poll(poll);
+        timeout(span, other.acquire("job")).await.unwrap_err();
+        assert!((5..=11).contains(&counted.calls()), "{}", counted.calls());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_name_is_forgotten_only_when_it_is_free_and_the_clock_is_past_its_tokens() {
+    for back in [Duration::ZERO, HOUR] {
+        let cells = MemoryCells::new();
+        let store = Arc::new(FaultyCells::new(cells.clone(), Faults::NONE, 0));
+        let leases = Leases::on_this_runtime(Arc::clone(&store)).forget_after(Duration::ZERO);
+        let first = leases.acquire("order").await.unwrap();
+        store.move_clock_back(back);
+        timeout(TTL * 3, first.lost()).await.unwrap_err();
+        let token = first.token();
+        first.release().await;
+        sleep(back + TTL * 9 / 10).await;
+        assert_eq!(cells.len(), 1);
+        sleep(TTL / 5).await;
+        assert!(cells.is_empty());
+        assert!(leases.acquire("order").await.unwrap().token() > token);
+    }
+}
