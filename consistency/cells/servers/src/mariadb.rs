@@ -37,8 +37,8 @@ impl MariaDb {
                 "--innodb-autoinc-lock-mode=2",
                 "--wsrep-on",
                 "--wsrep-provider=/usr/lib/galera/libgalera_smm.so",
-                // Both nodes are empty, so there is nothing to copy.
-                "--wsrep-sst-method=skip",
+                "--wsrep-sst-method=rsync",
+                &format!("--wsrep-sst-receive-address={}", free_address()),
                 &format!("--wsrep-provider-options={options}"),
                 &format!("--wsrep-node-address={own}"),
                 &format!("--wsrep-cluster-address=gcomm://{joins}"),

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use tracing::warn;
 
 use crate::PgCells;
-use crate::connection::{Connections, Pooled, has_code};
+use crate::connection::{Connections, Pooled, has_code, limit_stalls};
 use crate::refusal::{self, Step};
 use crate::sql::Schema;
 
@@ -160,13 +160,7 @@ impl PgFence {
         statements: impl SqlSafeStr,
     ) -> Result<FencedTransaction, FenceError> {
         let mut statements = statements.into_sql_str().as_str().to_owned();
-        if let Some(timeout) = self.stall_timeout {
-            let millis = timeout.as_millis().clamp(1, i32::MAX as u128);
-            // The line break ends a comment of the caller.
-            statements += &format!(
-                "\n; set local idle_in_transaction_session_timeout = {millis}; set local tcp_user_timeout = {millis}"
-            );
-        }
+        statements.extend(self.stall_timeout.map(limit_stalls));
         match self.try_begin(&statements).await {
             // Above READ COMMITTED, this is the answer to a check that has waited for a raise. A
             // new snapshot shows the raise.
