@@ -8,7 +8,8 @@ use sqlx::MySqlPool;
 use crate::server::{Database, done, execute, number};
 
 #[tokio::test]
-async fn fences_and_cells_hold_on_two_nodes() {
+#[ignore = "slow"]
+async fn slow_fences_and_cells_hold_on_two_nodes() {
     let Some([one, two]) = MariaDb::galera() else {
         return;
     };

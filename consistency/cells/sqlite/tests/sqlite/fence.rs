@@ -50,9 +50,14 @@ async fn a_lease_has_one_holder_and_its_fence_refuses_the_one_before() {
     assert!(there.try_acquire("report").await.unwrap().is_none());
     first.release().await;
     let second = there.acquire("report").await.unwrap();
-    let new = db.cells.fence(&second).await.unwrap();
-    stale(old.begin().await, "newer holder");
-    new.begin().await.unwrap().rollback().await.unwrap();
+    let cells = db.cells.clone();
+    let successor = tokio::spawn(async move {
+        let new = cells.fence(&second).await.unwrap();
+        stale(old.begin().await, "newer holder");
+        new.begin().await.unwrap().rollback().await.unwrap();
+        new.begin().await.unwrap().commit().await.unwrap();
+    });
+    successor.await.unwrap();
 }
 
 #[tokio::test]
