@@ -77,6 +77,8 @@ impl PgReplicas {
         for standby in first.iter().chain(last) {
             let connect = standby.connect(Op::Read, |old| self.confirmed(old, index).is_some());
             if let Some((link, status)) = standby.attempt(self.timeout, connect).await
+                // If this is the primary's own pool, `confirm` could wait for our connection.
+                && status.standby
                 && let Some(epoch) = self.confirm(&status, wanted, index).await
                 && wanted.is_none_or(|wanted| wanted == epoch)
             {
@@ -98,11 +100,13 @@ impl PgReplicas {
         if let Some(epoch) = self.confirmed(standby, index) {
             return Some(epoch);
         }
-        let Some(primary) = self.ask_primary().await else {
+        let primary = self.primary.attempt(self.timeout, self.primary.ask()).await;
+        let Some(primary) = primary.filter(|status| !status.standby) else {
             // A standby that receives a log may follow a new primary that we cannot reach.
             let epoch = self.epoch().or(wanted).unwrap_or(standby.epoch);
             return (standby.is_in(epoch) && (index == 0 || !standby.receiving)).then_some(epoch);
         };
+        *self.known.epoch.lock() = Some(primary.epoch);
         if !standby.is_in(primary.epoch) || standby.position > primary.position {
             return None;
         }
@@ -142,14 +146,6 @@ impl PgReplicas {
         }
         *self.known.epoch.lock() = Some(status.epoch);
         Ok((link, status))
-    }
-
-    /// A new status of the primary, if it answers soon.
-    pub(crate) async fn ask_primary(&self) -> Option<Status> {
-        let status = self.primary.attempt(self.timeout, self.primary.ask()).await;
-        let status = status.filter(|status| !status.standby)?;
-        *self.known.epoch.lock() = Some(status.epoch);
-        Some(status)
     }
 
     pub(crate) fn epoch(&self) -> Option<Epoch> {

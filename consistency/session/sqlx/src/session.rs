@@ -71,7 +71,9 @@ impl PgSession {
     pub async fn wrote(&self) {
         let session = &mut self.state().await.session;
         let mut reached = self.replicas.epoch().map_or(DOUBT, |it| it.at(UNRECORDED));
-        if let Some(primary) = self.replicas.ask_primary().await {
+        // No earlier status has `DOUBT`, so this gets a new one.
+        let ask = self.replicas.primary(Op::Write, &[DOUBT]);
+        if let Ok(Ok((_, primary))) = tokio::time::timeout(self.replicas.timeout, ask).await {
             self.carry_over(session, &primary, &[]);
             reached = primary.end();
         }

@@ -20,12 +20,34 @@ async fn a_standby_serves_the_sessions_whose_writes_it_has() {
     let standby = primary.standby().unwrap();
     round_trips(&primary, &standby).await;
     dead_and_hanging_standbys(&primary, &standby).await;
+    one_pool_in_both_roles(&primary).await;
+    write_just_after_an_outage(&primary).await;
     forged_tokens(&primary, &standby).await;
     ends_of_pages(&primary, &standby).await;
     restart(&primary, &standby).await;
     // From here on, the standby replays no commit.
     guarantees(&primary, &standby).await;
     layer::carries_the_token(&primary, &standby).await;
+}
+
+async fn one_pool_in_both_roles(primary: &Postgres) {
+    let options = PgPoolOptions::new().max_connections(1);
+    let options = options.acquire_timeout(PATIENCE * 10);
+    let only = options.connect_lazy(&primary.url()).unwrap();
+    let replicas = PgReplicas::new(only.clone(), [only]).with_timeout(PATIENCE * 10);
+    let mut ann = User::named(&replicas, "Ann").await;
+    let found = soon("a read with one connection", ann.read(&replicas)).await;
+    assert_eq!(found, "Ann@primary");
+}
+
+async fn write_just_after_an_outage(primary: &Postgres) {
+    let replicas = replicas(primary.port(), &[]);
+    let session = replicas.session("");
+    sql(primary, "alter role app nologin").await;
+    replicas.session("").wrote().await;
+    sql(primary, "alter role app login").await;
+    session.wrote().await;
+    session.reader().await.unwrap();
 }
 
 /// Forwards one connection, and counts the server's messages `ReadyForQuery`.
