@@ -91,12 +91,12 @@ impl Keeper {
     /// Safety does not depend on this task running in time. The flag holds a deadline that workers
     /// compare with their own reading of the clock, so a hanging store call cannot prolong a term.
     async fn keep(&mut self) -> Result<(), LeaseError> {
-        self.silent_since = Some(self.clock.now());
         tokio::select! {
-            () = self.place.await_releases(self.holder.config().ttl / 3) => {}
+            () = self.place.await_releases() => {}
             () = self.guard.closed() => {}
         }
         let mut now = self.await_turn(Duration::ZERO).await;
+        self.silent_since = Some(now);
         self.holder.acquire(now);
         loop {
             // Only a closed guard shows that the work has stopped, which the holder requires before

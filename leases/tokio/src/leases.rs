@@ -220,8 +220,8 @@ impl Leases {
     /// Acquires a lease, or returns `None` if somebody else holds it. Do the work only for `Some`,
     /// and keep the lease until the work ends.
     ///
-    /// If this process has just dropped the lease, the call waits for that release, for at most a
-    /// third of the time to live.
+    /// If this process has just dropped the lease, the call waits for that release, for at most
+    /// 3 s.
     ///
     /// It can also wait if the store has no clock, as etcd, or if its clock went back. If the wall
     /// clock of this process is then past the other holder's time, or far behind it, the call

@@ -10,12 +10,15 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::leases::random;
 
 /// How long other requests leave a released lease to the one whose turn it is.
 const HEAD_START: Duration = Duration::from_secs(1);
+
+/// How long a release can delay new requests in all. Its store may hang, while theirs works.
+const LONGEST_RELEASE: Duration = Duration::from_secs(3);
 
 /// After handing a lease on for this many poll times, a process leaves it free for two. Other
 /// processes only poll, and would hardly ever find it free otherwise.
@@ -44,13 +47,17 @@ struct Request {
     guard: watch::Sender<()>,
     /// Its receivers see when the request leaves the line.
     present: watch::Sender<()>,
+    /// Until when new requests wait for its release.
+    awaited_until: Option<Instant>,
 }
 
 /// Which request may ask for a released lease, and from when.
 #[derive(Clone, Copy, Eq, PartialEq)]
 struct Turn {
     number: u64,
-    from: Instant,
+    released: Instant,
+    /// For this many of its own poll times, each request leaves the lease to other processes.
+    free_polls: u32,
 }
 
 /// The place of a request in its line. Drop it after the release.
@@ -79,6 +86,7 @@ impl Lines {
             wake: Arc::clone(&wake),
             guard,
             present: watch::Sender::new(()),
+            awaited_until: None,
         };
         let mut lines = self.lock();
         let line = lines.entry(Arc::clone(&name)).or_default();
@@ -101,29 +109,36 @@ impl Lines {
 }
 
 impl Place {
-    /// Waits for the releases of earlier requests that were dropped, for at most `within`.
-    pub(crate) async fn await_releases(&self, within: Duration) {
-        let dropped: Vec<_> = self.in_line(|line| {
-            let earlier = line.requests.range(..self.number).map(|(_, it)| it);
-            let dropped = earlier.filter(|it| it.guard.is_closed());
-            dropped.map(|it| it.present.subscribe()).collect()
-        });
-        let released = async {
-            for mut present in dropped {
-                let _ = present.changed().await;
-            }
+    /// Waits for the releases of earlier requests that were dropped.
+    pub(crate) async fn await_releases(&self) {
+        let latest = Instant::now() + LONGEST_RELEASE;
+        let watch = |it: &mut Request| {
+            (
+                *it.awaited_until.get_or_insert(latest),
+                it.present.subscribe(),
+            )
         };
-        let _ = timeout(within, released).await;
+        let dropped: Vec<_> = self.in_line(|line| {
+            let earlier = line.requests.range_mut(..self.number).map(|(_, it)| it);
+            earlier
+                .filter(|it| it.guard.is_closed())
+                .map(watch)
+                .collect()
+        });
+        for (until, mut present) in dropped {
+            let _ = timeout_at(until, present.changed()).await;
+        }
     }
 
     /// Waits for the turn of this request, or until `pause` has passed and no other has its turn.
     pub(crate) async fn await_turn(&mut self, pause: Duration) {
         let next_poll = Instant::now() + pause;
+        let start = |turn: Turn| turn.released + self.poll * turn.free_polls;
         loop {
             let turn = self.in_line(|line| line.turn);
             let due = match turn {
-                Some(turn) if turn.number == self.number => turn.from,
-                Some(turn) => next_poll.max(turn.from + HEAD_START),
+                Some(turn) if turn.number == self.number => start(turn),
+                Some(turn) => next_poll.max(start(turn) + HEAD_START),
                 None => next_poll,
             };
             if due <= Instant::now() {
@@ -186,24 +201,29 @@ impl Drop for Place {
 
 impl Line {
     fn hand_on(&mut self, poll: Duration) {
-        let mut from = Instant::now();
-        if from >= *self.streak.get_or_insert(from) + poll * STREAK_POLLS {
-            self.streak = None;
-            from += poll * 2;
+        let released = Instant::now();
+        let mut turn = Turn {
+            number: 0,
+            released,
+            free_polls: 0,
+        };
+        if released >= *self.streak.get_or_insert(released) + poll * STREAK_POLLS {
+            (self.streak, turn.free_polls) = (None, 2);
         }
-        self.wake_after(0, from);
+        self.wake_after(turn);
     }
 
     fn pass_turn_of(&mut self, number: u64) {
         if let Some(turn) = self.turn.filter(|turn| turn.number == number) {
-            self.wake_after(number, turn.from);
+            self.wake_after(turn);
         }
     }
 
-    /// Gives the turn to the first waiting request that arrived after `number`.
-    fn wake_after(&mut self, number: u64, from: Instant) {
-        let next = self.requests.range(number + 1..).find(|(_, it)| it.waits);
-        self.turn = next.map(|(&number, _)| Turn { number, from });
+    /// Gives `turn` to the next waiting request.
+    fn wake_after(&mut self, turn: Turn) {
+        let mut later = self.requests.range(turn.number + 1..);
+        let next = later.find(|(_, it)| it.waits);
+        self.turn = next.map(|(&number, _)| Turn { number, ..turn });
         match next {
             Some((_, request)) => request.wake.notify_one(),
             None => self.streak = None,
@@ -214,6 +234,7 @@ impl Line {
 #[cfg(test)]
 mod tests {
     use quorate_cells::MemoryCells;
+    use tokio::time::timeout;
 
     use super::*;
     use crate::Leases;

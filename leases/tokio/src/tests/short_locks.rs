@@ -165,3 +165,17 @@ async fn a_name_is_forgotten_only_when_it_is_free_and_the_clock_is_past_its_toke
         assert!(leases.acquire("order").await.unwrap().token() > token);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_release_that_hangs_delays_another_store_once_and_briefly() {
+    let [store, elsewhere] = stores();
+    let leases = process(&store).with_ttl(HOUR);
+    let hanging = beside(&leases, &elsewhere).with_ttl(HOUR);
+    drop(hanging.acquire("job").await.unwrap());
+    elsewhere.set(State::Hangs);
+    let started = Instant::now();
+    for _ in 0..5 {
+        leases.acquire("job").await.unwrap().release().await;
+    }
+    assert_eq!(started.elapsed(), Duration::from_secs(3));
+}
