@@ -277,6 +277,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "quorate-clocks",
             "quorate-idempotency-http",
             "quorate-leases",
+            "quorate-leases-tokio",
             "quorate-test-servers",
         ],
     ),

@@ -2,6 +2,7 @@
 //! Each store is a private server on this machine.
 #![allow(clippy::disallowed_methods, reason = "measures time")]
 
+mod contention;
 mod etcd;
 mod measure;
 mod ours;

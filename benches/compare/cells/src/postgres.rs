@@ -8,9 +8,9 @@ use quorate_test_servers::Postgres;
 use sqlx::{PgPool, query, query_scalar, raw_sql};
 use tokio::sync::Mutex;
 
-use crate::Result;
 use crate::measure::Table;
 use crate::ours::{Held, layer, pay};
+use crate::{Result, contention};
 
 const BY_HAND: &str = "\
 create table request (key text primary key, answer text, started timestamptz not null default now());
@@ -18,7 +18,7 @@ create table lock (name text primary key, holder text not null, until timestampt
 insert into lock values ('report', 'ann', now());
 alter system set fsync = on";
 
-pub(crate) async fn tables(server: &Postgres) -> Result<[Table; 3]> {
+pub(crate) async fn tables(server: &Postgres) -> Result<[Table; 4]> {
     let pool = PgPool::connect(&server.url()).await?;
     for statement in BY_HAND.split(';') {
         raw_sql(statement).execute(&pool).await?;
@@ -72,6 +72,7 @@ pub(crate) async fn tables(server: &Postgres) -> Result<[Table; 3]> {
             }
         });
 
+    let contended = contention::table(pool.clone());
     let new = new.system("floor: a round trip", move || {
         let pool = pool.clone();
         async move {
@@ -79,7 +80,7 @@ pub(crate) async fn tables(server: &Postgres) -> Result<[Table; 3]> {
             answer.expect("the server is up");
         }
     });
-    Ok([new, replay, renewal])
+    Ok([new, replay, renewal, contended])
 }
 
 /// Runs a new request and stores its answer. Returns the stored answer of a known one.
