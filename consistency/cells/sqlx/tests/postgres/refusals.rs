@@ -19,7 +19,7 @@ async fn lock_timeout(on: impl PgExecutor<'_>) -> String {
 
 #[tokio::test]
 async fn writes_give_up_on_a_locked_cell_and_leave_the_settings_alone() {
-    let Some((_, pool)) = in_schema("locked").await else {
+    let Some((_, pool)) = in_schema("locked_cell").await else {
         return;
     };
     let options = (*pool.connect_options()).clone();
@@ -69,11 +69,11 @@ async fn a_missing_table_right_role_or_database_is_permanent() {
     let Some(pool) = empty_schema("permanent").await else {
         return;
     };
-    execute(&pool, "create role stranger login").await;
+    execute(&pool, "create role rightless login").await;
     let port = SERVER.as_ref().unwrap().port();
     for (user, database, advice) in [
         ("postgres", "postgres", "create_tables"),
-        ("stranger", "postgres", "Grant"),
+        ("rightless", "postgres", "Grant"),
         ("unknown", "postgres", "Check the user"),
         ("postgres", "unknown", "name of the database"),
     ] {
