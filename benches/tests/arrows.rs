@@ -75,6 +75,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "quorate-recipes",
         &[
+            "quorate-clocks",
             "quorate-cells",
             "quorate-cells-sqlx",
             "quorate-idempotency-tokio",

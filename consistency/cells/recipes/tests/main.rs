@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_types, reason = "starts processes")]
 
 mod cron;
+mod forms;
 mod leader;
 mod once;
 mod read_your_writes;
