@@ -41,6 +41,7 @@ struct Line {
 }
 
 struct Request {
+    /// Whether it gets turns. After missing one, it gets none until its store answers.
     waits: bool,
     wake: Arc<Notify>,
     /// Closed when nobody wants or uses the lease any more.
@@ -56,8 +57,8 @@ struct Request {
 struct Turn {
     number: u64,
     released: Instant,
-    /// For this many of its own poll times, each request leaves the lease to other processes.
-    free_polls: u32,
+    /// How long the lease is left to other processes. No request waits over two of its poll times.
+    free_for: Duration,
 }
 
 /// The place of a request in its line. Drop it after the release.
@@ -133,8 +134,9 @@ impl Place {
     /// Waits for the turn of this request, or until `pause` has passed and no other has its turn.
     pub(crate) async fn await_turn(&mut self, pause: Duration) {
         let next_poll = Instant::now() + pause;
-        let start = |turn: Turn| turn.released + self.poll * turn.free_polls;
+        let start = |turn: Turn| turn.released + turn.free_for.min(self.poll * 2);
         loop {
+            self.in_line(|line| line.set_waits(self.number, true));
             let turn = self.in_line(|line| line.turn);
             let due = match turn {
                 Some(turn) if turn.number == self.number => start(turn),
@@ -142,6 +144,9 @@ impl Place {
                 None => next_poll,
             };
             if due <= Instant::now() {
+                if let Some(missed) = turn.filter(|turn| turn.number != self.number) {
+                    self.in_line(|line| line.set_waits(missed.number, false));
+                }
                 self.asked_in = turn;
                 return;
             }
@@ -161,8 +166,7 @@ impl Place {
         self.was_granted = true;
         self.in_line(|line| {
             line.turn = None;
-            let request = line.requests.entry(self.number);
-            request.and_modify(|request| request.waits = false);
+            line.set_waits(self.number, false);
         });
     }
 
@@ -200,15 +204,20 @@ impl Drop for Place {
 }
 
 impl Line {
+    fn set_waits(&mut self, number: u64, waits: bool) {
+        let request = self.requests.entry(number);
+        request.and_modify(|request| request.waits = waits);
+    }
+
     fn hand_on(&mut self, poll: Duration) {
         let released = Instant::now();
         let mut turn = Turn {
             number: 0,
             released,
-            free_polls: 0,
+            free_for: Duration::ZERO,
         };
         if released >= *self.streak.get_or_insert(released) + poll * STREAK_POLLS {
-            (self.streak, turn.free_polls) = (None, 2);
+            (self.streak, turn.free_for) = (None, poll * 2);
         }
         self.wake_after(turn);
     }

@@ -179,3 +179,35 @@ async fn a_release_that_hangs_delays_another_store_once_and_briefly() {
     }
     assert_eq!(started.elapsed(), Duration::from_secs(3));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_request_that_hangs_delays_another_store_once_and_is_woken_again_later() {
+    let [store, elsewhere] = stores();
+    let leases = process(&store);
+    let held = beside(&leases, &elsewhere).acquire("job").await.unwrap();
+    let stuck = BreakableCells::new(elsewhere.inner.clone());
+    stuck.set(State::Hangs);
+    let hanging = waiter(beside(&leases, &stuck)).await;
+    let started = Instant::now();
+    for _ in 0..5 {
+        leases.acquire("job").await.unwrap().release().await;
+    }
+    assert_eq!(started.elapsed(), Duration::from_secs(1));
+    stuck.set(State::Works);
+    sleep(TTL).await;
+    held.release().await;
+    assert!(timeout(CALL, hanging).await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_pause_of_a_busy_lock_is_as_short_for_a_request_that_polls_rarely() {
+    let [store, _] = stores();
+    let busy = process(&store).with_poll(WORK);
+    let first = busy.acquire("job").await.unwrap();
+    let second = waiter(busy.clone()).await;
+    let rare = waiter(beside(&busy, &store).with_ttl(HOUR)).await;
+    first.release().await;
+    sleep(WORK * 11).await;
+    second.await.unwrap().release().await;
+    assert!(timeout(WORK * 3, rare).await.is_ok());
+}
