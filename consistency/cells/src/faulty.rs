@@ -157,10 +157,21 @@ impl<S: CellStore> FaultyCells<S> {
         Ok(seen)
     }
 
-    async fn swap_now(&self, swap: &Swap) -> Result<Swapped, CellError> {
+    async fn swap_with_faults(&self, swap: &Swap, waits: bool) -> Result<Swapped, CellError> {
+        match self.fate().await {
+            Fate::Answered => return self.swap_now(swap, waits).await,
+            Fate::Refused => return Err(CellError::NotDone("the connection was refused".into())),
+            Fate::AnswerLost => drop(self.swap_now(swap, waits).await?),
+            Fate::Late => self.state().late.push_back(swap.clone()),
+        }
+        Err(CellError::Unknown("the answer was lost".into()))
+    }
+
+    async fn swap_now(&self, swap: &Swap, waits: bool) -> Result<Swapped, CellError> {
         let mut swapped = match &self.history {
             Some(history) => history.lock().await.swap(&self.inner, swap).await?,
-            None => self.inner.swap(swap).await?,
+            None if waits => self.inner.swap(swap).await?,
+            None => self.inner.swap_unless_locked(swap).await?,
         };
         if let Swapped::Done { time, .. } | Swapped::Conflict(Some(Seen { time, .. })) =
             &mut swapped
@@ -206,7 +217,7 @@ impl<S: CellStore> FaultyCells<S> {
         }
         if let Some(late) = arriving {
             // Nobody waits for its answer.
-            let _ = self.swap_now(&late).await;
+            let _ = self.swap_now(&late, false).await;
         }
         fate
     }
@@ -226,19 +237,14 @@ impl<S: CellStore> CellStore for FaultyCells<S> {
     }
 
     fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
-        Box::pin(async {
-            match self.fate().await {
-                Fate::Answered => return self.swap_now(swap).await,
-                Fate::Refused => {
-                    return Err(CellError::NotDone("the connection was refused".into()));
-                }
-                Fate::AnswerLost => {
-                    let _ = self.swap_now(swap).await?;
-                }
-                Fate::Late => self.state().late.push_back(swap.clone()),
-            }
-            Err(CellError::Unknown("the answer was lost".into()))
-        })
+        Box::pin(self.swap_with_faults(swap, true))
+    }
+
+    fn swap_unless_locked<'a>(
+        &'a self,
+        swap: &'a Swap,
+    ) -> BoxFuture<'a, Result<Swapped, CellError>> {
+        Box::pin(self.swap_with_faults(swap, false))
     }
 }
 

@@ -109,13 +109,13 @@ impl Keys {
         // The attempt whose heartbeat was found to have ended. Only this one may be taken over.
         let mut without_heartbeat = None;
         loop {
-            // The answer if a transaction has locked the cell. Its attempt may still commit.
-            // The token is 0 if the cell names no running attempt.
+            // The answer if the cell is locked, and exists: then its machine has a time, even for a
+            // freed key. The other attempt may still commit. Token 0 means that none is named.
             let mut if_locked = None;
             let decide = |machine: &mut KeyStore, time: Time| {
                 // Read before `claim`, which replaces the attempt in `machine`.
                 let running = unreported(machine, request);
-                if_locked = (!machine.is_empty())
+                if_locked = (machine.now() != Instant::ORIGIN)
                     .then(|| in_progress(running.unwrap_or(AttemptToken(0)), time));
                 let unreported = running.filter(|token| Some(*token) != without_heartbeat);
                 let claim = machine.claim(time.now, request)?;

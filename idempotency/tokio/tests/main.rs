@@ -6,6 +6,7 @@ mod doubts;
 mod events;
 mod formats;
 mod jobs;
+mod locks;
 mod million;
 mod must_use;
 mod runs;
