@@ -10,7 +10,7 @@ use bytes::Bytes;
 use crate::{CellError, Swap, Swapped};
 
 /// Long enough for a healthy transaction to commit.
-pub const LONG_WAIT: Duration = Duration::from_secs(2);
+const LONG_WAIT: Duration = Duration::from_secs(2);
 /// Short enough that the retries of many locked keys leave connections for other keys.
 pub const SHORT_WAIT: Duration = Duration::from_millis(25);
 /// A key that is forgotten costs one more long wait.

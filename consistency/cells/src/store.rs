@@ -105,6 +105,20 @@ pub trait SwapIn<C: ?Sized>: CellStore {
         connection: &'a mut C,
         swap: &'a Swap,
     ) -> BoxFuture<'a, Result<Swapped, CellError>>;
+
+    /// Like [`swap_in`](Self::swap_in), but waits only a few seconds for another transaction that
+    /// has locked the cell. The default calls `swap_in`.
+    ///
+    /// # Errors
+    ///
+    /// As `swap_in`, and [`CellError::locked`].
+    fn swap_in_unless_locked<'a>(
+        &'a self,
+        connection: &'a mut C,
+        swap: &'a Swap,
+    ) -> BoxFuture<'a, Result<Swapped, CellError>> {
+        self.swap_in(connection, swap)
+    }
 }
 
 /// The answer to a [`CellStore::load`].

@@ -9,7 +9,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_cells::{CellStore, Swap, SwapIn, Swapped};
+use quorate_cells::{CellError, CellStore, Swap, SwapIn, Swapped};
 use quorate_idempotency::{
     AttemptToken, Claim, Class, Fingerprint, Key, KeyStore, Limits, Policy, PolicyError, Remember,
 };
@@ -290,14 +290,16 @@ impl Once {
         connection: &mut C,
         key: &Key,
     ) -> Result<Mark, OnceError> {
-        let is_new = self.mark_in(store, connection, key).await?;
+        let mark = self.mark(key);
+        let is_new = is_new(key, store.swap_in_unless_locked(connection, &mark).await)?;
         Ok(if is_new { Mark::New } else { Mark::Duplicate })
     }
 
     /// Like [`admit_in`](Self::admit_in), with the same marks, but returns `false` for a duplicate.
     ///
     /// Prefer `admit_in`. The compiler does not warn about an ignored `bool`, and the work then
-    /// runs twice.
+    /// runs twice. And this call waits for as long as the database allows, so the duplicates of a
+    /// frozen transaction can fill your pool.
     ///
     /// # Errors
     ///
@@ -308,24 +310,31 @@ impl Once {
         connection: &mut C,
         key: &Key,
     ) -> Result<bool, OnceError> {
+        is_new(key, store.swap_in(connection, &self.mark(key)).await)
+    }
+
+    fn mark(&self, key: &Key) -> Swap {
         let mut mark = Swap::new(cell_name("done/", key), None, Bytes::new());
         if let Remember::Replay { retain } | Remember::Applied { retain } = self.keys.policy.success
             && retain < CENTURY
         {
             mark = mark.keep_for(retain + CLOCKS_DIFFER);
         }
-        let swapped = store.swap_in(connection, &mark).await;
-        let is_new = matches!(
-            swapped.inspect_err(|_| count_store_error())?,
-            Swapped::Done { .. }
-        );
-        if is_new {
-            note!(debug, "marked", key, "a transaction marks the key as done");
-        } else {
-            note!(debug, "duplicate", key, "the key is already marked as done");
-        }
-        Ok(is_new)
+        mark
     }
+}
+
+fn is_new(key: &Key, swapped: Result<Swapped, CellError>) -> Result<bool, OnceError> {
+    let is_new = matches!(
+        swapped.inspect_err(|_| count_store_error())?,
+        Swapped::Done { .. }
+    );
+    if is_new {
+        note!(debug, "marked", key, "a transaction marks the key as done");
+    } else {
+        note!(debug, "duplicate", key, "the key is already marked as done");
+    }
+    Ok(is_new)
 }
 
 impl Outcome {

@@ -1,5 +1,7 @@
 //! Cells as rows of the table `quorate_cell`.
 
+use std::time::Duration;
+
 use quorate_cells::locks::LockedKeys;
 use quorate_cells::rows::{self, CellRow};
 use quorate_cells::{
@@ -106,6 +108,45 @@ impl MySqlCells {
         }
     }
 
+    async fn swap_in_transaction(
+        &self,
+        connection: &mut MySqlConnection,
+        swap: &Swap,
+        wait: Option<Duration>,
+    ) -> Result<Swapped, CellError> {
+        swap.check(Self::MAX_VALUE_BYTES)?;
+        if !connection.is_in_transaction() {
+            return Err(no_transaction());
+        }
+        check_packet(connection, swap).await?;
+        // Only MariaDB can limit the wait of one statement. 50 s is the server's default.
+        let limit = match wait {
+            Some(wait) => format!(
+                "/*M!100300 set statement innodb_lock_wait_timeout = \
+                 if(@@innodb_lock_wait_timeout = 50, {}, @@innodb_lock_wait_timeout) for */",
+                wait.as_secs()
+            ),
+            None => String::new(),
+        };
+        // sqlx does not notice when the server ends a transaction. With `autocommit = 1`, the
+        // release then fails before the write.
+        let statements = format!(
+            "savepoint quorate; release savepoint quorate; {limit} {}; select row_count(), {NOW}",
+            write(swap)
+        );
+        let answer = match fetch(connection, &statements).await.and_then(only) {
+            Ok((1_i64, micros)) => Ok(rows::done(swap, micros)),
+            Ok(_) => Ok(Swapped::Conflict(None)),
+            Err(error) => match number(&error) {
+                Some(DUPLICATE_KEY) => Ok(Swapped::Conflict(None)),
+                Some(NO_SUCH_SAVEPOINT) => Err(no_transaction()),
+                _ => Err(classify(error)),
+            },
+        };
+        self.locked.note(swap, &answer);
+        answer
+    }
+
     async fn swap_cell(
         &self,
         swap: &Swap,
@@ -168,39 +209,16 @@ impl SwapIn<MySqlConnection> for MySqlCells {
         connection: &'a mut MySqlConnection,
         swap: &'a Swap,
     ) -> BoxFuture<'a, Result<Swapped, CellError>> {
-        Box::pin(async move {
-            swap.check(Self::MAX_VALUE_BYTES)?;
-            if !connection.is_in_transaction() {
-                return Err(no_transaction());
-            }
-            check_packet(connection, swap).await?;
-            // Only MariaDB can limit the wait of one statement. 50 s is the server's default.
-            let limit = match swap.expected {
-                None => format!(
-                    "/*M!100300 set statement innodb_lock_wait_timeout = \
-                     if(@@innodb_lock_wait_timeout = 50, {}, @@innodb_lock_wait_timeout) for */",
-                    self.locked.wait_for(swap).as_secs()
-                ),
-                Some(_) => String::new(),
-            };
-            // sqlx does not notice when the server ends a transaction. With `autocommit = 1`, the
-            // release then fails before the write.
-            let statements = format!(
-                "savepoint quorate; release savepoint quorate; {limit} {}; select row_count(), {NOW}",
-                write(swap)
-            );
-            let answer = match fetch(connection, &statements).await.and_then(only) {
-                Ok((1_i64, micros)) => Ok(rows::done(swap, micros)),
-                Ok(_) => Ok(Swapped::Conflict(None)),
-                Err(error) => match number(&error) {
-                    Some(DUPLICATE_KEY) => Ok(Swapped::Conflict(None)),
-                    Some(NO_SUCH_SAVEPOINT) => Err(no_transaction()),
-                    _ => Err(classify(error)),
-                },
-            };
-            self.locked.note(swap, &answer);
-            answer
-        })
+        Box::pin(self.swap_in_transaction(connection, swap, None))
+    }
+
+    fn swap_in_unless_locked<'a>(
+        &'a self,
+        connection: &'a mut MySqlConnection,
+        swap: &'a Swap,
+    ) -> BoxFuture<'a, Result<Swapped, CellError>> {
+        let wait = Some(self.locked.wait_for(swap));
+        Box::pin(self.swap_in_transaction(connection, swap, wait))
     }
 }
 

@@ -118,10 +118,10 @@ impl<C: ConnectionLike + Clone> RedisCells<C> {
 
     /// Like [`without_check`](Self::without_check), and follows the failovers of a Redis Cluster.
     ///
-    /// `connect` must open a new `ClusterConnection`, or fail within a limited time. Give its client
-    /// the addresses of several nodes. A call fails after a second without an answer. After a call
-    /// has failed or was dropped, a task on this runtime connects again, at most once a second. The
-    /// old connection serves the other nodes meanwhile.
+    /// `connect` must open a new `ClusterConnection`, or fail within a limited time. Give its
+    /// client the addresses of several nodes. A call fails after a second without an answer. After
+    /// a call has failed or was dropped, a task on this runtime connects again, at most once a
+    /// second. The old connection serves the other nodes meanwhile.
     ///
     /// # Errors
     ///

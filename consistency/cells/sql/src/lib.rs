@@ -95,8 +95,6 @@ pub fn after_conflict(swap: &Swap, seen: Seen) -> Swapped {
 /// Like [`swap`], in a transaction of your own. It fails with SQLSTATE 25P01 if no transaction is
 /// open. At SERIALIZABLE, it does not conflict with writes of other keys. Pass the first row of the
 /// answer to [`parse_swap_in`].
-///
-/// Unless `lock_timeout` is set, creating a cell fails with 55P03 after waiting 2 s for a lock.
 pub fn swap_in(swap: &Swap) -> String {
     Schema::default().swap_in(swap)
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_cells::locks::LONG_WAIT;
 use quorate_cells::{Page, Swap};
 use thiserror::Error;
 
@@ -95,13 +94,13 @@ impl Schema {
 
     /// See [`swap_in`](crate::swap_in).
     pub fn swap_in(&self, swap: &Swap) -> String {
-        self.swap_in_within(swap, LONG_WAIT)
+        self.swap_in_within(swap, None)
     }
 
     #[doc(hidden)]
-    pub fn swap_in_within(&self, swap: &Swap, wait: Duration) -> String {
+    pub fn swap_in_within(&self, swap: &Swap, wait: Option<Duration>) -> String {
         let mut write = Call::swap(swap).in_transaction(self);
-        if swap.expected.is_none() {
+        if let Some(wait) = wait {
             // Neither `select` has a row. The second one restores the caller's setting.
             let millis = wait.as_millis();
             write = format!(

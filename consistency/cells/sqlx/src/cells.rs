@@ -173,11 +173,12 @@ impl PgCells {
         &self,
         connection: &mut PgConnection,
         swap: &Swap,
+        wait: Option<Duration>,
     ) -> Result<Swapped, CellError> {
         swap.check(Self::MAX_VALUE_BYTES)?;
         // An error would abort the caller's transaction, whose role and `search_path` are unknown.
         // So the function is not used.
-        let mut statements = self.schema.swap_in_within(swap, self.locked.wait_for(swap));
+        let mut statements = self.schema.swap_in_within(swap, wait);
         statements.extend(self.stall_timeout.map(limit_stalls));
         let answer = match first_text(connection, statements).await {
             Ok(row) => sql::parse_swap_in(swap, row.as_deref()).map_err(|error| CellError::Unknown(error.into())),
@@ -284,15 +285,23 @@ impl ListCells for PgCells {
     }
 }
 
-/// Fails with [`CellError::NotDone`] if no transaction is open on the connection. Creating a cell
-/// waits for a lock [for a limited time](crate#frozen-transactions).
+/// Fails with [`CellError::NotDone`] if no transaction is open on the connection.
 impl SwapIn<PgConnection> for PgCells {
     fn swap_in<'a>(
         &'a self,
         connection: &'a mut PgConnection,
         swap: &'a Swap,
     ) -> BoxFuture<'a, Result<Swapped, CellError>> {
-        Box::pin(self.swap_in_transaction(connection, swap))
+        Box::pin(self.swap_in_transaction(connection, swap, None))
+    }
+
+    fn swap_in_unless_locked<'a>(
+        &'a self,
+        connection: &'a mut PgConnection,
+        swap: &'a Swap,
+    ) -> BoxFuture<'a, Result<Swapped, CellError>> {
+        let wait = Some(self.locked.wait_for(swap));
+        Box::pin(self.swap_in_transaction(connection, swap, wait))
     }
 }
 

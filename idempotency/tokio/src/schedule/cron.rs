@@ -17,9 +17,9 @@ impl Schedule {
     /// The expression has the five fields of a crontab, or six with the seconds first, or is a name
     /// such as `@daily`. The zone comes from the system's database, or else from a built-in copy.
     ///
-    /// When the clocks change, a fixed time such as `30 2 * * *` has one slot: right after a skipped
-    /// hour, and in the first pass of a repeated one. An expression with `*` or `/` in its time of
-    /// day, such as `30 * * * *`, has a slot whenever the clocks show a matching time.
+    /// When the clocks change, a fixed time such as `30 2 * * *` has one slot: right after a
+    /// skipped hour, and in the first pass of a repeated one. An expression with `*` or `/` in its
+    /// time of day, such as `30 * * * *`, has a slot whenever the clocks show a matching time.
     ///
     /// ```
     /// let nightly = quorate_idempotency_tokio::Schedule::cron("0 3 * * *", "Europe/Berlin")?;

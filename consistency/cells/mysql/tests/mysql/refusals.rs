@@ -57,18 +57,31 @@ async fn a_duplicate_gives_up_on_a_frozen_mark() {
     let Some(db) = Database::new().await else {
         return;
     };
-    let mark = Swap::new("mark", None, "");
+    let (once, key) = (Once::new(db.cells.clone()), Key::new("a", "b").unwrap());
     let mut frozen = db.pool.begin().await.unwrap();
-    done(db.cells.swap_in(&mut *frozen, &mark).await);
+    assert!(once.mark_in(&db.cells, &mut *frozen, &key).await.unwrap());
     // The second duplicate would exceed its limit if it waited like the first.
     for limit in [
         "set max_statement_time = 30",
         "set max_statement_time = 1.9",
     ] {
         let mut duplicate = db.single(db.port, limit).begin().await.unwrap();
-        let error = db.cells.swap_in(&mut *duplicate, &mark).await.unwrap_err();
-        assert!(error.is_locked(), "{error}");
+        let error = once.admit_in(&db.cells, &mut *duplicate, &key).await;
+        assert!(
+            matches!(&error, Err(OnceError::Store(it)) if it.is_locked()),
+            "{error:?}"
+        );
     }
+    let mut patient = db
+        .single(db.port, "set max_statement_time = 0.3")
+        .begin()
+        .await
+        .unwrap();
+    let error = once
+        .mark_in(&db.cells, &mut *patient, &key)
+        .await
+        .unwrap_err();
+    assert!(error.to_string().contains("max_statement_time"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

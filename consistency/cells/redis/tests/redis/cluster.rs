@@ -1,4 +1,5 @@
 //! A cluster of three primaries and two replicas, whose nodes fall silent.
+#![allow(clippy::disallowed_types, reason = "signals its servers")]
 
 use std::process::Command;
 

@@ -29,7 +29,7 @@ async fn writes_give_up_on_a_locked_cell_and_leave_the_settings_alone() {
     let cells = PgCells::new(single.clone());
     let mark = Swap::new("mark", None, "");
     let mut frozen = pool.begin().await.unwrap();
-    done(cells.swap_in(&mut *frozen, &mark).await);
+    done(cells.swap_in_unless_locked(&mut *frozen, &mark).await);
     assert_eq!(lock_timeout(&mut *frozen).await, "0");
 
     let refused = soon("a refusal", cells.swap_unless_locked(&mark)).await;
@@ -39,12 +39,26 @@ async fn writes_give_up_on_a_locked_cell_and_leave_the_settings_alone() {
     // The second duplicate would exceed this timeout if it waited like the first.
     for begin in ["begin", "begin; set local statement_timeout = 1900"] {
         let mut duplicate = pool.begin_with(begin).await.unwrap();
-        let refused = soon("a refusal", cells.swap_in(&mut *duplicate, &mark)).await;
+        let refused = soon(
+            "a refusal",
+            cells.swap_in_unless_locked(&mut *duplicate, &mark),
+        )
+        .await;
         assert!(refused.unwrap_err().is_locked());
     }
     let own = "begin; set local lock_timeout = '1h'; set local statement_timeout = 200";
     let mut patient = pool.begin_with(own).await.unwrap();
-    let error = cells.swap_in(&mut *patient, &mark).await.unwrap_err();
+    let error = cells
+        .swap_in_unless_locked(&mut *patient, &mark)
+        .await
+        .unwrap_err();
+    assert!(error.to_string().contains("statement timeout"), "{error}");
+    // `swap_in` waits for as long as the database allows.
+    let mut plain = pool
+        .begin_with("begin; set local statement_timeout = 2300")
+        .await
+        .unwrap();
+    let error = cells.swap_in(&mut *plain, &mark).await.unwrap_err();
     assert!(error.to_string().contains("statement timeout"), "{error}");
 }
 
