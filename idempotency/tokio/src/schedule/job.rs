@@ -53,7 +53,8 @@ impl Once {
     ///   slot is given up if it had five tries, or none for longer than its key is
     ///   [kept](Self::keep_for). Failures are events of `tracing`.
     /// - **The store's clock counts**, or the own one if the store has none. If it goes back, the
-    ///   job waits until it has caught up. After a run at a date far ahead, give the job a new name.
+    ///   job waits until it has caught up. After a run at a date far ahead, give the job a new
+    ///   name.
     ///
     /// Slots have the keys of [`next_slot`](crate::next_slot), with `Fingerprint(0)`. When you
     /// switch from that call, the current slot runs again if its key is no longer kept.
