@@ -189,6 +189,16 @@ pub trait App: Sized + Send + 'static {
         Ok(None)
     }
 
+    /// A copy of a state in memory that later commands do not change. Another thread encodes it for
+    /// a snapshot or a backup. With `None`, the default, commands wait until the state is encoded.
+    ///
+    /// Return `Some(self.clone())` if a clone shares its data, as the maps of the crate `imbl` do.
+    /// With one `Arc` around the whole state, the next command would copy all of it. **Share
+    /// nothing that changes in place**, such as an `Arc<Mutex<_>>`.
+    fn cheap_copy(&self) -> Option<Self> {
+        None
+    }
+
     /// The first [`VERSION`](Self::VERSION) that can apply a command. By default, every command
     /// needs the current version.
     fn since(command: &Self::Command) -> u32 {
