@@ -82,7 +82,9 @@ pub struct Config {
     /// Maximum encoded size of the entries in one append, in bytes. Default: 256 KiB. One entry
     /// always fits.
     pub max_append_bytes: usize,
-    /// Maximum number of unanswered appends to one follower. Default: 64.
+    /// Maximum number of unanswered appends to one follower. Default: 1,000. The transport's queue
+    /// should hold as many. Beyond 512, each append waits for ever more entries, so that the limit
+    /// lasts for a round trip at any rate of writes.
     pub max_appends_in_flight: usize,
     /// Maximum encoded size of the entries in unanswered appends to one follower, in bytes.
     /// Default: 16 MiB. The last append may exceed it by up to `max_append_bytes`.
@@ -217,7 +219,7 @@ impl Config {
             log_regression: LogRegression::Resynchronise,
             max_command_bytes: 1 << 20,
             max_append_bytes: 256 << 10,
-            max_appends_in_flight: 64,
+            max_appends_in_flight: 1_000,
             max_bytes_in_flight: 16 << 20,
             max_uncommitted_bytes: 64 << 20,
             window_bytes: 16 << 20,

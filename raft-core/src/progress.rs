@@ -15,6 +15,11 @@ pub(crate) const ALL_SENT: usize = usize::MAX;
 /// Maximum time before a lost message is sent again, in heartbeat intervals.
 const MAX_PATIENCE: u32 = 32;
 
+/// Up to this many unanswered appends, each entry leaves at once.
+const UNPACED_APPENDS: usize = 512;
+/// From there on, the smallest append doubles after each of this many.
+const APPENDS_OF_ONE_SIZE: usize = 32;
+
 /// The progress of one follower.
 ///
 /// `matched < next` always holds. Within a term, `matched` decreases only for a follower that has
@@ -262,6 +267,14 @@ impl Unanswered {
 
     pub(crate) const fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Whether `waiting` entries are too few for a further append. Small appends would use up the
+    /// window early in a round trip, and later entries would wait for all the rest of it.
+    #[inline]
+    pub(crate) fn wants_more_than(&self, waiting: u64) -> bool {
+        let paced = self.len().checked_sub(UNPACED_APPENDS);
+        paced.is_some_and(|paced| (waiting.ilog2() as usize) < paced / APPENDS_OF_ONE_SIZE)
     }
 
     #[inline]

@@ -4,6 +4,7 @@
 //! then watches that position like a proposal of its own.
 
 use alloc::collections::{BTreeMap, VecDeque};
+use core::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
@@ -19,6 +20,9 @@ use crate::{
 /// queue of answers, or wait there until their deadline, and their commands would run without a
 /// known result.
 const MAX_SENT: usize = 256;
+/// Requests that are still on a long link wait in no queue. So as long as no answer is overdue,
+/// [`MAX_SENT`] further ones may leave within each such time.
+const PACE: Duration = Duration::from_millis(5);
 
 /// Requests of this member without an answer.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
@@ -28,10 +32,12 @@ pub(crate) struct Requests {
     sent: VecDeque<Request>,
     /// The size of all commands in both queues, with an overhead for each.
     cost: usize,
+    /// The most time that was left until a deadline, when this leader answered.
+    best_margin: Option<Duration>,
 }
 
 crate::saved::saved!(struct Requests {
-    unsent, sent, cost
+    unsent, sent, cost, best_margin
 });
 
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
@@ -57,8 +63,22 @@ impl Requests {
         self.sent.front().map(|request| request.until)
     }
 
+    fn may_send(&self, now: Instant, timeout: Duration) -> bool {
+        let Some(earlier) = self.sent.len().checked_sub(MAX_SENT) else {
+            return true;
+        };
+        let age = |at: usize| timeout.saturating_sub(self.sent[at].until.since(now));
+        let round_trip = timeout.saturating_sub(self.best_margin.unwrap_or(timeout));
+        age(earlier) >= PACE && age(0) < round_trip + round_trip / 4
+    }
+
     /// Removes the request that this reply answers.
-    fn take_answered(&mut self, from: NodeId, reply: ProposeReply) -> Option<ProposeTicket> {
+    fn take_answered(
+        &mut self,
+        from: NodeId,
+        reply: ProposeReply,
+        now: Instant,
+    ) -> Option<ProposeTicket> {
         let ticket = ProposeTicket(reply.number);
         let at = self.sent.binary_search_by_key(&ticket, |sent| sent.ticket);
         let request = *self.sent.get(at.ok()?)?;
@@ -71,6 +91,7 @@ impl Requests {
         }
         self.sent.remove(at.ok()?);
         self.cost -= request.cost;
+        self.best_margin = self.best_margin.max(Some(request.until.since(now)));
         Some(ticket)
     }
 }
@@ -96,7 +117,8 @@ impl Raft {
     /// | [`Event::ProposalUnanswered`] | may run or not, because the leader did not answer within an election timeout |
     ///
     /// The command runs at most once, even if the transport repeats messages. At most 256 requests
-    /// are on their way, and the others wait here.
+    /// are on their way, or on a long link 256 for each 5 ms of its round trip. The others wait
+    /// here.
     ///
     /// # Errors
     ///
@@ -149,7 +171,7 @@ impl Raft {
         let (Some(to), Some(requests)) = (self.leader, &mut self.forwarded.proposals) else {
             return false;
         };
-        if requests.sent.len() >= MAX_SENT {
+        if !requests.may_send(self.now, self.config.election_timeout) {
             return false;
         }
         let Some((ticket, command)) = requests.unsent.pop_front() else {
@@ -184,7 +206,7 @@ impl Raft {
         let requests = self.forwarded.proposals.as_mut();
         // The next request may have waited for this answer.
         self.next_peer.0 = 0;
-        match requests.and_then(|requests| requests.take_answered(from, reply)) {
+        match requests.and_then(|requests| requests.take_answered(from, reply, self.now)) {
             None => self.counters.0.dropped_messages += 1,
             Some(ticket) => match reply.position {
                 Some(position) => self.watch_proposal(ticket, position),
@@ -252,6 +274,7 @@ impl Raft {
         let Some(requests) = &mut self.forwarded.proposals else {
             return;
         };
+        requests.best_margin = None;
         for (ticket, command) in requests.unsent.drain(..) {
             requests.cost -= command.len() + ENTRY_OVERHEAD;
             self.events.push_back(Event::ProposalRefused { ticket });

@@ -33,7 +33,9 @@ impl Raft {
                 }
                 continue;
             }
-            if self.config.is_window_full(in_flight) {
+            if self.config.is_window_full(in_flight)
+                || in_flight.wants_more_than(last.0 - peer.next.0 + 1)
+            {
                 continue;
             }
             // Usually the follower needs exactly the newest batch.

@@ -11,6 +11,7 @@ mod edges;
 mod explain;
 mod forward;
 mod leaving;
+mod long_link;
 mod membership;
 mod paper;
 mod recording;

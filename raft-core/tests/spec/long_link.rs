@@ -1,0 +1,51 @@
+//! Many writes within one round trip.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use crate::common::Cluster;
+
+/// No window lets writes wait for the next round trip. Each write is proposed and sent by itself.
+#[test]
+fn a_long_link_costs_only_its_round_trips_at_any_rate() {
+    const ROUND_TRIP: Duration = Duration::from_millis(100);
+    for (proposer, round_trips, rate) in [(1, 1, 300), (1, 1, 4_000), (2, 2, 2_000)] {
+        let mut cluster = Cluster::new(2);
+        cluster.elect(1);
+        let (mut link, mut waiting, mut times) = (VecDeque::new(), VecDeque::new(), Vec::new());
+        for step in 0..6 * rate {
+            cluster.pass(ROUND_TRIP / rate);
+            let now = cluster.now;
+            // The first write shows a follower how long the link is.
+            if step == 0 || step >= 2 * rate {
+                cluster
+                    .raft(proposer)
+                    .propose_anywhere("a".into(), now)
+                    .unwrap();
+                waiting.push_back(now);
+            }
+            while link.front().is_some_and(|(due, _)| *due <= now) {
+                cluster.deliver(link.pop_front().unwrap().1);
+            }
+            cluster.drain_all();
+            link.extend(
+                cluster
+                    .network
+                    .drain(..)
+                    .map(|it| (now + ROUND_TRIP / 2, it)),
+            );
+            while times.len() < cluster.node(proposer).applied.len() {
+                times.push(now.since(waiting.pop_front().unwrap()));
+            }
+        }
+        let longest = times
+            .iter()
+            .max()
+            .unwrap()
+            .div_duration_f64(ROUND_TRIP * round_trips);
+        assert!(
+            longest <= 1.05 && times.len() > rate as usize,
+            "{rate} on {proposer}: {longest}"
+        );
+    }
+}
