@@ -8,6 +8,7 @@
 
 mod callers;
 mod changes;
+mod commits;
 mod common;
 mod compaction;
 mod copies;
@@ -46,6 +47,7 @@ use crate::snapshots::Folder;
 use crate::work::Worker;
 use crate::{Counters, NodeOptions, Replicated};
 use changes::Changes;
+use commits::Commits;
 pub(crate) use common::Common;
 use digests::Digests;
 use end::Stop;
@@ -127,6 +129,7 @@ pub(crate) struct Member<S: Replicated> {
     proposals: Proposals<S::Response>,
     reads: Reads<S::View>,
     changes: Changes,
+    commits: Commits,
     snapshots: Snapshots,
     /// Most groups of a host never need these two.
     transfers: Option<Box<Transfers>>,
@@ -173,6 +176,7 @@ impl<S: Replicated> Member<S> {
             proposals: Proposals::default(),
             reads: Reads::default(),
             changes: Changes::default(),
+            commits: Commits::default(),
             snapshots: Snapshots::new(parts.folder, parts.snapshot, parts.seed, options),
             transfers: None,
             digests: None,
@@ -212,6 +216,7 @@ impl<S: Replicated> AnyMember for Member<S> {
         };
         driver.take_inputs(arrived, inputs);
         driver.drain_and_follow_up();
+        driver.send_commits_when_due();
         let next = if driver.has_to_stop() {
             driver.go_on_stopping()
         } else {
@@ -249,6 +254,7 @@ impl<S: Replicated> Driver<'_, S> {
             member.publisher.due(),
             member.stop.leaving.as_ref().map(|leaving| leaving.until),
             member.changes.handover_until(),
+            member.commits.due(),
             transfers.and_then(|transfers| transfers.due(self.now)),
         ];
         deadlines.into_iter().flatten().min()

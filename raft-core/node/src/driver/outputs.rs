@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_clocks::NodeId;
 use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
 use quorate_raft_core::{Entries, Event, Fate, LogRegression, Membership, Message, Position};
-use quorate_transport::{Lane, Refused};
+use quorate_transport::{Lane, Refused, Transmit};
 
 use super::Driver;
 use crate::addresses::{Clue, Source};
@@ -64,12 +64,17 @@ impl<S: Replicated> Driver<'_, S> {
         let mut moved = false;
         while let Some(transmit) = self.raft.poll_transmit() {
             moved = true;
-            match self.outlet.send(transmit, self.now) {
-                Ok(()) => self.member.counters.messages_sent += 1,
-                Err(refused) => self.take_refusal(refused),
-            }
+            self.send_or_hold(transmit);
         }
         moved
+    }
+
+    #[inline]
+    pub(super) fn send_now(&mut self, transmit: Transmit<Message>) {
+        match self.outlet.send(transmit, self.now) {
+            Ok(()) => self.member.counters.messages_sent += 1,
+            Err(refused) => self.take_refusal(refused),
+        }
     }
 
     /// Tells the core to stop streaming to a peer. Raft resends lost messages.

@@ -82,6 +82,8 @@ pub struct Limits {
     /// Maximum number of writes in the queue to the disk thread. While it syncs, the core collects
     /// further entries into larger writes.
     pub max_writes: usize,
+    /// After this many writes in quick succession, a commit index waits for the next append.
+    pub writes_in_a_row: u8,
     /// Maximum number of batches in the queue to the state machine. Further entries stay in the
     /// core.
     pub max_batches: usize,
@@ -100,6 +102,7 @@ impl Limits {
         reserved_bytes: 64 << 20,
         sync_step_bytes: 64 << 10,
         max_writes: 32,
+        writes_in_a_row: 4,
         max_batches: 8,
         max_queued: 1_024,
         turns_at_once: 256,

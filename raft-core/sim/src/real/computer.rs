@@ -316,6 +316,7 @@ pub(super) fn drawn_limits(random: &mut SplitMix64) -> Limits {
     limits.reserved_bytes = pick([0, 500, 5_000]) as u64;
     limits.sync_step_bytes = pick([512, 4 << 10, 64 << 10]) as u64;
     limits.max_writes = pick([1, 2, 32]);
+    limits.writes_in_a_row = limits.max_writes as u8 - 1;
     limits.max_batches = pick([1, 2, 8]);
     limits.max_queued = pick([1, 4, 1_024]);
     limits.turns_at_once = pick([1, 2, 256]);
