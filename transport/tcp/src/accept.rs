@@ -16,6 +16,7 @@ use tokio::task::{JoinSet, yield_now};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 
+use crate::acks::Acks;
 use crate::caller::Caller;
 use crate::calls::CallHello;
 use crate::counters::count;
@@ -210,6 +211,7 @@ impl<M: Wire> Inbound<M> {
         let allowance = caller.allowance(group);
         let mut decoder = FrameDecoder::new(caller.max_frame_bytes);
         let mut arrived = Vec::new();
+        let mut acks = Acks::default();
         let one_thread = has_one_thread();
         loop {
             let read = match stream.read_buf(decoder.read_buffer()).await {
@@ -223,6 +225,12 @@ impl<M: Wire> Inbound<M> {
             count(&self.setup.counters.bytes_received, read);
             loop {
                 let more = self.take(&mut decoder, group, inbox.together(), &mut arrived);
+                acks.after_read(
+                    stream.socket(),
+                    read,
+                    arrived.len(),
+                    tokio::time::Instant::now(),
+                );
                 if !arrived.is_empty() {
                     // The next read often brings as many messages.
                     let next = Vec::with_capacity(arrived.len());

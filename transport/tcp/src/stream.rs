@@ -21,13 +21,17 @@ pub(crate) enum Stream {
 }
 
 impl Stream {
-    /// Makes the current runtime watch the socket, in place of the runtime that accepted it.
-    pub(crate) fn move_to_this_runtime(&mut self) -> io::Result<()> {
-        let socket = match self {
+    pub(crate) fn socket(&mut self) -> &mut TcpStream {
+        match self {
             Self::Plain(socket) => socket,
             #[cfg(feature = "tls-no-provider")]
             Self::Tls(stream) => stream.get_mut().0,
-        };
+        }
+    }
+
+    /// Makes the current runtime watch the socket, in place of the runtime that accepted it.
+    pub(crate) fn move_to_this_runtime(&mut self) -> io::Result<()> {
+        let socket = self.socket();
         // A TLS stream only lends its socket, so a duplicate replaces it.
         *socket = TcpStream::from_std(duplicate(socket)?)?;
         Ok(())
