@@ -112,6 +112,8 @@ type Receiver = dyn for<'a> Reported<&'a mut Vec<(Slot, DiskReport)>>;
 
 pub(crate) struct Disk {
     env: Arc<dyn Env>,
+    /// Whether the logs share their files. Then the records of snapshots share a sync, too.
+    pub(crate) is_shared: bool,
     /// By slot.
     logs: Vec<Option<Log>>,
     /// The logs that may have writes without a sync.
@@ -139,6 +141,8 @@ struct Batch {
     bytes: u64,
     /// The number of a [`DiskRecord`] that was written in this batch.
     record: Option<u64>,
+    /// The position and the size of a snapshot that was saved in this batch.
+    saved: Option<(Position, u64)>,
 }
 
 /// One log, while the worker does a job for it.
@@ -181,6 +185,7 @@ impl Disk {
     pub(crate) fn new(env: Arc<dyn Env>, sends: Pace, done: Arc<Receiver>) -> Self {
         Self {
             env,
+            is_shared: false,
             logs: Vec::new(),
             written: Vec::new(),
             loads: Vec::new(),
@@ -202,6 +207,14 @@ impl Disk {
                 self.with(slot, |log| log.remember(&record, number));
             }
             DiskJob::Load(load) => self.loads.push((slot, load)),
+            DiskJob::Save(snapshot) if self.is_shared => {
+                self.written.push(slot);
+                self.with(slot, |log| {
+                    log.batch.saved = Some((snapshot.position, snapshot.data.len() as u64));
+                    let saved = log.store.save_snapshot(&snapshot);
+                    saved.map_err(Fault::of_log("save a snapshot"))
+                });
+            }
             DiskJob::Save(snapshot) => self.after_sync(slot, |log| log.save(&snapshot)),
             DiskJob::Purge { through } => self.after_sync(slot, |log| {
                 let purged = log.store.purge(through);
@@ -328,7 +341,7 @@ impl InUse<'_> {
 
     fn sync(&mut self) -> Result<(), Fault> {
         let batch = mem::take(self.batch);
-        if batch.last.is_none() && batch.record.is_none() {
+        if batch.last.is_none() && batch.record.is_none() && batch.saved.is_none() {
             return Ok(());
         }
         let begin = self.env.now();
@@ -344,6 +357,9 @@ impl InUse<'_> {
                 bytes: batch.bytes,
                 took: self.env.now().since(begin),
             });
+        }
+        if let Some((position, bytes)) = batch.saved {
+            self.report(DiskReport::Saved { position, bytes });
         }
         if let Some(number) = batch.record {
             self.report(DiskReport::Remembered { number });

@@ -81,6 +81,17 @@ pub struct NodeOptions {
     /// Records the last calls of the Raft core, to replay them after a failure. The default is
     /// `None`.
     pub flight_recorder: Option<FlightRecorder>,
+    /// The [budget](crate::Host#budgets) for the log of a host, in bytes. It takes precedence over
+    /// the settings for snapshots and kept entries. A single node ignores it.
+    ///
+    /// The default is `None`: 512 MiB, or no limit if you have changed `snapshot_every`,
+    /// `snapshot_every_bytes`, `keep_entries` or `keep_bytes`.
+    pub host_log_bytes: Option<u64>,
+    /// The [budget](crate::Host#budgets) for the entries that all groups of a host keep in memory,
+    /// in bytes. A single node ignores it.
+    ///
+    /// The default is `None`: 64 MiB, or no limit if you have raised [`Config::window_bytes`].
+    pub host_memory_bytes: Option<usize>,
 }
 
 impl NodeOptions {
@@ -106,6 +117,8 @@ impl NodeOptions {
             address: String::new(),
             client_address: String::new(),
             flight_recorder: None,
+            host_log_bytes: None,
+            host_memory_bytes: None,
         }
     }
 

@@ -205,7 +205,7 @@ where
         member: parts.member,
         recorder: Recorder::new(parts.raft, options.flight_recorder.as_ref(), env.files()),
         contacts: Contacts::new(transport, options.raft.election_timeout),
-        common: Common::new(pools, Arc::new(options)),
+        common: Common::new(pools, Arc::new(options), false),
         proof: Arc::default(),
     };
     parts.handle.shortcut = Some(Shortcut {

@@ -178,6 +178,19 @@ impl Log {
         }
     }
 
+    /// Removes the batches up to `through` from memory, which must be durable. Returns the bytes
+    /// that stay.
+    pub(crate) fn release(&mut self, through: Index) -> usize {
+        self.shrink_window(0, through);
+        if self.loaded.is_empty() {
+            return self.window.cost();
+        }
+        if self.loaded_through() <= through {
+            self.loaded = Entries::new();
+        }
+        self.window.cost() + self.loaded.batches().map(Batch::cost).sum::<usize>()
+    }
+
     /// Removes every entry from memory that can be loaded again.
     pub(crate) fn let_go(&mut self, durable: Index) {
         self.shrink_window(0, durable);

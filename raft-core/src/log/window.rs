@@ -56,6 +56,10 @@ impl Window {
         if let Some(batch) = self.older.pop_front().or_else(newest) {
             self.cost -= batch.cost();
         }
+        // Free the memory of a burst, because a host has many groups.
+        if self.older.is_empty() {
+            self.older.shrink_to(8);
+        }
     }
 
     /// Removes the entry at `from` and all later ones.

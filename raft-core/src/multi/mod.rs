@@ -103,6 +103,7 @@ mod handle;
 mod heartbeats;
 mod hibernation;
 mod lend;
+mod memory;
 mod nap;
 mod node;
 mod parcel;

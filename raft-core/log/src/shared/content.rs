@@ -144,6 +144,8 @@ impl Content {
         {
             self.spans.pop_front();
         }
+        // Otherwise each group would keep the memory of its busiest time.
+        self.spans.shrink_to(2 * self.spans.len());
     }
 
     /// The oldest frame that the group needs. In a partly copied group, the first entries are in

@@ -8,6 +8,7 @@ mod compaction;
 mod content;
 mod error;
 mod frame;
+mod gauge;
 mod group;
 #[cfg(all(test, loom))]
 mod loom_tests;
@@ -33,6 +34,7 @@ use error::{LoadError, Malformed};
 use frame::{Frame, put_bytes, take_bytes};
 use slots::{Key, Slots};
 
+pub use gauge::Gauge;
 pub use group::GroupLog;
 
 /// One log for all Raft groups of a process.
@@ -70,7 +72,7 @@ pub use group::GroupLog;
 /// * After a failed write or sync, all groups refuse to sync until the whole log is opened again.
 /// * Snapshots are small: a node keeps the bytes of large ones in files of its own.
 /// * After [`open`](Self::open), up to 256 KiB of the newest writes of each group stay in memory
-///   until its log is first synced or dropped.
+///   until its log is first synced or dropped, and up to 16 MiB for all groups.
 /// * While one group reads old entries, or takes a step in [freeing
 ///   space](crate::LogStore::free_space), the others cannot sync.
 #[derive(Clone, Debug)]
@@ -162,7 +164,8 @@ impl SharedLog {
         let last = log.last().index;
         let mut next = log.start().index.next();
         let piece_bytes = PIECE_BYTES.min(log.options.segment_bytes / 2) as usize;
-        let preloaded_bytes = log.options.scaled(preloaded::MAX_BYTES);
+        let max_bytes = log.options.scaled(preloaded::MAX_BYTES);
+        let mut room = preloaded::MAX_GROUPS * max_bytes;
         while next <= last {
             let frames = log.entries(next, last, piece_bytes)?;
             if frames.is_empty() {
@@ -175,7 +178,7 @@ impl SharedLog {
                 let slot = &mut groups[key];
                 slot.content.add(&frame, place, encoded.len());
                 if frame.snapshot.is_some() || !frame.entries.is_empty() {
-                    slot.preloaded.push(place, encoded, preloaded_bytes);
+                    slot.preloaded.push(place, encoded, max_bytes, &mut room);
                 }
                 if frame.is_removed {
                     groups.remove(group);

@@ -20,6 +20,7 @@ pub(crate) struct Common {
     pub(crate) pools: Arc<Pools>,
     pub(crate) limits: Limits,
     pub(super) options: Arc<NodeOptions>,
+    pub(super) is_host: bool,
     mailbox: Arc<Mailbox>,
     disk: Worker<Vec<(Slot, DiskJob)>>,
     /// The jobs of the turns since the last [`send_disk_jobs`](Self::send_disk_jobs).
@@ -34,10 +35,11 @@ pub(crate) struct Common {
 }
 
 impl Common {
-    pub(crate) fn new(pools: Arc<Pools>, options: Arc<NodeOptions>) -> Self {
+    pub(crate) fn new(pools: Arc<Pools>, options: Arc<NodeOptions>, is_host: bool) -> Self {
         let mailbox = Arc::<Mailbox>::default();
         let sends = Pace::new_in(Arc::clone(&pools.env), SENT_BYTES_PER_SECOND);
-        let disk = Disk::new(Arc::clone(&pools.env), sends, Arc::clone(&mailbox) as _);
+        let mut disk = Disk::new(Arc::clone(&pools.env), sends, Arc::clone(&mailbox) as _);
+        disk.is_shared = is_host;
         let nanos = u64::try_from(options.raft.stall_timeout.as_nanos()).ok();
         Self {
             disk: Worker::start(disk, &pools.disk, Arc::clone(&mailbox) as _),
@@ -46,6 +48,7 @@ impl Common {
             limits: *pools.env.limits(),
             pools,
             options,
+            is_host,
             mailbox,
             disk_jobs: Vec::new(),
             warned_at: None,

@@ -18,6 +18,7 @@ impl<S: Replicated> Driver<'_, S> {
         // Keep a tail for followers that are slightly behind: at most `keep_entries`, and at most
         // `keep_bytes`. Entries after the snapshot always stay.
         let through = kept.max(kept_bytes.min(covered));
+        let through = through.max(self.member.snapshots.cut.min(covered));
         // A follower that is receiving a snapshot needs the entries after it. Without them it would
         // need the next snapshot, and might never catch up. So keep them too, up to
         // `keep_bytes_for_followers`.
@@ -42,7 +43,7 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     /// The last entry, at most `through`, that all followers with a recent snapshot have.
-    fn passed_by_followers(&mut self, through: Index) -> Index {
+    pub(super) fn passed_by_followers(&mut self, through: Index) -> Index {
         let (raft, newest) = (&self.raft, self.member.snapshots.durable);
         let mut passed = through;
         self.member.snapshots.followers.retain(|&follower| {

@@ -36,6 +36,9 @@ impl<S: Replicated> Driver<'_, S> {
                 Input::Disk(report) => self.take_disk_report(report),
                 Input::Message(received) => self.take_message(received),
                 Input::Time => self.take_time(),
+                Input::MayLoad | Input::Cut if self.has_to_stop() => {}
+                Input::MayLoad => self.load(),
+                Input::Cut => self.cut(),
             }
         }
         if is_running {
@@ -76,6 +79,7 @@ impl<S: Replicated> Driver<'_, S> {
         if batches > 0 {
             debug_assert!(applied <= self.raft.commit());
             self.member.apply.note_done(batches, applied);
+            self.member.loads.applying = self.member.loads.applying.saturating_sub(batches);
             self.member.stalls.apply_at = self.now;
             self.snapshot_when_due();
         }
@@ -192,6 +196,8 @@ impl<S: Replicated> Driver<'_, S> {
                 self.publish_role(Cause::Written);
             }
             DiskReport::Loaded { from, entries } => {
+                self.member.loads.is_reading = false;
+                self.member.loads.applying += usize::from(from == self.raft.applied().next());
                 self.raft.provide_entries(from, entries.into(), self.now);
             }
             DiskReport::SnapshotLoaded { to, snapshot } => {

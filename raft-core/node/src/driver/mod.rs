@@ -6,6 +6,7 @@
 //! and for a group of a [host](crate::host). A turn never waits for the disk or the state machine:
 //! it limits the jobs on their way there, and the rest stays in the core.
 
+mod budget;
 mod callers;
 mod changes;
 mod commits;
@@ -46,6 +47,8 @@ use crate::mailbox::Mailbox;
 use crate::snapshots::Folder;
 use crate::work::Worker;
 use crate::{Counters, NodeOptions, Replicated};
+use budget::Loads;
+pub(crate) use budget::Usage;
 use changes::Changes;
 use commits::Commits;
 pub(crate) use common::Common;
@@ -75,6 +78,10 @@ pub(crate) enum Input {
     Message(Received<Message>),
     /// The core's timeout may be due. A host handles those of its groups by itself.
     Time,
+    /// The host has room for the load that this group wants.
+    MayLoad,
+    /// The log of the host is over its budget.
+    Cut,
 }
 
 /// The result of a turn.
@@ -115,6 +122,11 @@ pub(crate) trait AnyMember: Send {
     /// Whether the member needs a turn now and then, to notice a stall or its end.
     fn may_stall(&self) -> bool;
 
+    fn usage(&self) -> Usage;
+
+    /// The size of the state in the newest snapshot.
+    fn state_bytes(&self) -> u64;
+
     /// Tells the handles that the member has stopped.
     fn end(self: Box<Self>);
 }
@@ -124,6 +136,7 @@ pub(crate) struct Member<S: Replicated> {
     id: NodeId,
     inbox: OwnInbox<S>,
     disk: DiskJobs,
+    loads: Loads,
     apply: ApplyJobs<S>,
     standing: Standing,
     proposals: Proposals<S::Response>,
@@ -171,6 +184,7 @@ impl<S: Replicated> Member<S> {
             id: raft.config().id,
             inbox: OwnInbox(parts.inbox),
             disk: DiskJobs::new(raft),
+            loads: Loads::default(),
             apply: ApplyJobs::new(parts.apply, parts.applied, parts.ahead),
             standing: parts.standing,
             proposals: Proposals::default(),
@@ -240,6 +254,19 @@ impl<S: Replicated> AnyMember for Member<S> {
         self.waits_for_workers()
     }
 
+    fn usage(&self) -> Usage {
+        let applying = self.loads.applying.min(self.apply.batches());
+        Usage {
+            loads: applying + usize::from(self.loads.is_reading),
+            wants_load: self.loads.wanted.is_some(),
+            is_saving: !self.snapshots.is_idle(),
+        }
+    }
+
+    fn state_bytes(&self) -> u64 {
+        self.snapshots.state_bytes
+    }
+
     fn end(self: Box<Self>) {
         self.announce_end();
     }
@@ -269,6 +296,7 @@ impl<S: Replicated> Driver<'_, S> {
             return;
         }
         let is_needed = self.has_to_stop()
+            || member.loads.applying > 0
             || batches >= self.common.limits.max_batches
             || self.is_snapshot_due(self.raft.applied());
         let will_send = member.publisher.due().is_some();

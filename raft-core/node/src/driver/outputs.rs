@@ -134,11 +134,11 @@ impl<S: Replicated> Driver<'_, S> {
                 from,
                 to,
                 max_bytes,
-            } => self.ask_disk(DiskJob::Load(Load::Entries {
+            } => self.want_load(Load::Entries {
                 from,
                 to,
                 max_bytes,
-            })),
+            }),
             Event::SnapshotWanted { to } => self.ask_snapshot_for(to),
             Event::ProposalLost { position, fate } => {
                 if let Some(reply) = self.member.proposals.placed.remove(position) {

@@ -34,11 +34,13 @@ pub(super) struct Snapshots {
     /// The last entry in the newest durable snapshot.
     pub(super) durable: Index,
     /// The size of the last state that this node wrote.
-    state_bytes: u64,
+    pub(super) state_bytes: u64,
     /// Whether the newest snapshot is damaged and must be replaced.
     pub(super) is_damaged: bool,
     /// Whether the program has asked for a snapshot.
     pub(super) is_wanted: bool,
+    /// The host wants the entries up to this one removed.
+    pub(super) cut: Index,
     due: Due,
     /// Followers for which the newest snapshot is being read.
     pub(super) loading_for: BTreeSet<NodeId>,
@@ -101,6 +103,7 @@ impl Snapshots {
             state_bytes: 0,
             is_damaged: false,
             is_wanted: false,
+            cut: Index::ZERO,
             due: Due::new(seed),
             loading_for: BTreeSet::new(),
             followers: BTreeSet::new(),

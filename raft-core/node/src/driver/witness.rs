@@ -92,7 +92,8 @@ impl<S: Replicated> Driver<'_, S> {
         let has_passed = |every, since| every > 0 && since >= every;
         let options = &self.common.options;
         let is_snapshot_due = member.snapshots.is_idle()
-            && (has_passed(options.snapshot_every, entries)
+            && (member.snapshots.cut > member.snapshots.newest
+                || has_passed(options.snapshot_every, entries)
                 || has_passed(options.snapshot_every_bytes, bytes));
         let has_callers = member.proposals.placed.len() + member.reads.ahead.len() > 0;
         // Check `is_witness` last: with many groups, reading the membership is a cache miss.

@@ -4,6 +4,7 @@
 //! is work ([`task`]). The drivers are those of single nodes, with a shared log, shared threads and
 //! a shared transport ([`switch`]).
 
+mod budget;
 #[cfg(all(test, not(loom)))]
 mod crashes;
 mod folders;
@@ -15,13 +16,15 @@ mod tombstones;
 
 use std::fmt;
 use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
 use quorate_raft_core::multi::{GroupId, MultiConfig, MultiRaft, Parcel};
-use quorate_raft_core::{Membership, Position, Snapshot};
-use quorate_raft_log::{GroupLog, LogStore, SharedLog, StoreError};
+use quorate_raft_core::wire::entries_len;
+use quorate_raft_core::{Entries, Membership, Position, Snapshot};
+use quorate_raft_log::{Gauge, GroupLog, LogStore, SharedLog, StoreError};
 use quorate_transport::Transport;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
@@ -33,6 +36,7 @@ use crate::snapshots::{SaveJob, save_first};
 use crate::start::{may_repair, warn_of_repair};
 use crate::work::{Pools, Threads};
 use crate::{Node, NodeOptions, RemoveFailed, Replicated, StartError};
+use budget::Budget;
 use folders::Folders;
 pub use options::HostOptions;
 use switch::{GROUP_BYTES, Switch};
@@ -64,6 +68,8 @@ struct Open {
     pools: Arc<Pools>,
     /// The longest message of a group that the transport accepts.
     carried_bytes: usize,
+    /// The bytes of entries that groups may still keep from their start. The others load theirs.
+    tail_bytes: AtomicUsize,
     /// Once this is dropped, the task ends with its last group.
     requests: UnboundedSender<Request>,
 }
@@ -98,7 +104,7 @@ impl Host {
     {
         let carried_bytes = transport.max_message_bytes().saturating_sub(GROUP_BYTES);
         options.check(carried_bytes)?;
-        let groups = options.groups;
+        let groups = options.groups.clone();
         let id = groups.raft.id;
         let mut config = MultiConfig::new(groups.raft.clone());
         // Idle groups still share one heartbeat. Sleeping ones would lose their leases, and save
@@ -135,9 +141,10 @@ impl Host {
         let task = Task::new(
             cores,
             switch,
-            Common::new(Arc::clone(&pools), Arc::clone(&groups)),
+            Common::new(Arc::clone(&pools), Arc::clone(&groups), true),
             requested,
             options.spread_leaders,
+            Budget::new(&options, env.limits().max_batches, Gauge::new(&log)),
         );
         env.spawn(Box::pin(async move {
             task.run().await;
@@ -149,6 +156,7 @@ impl Host {
             folders,
             pools,
             carried_bytes,
+            tail_bytes: AtomicUsize::new(options.memory_bytes() / 4),
             requests,
         }));
         Ok(Self(Arc::new(Shared { id, open, ended })))
@@ -367,6 +375,10 @@ impl Open {
             );
             log = Box::new(self.log.group(group)?);
             opened = log.recover().map_err(StartError::Store)?;
+        }
+        let take = |left: usize| left.checked_sub(entries_len(&opened.recovered.tail));
+        if (self.tail_bytes.fetch_update(Relaxed, Relaxed, take)).is_err() {
+            opened.recovered.tail = Entries::new();
         }
         let mut config = self.options.raft.clone();
         config.founders = founders;

@@ -6,6 +6,8 @@ use quorate_raft_log::LogOptions;
 
 use crate::{NodeOptions, StartError};
 
+const WINDOW_BYTES: usize = 1 << 20;
+
 /// The settings of a [`Host`](crate::Host).
 ///
 /// ```
@@ -13,17 +15,15 @@ use crate::{NodeOptions, StartError};
 ///
 /// let mut options = HostOptions::new(NodeId(1));
 /// options.groups.address = "n1.example:7000".into();
-/// // Thousands of small groups: keep their logs short.
-/// options.groups.snapshot_every = 1_024;
-/// options.groups.keep_entries = 256;
+/// options.groups.host_log_bytes = Some(2 << 30);
 /// ```
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct HostOptions {
     /// The settings of every group. They must name no founders and no flight recorder. The
     /// snapshots over 1 MiB of all groups share
-    /// [`snapshot_bytes_per_second`](NodeOptions::snapshot_bytes_per_second); the other limits are
-    /// for each group.
+    /// [`snapshot_bytes_per_second`](NodeOptions::snapshot_bytes_per_second), and all groups share
+    /// the [budgets](crate::Host#budgets). The other limits are for each group.
     ///
     /// The defaults are those of [`NodeOptions`], with three exceptions. [`Config::window_bytes`]
     /// is 1 MiB. [`Config::election_timeout`] is 2 s and [`Config::heartbeat_interval`] is 400 ms,
@@ -55,7 +55,7 @@ impl HostOptions {
     /// The default settings for the host with this id.
     pub fn new(id: NodeId) -> Self {
         let mut raft = Config::joining(id);
-        raft.window_bytes = 1 << 20;
+        raft.window_bytes = WINDOW_BYTES;
         raft.election_timeout = Duration::from_secs(2);
         raft.heartbeat_interval = Duration::from_millis(400);
         Self {
@@ -65,6 +65,21 @@ impl HostOptions {
             spread_leaders: true,
             sets_damage_aside: false,
         }
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        let default = (self.groups.raft.window_bytes <= WINDOW_BYTES).then_some(64 << 20);
+        (self.groups.host_memory_bytes.or(default)).unwrap_or(usize::MAX)
+    }
+
+    pub(super) fn log_bytes(&self) -> u64 {
+        let rules = |it: &NodeOptions| {
+            let kept = (it.keep_entries, it.keep_bytes);
+            (it.snapshot_every, it.snapshot_every_bytes, kept)
+        };
+        let is_default = rules(&self.groups) == rules(&Self::new(NodeId(0)).groups);
+        let default = is_default.then_some(512 << 20);
+        self.groups.host_log_bytes.or(default).unwrap_or(u64::MAX)
     }
 
     /// `carried_bytes` is the longest message of a group that the transport accepts.
@@ -86,5 +101,23 @@ impl HostOptions {
 impl From<NodeId> for HostOptions {
     fn from(id: NodeId) -> Self {
         Self::new(id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn default_budgets_give_way_to_the_settings_of_groups() {
+        let budgets = |options: &HostOptions| (options.log_bytes(), options.memory_bytes());
+        let mut options = HostOptions::new(NodeId(1));
+        assert_eq!(budgets(&options), (512 << 20, 64 << 20));
+        options.groups.keep_entries = 1_000_000;
+        options.groups.raft.window_bytes = 1 << 30;
+        assert_eq!(budgets(&options), (u64::MAX, usize::MAX));
+        options.groups.host_log_bytes = Some(1);
+        options.groups.host_memory_bytes = Some(2);
+        assert_eq!(budgets(&options), (1, 2));
     }
 }

@@ -13,10 +13,11 @@ use quorate_transport::{Received, Refused, Transmit};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::Span;
 
+use super::budget::{Budget, Share};
 use super::spread::{Spread, hasten_first_election};
 use super::switch::{Port, Switch};
 use crate::disk::{OpenLog, Slot};
-use crate::driver::{AnyMember, Common, Input, Next, TEND_EVERY};
+use crate::driver::{AnyMember, Common, Input, Next, TEND_EVERY, Usage};
 use crate::env::Timer;
 
 /// Maximum number of messages in one round, so that they do not delay other inputs.
@@ -55,6 +56,9 @@ pub(super) struct Task {
     deadlines: TimingWheel<Slot>,
     spread: Option<Spread>,
     look_at: Instant,
+    budget: Budget,
+    /// Whether a group has started since the last look. It can have a long log.
+    has_new_group: bool,
 }
 
 struct Group {
@@ -69,6 +73,7 @@ struct Group {
     span: Span,
     deadline: Option<(TimerId, Instant)>,
     leads: bool,
+    share: Share,
 }
 
 /// The turns of one round. The vectors are reused between rounds.
@@ -97,6 +102,7 @@ impl Task {
         common: Common,
         requests: UnboundedReceiver<Request>,
         spreads_leaders: bool,
+        budget: Budget,
     ) -> Self {
         Self {
             spread: spreads_leaders.then(|| Spread::new(&cores.config().groups)),
@@ -110,6 +116,8 @@ impl Task {
             work: Work::default(),
             deadlines: TimingWheel::new(),
             look_at: Instant::ORIGIN,
+            budget,
+            has_new_group: false,
         }
     }
 
@@ -141,6 +149,7 @@ impl Task {
             self.add_work(group, None);
         }
         self.give_turns(now);
+        (self.budget).grant(|slot, input| self.work.add(slot, Some(input)));
         if self.requests.is_none() && self.free.len() == self.groups.len() {
             return Poll::Ready(());
         }
@@ -151,7 +160,7 @@ impl Task {
             self.switch.due(now),
             Some(self.look_at),
         ]);
-        if timer.is_due(cx) || has_more {
+        if timer.is_due(cx) || has_more || !self.work.reasons.is_empty() {
             cx.waker().wake_by_ref();
         }
         Poll::Pending
@@ -204,7 +213,9 @@ impl Task {
             span: tracing::error_span!(parent: None, "group", id = id.0),
             deadline: None,
             leads: false,
+            share: Share::default(),
         });
+        self.has_new_group = true;
         self.work.add(slot, None);
     }
 
@@ -245,7 +256,19 @@ impl Task {
                 self.work.add(slot, None);
             }
         }
+        let at_once = now >= self.look_at && mem::take(&mut self.has_new_group);
+        self.budget.plan(at_once, |group| {
+            let slot = self.slots[self.cores.place(group)? as usize];
+            let group = self.groups[slot.index()].as_ref()?;
+            Some((slot, group.member.state_bytes()))
+        });
         if now >= self.look_at {
+            // A core that becomes idle frees its entries without a turn.
+            for group in self.groups.iter_mut().flatten() {
+                if group.share.bytes > 0 {
+                    (self.budget).release(&mut group.share, &mut self.cores, Some(group.place));
+                }
+            }
             self.look_at = now + TEND_EVERY / 2;
             // Any group tends the shared log in its turn. That wakes it, so an idle host does not.
             let mut is_first = self.common.is_untended;
@@ -294,7 +317,7 @@ impl Task {
             let held = self.common.pools.apply.hold();
             for reasons in turns.by_ref().take(self.common.limits.turns_at_once) {
                 let take = |&(_, at): &_| work.inputs.get_mut(at as usize)?.take();
-                self.give_turn(reasons[0].0, &mut reasons.iter().filter_map(take), now);
+                self.give_turn(reasons[0].0, reasons.iter().filter_map(take), now);
             }
             self.common.send_disk_jobs();
             drop(held);
@@ -305,11 +328,16 @@ impl Task {
         self.work = work;
     }
 
-    fn give_turn(&mut self, slot: Slot, inputs: &mut dyn Iterator<Item = Input>, now: Instant) {
+    fn give_turn(&mut self, slot: Slot, inputs: impl Iterator<Item = Input>, now: Instant) {
         // The inbox of a group that has stopped may have asked for a turn.
         let Some(group) = &mut self.groups[slot.index()] else {
-            return;
+            return (self.budget).note(slot, &mut Share::default(), Usage::default());
         };
+        // The disk is far behind. The leader sends the entries again.
+        let is_full = self.budget.is_full() && group.share.bytes > 0;
+        let inputs = &mut inputs.filter(|input| {
+            !(is_full && matches!(input, Input::Message(it) if it.message.has_entries()))
+        });
         let (id, entered) = (group.id, group.span.enter());
         let mut port = Port::new(&mut self.switch, id);
         let mut turn = |raft: &mut RecordedRaft| {
@@ -332,6 +360,10 @@ impl Task {
             Next::Runs { due, .. } => (due, leads),
             Next::Stops | Next::HasStopped => (None, false),
         };
+        let place = matches!(next, Next::Runs { .. }).then_some(group.place);
+        let usage = place.map_or_else(Usage::default, |_| group.member.usage());
+        self.budget.note(slot, &mut group.share, usage);
+        (self.budget).release(&mut group.share, &mut self.cores, place);
         group.set_deadline(due, slot, &mut self.deadlines);
         if mem::replace(&mut group.leads, leads) != leads
             && let Some(spread) = &mut self.spread

@@ -1,5 +1,6 @@
 //! Many groups in each process.
 
+mod budgets;
 mod cluster;
 mod formats;
 mod kills;

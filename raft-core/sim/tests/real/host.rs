@@ -68,6 +68,9 @@ async fn main(seats: Vec<Seat>, network: Network<Parcel>) {
         options.groups = first.settings.options(computer.id());
         options.log = first.settings.log.clone();
         options.apply_threads = 1 + computer.below(2) as usize;
+        let budget = || [None, Some(300), Some(20_000)][computer.below(3) as usize];
+        options.groups.host_log_bytes = budget();
+        options.groups.host_memory_bytes = budget().map(|bytes| bytes as usize);
         match Host::open_in(
             computer.env(),
             Path::new(DIRECTORY),

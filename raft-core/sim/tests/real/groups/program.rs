@@ -36,7 +36,11 @@ pub(super) async fn host(
     settings.founders = site.addresses.table(HOSTS);
     settings.replaces_itself = store.replaces_itself;
     settings.timeout = TIMEOUT;
-    settings.tune(move |options| tune(options, seed));
+    settings.tune(move |options| {
+        tune(options, seed);
+        options.host_log_bytes = (seed % 3 == 1).then_some(3_000);
+        options.host_memory_bytes = (seed % 5 == 1).then_some(300);
+    });
     let transport = site
         .addresses
         .listen(&computer, &network, settings.founders.clone());

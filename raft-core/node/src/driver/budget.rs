@@ -1,0 +1,72 @@
+//! A group's part in the budgets of its host: it waits for permission to load entries, and shortens
+//! its log on request.
+
+use quorate_raft_core::Index;
+
+use super::Driver;
+use crate::Replicated;
+use crate::disk::{DiskJob, Load};
+
+/// A cut keeps this part of the entries, for followers that are slightly behind.
+const KEPT_PART: u64 = 4;
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Usage {
+    /// Loads that wait for the disk, or whose entries wait for the state machine.
+    pub(crate) loads: usize,
+    pub(crate) wants_load: bool,
+    pub(crate) is_saving: bool,
+}
+
+/// The core asks for one load at a time.
+#[derive(Default)]
+pub(super) struct Loads {
+    pub(super) wanted: Option<Load>,
+    pub(super) is_reading: bool,
+    /// Batches of loaded entries that the state machine has not finished.
+    pub(super) applying: usize,
+}
+
+impl<S: Replicated> Driver<'_, S> {
+    pub(super) fn want_load(&mut self, load: Load) {
+        self.member.loads.wanted = Some(load);
+        if !self.common.is_host {
+            self.load();
+        }
+    }
+
+    pub(super) fn load(&mut self) {
+        if let Some(load) = self.member.loads.wanted.take() {
+            self.member.loads.is_reading = true;
+            self.ask_disk(DiskJob::Load(load));
+        }
+    }
+
+    /// Removes most of the log, after a snapshot if that takes one. Does nothing while it would
+    /// free little. The host asks again when its log has grown.
+    pub(super) fn cut(&mut self) {
+        let (member, raft) = (&mut *self.member, &self.raft);
+        let (start, last) = (raft.compacted(), raft.last().index);
+        // A follower whose transfer has not begun will get the new snapshot.
+        member.snapshots.followers.retain(|&follower| {
+            raft.passed_by(follower) > Some(start)
+                || (member.transfers.as_ref()).is_some_and(|it| it.serves(follower))
+        });
+        let mut through = Index(last.0 - (last.0 - start.0) / KEPT_PART).min(raft.applied());
+        if !raft.is_witness() {
+            through = through.min(member.apply.applied);
+        }
+        let is_worth = self.passed_by_followers(through).0 > start.0.midpoint(last.0);
+        let snapshots = &mut self.member.snapshots;
+        if !is_worth || !snapshots.is_idle() {
+            return;
+        }
+        snapshots.cut = through;
+        if through <= snapshots.durable {
+            self.compact_behind(through);
+        } else {
+            snapshots.is_wanted = true;
+            self.snapshot_when_due();
+        }
+    }
+}
