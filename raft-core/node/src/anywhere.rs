@@ -1,9 +1,8 @@
 //! Proposals on any member.
 
 use bytes::Bytes;
-use tokio::sync::oneshot;
 
-use crate::command::Command;
+use crate::command::{Command, Reply};
 use crate::node::outcome;
 use crate::{Applied, Node, ProposeFailed, Replicated};
 
@@ -50,7 +49,7 @@ impl<S: Replicated> Node<S> {
         &self,
         command: Bytes,
     ) -> impl Future<Output = Result<Applied<S::Response>, ProposeFailed>> + Send + use<S> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, answer) = Reply::channel();
         outcome(
             self.inbox(),
             Command::ProposeAnywhere { command, reply },

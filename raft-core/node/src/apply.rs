@@ -166,8 +166,7 @@ impl<S: Replicated> Apply<S> {
                 let caller = callers.next_if(|(of, _)| *of == position);
                 let response = command(entry.payload).and_then(|_| responses.next());
                 if let (Some(response), Some((_, caller))) = (response, caller) {
-                    // Fails if the caller has dropped the future.
-                    let _ = caller.send(Ok(Applied { position, response }));
+                    caller.send(Ok(Applied { position, response }));
                 }
             }
             entries = rest;

@@ -1,5 +1,7 @@
 //! Commands from the handles to the node's task.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use quorate_clocks::NodeId;
 use quorate_raft_core::{
@@ -7,13 +9,37 @@ use quorate_raft_core::{
 };
 use tokio::sync::oneshot;
 
+use crate::many::Outcomes;
 use crate::read::ReadWork;
+use crate::work::lock;
 use crate::{
     Applied, ChangeFailed, NodeStatus, ProposeFailed, ReadLevel, RecoverFailed, Replicated,
     TransferFailed,
 };
 
-pub(crate) type Reply<R> = oneshot::Sender<Result<Applied<R>, ProposeFailed>>;
+pub(crate) type Outcome<R> = Result<Applied<R>, ProposeFailed>;
+
+/// Where the outcome of a proposal goes. If this is dropped, the outcome is unknown.
+pub(crate) enum Reply<R> {
+    One(oneshot::Sender<Outcome<R>>),
+    OfMany(Arc<Outcomes<R>>, usize),
+}
+
+impl<R> Reply<R> {
+    pub(crate) fn channel() -> (Self, oneshot::Receiver<Outcome<R>>) {
+        let (reply, answer) = oneshot::channel();
+        (Self::One(reply), answer)
+    }
+
+    pub(crate) fn send(self, outcome: Outcome<R>) {
+        match self {
+            // Fails if the caller has dropped the future.
+            Self::One(reply) => drop(reply.send(outcome)),
+            Self::OfMany(outcomes, at) => lock(&outcomes.all)[at] = outcome,
+        }
+    }
+}
+
 pub(crate) type ChangeReply = oneshot::Sender<Result<Position, ChangeFailed>>;
 pub(crate) type HandoverReply = oneshot::Sender<Result<NodeId, TransferFailed>>;
 /// Receives the recovery, and a receiver for the result of its membership.

@@ -1,10 +1,28 @@
 //! Several proposals in one call.
 
+use std::mem;
+use std::sync::{Arc, Mutex};
+
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
-use crate::command::Command;
+use crate::command::{Command, Outcome, Reply};
+use crate::work::lock;
 use crate::{Applied, Node, ProposeFailed, Replicated};
+
+/// Collects the outcomes of one call. The caller gets them when the last [`Reply`] is gone.
+pub(crate) struct Outcomes<R> {
+    pub(crate) all: Mutex<Vec<Outcome<R>>>,
+    caller: Option<oneshot::Sender<Vec<Outcome<R>>>>,
+}
+
+impl<R> Drop for Outcomes<R> {
+    fn drop(&mut self) {
+        if let Some(caller) = self.caller.take() {
+            let _ = caller.send(mem::take(&mut lock(&self.all)));
+        }
+    }
+}
 
 impl<S: Replicated> Node<S> {
     /// Like [`propose`](Self::propose) for each command, but wakes the node's task once. Returns
@@ -39,25 +57,18 @@ impl<S: Replicated> Node<S> {
     {
         let inbox = self.inbox();
         async move {
-            let proposals = commands.into_iter().map(|command| {
-                let (reply, answer) = oneshot::channel();
-                ((command, reply), answer)
+            let (count, (caller, answer)) = (commands.len(), oneshot::channel());
+            let all = |failed: ProposeFailed| (0..count).map(|_| Err(failed.clone())).collect();
+            let outcomes = Arc::new(Outcomes {
+                all: Mutex::new(all(ProposeFailed::Unknown)),
+                caller: Some(caller),
             });
-            let (proposals, answers): (_, Vec<_>) = proposals.unzip();
-            // A reply that is dropped after the node took the commands may belong to one that it
-            // proposed.
-            let unanswered = match inbox.send(Command::ProposeMany { proposals }).await {
-                Ok(()) => ProposeFailed::Unknown,
-                Err(_) => ProposeFailed::Stopped,
-            };
-            // The commands are applied in order. So the caller wakes up once if it waits for the
-            // last one first.
-            let mut results = Vec::with_capacity(answers.len());
-            for answer in answers.into_iter().rev() {
-                results.push(answer.await.unwrap_or_else(|_| Err(unanswered.clone())));
+            let replies = (0..count).map(move |at| Reply::OfMany(Arc::clone(&outcomes), at));
+            let proposals = commands.into_iter().zip(replies).collect();
+            match inbox.send(Command::ProposeMany { proposals }).await {
+                Ok(()) => answer.await.expect("dropped outcomes are sent"),
+                Err(_) => all(ProposeFailed::Stopped),
             }
-            results.reverse();
-            results
         }
     }
 }

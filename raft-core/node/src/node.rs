@@ -10,7 +10,7 @@ use quorate_raft_core::{Index, Position, Rejection, Term};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use crate::apply::{self, ApplyJob};
-use crate::command::Command;
+use crate::command::{Command, Reply};
 use crate::inbox::Inbox;
 use crate::read::{Closure, ReadWork};
 use crate::staleness::Proof;
@@ -87,7 +87,7 @@ impl<S: Replicated> Node<S> {
         &self,
         command: Bytes,
     ) -> impl Future<Output = Result<Applied<S::Response>, ProposeFailed>> + Send + use<S> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, answer) = Reply::channel();
         outcome(self.inbox(), Command::Propose { command, reply }, answer)
     }
 
@@ -99,7 +99,7 @@ impl<S: Replicated> Node<S> {
         term: Term,
         command: Bytes,
     ) -> impl Future<Output = Result<Applied<S::Response>, ProposeFailed>> + Send + use<S> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, answer) = Reply::channel();
         outcome(
             self.inbox(),
             Command::ProposeInTerm {

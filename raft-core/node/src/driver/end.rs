@@ -116,11 +116,11 @@ impl<S: Replicated> Driver<'_, S> {
                 Command::Propose { reply, .. }
                 | Command::ProposeInTerm { reply, .. }
                 | Command::ProposeAnywhere { reply, .. } => {
-                    let _ = reply.send(Err(refusal.clone()));
+                    reply.send(Err(refusal.clone()));
                 }
                 Command::ProposeMany { proposals } => {
                     for (_, reply) in proposals {
-                        let _ = reply.send(Err(refusal.clone()));
+                        reply.send(Err(refusal.clone()));
                     }
                 }
                 Command::Read { work, .. } => work.fail(ReadFailed::Stopped),
@@ -179,7 +179,7 @@ impl<S: Replicated> Driver<'_, S> {
         } = &mut *self.member;
         let placed = proposals.placed.take_all().map(|(_, reply)| reply);
         for reply in placed.chain(mem::take(&mut proposals.forwarded).into_values()) {
-            let _ = reply.send(Err(ProposeFailed::Unknown));
+            reply.send(Err(ProposeFailed::Unknown));
         }
         for read in mem::take(&mut reads.unconfirmed).into_values() {
             read.fail(ReadFailed::Stopped);

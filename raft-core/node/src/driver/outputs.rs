@@ -142,7 +142,7 @@ impl<S: Replicated> Driver<'_, S> {
             Event::SnapshotWanted { to } => self.ask_snapshot_for(to),
             Event::ProposalLost { position, fate } => {
                 if let Some(reply) = self.member.proposals.placed.remove(position) {
-                    let _ = reply.send(Err(match fate {
+                    reply.send(Err(match fate {
                         Fate::Replaced => ProposeFailed::Lost,
                         Fate::Unknown | Fate::InSnapshot => ProposeFailed::Unknown,
                     }));

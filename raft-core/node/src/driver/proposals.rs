@@ -34,7 +34,7 @@ impl<R> Proposals<R> {
     /// Tells the callers with an entry that this member will not learn its result.
     pub(super) fn abandon_placed(&mut self) {
         for (_, reply) in self.placed.take_all() {
-            let _ = reply.send(Err(ProposeFailed::Unknown));
+            reply.send(Err(ProposeFailed::Unknown));
         }
     }
 
@@ -133,7 +133,7 @@ impl<S: Replicated> Driver<'_, S> {
 
     fn refuse(&mut self, reply: Reply<S::Response>, failed: ProposeFailed) {
         self.member.counters.proposals_refused += 1;
-        let _ = reply.send(Err(failed));
+        reply.send(Err(failed));
     }
 
     /// The leader has appended the command. Its response comes from this node's state machine.
@@ -152,7 +152,7 @@ impl<S: Replicated> Driver<'_, S> {
 
     pub(super) fn proposal_unanswered(&mut self, ticket: ProposeTicket) {
         if let Some(reply) = self.member.proposals.forwarded.remove(&ticket) {
-            let _ = reply.send(Err(ProposeFailed::Unknown));
+            reply.send(Err(ProposeFailed::Unknown));
         }
     }
 

@@ -19,7 +19,7 @@ impl<S: Replicated> Driver<'_, S> {
             if position.index <= commit {
                 self.member.proposals.placed.insert(position, reply);
             } else {
-                let _ = reply.send(Err(ProposeFailed::Unknown));
+                reply.send(Err(ProposeFailed::Unknown));
             }
         }
         if self.raft.membership_index() > commit {
