@@ -37,8 +37,9 @@ pub(super) struct Compaction {
 #[derive(Debug)]
 enum Phase {
     Copy(Copying),
-    /// Removes the files with the frames up to this one.
-    Remove(Place),
+    /// Removes the files with the frames up to this one. Has the size of the log after the last
+    /// step.
+    Remove(Place, u64),
 }
 
 #[derive(Debug)]
@@ -78,6 +79,10 @@ impl Compaction {
             left_bytes: changed_bytes.min(MAX_COPIED_SEGMENTS * segment_bytes),
             written_bytes: front.written_bytes,
         };
+        if !copying.groups.is_empty() {
+            // The next compaction copies the rest.
+            front.changed_bytes = changed_bytes - copying.left_bytes;
+        }
         Some(Self {
             shared: Arc::clone(shared),
             phase: Phase::Copy(copying),
@@ -106,14 +111,22 @@ impl Shared {
             Phase::Copy(_) if back.log.snapshot == Some(position(self.front().last)) => {
                 return Ok(false);
             }
-            Phase::Copy(_) => *phase = Phase::Remove(self.save_heads(back)?),
-            Phase::Remove(through) => {
+            Phase::Copy(_) => {
+                *phase = Phase::Remove(self.save_heads(back)?, back.log.stats().log_bytes)
+            }
+            Phase::Remove(through, log_bytes) => {
                 debug_assert!(*through <= back.synced, "the copies must be durable");
                 debug_assert!(
                     self.front().oldest().is_none_or(|oldest| oldest > *through),
                     "a group needs a frame up to {through}"
                 );
-                return Ok(back.log.remove_oldest_segment(*through)?);
+                // The log shrinks from step to step, however fast the groups write.
+                while back.log.stats().log_bytes >= *log_bytes {
+                    if !back.log.remove_oldest_segment(*through)? {
+                        return Ok(false);
+                    }
+                }
+                *log_bytes = back.log.stats().log_bytes;
             }
         }
         Ok(true)

@@ -11,7 +11,7 @@ use crate::driver::{Input, Usage};
 
 /// Entries get this part of the log's budget. The files have up to twice their size before they are
 /// compacted, and grow meanwhile.
-const ENTRIES_PART: u64 = 3;
+const ENTRIES_PART: u64 = 4;
 
 /// The log is measured each time that this part of its budget was written.
 const STEP_PART: u64 = 64;

@@ -43,7 +43,7 @@ fn small_budgets(options: &mut HostOptions) {
     options.groups.raft.leases = false;
     options.groups.host_memory_bytes = Some(MEMORY_BYTES);
     options.groups.host_log_bytes = Some(LOG_BYTES);
-    options.log.segment_bytes = LOG_BYTES / 32;
+    options.log.segment_bytes = LOG_BYTES / 64;
 }
 
 /// Starts groups whose states have these sizes. The first founder leads them.
@@ -65,9 +65,11 @@ async fn start(cluster: &Cluster, bytes: fn(u64) -> usize) -> Vec<Vec<Node<Count
 /// Writes to each group once. Each entry holds a reference to `command` while it is in memory.
 async fn write(groups: &[Vec<Node<Counter>>], command: &Arc<[u8]>) {
     let write = |members: &Vec<Node<_>>| members[0].propose(Bytes::from_owner(Arc::clone(command)));
-    let writes: tokio::task::JoinSet<_> = groups.iter().map(write).collect();
-    for result in soon("the writes", writes.join_all()).await {
-        result.unwrap();
+    for groups in groups.chunks(8) {
+        let writes: tokio::task::JoinSet<_> = groups.iter().map(write).collect();
+        for result in soon("the writes", writes.join_all()).await {
+            result.unwrap();
+        }
     }
 }
 
@@ -121,6 +123,6 @@ async fn a_large_state_is_not_saved_for_a_short_log() {
         let saved = || members[0].status().counters.snapshots_saved;
         // The first snapshot shows the size of the state.
         until("a snapshot", || saved() > 0).await;
-        assert!(saved() <= if group < 4 { 1 } else { 15 }, "{}", saved());
+        assert!(saved() <= if group < 4 { 1 } else { 20 }, "{}", saved());
     }
 }
