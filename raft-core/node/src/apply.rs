@@ -22,9 +22,11 @@ use crate::staleness::{Evidence, Proof};
 use crate::work::{Reported, Work};
 use crate::{Applied, Batch, Fault, ReadAt, ReadLevel, Replicated};
 
+type Callers<R> = SmallVec<[(Position, Reply<R>); 1]>;
+
 pub(crate) enum ApplyJob<S: Replicated> {
     /// The entries, and the callers of those that have one, in their order.
-    Apply(Entries, Vec<(Position, Reply<S::Response>)>),
+    Apply(Entries, Callers<S::Response>),
     Restore(Box<Snapshot>),
     /// Take a snapshot.
     Save,
@@ -137,11 +139,7 @@ impl<S: Replicated> Apply<S> {
         Ok(())
     }
 
-    fn apply(
-        &mut self,
-        entries: &Entries,
-        callers: Vec<(Position, Reply<S::Response>)>,
-    ) -> Result<(), Fault> {
+    fn apply(&mut self, entries: &Entries, callers: Callers<S::Response>) -> Result<(), Fault> {
         let begin = self.now();
         let entries: SmallVec<[_; 4]> = entries.iter().collect();
         let mut entries = &entries[..];

@@ -1,7 +1,6 @@
 //! The newest entries of the log, in memory.
 
 use alloc::collections::VecDeque;
-use core::mem;
 
 use crate::Index;
 use crate::entries::{Batch, Entries};
@@ -52,9 +51,9 @@ impl Window {
     }
 
     pub(super) fn pop_oldest(&mut self) {
-        let newest = || mem::take(&mut self.newest).into_batches().next();
-        if let Some(batch) = self.older.pop_front().or_else(newest) {
-            self.cost -= batch.cost();
+        self.cost -= self.oldest().map_or(0, Batch::cost);
+        if self.older.pop_front().is_none() {
+            self.newest = Entries::new();
         }
         // Free the memory of a burst, because a host has many groups.
         if self.older.is_empty() {

@@ -29,6 +29,8 @@ const REMOVED: u8 = 16;
 const COPY: u8 = 32;
 const METADATA: u8 = 64;
 
+const SPARE_BYTES: usize = 32 << 10;
+
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub(super) struct Frame {
     pub(super) hard_state: Option<HardState>,
@@ -44,14 +46,19 @@ pub(super) struct Frame {
 }
 
 impl Frame {
-    pub(super) fn encode(&self, group: GroupId) -> Bytes {
+    /// Small frames take their memory from `spare`, so that they share an allocation.
+    pub(super) fn encode(&self, group: GroupId, spare: &mut BytesMut) -> Bytes {
         let snapshot = self.snapshot.as_ref();
         let snapshot = snapshot.map_or(0, |taken| {
             membership_len(&taken.membership) + taken.data.len()
         });
         let identity = self.identity.as_ref().map_or(0, Bytes::len);
-        let mut out =
-            BytesMut::with_capacity(64 + snapshot + identity + entries_len(&self.entries));
+        let bytes = 64 + snapshot + identity + entries_len(&self.entries);
+        let mut own = BytesMut::new();
+        let out = if bytes > SPARE_BYTES { &mut own } else { spare };
+        if out.capacity() < bytes {
+            out.reserve(bytes.max(SPARE_BYTES));
+        }
         out.put_u64_le(group.0);
         let flags = [
             (self.hard_state.is_some(), HARD_STATE),
@@ -65,24 +72,24 @@ impl Frame {
         let flags = flags.into_iter().filter(|(there, _)| *there);
         out.put_u8(flags.map(|(_, flag)| flag).sum());
         if let Some(hard_state) = self.hard_state {
-            put_hard_state(hard_state, &mut out);
+            put_hard_state(hard_state, out);
         }
         if let Some(identity) = &self.identity {
-            put_bytes(identity, &mut out);
+            put_bytes(identity, out);
         }
         if let Some(metadata) = &self.metadata {
-            put_bytes(metadata, &mut out);
+            put_bytes(metadata, out);
         }
         if let Some(taken) = &self.snapshot {
             out.put_u64_le(taken.position.term.0);
             out.put_u64_le(taken.position.index.0);
-            encode_membership(&taken.membership, &mut out);
-            put_bytes(&taken.data, &mut out);
+            encode_membership(&taken.membership, out);
+            put_bytes(&taken.data, out);
         }
         if !self.entries.is_empty() {
-            encode_entries(&self.entries, &mut out);
+            encode_entries(&self.entries, out);
         }
-        out.freeze()
+        out.split().freeze()
     }
 
     /// Payloads are slices of `bytes`, not copies.
@@ -169,7 +176,7 @@ mod tests {
             metadata: Some("md".into()),
             ..Frame::default()
         };
-        assert_eq!(frame.encode(GroupId(7)), bytes);
+        assert_eq!(frame.encode(GroupId(7), &mut BytesMut::new()), bytes);
         assert_eq!(Frame::decode(bytes).unwrap(), (GroupId(7), frame));
     }
 
@@ -190,7 +197,7 @@ mod tests {
             ..Frame::default()
         };
         for frame in [Frame::default(), removed, full] {
-            let bytes = frame.encode(GroupId(7));
+            let bytes = frame.encode(GroupId(7), &mut BytesMut::new());
             assert_eq!(
                 Frame::decode(bytes.clone()).unwrap(),
                 (GroupId(7), frame.clone())

@@ -96,6 +96,7 @@ struct Front {
     groups: Slots,
     /// Frames that are not in the log yet.
     pending: Vec<Entry>,
+    spare: BytesMut,
     /// The last frame, in the log or pending.
     last: Place,
     /// The size of the frames that the groups have written since the start.
@@ -193,6 +194,7 @@ impl SharedLog {
             front: Mutex::new(Front {
                 groups,
                 pending: Vec::new(),
+                spare: BytesMut::new(),
                 last,
                 written_bytes: 0,
                 changed_bytes: log.stats().log_bytes,
@@ -337,7 +339,7 @@ impl Front {
         );
         let place = self.last.next();
         self.last = place;
-        let encoded = frame.encode(group);
+        let encoded = frame.encode(group, &mut self.spare);
         let bytes = encoded.len();
         if let Some(key) = key {
             self.groups[key].content.add(frame, place, bytes);

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::mem;
 
 use quorate_raft_core::{Entries, Position};
+use smallvec::SmallVec;
 
 /// Like a map, but adding the last caller and taking the first ones costs no search and no
 /// allocation for each.
@@ -47,8 +48,8 @@ impl<C> Callers<C> {
     }
 
     /// Removes the callers of these entries. Ascending.
-    pub(super) fn take_for(&mut self, entries: &Entries) -> Vec<(Position, C)> {
-        let mut taken = Vec::new();
+    pub(super) fn take_for(&mut self, entries: &Entries) -> SmallVec<[(Position, C); 1]> {
+        let mut taken = SmallVec::new();
         for (first, last) in entries.stretches() {
             if self.waiting.is_empty() {
                 break;
@@ -57,8 +58,10 @@ impl<C> Callers<C> {
             let range = self.count_before(first)..end;
             taken.reserve(range.len());
             for (position, caller) in self.waiting.drain(range) {
-                self.holes -= usize::from(caller.is_none());
-                taken.extend(caller.map(|caller| (position, caller)));
+                match caller {
+                    Some(caller) => taken.push((position, caller)),
+                    None => self.holes -= 1,
+                }
             }
         }
         self.trim();
@@ -119,7 +122,7 @@ mod tests {
                         });
                         let expected = positions.filter_map(|of| map.remove_entry(&of));
                         let expected: Vec<_> = expected.collect();
-                        assert_eq!(callers.take_for(&entries.collect()), expected);
+                        assert_eq!(callers.take_for(&entries.collect())[..], expected);
                     }
                     _ if unused.is_empty() => {}
                     _ => {

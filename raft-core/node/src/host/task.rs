@@ -234,7 +234,10 @@ impl Task {
                 return false;
             };
             if let Parcel::Group { group, message } = message {
-                self.add_work(group, Some(Input::Message(Received { from, message })));
+                // If the disk is far behind, the leader must send its entries again.
+                if !(self.budget.is_full() && message.has_entries()) {
+                    self.add_work(group, Some(Input::Message(Received { from, message })));
+                }
             } else {
                 // Read the clock after the heartbeat has arrived. The follower's promise not to
                 // vote counts from this time, and must not end before the leader's lease (thesis
@@ -317,7 +320,7 @@ impl Task {
             let held = self.common.pools.apply.hold();
             for reasons in turns.by_ref().take(self.common.limits.turns_at_once) {
                 let take = |&(_, at): &_| work.inputs.get_mut(at as usize)?.take();
-                self.give_turn(reasons[0].0, reasons.iter().filter_map(take), now);
+                self.give_turn(reasons[0].0, &mut reasons.iter().filter_map(take), now);
             }
             self.common.send_disk_jobs();
             drop(held);
@@ -328,16 +331,11 @@ impl Task {
         self.work = work;
     }
 
-    fn give_turn(&mut self, slot: Slot, inputs: impl Iterator<Item = Input>, now: Instant) {
+    fn give_turn(&mut self, slot: Slot, inputs: &mut dyn Iterator<Item = Input>, now: Instant) {
         // The inbox of a group that has stopped may have asked for a turn.
         let Some(group) = &mut self.groups[slot.index()] else {
             return (self.budget).note(slot, &mut Share::default(), Usage::default());
         };
-        // The disk is far behind. The leader sends the entries again.
-        let is_full = self.budget.is_full() && group.share.bytes > 0;
-        let inputs = &mut inputs.filter(|input| {
-            !(is_full && matches!(input, Input::Message(it) if it.message.has_entries()))
-        });
         let (id, entered) = (group.id, group.span.enter());
         let mut port = Port::new(&mut self.switch, id);
         let mut turn = |raft: &mut RecordedRaft| {
