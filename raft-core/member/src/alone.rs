@@ -4,7 +4,6 @@
 //! [`Replica`](crate::replica::Replica) cannot do this: it erases the application's type, and its
 //! entries need a session.
 
-use std::io;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -18,6 +17,7 @@ use crate::codec::Encoding;
 use crate::control::ControlState;
 use crate::entry::{Command, Purpose};
 use crate::notes::NoteLog;
+use crate::snapshot::ReadBack;
 use crate::{Context, Member, Stored, codec};
 
 /// The time of a command is this many seconds after 1970, plus one for each entry.
@@ -131,10 +131,11 @@ impl<A: Stored> StateMachine for Alone<A> {
     }
 
     fn freeze(&self) -> Frozen {
-        match Self::snapshot_of(&self.app) {
-            Ok(bytes) => bytes.into(),
-            Err(error) => Frozen::new(|_| Err(io::Error::other(error))),
-        }
+        let memory = A::IN_MEMORY.expect("only a state in memory is frozen");
+        // The simulator restores the snapshot itself, and explains a failure.
+        let mut read_back = ReadBack::default();
+        read_back.max_bytes = Some(0);
+        (memory.freeze)(&self.app, Encoding::Second, Vec::new(), read_back)
     }
 
     fn restore(&mut self, data: &Bytes) -> Result<(), RestoreError> {

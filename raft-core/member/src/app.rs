@@ -4,15 +4,16 @@ use std::any::TypeId;
 use std::cell::Cell;
 use std::path::Path;
 
-use quorate_raft_node::{Rest, StoreError};
+use quorate_raft_node::{Frozen, Rest, StoreError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::Context;
 use crate::codec::{self, Encoding};
+use crate::snapshot::{self, ReadBack};
 
 /// Every member must be able to read a snapshot on the stack of its apply thread.
-const MAX_STATE_DEPTH: usize = 256;
+pub(crate) const MAX_STATE_DEPTH: usize = 256;
 
 thread_local! {
     /// The last type that has run the default of [`App::upgrade`]. That changes nothing, and so
@@ -111,8 +112,8 @@ thread_local! {
 /// in responses and snapshots, and addresses under `tag` and `flatten` cannot be read.
 ///
 /// A state may be nested 256 levels deep. Each snapshot is read back before it replaces the log. If
-/// that fails, the member logs a warning and keeps its log. Commands also wait for that check if
-/// the state has a value such as `Some(None)`.
+/// that fails, the member logs a warning and keeps its log. The check needs memory for a second
+/// state: see [`Settings::max_read_back_bytes`](crate::Settings::max_read_back_bytes).
 pub trait App: Sized + Send + 'static {
     /// A change of the state. At most 1 MiB when encoded, and nested at most 64 levels deep.
     type Command: Serialize + DeserializeOwned + Send + 'static;
@@ -279,6 +280,7 @@ pub struct Note<'a> {
 pub struct InMemory<A> {
     pub(crate) create: fn() -> A,
     pub(crate) write: fn(Encoding, &mut Vec<u8>, &A) -> Result<(), String>,
+    pub(crate) freeze: fn(&A, Encoding, Vec<u8>, ReadBack) -> Frozen,
     pub(crate) hash: fn(&A) -> Result<u64, String>,
     pub(crate) read: fn(&[u8], Unknown) -> Result<A, String>,
 }
@@ -295,6 +297,7 @@ impl<A: App + Default + Serialize + DeserializeOwned> Stored for A {
     const IN_MEMORY: Option<InMemory<Self>> = Some(InMemory {
         create: Self::default,
         write: codec::write_readable,
+        freeze: snapshot::freeze,
         hash: codec::hash,
         read: |bytes, unknown| match unknown {
             Unknown::Skip => codec::read(bytes),

@@ -13,18 +13,22 @@
 mod decode;
 mod encode;
 mod hasher;
+mod stream;
 #[cfg(test)]
 mod tests;
 mod walk;
 
 use std::cell::{Cell, RefCell};
+use std::io::Write;
 
 use bytes::{Bytes, BytesMut};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::decode::{read_stream, without_marks};
 use self::encode::Marks;
-pub(crate) use self::hasher::hash;
+pub(crate) use self::encode::write_stream;
+pub(crate) use self::hasher::{fingerprint, hash};
 use crate::app::Unknown;
 
 /// No value of MessagePack begins with this byte.
@@ -32,6 +36,8 @@ const MARK: u8 = 0xc1;
 const NIL: u8 = 0xc0;
 /// The nesting that [`read`] accepts.
 const MAX_DEPTH: usize = 1024;
+/// A stream is written and read in pieces of this size.
+const PIECE_BYTES: usize = 64 << 10;
 
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 pub(crate) enum Encoding {
@@ -91,7 +97,7 @@ pub(crate) fn freeze(value: Vec<u8>) -> Bytes {
 }
 
 /// Appends `value` to `out`, in the first encoding.
-pub(crate) fn write(out: &mut Vec<u8>, value: &impl Serialize) -> Result<(), String> {
+pub(crate) fn write(out: &mut impl Write, value: &impl Serialize) -> Result<(), String> {
     rmp_serde::encode::write_named(out, value).map_err(|error| error.to_string())
 }
 
@@ -101,6 +107,20 @@ pub(crate) fn write_own(mut out: Vec<u8>, value: &impl Serialize) -> Vec<u8> {
     out
 }
 
+/// Appends `value` to `out`. Returns its [`fingerprint`] if it has a marked `Some`. The caller must
+/// then check how the bytes are read.
+pub(crate) fn write_unchecked(
+    encoding: Encoding,
+    out: &mut Vec<u8>,
+    value: &impl Serialize,
+) -> Result<Option<u64>, String> {
+    if encoding == Encoding::First {
+        return write(out, value).map(|()| None);
+    }
+    let marked = encode::write(out, value, Marks::Write)?;
+    (marked > 0).then(|| fingerprint(value)).transpose()
+}
+
 /// Appends `value` to `out`. Uses [`write_checked`] only if the value has a marked `Some`, which
 /// not every type can read.
 pub(crate) fn write_readable<T: Serialize + DeserializeOwned>(
@@ -108,14 +128,11 @@ pub(crate) fn write_readable<T: Serialize + DeserializeOwned>(
     out: &mut Vec<u8>,
     value: &T,
 ) -> Result<(), String> {
-    if encoding == Encoding::First {
-        return write(out, value);
-    }
     let start = out.len();
-    if encode::write(out, value, Marks::Write)? == 0 {
+    let Some(expected) = write_unchecked(encoding, out, value)? else {
         return Ok(());
-    }
-    let is_kept = read(&out[start..]).map(|back| hasher::compare(value, &back).is_ok());
+    };
+    let is_kept = read(&out[start..]).map(|back: T| fingerprint(&back) == Ok(expected));
     if is_kept == Ok(true) {
         return Ok(());
     }

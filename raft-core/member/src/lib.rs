@@ -72,8 +72,8 @@
 //!
 //! * Raft and its connections run on a thread of their own, so a busy runtime delays no heartbeat.
 //!   Calls are served on your runtime.
-//! * A state in memory is encoded for each snapshot, and commands wait meanwhile. Use [`Stored`]
-//!   for a large state.
+//! * A state in memory is encoded for each snapshot, and commands wait meanwhile. For a large
+//!   state, implement [`App::cheap_copy`] or [`Stored`].
 //! * Never start a member on a copy of its directory. It has forgotten its newest votes, so the
 //!   cluster can lose commands.
 //!
@@ -148,6 +148,7 @@ mod replica;
 mod roster;
 mod serve;
 mod settings;
+mod snapshot;
 mod start;
 mod survey;
 mod tcp;

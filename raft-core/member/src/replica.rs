@@ -12,7 +12,6 @@
 
 use std::any::Any;
 use std::cell::RefCell;
-use std::io;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -32,7 +31,8 @@ use crate::entry::{Command, Entry};
 use crate::format::Format;
 use crate::history::History;
 use crate::notes::NoteLog;
-use crate::{Context, Note, Stored, codec};
+use crate::snapshot::ReadBack;
+use crate::{Context, Note, Settings, Stored, codec};
 
 const WAY_OUT: &str = "If the disk is sound, every member stops at this entry. Start them with a mended program; no entry can be skipped";
 
@@ -50,6 +50,13 @@ impl State {
             None => Self::OnDisk(Durable::new(Replica::open::<A>)),
         }
     }
+
+    pub(crate) const fn with(mut self, settings: &Settings) -> Self {
+        if let Self::InMemory(replica) = &mut self {
+            replica.read_back.max_bytes = settings.max_read_back_bytes;
+        }
+        self
+    }
 }
 
 pub(crate) struct Replica {
@@ -60,6 +67,7 @@ pub(crate) struct Replica {
     pub(crate) subscribers: Subscribers,
     pub(crate) history: RefCell<History>,
     pub(crate) hashes: Hashes,
+    read_back: ReadBack,
 }
 
 impl Replica {
@@ -72,6 +80,7 @@ impl Replica {
             subscribers: Subscribers::default(),
             history: RefCell::default(),
             hashes: Hashes::default(),
+            read_back: ReadBack::default(),
         }
     }
 
@@ -127,8 +136,7 @@ impl Replica {
             return Ok(Bytes::new());
         }
         let mut out = self.app.version().to_le_bytes().to_vec();
-        self.app.write(Encoding::Second, &mut out)?;
-        self.app.checker()(&out[4..]).map(|()| out.into())
+        self.app.write_first(&mut out).map(|()| out.into())
     }
 
     fn adopt(&mut self, first: &Bytes) -> Result<(), StoreError> {
@@ -222,18 +230,6 @@ impl Replica {
             .commit(&self.control, must_sync, |note| self.app.commit(note))
     }
 
-    /// Also returns where the state of the application begins.
-    fn write_snapshot(&self) -> Result<(Bytes, usize), String> {
-        let control = self.control.save(Vec::new(), self.window());
-        let mut out = vec![self.control.format_number()];
-        out.extend(self.app.version().to_le_bytes());
-        out.extend((control.len() as u64).to_le_bytes());
-        out.extend(control);
-        let state_at = out.len();
-        self.app.write(self.control.encoding(), &mut out)?;
-        Ok((out.into(), state_at))
-    }
-
     fn read_snapshot(&mut self, data: &[u8]) -> Result<(), StoreError> {
         let mut reader = Reader::new(data);
         if !matches!(reader.u8()?, 1 | 2) {
@@ -292,20 +288,16 @@ impl StateMachine for Replica {
     }
 
     fn snapshot(&self) -> Bytes {
-        self.write_snapshot().expect("the state can be encoded").0
+        self.freeze().into_bytes().expect("the state is readable")
     }
 
-    /// The snapshot replaces the log. So the thread that saves it first checks that a member can
-    /// start from it.
     fn freeze(&self) -> Frozen {
-        let (snapshot, check) = (self.write_snapshot(), self.app.checker());
-        Frozen::new(move |out| {
-            let (bytes, state_at) = snapshot.map_err(io::Error::other)?;
-            check(&bytes[state_at..]).map_err(|error| {
-                io::Error::other(format!("the state cannot be read back: {error}"))
-            })?;
-            out.write_all(&bytes)
-        })
+        let control = self.control.save(Vec::new(), self.window());
+        let mut head = vec![self.control.format_number()];
+        head.extend(self.app.version().to_le_bytes());
+        head.extend((control.len() as u64).to_le_bytes());
+        head.extend(control);
+        (self.app).freeze(self.control.encoding(), head, self.read_back.clone())
     }
 
     fn restore(&mut self, data: &Bytes) -> Result<(), RestoreError> {
@@ -357,10 +349,10 @@ trait AnyApp: Any + Send {
     fn query(&self, command: &[u8], encoding: Encoding) -> Result<Option<Outcome>, StoreError>;
     fn commit(&mut self, note: Note<'_>) -> Result<(), StoreError>;
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError>;
-    fn write(&self, encoding: Encoding, out: &mut Vec<u8>) -> Result<(), String>;
+    /// Appends the state, and reads it back at once.
+    fn write_first(&self, out: &mut Vec<u8>) -> Result<(), String>;
     fn read(&mut self, bytes: &[u8], unknown: Unknown) -> Result<(), String>;
-    /// A function that reads a state, and drops it.
-    fn checker(&self) -> fn(&[u8]) -> Result<(), String>;
+    fn freeze(&self, encoding: Encoding, head: Vec<u8>, read_back: ReadBack) -> Frozen;
 }
 
 const IS_ON_DISK: &str = "a state on disk has no snapshots in memory";
@@ -413,16 +405,21 @@ impl<A: Stored> AnyApp for A {
         Stored::copy(self, directory)
     }
 
-    fn write(&self, encoding: Encoding, out: &mut Vec<u8>) -> Result<(), String> {
-        (A::IN_MEMORY.ok_or(IS_ON_DISK)?.write)(encoding, out, self)
+    fn write_first(&self, out: &mut Vec<u8>) -> Result<(), String> {
+        let (memory, start) = (A::IN_MEMORY.ok_or(IS_ON_DISK)?, out.len());
+        (memory.write)(Encoding::Second, out, self)?;
+        (memory.read)(&out[start..], Unknown::Refuse).map(drop)
     }
 
     fn read(&mut self, bytes: &[u8], unknown: Unknown) -> Result<(), String> {
-        *self = (A::IN_MEMORY.ok_or(IS_ON_DISK)?.read)(bytes, unknown)?;
+        let memory = A::IN_MEMORY.ok_or(IS_ON_DISK)?;
+        // Free the old state first. An error stops the member, so nobody reads the empty one.
+        *self = (memory.create)();
+        *self = (memory.read)(bytes, unknown)?;
         Ok(())
     }
 
-    fn checker(&self) -> fn(&[u8]) -> Result<(), String> {
-        |bytes| (A::IN_MEMORY.ok_or(IS_ON_DISK)?.read)(bytes, Unknown::Refuse).map(drop)
+    fn freeze(&self, encoding: Encoding, head: Vec<u8>, read_back: ReadBack) -> Frozen {
+        (A::IN_MEMORY.expect(IS_ON_DISK).freeze)(self, encoding, head, read_back)
     }
 }

@@ -123,6 +123,13 @@ pub struct Settings {
     /// after earlier restores: **a number that is used twice repeats tokens.** Until the calendar
     /// has passed it, [`Admin::recover`](crate::Admin::recover) refuses. The default is `None`.
     pub restore_after: Option<u64>,
+    /// The size above which a snapshot or a backup of a state in memory is not read back. That
+    /// saves the memory for a second state. **But a snapshot that the program cannot read then
+    /// replaces the log, and the member cannot start again.** So leave one member without a limit.
+    ///
+    /// A state with a value such as `Some(None)` is always read back, and so is one that has failed
+    /// the check since the start. The default is `None`, which reads back all.
+    pub max_read_back_bytes: Option<u64>,
     /// The start sets it.
     pub(crate) beginning: Beginning,
     /// Whether the start was given a backup or a first state, even one that it does not use.
@@ -179,6 +186,7 @@ impl Settings {
             hold_version: None,
             restore: None,
             restore_after: None,
+            max_read_back_bytes: None,
             beginning: Beginning::Empty,
             has_first_state: false,
             tune: Tune(Arc::new(|_| {})),
@@ -213,6 +221,7 @@ impl Settings {
     /// | `QUORATE_HOLD_VERSION` | `1` | none |
     /// | `QUORATE_RESTORE` | `/backups/bank` | none |
     /// | `QUORATE_RESTORE_AFTER` | `1900000000000000` | none |
+    /// | `QUORATE_MAX_READ_BACK_BYTES` | `10000000` | none |
     /// | `QUORATE_INSECURE_ADMIN` | `true` | `false` |
     /// | `QUORATE_TLS_DOMAIN`, `QUORATE_TLS_CERT`, `QUORATE_TLS_KEY`, `QUORATE_TLS_CA` | the fields of `TlsOptions` | no TLS |
     ///
@@ -312,6 +321,7 @@ impl Settings {
             replaces_itself: flag("QUORATE_REPLACES_ITSELF")?,
             restore: path("QUORATE_RESTORE"),
             restore_after: parse(text, "QUORATE_RESTORE_AFTER", "a number")?,
+            max_read_back_bytes: parse(text, "QUORATE_MAX_READ_BACK_BYTES", "a number")?,
             insecure_admin: flag("QUORATE_INSECURE_ADMIN")?,
             hold_version: parse(text, "QUORATE_HOLD_VERSION", "a number such as 1")?,
             #[cfg(feature = "tls-no-provider")]

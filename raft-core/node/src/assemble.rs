@@ -74,7 +74,7 @@ pub(crate) fn assemble<S: Replicated>(
     let mut folder = folder.locked_by(Arc::clone(&log) as _);
     let (standing, with_state) = Standing::at_start(snapshot);
     let state = state.start(&folder, with_state.as_ref())?;
-    drop(with_state);
+    let state_bytes = with_state.and_then(|snapshot| folder.state_bytes(&snapshot));
     folder.distrust();
     let (mut applied, mut ahead) = (state.applied().max(newest), None);
     if !holds(&recovered, applied) && lock(&log).lost().map_err(StartError::Store)? >= Some(applied)
@@ -132,6 +132,7 @@ pub(crate) fn assemble<S: Replicated>(
         folder,
         seed,
         snapshot: newest.index,
+        state_bytes: state_bytes.unwrap_or(0),
         applied: applied.index,
         ahead,
         standing,

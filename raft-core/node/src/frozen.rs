@@ -22,9 +22,20 @@ pub struct Frozen(Content);
 enum Content {
     Bytes(Bytes),
     Stream(Box<Writing>),
+    Drafted(Box<Drafting>),
 }
 
 type Writing = dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send;
+type Drafting = dyn FnOnce(&mut dyn Draft) -> io::Result<()> + Send;
+
+/// A snapshot that is being written. Its writer can read it, and begin again.
+#[doc(hidden)]
+pub trait Draft: Write {
+    fn size(&self) -> u64;
+    /// Fills `bytes`, which must end within the size.
+    fn read_at(&mut self, bytes: &mut [u8], offset: u64) -> io::Result<()>;
+    fn clear(&mut self) -> io::Result<()>;
+}
 
 impl Frozen {
     /// A view that `write` turns into bytes.
@@ -34,13 +45,19 @@ impl Frozen {
         Self(Content::Stream(Box::new(write)))
     }
 
+    /// Like [`new`](Self::new), for a state that checks its bytes.
+    #[doc(hidden)]
+    pub fn drafted(write: impl FnOnce(&mut dyn Draft) -> io::Result<()> + Send + 'static) -> Self {
+        Self(Content::Drafted(Box::new(write)))
+    }
+
     /// All bytes, for [`StateMachine::restore`](crate::StateMachine::restore).
     pub fn into_bytes(self) -> io::Result<Bytes> {
         match self.0 {
             Content::Bytes(bytes) => Ok(bytes),
-            Content::Stream(write) => {
+            _ => {
                 let mut bytes = Vec::new();
-                write(&mut bytes)?;
+                self.draft(&mut bytes)?;
                 Ok(bytes.into())
             }
         }
@@ -51,7 +68,30 @@ impl Frozen {
         match self.0 {
             Content::Bytes(bytes) => out.write_all(&bytes),
             Content::Stream(write) => write(out),
+            Content::Drafted(_) => out.write_all(&self.into_bytes()?),
         }
+    }
+
+    pub(crate) fn draft(self, out: &mut dyn Draft) -> io::Result<()> {
+        match self.0 {
+            Content::Drafted(write) => write(out),
+            _ => self.write_to(out),
+        }
+    }
+}
+
+impl Draft for Vec<u8> {
+    fn size(&self) -> u64 {
+        self.len() as u64
+    }
+
+    fn read_at(&mut self, bytes: &mut [u8], offset: u64) -> io::Result<()> {
+        io::Read::read_exact(&mut &self[offset as usize..], bytes)
+    }
+
+    fn clear(&mut self) -> io::Result<()> {
+        Self::clear(self);
+        Ok(())
     }
 }
 

@@ -17,6 +17,17 @@ const RECORD_OVERHEAD: usize = 4 << 10;
 /// options.snapshot_every = 1_000_000;
 /// # assert!(options.keep_entries < options.snapshot_every);
 /// ```
+///
+/// # The length of the log
+///
+/// By default, the log grows with the state, up to a state of 1 GiB. A state in memory is saved
+/// only when the log has grown by about its size. As many bytes of older entries stay, so a member
+/// that has missed less than the state's size receives entries. The log then needs twice the
+/// state's size on the disk, and a start replays at most half of it.
+///
+/// This overrides the defaults of `snapshot_every`, `snapshot_every_bytes`, `keep_entries` and
+/// `keep_bytes`. **Any other value holds as it is.** The defaults are not round, so that they
+/// differ from the values that programs choose.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct NodeOptions {
@@ -28,16 +39,18 @@ pub struct NodeOptions {
     /// The number of applied entries after which a snapshot is taken. The node takes it up to a
     /// quarter earlier, so that members do not take theirs at the same time. If the state has over
     /// 64 MiB, the log must also have grown by a quarter of its size, so that the disk does not
-    /// write snapshots all the time. 0 disables this trigger. The default is 65,536.
+    /// write snapshots all the time. 0 disables this trigger. The default is 65,521, or
+    /// [more](Self#the-length-of-the-log).
     pub snapshot_every: u64,
     /// The bytes of applied entries after which a snapshot is taken. 0 disables this trigger; if
-    /// both triggers are disabled, the log grows without limit. The default is 256 MiB.
+    /// both triggers are disabled, the log grows without limit. The default is 268 MB, or
+    /// [more](Self#the-length-of-the-log).
     pub snapshot_every_bytes: u64,
     /// The number of entries before a snapshot that stay in the log, for members that were away for
-    /// a short time. The default is 16,384.
+    /// a short time. The default is 16,381, or [more](Self#the-length-of-the-log).
     pub keep_entries: u64,
-    /// The maximum bytes of the entries before a snapshot that stay in the log. The default is 64
-    /// MiB.
+    /// The maximum bytes of the entries before a snapshot that stay in the log. The default is 67
+    /// MB, or [more](Self#the-length-of-the-log).
     pub keep_bytes: u64,
     /// While a follower receives a snapshot, the log keeps the entries after it, up to this many
     /// bytes. If more is written meanwhile, the follower needs another snapshot, and under steady
@@ -92,20 +105,32 @@ pub struct NodeOptions {
     ///
     /// The default is `None`: 64 MiB, or no limit if you have raised [`Config::window_bytes`].
     pub host_memory_bytes: Option<usize>,
+    pub(crate) growth: Growth,
+}
+
+/// A limit of the log grows with the state while it has the value in here.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Growth {
+    pub(crate) snapshot_every: u64,
+    pub(crate) snapshot_every_bytes: u64,
+    pub(crate) keep_entries: u64,
+    pub(crate) keep_bytes: u64,
+    /// A larger state counts as this size.
+    pub(crate) max_bytes: u64,
 }
 
 impl NodeOptions {
     /// The default settings. The docs of each field have its default.
     pub fn new(raft: Config) -> Self {
         let wall = SystemClock::wall().as_nanos();
-        Self {
+        let mut options = Self {
             // An odd multiplier spreads small ids over all bits.
             seed: wall ^ raft.id.0.wrapping_mul(0x9E37_79B9_7F4A_7C15),
             raft,
-            snapshot_every: 65_536,
-            snapshot_every_bytes: 256 << 20,
-            keep_entries: 16_384,
-            keep_bytes: 64 << 20,
+            snapshot_every: 65_521,
+            snapshot_every_bytes: 268_000_000,
+            keep_entries: 16_381,
+            keep_bytes: 67_000_000,
             keep_bytes_for_followers: 1 << 30,
             snapshot_bytes_per_second: 100_000_000,
             digest_every: 4_096,
@@ -119,7 +144,23 @@ impl NodeOptions {
             flight_recorder: None,
             host_log_bytes: None,
             host_memory_bytes: None,
-        }
+            growth: Growth::default(),
+        };
+        options.grow_with_state(u64::MAX);
+        options
+    }
+
+    /// Treats the current limits of the log as defaults, which grow with a state of up to
+    /// `max_bytes`, and up to 1 GiB.
+    #[doc(hidden)]
+    pub fn grow_with_state(&mut self, max_bytes: u64) {
+        self.growth = Growth {
+            snapshot_every: self.snapshot_every,
+            snapshot_every_bytes: self.snapshot_every_bytes,
+            keep_entries: self.keep_entries,
+            keep_bytes: self.keep_bytes,
+            max_bytes: max_bytes.min(1 << 30),
+        };
     }
 
     /// `limit_bytes` is the longest record that the log accepts, and `carried_bytes` the longest

@@ -18,6 +18,7 @@ mod founders;
 mod founding;
 #[cfg(target_os = "linux")]
 mod full;
+mod growth;
 mod host;
 mod joining;
 mod kills;

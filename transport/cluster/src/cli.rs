@@ -31,6 +31,7 @@ pub use self::lease::{AcquireArgs, LeaseArgs, LeaseCommand};
 pub use self::members::{MembersArgs, MembersCommand};
 pub(crate) use self::raft::RaftArgs;
 pub use self::replay::ReplayArgs;
+pub(crate) use self::serve::SNAPSHOT_EVERY;
 pub use self::serve::{LogFormat, MemberArgs, Peer, ServeArgs};
 pub use self::status::StatusArgs;
 #[doc(hidden)]

@@ -25,6 +25,11 @@ pub trait FileSystem: Debug + Send + Sync {
     fn list(&self, path: &Path) -> io::Result<Vec<OsString>>;
     /// `None` if nothing has this path.
     fn kind(&self, path: &Path) -> io::Result<Option<Kind>>;
+    /// The length of a file. The real system does not open the file, because closing it would
+    /// release the locks of a database in this process.
+    fn size(&self, path: &Path) -> io::Result<u64> {
+        self.open(path, Mode::Read)?.size()
+    }
     /// Creates a directory in an existing one.
     fn create_directory(&self, path: &Path) -> io::Result<()>;
     /// Moves a file or a directory. Replaces a file.

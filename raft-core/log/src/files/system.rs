@@ -41,6 +41,10 @@ impl FileSystem for System {
         Ok(names)
     }
 
+    fn size(&self, path: &Path) -> io::Result<u64> {
+        Ok(fs::metadata(path)?.len())
+    }
+
     fn kind(&self, path: &Path) -> io::Result<Option<Kind>> {
         match fs::metadata(path) {
             Ok(found) if found.is_dir() => Ok(Some(Kind::Directory)),

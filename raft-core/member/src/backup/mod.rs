@@ -45,8 +45,7 @@ impl<A: Stored> Member<A> {
     ///
     /// Commands wait as for a snapshot. A state on disk is first [copied](crate::Stored::copy)
     /// within the member's directory, which needs room for that. That copy can overlap with others.
-    /// A state in memory is encoded and read back as a whole, so the memory peaks as for a
-    /// snapshot.
+    /// A state in memory needs the memory of a snapshot, and also that of the whole file.
     pub async fn backup(&self, path: impl AsRef<Path>) -> Result<Backup, Error> {
         let source = self.local().begin_backup(true, self.timeout()).await?;
         save(&self.local().link.env, path.as_ref(), source).await

@@ -3,10 +3,15 @@
 //! For the first one, a visitor gets the same calls as from `rmp-serde`. Accepting more would let a
 //! command into the log that stops a member of 0.1.0.
 
+use std::borrow::Cow;
+
+use bytes::Bytes;
 use quorate_clocks::codec::{Reader, Truncated};
+use quorate_raft_node::env::Draft;
 use serde::de::value::{BorrowedBytesDeserializer, Error, SeqAccessDeserializer, SeqDeserializer};
 use serde::de::{self, DeserializeSeed, Deserializer, Error as _, IntoDeserializer, Visitor};
 
+use super::stream::Stream;
 use super::walk::Name;
 use super::{Encoding, MARK, NIL};
 use crate::app::Unknown;
@@ -31,9 +36,43 @@ pub(super) fn read<T: de::DeserializeOwned>(
     }
 }
 
+/// Like a strict [`read`] of the draft from `offset` on. It also fails for a type that borrows from
+/// the bytes, and for an extension.
+pub(crate) fn read_stream<T: de::DeserializeOwned>(
+    draft: &mut dyn Draft,
+    offset: u64,
+    buffer: &mut Vec<u8>,
+    max_depth: usize,
+) -> Option<T> {
+    let mut stream = Stream::new(draft, offset, buffer);
+    let mut decoder = Decoder {
+        is_second: stream.take(MARK),
+        stream: Some(stream),
+        is_strict: true,
+        levels_left: max_depth,
+        ..Decoder::default()
+    };
+    let value = T::deserialize(&mut decoder).ok()?;
+    (decoder.is_done() && decoder.stream?.is_done()).then_some(value)
+}
+
+/// Turns bytes of the second encoding into those of [`Marks::Omit`](super::Marks::Omit).
+pub(crate) fn without_marks(mut bytes: &[u8]) -> Vec<u8> {
+    let mut out = vec![MARK];
+    while let Ok((head, rest)) = split_head(bytes) {
+        if !matches!(head, Head::Mark) {
+            out.extend(&bytes[..bytes.len() - rest.len()]);
+        }
+        bytes = rest;
+    }
+    out
+}
+
 #[derive(Default)]
 struct Decoder<'de> {
+    /// Empty if there is a stream.
     rest: &'de [u8],
+    stream: Option<Stream<'de>>,
     is_second: bool,
     is_strict: bool,
     levels_left: usize,
@@ -54,11 +93,13 @@ enum Refusal {
 
 /// A value without parts, or the start of one with parts.
 #[derive(Clone, Copy)]
-enum Head<'de> {
+pub(super) enum Head<'de> {
     /// Nil, a bool or a number: its marker and its bits.
     Scalar(u8, u64),
     Text(&'de [u8]),
     Bytes(&'de [u8]),
+    /// Text, bytes or an extension that is still in the stream.
+    InStream,
     Extension(&'de [u8]),
     List(u64),
     Map(u64),
@@ -66,7 +107,7 @@ enum Head<'de> {
 }
 
 #[inline]
-fn split_head(bytes: &[u8]) -> Result<(Head<'_>, &[u8]), Truncated> {
+pub(super) fn split_head(bytes: &[u8]) -> Result<(Head<'_>, &[u8]), Truncated> {
     let mut reader = Reader::new(bytes);
     let marker = reader.u8()?;
     let mut digits = |count: u64| {
@@ -134,7 +175,15 @@ impl<'de> Decoder<'de> {
         Ok(head)
     }
 
+    #[inline]
+    fn ahead(&self) -> &[u8] {
+        self.stream.as_ref().map_or(self.rest, Stream::ahead)
+    }
+
     fn any_head(&mut self) -> Read<Head<'de>> {
+        if let Some(stream) = &mut self.stream {
+            return Ok(stream.head());
+        }
         let (head, rest) =
             split_head(self.rest).map_err(|_| Error::custom("the bytes end early"))?;
         self.rest = rest;
@@ -144,12 +193,15 @@ impl<'de> Decoder<'de> {
     /// Consumes the next byte if it is `marker`.
     #[inline]
     fn take(&mut self, marker: u8) -> bool {
+        if let Some(stream) = &mut self.stream {
+            return stream.take(marker);
+        }
         let rest = self.rest.strip_prefix(&[marker]);
         rest.inspect(|rest| self.rest = rest).is_some()
     }
 
     fn wide(&mut self) -> Read<i128> {
-        match self.rest {
+        match self.ahead() {
             [0xc4, 16, ..] => de::Deserialize::deserialize(self).map(i128::from_be_bytes),
             [0xcf, ..] => <u64 as de::Deserialize>::deserialize(self).map(i128::from),
             _ => <i64 as de::Deserialize>::deserialize(self).map(i128::from),
@@ -245,6 +297,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
                 Err(_) => visitor.visit_borrowed_bytes(bytes),
             },
             Head::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
+            Head::InStream => self.stream.as_mut().expect("it has a head").visit(visitor),
             Head::List(length) => self.parts(length, |parts| visitor.visit_seq(parts)),
             Head::Map(length) => self.parts(length, |parts| visitor.visit_map(parts)),
             Head::Mark if self.is_second => self.nested(|content| visitor.visit_some(content)),
@@ -286,8 +339,11 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
-        if let [0xc4..=0xc6, ..] = self.rest {
-            let bytes: &[u8] = de::Deserialize::deserialize(self)?;
+        if let [0xc4..=0xc6, ..] = self.ahead() {
+            let bytes: Cow<'_, [u8]> = match self.stream {
+                Some(_) => Cow::Owned(<Bytes as de::Deserialize>::deserialize(self)?.into()),
+                None => Cow::Borrowed(de::Deserialize::deserialize(self)?),
+            };
             return visitor.visit_seq(SeqDeserializer::new(bytes.iter().copied()));
         }
         self.deserialize_any(visitor)
@@ -338,7 +394,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
         let tag = self.tag.take().map(str::as_bytes);
         let is_tag =
-            matches!(split_head(self.rest), Ok((Head::Text(text), _)) if Some(text) == tag);
+            matches!(split_head(self.ahead()), Ok((Head::Text(text), _)) if Some(text) == tag);
         if self.is_strict && !is_tag {
             return Err(self.refuse(Refusal::UnknownField));
         }

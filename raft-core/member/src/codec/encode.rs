@@ -1,11 +1,13 @@
 //! Writes the second encoding.
 
+use std::io::Write;
 use std::ops::Range;
 
+use serde::ser::Error;
 use serde::{Serialize, Serializer};
 
 use super::walk::{Done, Name, Plain, Shape, Sink, walk};
-use super::{MARK, NIL};
+use super::{Encoding, MARK, NIL, PIECE_BYTES, fingerprint};
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Marks {
@@ -21,9 +23,37 @@ pub(super) fn write(
     value: &impl Serialize,
     marks: Marks,
 ) -> Result<usize, String> {
+    encode(out, None, value, marks)
+}
+
+/// Like [`write_unchecked`](super::write_unchecked), with only a piece of the bytes in memory. A
+/// list or a map that announces no length stays in memory until its end.
+pub(crate) fn write_stream(
+    encoding: Encoding,
+    mut stream: &mut dyn Write,
+    value: &impl Serialize,
+) -> Result<Option<u64>, String> {
+    if encoding == Encoding::First {
+        return super::write(&mut stream, value).map(|()| None);
+    }
+    let mut rest = Vec::new();
+    let marked = encode(&mut rest, Some(stream), value, Marks::Write)?;
+    stream.write_all(&rest).map_err(|error| error.to_string())?;
+    (marked > 0).then(|| fingerprint(value)).transpose()
+}
+
+fn encode<'a>(
+    out: &'a mut Vec<u8>,
+    stream: Option<&'a mut dyn Write>,
+    value: &impl Serialize,
+    marks: Marks,
+) -> Result<usize, String> {
     out.push(MARK);
     let mut encoder = Encoder {
         out,
+        stream,
+        pieces: 0,
+        without_length: 0,
         marks,
         marked: 0,
     };
@@ -32,12 +62,19 @@ pub(super) fn write(
 
 struct Encoder<'a> {
     out: &'a mut Vec<u8>,
+    stream: Option<&'a mut dyn Write>,
+    /// How often `out` was moved to the stream.
+    pieces: usize,
+    /// The open values that have announced no length. Their heads must stay in `out`.
+    without_length: usize,
     marks: Marks,
     marked: usize,
 }
 
 struct Open {
     shape: Shape,
+    /// The piece that has the head.
+    piece: usize,
     head: Range<usize>,
     /// The length in the head.
     guess: usize,
@@ -74,19 +111,37 @@ impl Sink for Encoder<'_> {
     fn open(&mut self, shape: Shape, guess: usize) -> Done<Open> {
         let start = self.out.len();
         write_head(self.out, shape, guess)?;
+        self.without_length += usize::from(guess == 0);
         Ok(Open {
             shape,
+            piece: self.pieces,
             head: start..self.out.len(),
             guess,
             parts: 0,
         })
     }
 
-    fn end_part(&mut self, open: &mut Open) {
+    #[inline]
+    fn end_part(&mut self, open: &mut Open) -> Done {
         open.parts += 1;
+        // A piece ends only inside a list or a map, so no `Some` around that place needs a mark.
+        if let Some(stream) = &mut self.stream
+            && self.out.len() >= PIECE_BYTES
+            && self.without_length == 0
+            && open.shape != Shape::Some
+        {
+            self.pieces += 1;
+            return (stream.write_all(self.out.drain(..).as_slice())).map_err(Error::custom);
+        }
+        Ok(())
     }
 
     fn close(&mut self, open: Open) -> Done {
+        self.without_length -= usize::from(open.guess == 0);
+        if open.piece != self.pieces {
+            let wrong = || Error::custom("a `Serialize` has announced a wrong length");
+            return (open.parts == open.guess).then_some(()).ok_or_else(wrong);
+        }
         let may_mark = open.shape == Shape::Some && self.marks == Marks::Write;
         if may_mark && matches!(self.out[open.head.end..], [NIL | MARK, ..]) {
             self.out.insert(open.head.end, MARK);

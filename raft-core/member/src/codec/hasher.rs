@@ -17,23 +17,29 @@ pub(crate) fn hash(value: &impl Serialize) -> Result<u64, String> {
     walk(&mut hasher, value).map(|()| hasher.state)
 }
 
+/// Equal for two values if [`compare`] accepts them.
+pub(crate) fn fingerprint(value: &impl Serialize) -> Result<u64, String> {
+    hash_with_types(value, None)
+}
+
+fn hash_with_types(value: &impl Serialize, trace: Option<&mut Trace>) -> Result<u64, String> {
+    let mut hasher = Hasher {
+        state: 0,
+        sees_types: true,
+        trace,
+    };
+    // The tuple makes the whole value a part, which has a path.
+    walk(&mut hasher, &(value,)).map(|()| hasher.state)
+}
+
 /// Fails with the path of the deepest part that differs.
 pub(super) fn compare<T: Serialize>(value: &T, back: &T) -> Result<(), String> {
-    let run = |value: &T, trace: Option<&mut Trace>| {
-        let mut hasher = Hasher {
-            state: 0,
-            sees_types: true,
-            trace,
-        };
-        // The tuple makes the whole value a part, which has a path.
-        walk(&mut hasher, &(value,)).map(|()| hasher.state)
-    };
-    if run(value, None)? == run(back, None)? {
+    if fingerprint(value)? == fingerprint(back)? {
         return Ok(());
     }
     let (mut before, mut after) = Default::default();
-    run(value, Some(&mut before))?;
-    run(back, Some(&mut after))?;
+    hash_with_types(value, Some(&mut before))?;
+    hash_with_types(back, Some(&mut after))?;
     Err(name_change(&before, &after))
 }
 
@@ -156,7 +162,7 @@ impl Sink for Hasher<'_> {
     }
 
     #[inline]
-    fn end_part(&mut self, open: &mut Open) {
+    fn end_part(&mut self, open: &mut Open) -> Done {
         // One multiplication is nearly linear: 1 and 4 could have the same sum as 2 and 3.
         let part = mix(mix(take(&mut self.state), 0), 0);
         open.parts = match open.shape {
@@ -166,6 +172,7 @@ impl Sink for Hasher<'_> {
         if let Some(trace) = &mut self.trace {
             trace.add(part, open.path_length);
         }
+        Ok(())
     }
 
     #[inline]

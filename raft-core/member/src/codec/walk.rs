@@ -49,7 +49,7 @@ pub(super) trait Sink {
     /// `length` is only a guess.
     fn open(&mut self, shape: Shape, length: usize) -> Done<Self::Open>;
     /// Follows each element, and each pair of a key and a value.
-    fn end_part(&mut self, open: &mut Self::Open);
+    fn end_part(&mut self, open: &mut Self::Open) -> Done;
     fn close(&mut self, open: Self::Open) -> Done;
 }
 
@@ -202,8 +202,7 @@ macro_rules! parts {
             fn $method<T: Serialize + ?Sized>(&mut self, $($field: Name,)? value: &T) -> Done {
                 $(self.0.field($field)?;)?
                 value.serialize(Walk(self.0))?;
-                self.0.end_part(&mut self.1);
-                Ok(())
+                self.0.end_part(&mut self.1)
             }
 
             fn end(self) -> Done {

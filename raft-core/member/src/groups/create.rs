@@ -178,7 +178,7 @@ impl<A: Stored> Table<A> {
             version if is_format_2 => first.control.found(version),
             version => first.control.found_in_format_1(version),
         }
-        let node = with_state::<A>(|state| match state {
+        let node = with_state::<A>(|state| match state.with(&self.settings) {
             State::InMemory(state) => host
                 .found_with(id, first, state, metadata)
                 .map(AnyNode::InMemory),

@@ -160,7 +160,7 @@ impl<A: Stored> Table<A> {
 
     /// Starts the node of a copy that exists, or of one that joins. Blocks.
     pub(super) fn start(&self, id: GroupId) -> Result<AnyNode, Error> {
-        with_state::<A>(|state| match state {
+        with_state::<A>(|state| match state.with(&self.settings) {
             State::InMemory(state) => self.host.group(id, [], state).map(AnyNode::InMemory),
             State::OnDisk(state) => self.host.group(id, [], state).map(AnyNode::OnDisk),
         })

@@ -182,7 +182,7 @@ impl Directory {
         } else {
             Founding::Never
         };
-        let node = match state {
+        let node = match state.with(&settings) {
             State::InMemory(state) => {
                 Node::start_in(env, options, log, opened, transport, state).map(AnyNode::InMemory)
             }

@@ -7,6 +7,7 @@ mod formats;
 mod notes;
 mod older;
 mod running;
+mod snapshots;
 mod writer;
 
 use std::sync::{Arc, Mutex};

@@ -13,8 +13,17 @@ impl<S: Replicated> Driver<'_, S> {
     /// spare a follower a snapshot.
     pub(super) fn compact_behind(&mut self, covered: Index) {
         let (options, sizes) = (&self.common.options, &self.member.snapshots.sizes);
-        let kept = Index(covered.0.saturating_sub(options.keep_entries));
-        let kept_bytes = sizes.before(options.keep_bytes);
+        let mut kept = Index(covered.0.saturating_sub(options.keep_entries));
+        let mut kept_bytes = sizes.before(options.keep_bytes);
+        // By default, entries stay while sending them costs less than sending the state.
+        let (growth, state_bytes) = (&options.growth, self.member.snapshots.state_bytes);
+        let cheaper = sizes.about_before(state_bytes.min(growth.max_bytes));
+        if options.keep_entries == growth.keep_entries {
+            kept = kept.min(cheaper);
+        }
+        if options.keep_bytes == growth.keep_bytes {
+            kept_bytes = kept_bytes.min(cheaper);
+        }
         // Keep a tail for followers that are slightly behind: at most `keep_entries`, and at most
         // `keep_bytes`. Entries after the snapshot always stay.
         let through = kept.max(kept_bytes.min(covered));

@@ -161,6 +161,7 @@ pub(crate) struct Parts<S: Replicated> {
     pub(crate) seed: u64,
     /// The last entry in the newest durable snapshot.
     pub(crate) snapshot: Index,
+    pub(crate) state_bytes: u64,
     /// The last entry that the state contains.
     pub(crate) applied: Index,
     pub(crate) ahead: Option<Position>,
@@ -191,7 +192,8 @@ impl<S: Replicated> Member<S> {
             reads: Reads::default(),
             changes: Changes::default(),
             commits: Commits::default(),
-            snapshots: Snapshots::new(parts.folder, parts.snapshot, parts.seed, options),
+            snapshots: Snapshots::new(parts.folder, parts.snapshot, parts.seed, options)
+                .sized(parts.state_bytes),
             transfers: None,
             digests: None,
             counters: Counters::default(),

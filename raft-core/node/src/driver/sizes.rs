@@ -7,10 +7,14 @@ use quorate_raft_core::Index;
 /// Sizes are exact to one *grain*, which is at most the `bound` of [`Sizes::new`] divided by this
 /// number.
 const GRAINS: u64 = 32;
+/// Small states are compared with the log, too. A mark needs 16 bytes of memory.
+const MAX_GRAIN: u64 = 64 << 10;
 
 /// Bytes of entries that were handed to the state machine, by index.
 pub(super) struct Sizes {
     total: u64,
+    entries: u64,
+    last: Index,
     /// The total size up to an index, for one index in each grain. Ascending.
     marks: VecDeque<(Index, u64)>,
     grain: u64,
@@ -22,8 +26,10 @@ impl Sizes {
     pub(super) fn new(bound: u64, step_bytes: u64) -> Self {
         Self {
             total: 0,
+            entries: 0,
+            last: Index::ZERO,
             marks: VecDeque::new(),
-            grain: (bound / GRAINS).min(step_bytes).max(1),
+            grain: (bound / GRAINS).min(step_bytes).clamp(1, MAX_GRAIN),
             step_bytes,
         }
     }
@@ -31,6 +37,7 @@ impl Sizes {
     /// Adds the next entry.
     pub(super) fn note(&mut self, index: Index, bytes: u64) {
         self.total += bytes;
+        (self.entries, self.last) = (self.entries + 1, index);
         let marked = self.marks.back().map_or(0, |(_, bytes)| *bytes);
         if self.total - marked >= self.grain {
             self.marks.push_back((index, self.total));
@@ -54,6 +61,16 @@ impl Sizes {
             .partition_point(|(_, mark)| self.total - mark >= bytes);
         at.checked_sub(1)
             .map_or(Index::ZERO, |last| self.marks[last].0)
+    }
+
+    /// An index with about `bytes` after it. Counts from the next mark with the average size of an
+    /// entry. So it also covers the entries from before this start, which have no marks.
+    pub(super) fn about_before(&self, bytes: u64) -> Index {
+        let at = (self.marks).partition_point(|(_, mark)| self.total - mark > bytes);
+        let (next, mark) = *self.marks.get(at).unwrap_or(&(self.last, self.total));
+        let average = (self.total / self.entries.max(1)).max(1);
+        let further = (bytes - (self.total - mark)).div_ceil(average);
+        Index(next.0.saturating_sub(further)).max(self.before(bytes))
     }
 
     /// Forgets the entries up to `through`. Divides them into steps for the log, and returns the
@@ -107,6 +124,14 @@ mod tests {
         assert_eq!(sizes.before(120), Index(0));
         assert_eq!(sizes.after(Index(4)), 0);
         assert_eq!(sizes.before(100), Index(4));
+    }
+
+    #[test]
+    fn entries_from_before_the_start_have_the_average_size() {
+        let mut sizes = Sizes::new(320, 100);
+        (1_001..=1_010).for_each(|index| sizes.note(Index(index), 4));
+        let found = [0, 8, 40, 400, 9_000].map(|bytes| sizes.about_before(bytes).0);
+        assert_eq!(found, [1_010, 1_008, 1_000, 910, 0]);
     }
 
     #[test]

@@ -15,7 +15,8 @@ use super::due::Due;
 use super::sizes::Sizes;
 use crate::apply::ApplyJob;
 use crate::disk::DiskJob;
-use crate::snapshots::{Folder, Save, SaveJob, SaveReport, SaveWhat, Stored};
+use crate::replicated::Running;
+use crate::snapshots::{Folder, Save, SaveJob, SaveReport, SaveWhat};
 use crate::work::{Pools, Worker};
 use crate::{NodeOptions, Pace, Replicated};
 
@@ -33,7 +34,7 @@ pub(super) struct Snapshots {
     pub(super) newest: Index,
     /// The last entry in the newest durable snapshot.
     pub(super) durable: Index,
-    /// The size of the last state that this node wrote.
+    /// The size of the last state that this node saved, or started from.
     pub(super) state_bytes: u64,
     /// Whether the newest snapshot is damaged and must be replaced.
     pub(super) is_damaged: bool,
@@ -112,17 +113,13 @@ impl Snapshots {
         }
     }
 
-    pub(super) const fn is_idle(&self) -> bool {
-        matches!(self.step, Step::Idle)
+    pub(super) const fn sized(mut self, state_bytes: u64) -> Self {
+        self.state_bytes = state_bytes;
+        self
     }
 
-    /// The bytes that the log must have grown by before another snapshot is worth its cost.
-    const fn worth_bytes(&self) -> u64 {
-        if self.state_bytes > LARGE_STATE_BYTES {
-            self.state_bytes / 4
-        } else {
-            0
-        }
+    pub(super) const fn is_idle(&self) -> bool {
+        matches!(self.step, Step::Idle)
     }
 }
 
@@ -138,8 +135,15 @@ impl<S: Replicated> Driver<'_, S> {
         let since = applied.0 - snapshots.newest.0;
         let bytes = snapshots.sizes.after(snapshots.newest);
         // Writing a large state for a few small entries would waste the disk (thesis §5.1.2).
-        let by_entries = every > 0 && since >= every && bytes >= snapshots.worth_bytes();
-        let by_bytes = every_bytes > 0 && bytes >= every_bytes;
+        // A state on disk is only synced.
+        let is_written = !S::Running::IS_DURABLE;
+        let cost = if is_written { snapshots.state_bytes } else { 0 };
+        let is_worth = bytes >= snapshots.due.after(cost.min(options.growth.max_bytes));
+        let by_entries = (1..=since).contains(&every)
+            && (cost <= LARGE_STATE_BYTES || bytes >= cost / 4)
+            && (is_worth || options.snapshot_every != options.growth.snapshot_every);
+        let by_bytes = (1..=bytes).contains(&every_bytes)
+            && (is_worth || options.snapshot_every_bytes != options.growth.snapshot_every_bytes);
         // A joining member can have applied entries before it knows any membership, and a snapshot
         // needs one.
         (by_entries || by_bytes || snapshots.is_damaged || snapshots.is_wanted)
@@ -210,7 +214,7 @@ impl<S: Replicated> Driver<'_, S> {
             (SaveReport::Failed(fault), _) => self.fail(fault),
             // A newer snapshot arrived from the leader during the write. This one gets no record,
             // because its position is no longer in the log.
-            (SaveReport::Written(snapshot), Step::Writing { .. })
+            (SaveReport::Written(snapshot, _), Step::Writing { .. })
                 if snapshot.position.index < self.member.snapshots.newest =>
             {
                 // Keep the files of a received snapshot that the state machine has not restored
@@ -221,10 +225,9 @@ impl<S: Replicated> Driver<'_, S> {
             }
             // The state is durable, so the log may name it. `DiskReport::Saved` starts the
             // compaction.
-            (SaveReport::Written(snapshot), &Step::Writing { since }) => {
+            (SaveReport::Written(snapshot, state_bytes), &Step::Writing { since }) => {
                 self.record(|times| times.save.record(self.now.since(since), 1));
-                let stored = Stored::decode(&snapshot.data);
-                self.member.snapshots.state_bytes = stored.map_or(0, |stored| stored.bytes());
+                self.member.snapshots.state_bytes = state_bytes;
                 self.member.snapshots.step = Step::Recording;
                 self.ask_disk(DiskJob::Save(snapshot));
             }

@@ -13,6 +13,8 @@ use std::sync::Arc;
 use quorate_clocks::{Instant, SystemClock, WallTime};
 use quorate_raft_log::files::FileSystem;
 
+#[doc(hidden)]
+pub use crate::frozen::Draft;
 pub use system::{Stop, System};
 pub use timer::{Elapsed, Timer};
 

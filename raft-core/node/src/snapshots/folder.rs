@@ -175,6 +175,23 @@ impl Folder {
         Ok(place)
     }
 
+    /// About how much a follower receives in place of the entries up to this snapshot.
+    pub(crate) fn state_bytes(&self, snapshot: &Snapshot) -> Option<u64> {
+        match Stored::decode(&snapshot.data).ok()? {
+            Stored::Alive { origin } => self.bytes_in(&self.states().join(name(origin))),
+            stored => Some(stored.bytes()),
+        }
+    }
+
+    /// Leaves out the files that a storage engine removes meanwhile.
+    fn bytes_in(&self, path: &Path) -> Option<u64> {
+        if self.files().kind(path).ok()?? != Kind::Directory {
+            return self.files().size(path).ok();
+        }
+        let names = self.files().list(path).ok()?.into_iter();
+        Some(names.filter_map(|it| self.bytes_in(&path.join(it))).sum())
+    }
+
     /// The directory of a state that began from the snapshot at `origin`.
     pub(crate) fn state(&self, origin: Position) -> io::Result<PathBuf> {
         let place = self.states().join(name(origin));

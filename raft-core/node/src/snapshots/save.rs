@@ -13,6 +13,7 @@ use quorate_raft_log::files::{FileSystem, Mode, OpenFile};
 
 use super::stored::{StateFile, Stored};
 use super::{FilesOf, Folder, Pace};
+use crate::env::Draft;
 use crate::work::{Reports, Work};
 use crate::{Fault, Frozen, Rest};
 
@@ -59,8 +60,8 @@ impl SaveWhat {
 
 #[derive(Debug)]
 pub(crate) enum SaveReport {
-    /// The state is durable. The log needs this record of it.
-    Written(Snapshot),
+    /// The state is durable. The log needs this record of it. The number is the state's size.
+    Written(Snapshot, u64),
     /// A copy for followers is complete. `None` if the disk is full or the node stops.
     Copied(Option<Snapshot>),
     /// Nothing was written, because the disk is full or the node stops.
@@ -101,7 +102,10 @@ impl Work for Save {
         }
         let report = match written {
             Ok(Ok(snapshot)) if is_copy => SaveReport::Copied(Some(snapshot)),
-            Ok(Ok(snapshot)) => SaveReport::Written(snapshot),
+            Ok(Ok(snapshot)) => {
+                let bytes = folder.state_bytes(&snapshot).unwrap_or(0);
+                SaveReport::Written(snapshot, bytes)
+            }
             Ok(Err(error)) => {
                 if !pace.is_stopped() {
                     warn(folder, &error);
@@ -185,7 +189,7 @@ struct Output<'a> {
 
 impl Output<'_> {
     fn write_state(&mut self, state: Frozen) -> io::Result<()> {
-        match state.write_to(self) {
+        match state.draft(self) {
             Err(error) if !self.has_failed => Err(io::Error::other(BadState(error))),
             written => written,
         }
@@ -235,6 +239,33 @@ impl Write for Output<'_> {
 
     /// Keeps the buffer: it may still fit into the log.
     fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Draft for Output<'_> {
+    fn size(&self) -> u64 {
+        self.file.as_ref().map_or(0, |file| file.bytes) + self.buffer.size()
+    }
+
+    fn read_at(&mut self, bytes: &mut [u8], offset: u64) -> io::Result<()> {
+        let Some(writer) = &self.file else {
+            return self.buffer.read_at(bytes, offset);
+        };
+        let in_file = writer.bytes.saturating_sub(offset).min(bytes.len() as u64);
+        let (front, back) = bytes.split_at_mut(in_file as usize);
+        let start = offset.min(writer.bytes);
+        let read = writer.file.read_exact_at(front, start);
+        read.inspect_err(|_| self.has_failed = true)?;
+        self.buffer.read_at(back, offset - start)
+    }
+
+    fn clear(&mut self) -> io::Result<()> {
+        self.buffer.clear();
+        if let Some(writer) = &mut self.file {
+            (writer.bytes, writer.crc) = Default::default();
+            (writer.file.set_size(0)).inspect_err(|_| self.has_failed = true)?;
+        }
         Ok(())
     }
 }

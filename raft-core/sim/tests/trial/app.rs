@@ -23,6 +23,8 @@ enum Mistake {
     /// Large sums differ between instances. Only a cluster runs long enough.
     LateDifference,
     LatePanic,
+    /// The cheap copy lacks the sum.
+    WrongCopy,
     WrongSum,
     /// The sum is saved before the note.
     TwoSteps,
@@ -52,6 +54,13 @@ struct Account {
 impl App for Account {
     type Command = i64;
     type Response = i64;
+
+    fn cheap_copy(&self) -> Option<Self> {
+        match MISTAKE.get() {
+            Mistake::WrongCopy => Some(Self { sum: 0, ..*self }),
+            _ => self.deposits.is_multiple_of(2).then_some(Self { ..*self }),
+        }
+    }
 
     fn apply(&mut self, deposit: i64) -> Result<i64, StoreError> {
         let shared = SHARED.replace(SHARED.get() + 1);
@@ -237,6 +246,12 @@ fn a_seed_repeats_its_run() {
 #[should_panic(expected = "determinism: ")]
 fn shared_data_is_named() {
     in_memory(Mistake::SharedNumber, 0..1);
+}
+
+#[test]
+#[should_panic(expected = "`cheap_copy`")]
+fn a_wrong_cheap_copy_is_named() {
+    in_memory(Mistake::WrongCopy, 0..20);
 }
 
 #[test]

@@ -5,6 +5,9 @@ use std::str::FromStr;
 use clap::{Args, ValueEnum};
 use quorate_raft_node::Founding;
 
+/// It is not round, so that it differs from the values that operators choose.
+pub(crate) const SNAPSHOT_EVERY: u64 = 19_997;
+
 /// The options of `quorate serve`.
 #[derive(Args, Clone, Debug)]
 pub struct ServeArgs {
@@ -53,8 +56,9 @@ pub struct ServeArgs {
     /// one to two election timeouts stands for election.
     #[arg(long, value_name = "MS", default_value_t = 500, value_parser = clap::value_parser!(u64).range(20..=60_000))]
     pub election_timeout_ms: u64,
-    /// The number of log entries between two snapshots.
-    #[arg(long, value_name = "N", default_value_t = 20_000, value_parser = clap::value_parser!(u64).range(1..))]
+    /// The number of log entries between two snapshots. With the default, a snapshot also waits
+    /// until the log is about as large as the data.
+    #[arg(long, value_name = "N", default_value_t = SNAPSHOT_EVERY, value_parser = clap::value_parser!(u64).range(1..))]
     pub snapshot_every: u64,
     /// Keep the last calls of the Raft machine in this many MiB of memory. If the node fails, it
     /// writes them to `raft.flight` in the data directory, for `quorate replay`. 0 disables the

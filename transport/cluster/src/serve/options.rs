@@ -10,7 +10,7 @@ use quorate_raft_node::Founding;
 use quorate_tcp::TlsOptions;
 
 use super::ServeError;
-use crate::cli::{MemberArgs, Peer, ServeArgs};
+use crate::cli::{MemberArgs, Peer, SNAPSHOT_EVERY, ServeArgs};
 use crate::client::normalize;
 use crate::service::Limits;
 
@@ -57,7 +57,8 @@ pub struct ServeOptions {
     /// A follower that hears nothing from a leader for one to two times this long starts an
     /// election. Must be equal on all nodes. Default: 500 ms.
     pub election_timeout: Duration,
-    /// The number of log entries between two snapshots. Default: 20,000.
+    /// The number of log entries between two snapshots. Default: 19,997. With that value, a
+    /// snapshot also waits until the log is about as large as the data.
     pub snapshot_every: u64,
     /// How many bytes of the last calls to the Raft core are kept. If the node fails, they are
     /// written to `raft.flight` in the data directory. Default: 0, which disables the recorder.
@@ -299,7 +300,7 @@ impl ServeOptions {
             max_requests: 4_096,
             max_bodies: 1_024,
             election_timeout: Duration::from_millis(500),
-            snapshot_every: 20_000,
+            snapshot_every: SNAPSHOT_EVERY,
             flight_recorder_bytes: 0,
         }
     }

@@ -25,6 +25,7 @@ use super::identity::{Identity, LOG_DIRECTORY};
 use super::limits::WantedLimits;
 use super::{IdentityError, MemberOptions, ServeError, ServeOptions};
 use crate::api::Join;
+use crate::cli::SNAPSHOT_EVERY;
 use crate::service::{COMMAND_VERSION, MAX_COMMAND_BYTES};
 
 /// However small the volume is, the log may grow by this much before its size causes a snapshot.
@@ -175,10 +176,16 @@ impl Settings {
             self.node.client_address.clone_from(&self.own.http);
         }
         // On a small volume, a snapshot must shorten the log before the log fills the volume.
+        let mut growth_bytes = u64::MAX;
         if let Ok(free) = env.files().free_bytes(&self.options.data) {
             let bytes = (free / 4).clamp(MIN_LOG_BYTES, self.node.snapshot_every_bytes);
             (self.node.snapshot_every_bytes, self.node.keep_bytes) = (bytes, bytes / 4);
+            growth_bytes = (free / 16).max(bytes / 2);
         }
+        if self.options.snapshot_every != SNAPSHOT_EVERY {
+            growth_bytes = 0;
+        }
+        self.node.grow_with_state(growth_bytes);
         // It differs for each node and each start, so that nodes do not start elections or
         // reconnect at the same time.
         self.node.seed = (self.options.id.0 << 32) ^ identity.incarnation.0;

@@ -121,6 +121,50 @@ fn comes_back<T: Debug + DeserializeOwned + PartialEq + Serialize>(value: &T) {
 }
 
 #[test]
+fn a_stream_has_the_same_bytes_and_values_wherever_a_piece_ends() {
+    for_all(
+        (trees(), 0..200_usize, any::<i128>()),
+        |(tree, room, wide)| {
+            let value = (Some("x".repeat(PIECE_BYTES - room)), Some(tree), wide);
+            let mut bytes = Vec::new();
+            write_stream(Encoding::Second, &mut bytes, &value).unwrap();
+            assert!(bytes == second(&value));
+            let mut unmarked = Vec::new();
+            encode::write(&mut unmarked, &value, Marks::Omit).unwrap();
+            assert!(without_marks(&bytes) == unmarked);
+            let read = |bytes: &mut Vec<u8>| read_stream(bytes, 0, &mut Vec::new(), 64);
+            assert!(read(&mut bytes) == Some(value));
+            bytes.push(0);
+            assert!(read(&mut bytes).is_none());
+            bytes.truncate(bytes.len() - 2);
+            assert!(read(&mut bytes).is_none());
+        },
+    );
+}
+
+#[test]
+fn a_stream_has_only_a_piece_in_memory() {
+    struct Pieces(Vec<u8>);
+    impl Write for Pieces {
+        fn write(&mut self, piece: &[u8]) -> std::io::Result<usize> {
+            assert!(piece.len() < 2 * PIECE_BYTES);
+            self.0.write(piece)
+        }
+
+        fn flush(&mut self) -> std::io::Result<()> {
+            Ok(())
+        }
+    }
+    for encoding in [Encoding::First, Encoding::Second] {
+        let value = Some(vec!["x".repeat(1_000); 1_000]);
+        let (mut out, mut buffer) = (Pieces(Vec::new()), Vec::new());
+        write_stream(encoding, &mut out, &value).unwrap();
+        assert!(read_stream(&mut out.0, 0, &mut buffer, 2) == Some(value));
+        assert!(buffer.capacity() <= 2 * PIECE_BYTES);
+    }
+}
+
+#[test]
 fn the_second_encoding_keeps_every_value() {
     for_all(trees(), |tree| comes_back(&tree));
     for_all(any::<(u128, i128)>(), |(unsigned, signed)| {

@@ -179,8 +179,9 @@ pub(super) fn advice(what: &str) -> &'static str {
         "snapshot" if !what.starts_with(Way::Restored.mistake(false, false)) => "",
         "snapshot" | "read after restore" => {
             "The snapshot of an `App` in memory is what serde writes: look for `#[serde(skip)]`, and for `untagged` variants that look \
-             alike. That of a `Stored` state is its `copy`.\n"
+             alike. A `cheap_copy` must be complete. The snapshot of a `Stored` state is its `copy`.\n"
         }
+        "frozen view" => "The view of an `App` in memory is its `cheap_copy`.\n",
         _ => "",
     }
 }

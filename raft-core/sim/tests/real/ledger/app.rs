@@ -74,11 +74,13 @@ pub(super) trait Ledger: Stored<Command = Command<Self::Release>, Response = u64
 }
 
 macro_rules! ledger {
-    ($name:ident) => {
+    ($name:ident $(, $method:item)?) => {
         impl<R: Release> App for $name<R> {
             type Command = Command<R>;
             type Response = u64;
             const VERSION: u32 = R::VERSION;
+
+            $($method)?
 
             fn apply(&mut self, _: Command<R>) -> Result<u64, StoreError> {
                 unreachable!("a member calls `apply_in`")
@@ -145,10 +147,15 @@ macro_rules! ledger {
     };
 }
 
-ledger!(InMemory);
+ledger!(
+    InMemory,
+    fn cheap_copy(&self) -> Option<Self> {
+        self.count.is_multiple_of(2).then(|| self.clone())
+    }
+);
 ledger!(OnDisk);
 
-#[derive(Deserialize, Serialize)]
+#[derive(Clone, Deserialize, Serialize)]
 pub(super) struct InMemory<R> {
     count: u64,
     version: u32,

@@ -91,6 +91,7 @@ async fn start<A: Ledger>(
     settings.founders = founders.map(|id| (id, Ports::address(id))).collect();
     settings.replaces = with(|record| record.replaced).filter(|_| id == JOINER);
     settings.timeout = setup.timeout;
+    settings.max_read_back_bytes = (id == NodeId(2)).then_some(0);
     settings.tune(tune);
     let world = World {
         env: computer.env(),
@@ -113,6 +114,9 @@ fn tune(options: &mut NodeOptions) {
     // A snapshot has the sessions, and so some thousand bytes.
     small.raft.snapshot_chunk_bytes += 500;
     small.snapshot_bytes_per_second *= 10;
+    if with(|record| record.settings.options.seed).is_multiple_of(3) {
+        small.grow_with_state(1_000);
+    }
     *options = small;
 }
 

@@ -1,0 +1,147 @@
+//! Which thread encodes a state, and when it is read back.
+
+use std::cell::Cell;
+
+use bytes::Bytes;
+use quorate_raft_node::{Frozen, Index, Node, NodeId, NodeOptions, RestoreError, StateMachine};
+use quorate_test_kit::{soon, until};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::codec::{self, Encoding};
+use crate::snapshot::{ReadBack, freeze};
+use crate::{App, ReadLevel};
+
+thread_local! {
+    static WRITES: Cell<u32> = const { Cell::new(0) };
+    static READS: Cell<u32> = const { Cell::new(0) };
+}
+
+#[derive(Clone, Default, Deserialize, PartialEq, Serialize)]
+struct State {
+    has_copy: bool,
+    filler: Vec<String>,
+    #[serde(serialize_with = "count_write", deserialize_with = "count_read")]
+    is_bad: bool,
+    marked: Option<Option<u8>>,
+    #[serde(default, deserialize_with = "some")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    patch: Option<Option<u8>>,
+    #[serde(deserialize_with = "borrowed")]
+    borrowed: Option<String>,
+}
+
+fn count_write<S: Serializer>(is_bad: &bool, out: S) -> Result<S::Ok, S::Error> {
+    WRITES.set(WRITES.get() + 1);
+    is_bad.serialize(out)
+}
+
+fn count_read<'de, D: Deserializer<'de>>(field: D) -> Result<bool, D::Error> {
+    READS.set(READS.get() + 1);
+    let good = Some(bool::deserialize(field)?).filter(|is_bad| !is_bad);
+    good.ok_or_else(|| serde::de::Error::custom("it is bad"))
+}
+
+fn some<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Option<u8>>, D::Error> {
+    Option::deserialize(field).map(Some)
+}
+
+fn borrowed<'de, D: Deserializer<'de>>(field: D) -> Result<Option<String>, D::Error> {
+    Ok(Option::<&str>::deserialize(field)?.map(str::to_owned))
+}
+
+impl App for State {
+    type Command = ();
+    type Response = ();
+
+    fn cheap_copy(&self) -> Option<Self> {
+        self.has_copy.then(|| self.clone())
+    }
+}
+
+impl StateMachine for State {
+    type Response = ();
+
+    fn apply(&mut self, _: Index, _: &Bytes) {}
+
+    fn snapshot(&self) -> Bytes {
+        unreachable!("the node calls `freeze`")
+    }
+
+    fn freeze(&self) -> Frozen {
+        freeze(self, Encoding::Second, vec![7], ReadBack::default())
+    }
+
+    fn restore(&mut self, data: &Bytes) -> Result<(), RestoreError> {
+        *self = codec::read_all(&data[1..], 8).map_err(RestoreError::new)?;
+        Ok(())
+    }
+}
+
+fn state(change: impl FnOnce(&mut State)) -> State {
+    let mut state = State::default();
+    change(&mut state);
+    state
+}
+
+#[test]
+fn the_apply_thread_reads_nothing_back_and_encodes_no_cheap_copy() {
+    for has_copy in [false, true] {
+        let state = state(|it| (it.has_copy, it.marked) = (has_copy, Some(None)));
+        WRITES.set(0);
+        READS.set(0);
+        let frozen = state.freeze();
+        assert_eq!((WRITES.get() == 0, READS.get()), (has_copy, 0));
+        let bytes = frozen.into_bytes().unwrap();
+        assert_eq!(READS.get(), 1);
+        assert!(codec::read(&bytes[1..]) == Ok(state));
+    }
+}
+
+#[test]
+fn a_snapshot_above_the_limit_is_read_back_only_with_a_mark_or_after_a_failure() {
+    let mut read_back = ReadBack::default();
+    read_back.max_bytes = Some(1_000);
+    let is_saved = |bytes, marked, read_back: ReadBack| {
+        let filler = vec!["x".repeat(bytes)];
+        let state = state(|it| (it.is_bad, it.filler, it.marked) = (true, filler, marked));
+        let frozen = freeze(&state, Encoding::Second, Vec::new(), read_back);
+        frozen.into_bytes().is_ok()
+    };
+    assert!(!is_saved(2_000, None, ReadBack::default()));
+    assert!(is_saved(2_000, None, read_back.clone()));
+    assert!(!is_saved(2_000, Some(None), read_back.clone()));
+    assert!(!is_saved(2_000, None, read_back));
+}
+
+#[tokio::test]
+async fn a_snapshot_in_a_file_replaces_the_log_only_if_it_can_be_read() {
+    let states = [
+        state(|it| it.has_copy = true),
+        state(|it| it.patch = Some(None)),
+        state(|it| it.borrowed = Some("text".into())),
+        state(|it| (it.has_copy, it.is_bad) = (true, true)),
+    ];
+    for mut state in states {
+        state.filler = vec!["x".repeat(1_000); 1_200];
+        let (id, directory) = (NodeId(1), tempfile::tempdir().unwrap());
+        let open = |state| {
+            let mut options = NodeOptions::new(quorate_raft_node::Config::new(id, [id]));
+            options.snapshot_every = 1;
+            let mut mesh = quorate_raft_node::Memory::mesh([id], 8).into_iter();
+            Node::open(directory.path(), options, mesh.next().unwrap(), state).unwrap()
+        };
+        let node = open(state.clone());
+        let _ = node.campaign().await;
+        until("a snapshot", || {
+            let counters = node.status().counters;
+            counters.snapshots_saved + counters.snapshots_failed > 0
+        })
+        .await;
+        assert_eq!(node.status().snapshot == Index::ZERO, state.is_bad);
+        node.shutdown().await.unwrap();
+        let node = open(State::default());
+        let read = node.read(ReadLevel::Local, |state: &State, _| state.clone());
+        assert_eq!(soon("a read", read).await.unwrap() != state, state.is_bad);
+        node.shutdown().await.unwrap();
+    }
+}
