@@ -50,7 +50,11 @@ pub(crate) fn freeze<A: App + Serialize + DeserializeOwned>(
         if is_large && fingerprint.is_none() && !has_failed {
             return Ok(());
         }
-        check::<A>(draft, &head, fingerprint)?.map_err(|error| {
+        let checked = check::<A>(draft, &head, fingerprint);
+        // glibc returns the small blocks of the second state to the system only when it frees a
+        // block of this size. Do that before another allocation takes one of them.
+        drop(std::hint::black_box(Vec::<u8>::with_capacity(64 << 10)));
+        checked?.map_err(|error| {
             read_back.has_failed.store(true, Ordering::Relaxed);
             io::Error::other(format!("the state cannot be read back: {error}"))
         })
@@ -65,7 +69,6 @@ fn check<A: Serialize + DeserializeOwned>(
     fingerprint: Option<u64>,
 ) -> io::Result<Result<(), String>> {
     let is_kept = |back: A| fingerprint.is_none_or(|it| codec::fingerprint(&back) == Ok(it));
-    // The buffer outlives the second state: freeing a large block lets glibc return the small ones.
     let (start, mut buffer) = (head.len() as u64, Vec::new());
     if codec::read_stream(draft, start, &mut buffer, MAX_STATE_DEPTH).is_some_and(is_kept) {
         return Ok(Ok(()));
