@@ -114,7 +114,7 @@ fn tune(options: &mut NodeOptions) {
     // A snapshot has the sessions, and so some thousand bytes.
     small.raft.snapshot_chunk_bytes += 500;
     small.snapshot_bytes_per_second *= 10;
-    if with(|record| record.settings.options.seed).is_multiple_of(3) {
+    if small.seed.is_multiple_of(3) {
         small.grow_with_state(1_000);
     }
     *options = small;
