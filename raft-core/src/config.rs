@@ -83,8 +83,8 @@ pub struct Config {
     /// always fits.
     pub max_append_bytes: usize,
     /// Maximum number of unanswered appends to one follower. Default: 1,000. The transport's queue
-    /// should hold as many. Beyond 512, each append waits for ever more entries, so that the limit
-    /// lasts for a round trip at any rate of writes.
+    /// should hold as many. The last 488 of them, but none of the first 512, wait for ever more
+    /// entries, so that the limit lasts for a round trip at any rate of writes.
     pub max_appends_in_flight: usize,
     /// Maximum encoded size of the entries in unanswered appends to one follower, in bytes.
     /// Default: 16 MiB. The last append may exceed it by up to `max_append_bytes`.
@@ -94,6 +94,9 @@ pub struct Config {
     pub max_uncommitted_bytes: usize,
     /// Size of the newest entries to keep in memory, in bytes. Default: 16 MiB. Older ones are
     /// loaded with [`Event::Load`](crate::Event::Load).
+    ///
+    /// A host of many groups frees entries sooner, to keep its `host_memory_bytes`. It has no such
+    /// budget by default if you raise this above 1 MiB.
     pub window_bytes: usize,
     /// Maximum encoded size of the entries in one [`Event::Committed`](crate::Event::Committed), in
     /// bytes. Default: 1 MiB. One entry always fits.

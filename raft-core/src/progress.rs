@@ -17,7 +17,9 @@ const MAX_PATIENCE: u32 = 32;
 
 /// Up to this many unanswered appends, each entry leaves at once.
 const UNPACED_APPENDS: usize = 512;
-/// From there on, the smallest append doubles after each of this many.
+/// At most this many appends before the limit wait for more entries.
+const PACED_APPENDS: usize = 488;
+/// Among those, the smallest append doubles after each of this many.
 const APPENDS_OF_ONE_SIZE: usize = 32;
 
 /// The progress of one follower.
@@ -272,8 +274,9 @@ impl Unanswered {
     /// Whether `waiting` entries are too few for a further append. Small appends would use up the
     /// window early in a round trip, and later entries would wait for all the rest of it.
     #[inline]
-    pub(crate) fn wants_more_than(&self, waiting: u64) -> bool {
-        let paced = self.len().checked_sub(UNPACED_APPENDS);
+    pub(crate) fn wants_more_than(&self, waiting: u64, limit: usize) -> bool {
+        let unpaced = limit.saturating_sub(PACED_APPENDS).max(UNPACED_APPENDS);
+        let paced = self.len().checked_sub(unpaced);
         paced.is_some_and(|paced| (waiting.ilog2() as usize) < paced / APPENDS_OF_ONE_SIZE)
     }
 

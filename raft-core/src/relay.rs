@@ -21,7 +21,8 @@ use crate::{
 /// known result.
 const MAX_SENT: usize = 256;
 /// Requests that are still on a long link wait in no queue. So as long as no answer is overdue,
-/// [`MAX_SENT`] further ones may leave within each such time.
+/// [`MAX_SENT`] further ones may leave within each such time. No timer sends them: they leave
+/// with a later proposal or answer.
 const PACE: Duration = Duration::from_millis(5);
 
 /// Requests of this member without an answer.
@@ -117,8 +118,8 @@ impl Raft {
     /// | [`Event::ProposalUnanswered`] | may run or not, because the leader did not answer within an election timeout |
     ///
     /// The command runs at most once, even if the transport repeats messages. At most 256 requests
-    /// are on their way, or on a long link 256 for each 5 ms of its round trip. The others wait
-    /// here.
+    /// are on their way, and the others wait here. So a single burst leaves at 256 for each round
+    /// trip. While further proposals keep coming, a long link takes up to 256 in each 5 ms.
     ///
     /// # Errors
     ///

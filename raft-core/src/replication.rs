@@ -33,9 +33,8 @@ impl Raft {
                 }
                 continue;
             }
-            if self.config.is_window_full(in_flight)
-                || in_flight.wants_more_than(last.0 - peer.next.0 + 1)
-            {
+            let (waiting, limit) = (last.0 - peer.next.0 + 1, self.config.max_appends_in_flight);
+            if self.config.is_window_full(in_flight) || in_flight.wants_more_than(waiting, limit) {
                 continue;
             }
             // Usually the follower needs exactly the newest batch.

@@ -211,7 +211,10 @@ impl<S: Replicated> Apply<S> {
         self.state.restore(&self.folder, snapshot)?;
         self.inbox.published.note_restored(position.index);
         self.serve_waiting();
-        self.inbox.report(ApplyReport::Restored { position });
+        self.inbox.report(ApplyReport::Restored {
+            position,
+            state_bytes: self.folder.state_bytes(snapshot).unwrap_or(0),
+        });
         Ok(())
     }
 

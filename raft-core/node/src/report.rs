@@ -22,6 +22,7 @@ pub(crate) enum Report<V> {
 pub(crate) enum ApplyReport<V> {
     Restored {
         position: Position,
+        state_bytes: u64,
     },
     Saved {
         position: Position,

@@ -49,3 +49,17 @@ fn a_long_link_costs_only_its_round_trips_at_any_rate() {
         );
     }
 }
+
+#[test]
+fn only_the_last_appends_of_a_limit_wait_for_more_entries() {
+    for (limit, writes) in [(512, 512), (3_000, 2_512)] {
+        let mut cluster = Cluster::with(2, |config| config.max_appends_in_flight = limit);
+        cluster.elect(1);
+        for _ in 0..writes {
+            let now = cluster.now;
+            cluster.raft(1).propose_anywhere("a".into(), now).unwrap();
+            cluster.drain(1);
+        }
+        assert_eq!(cluster.network.len(), writes);
+    }
+}

@@ -48,6 +48,8 @@ pub(super) struct Content {
     pub(super) purged: Index,
     /// Ascending.
     pub(super) spans: VecDeque<Span>,
+    /// The sum of their `bytes`.
+    pub(super) span_bytes: u64,
 }
 
 impl Content {
@@ -74,6 +76,7 @@ impl Content {
         }
         if frame.replaces {
             self.spans.clear();
+            self.span_bytes = 0;
         }
         let ends = [frame.entries.first(), frame.entries.last()];
         let [Some(first), Some(last)] = ends.map(|end| end.map(|entry| entry.position.index))
@@ -82,7 +85,7 @@ impl Content {
         };
         let after = self.cut(first);
         if last > self.purged {
-            self.spans.push_back(Span {
+            self.push(Span {
                 first,
                 last,
                 place,
@@ -96,22 +99,27 @@ impl Content {
         // A normal write replaces all later entries. A copy only moves its own, so put the later
         // ones back.
         if frame.is_copy {
-            let after = after.into_iter().filter(|span| span.last > last);
-            self.spans.extend(after.map(|span| Span {
-                first: span.first.max(last.next()),
-                ..span
-            }));
+            for span in after.into_iter().filter(|span| span.last > last) {
+                let first = span.first.max(last.next());
+                self.push(Span { first, ..span });
+            }
         }
+    }
+
+    fn push(&mut self, span: Span) {
+        self.span_bytes += span.bytes as u64;
+        self.spans.push_back(span);
     }
 
     /// Removes and returns everything from `first` on.
     fn cut(&mut self, first: Index) -> Vec<Span> {
         let at = self.spans_before(first);
         let mut after: Vec<_> = self.spans.drain(at..).collect();
+        self.span_bytes -= after.iter().map(|span| span.bytes as u64).sum::<u64>();
         if let Some(span) = after.first_mut()
             && span.first < first
         {
-            self.spans.push_back(Span {
+            self.push(Span {
                 last: first.prev(),
                 ..*span
             });
@@ -137,11 +145,10 @@ impl Content {
 
     pub(super) fn purge(&mut self, through: Index) {
         self.purged = self.purged.max(through);
-        while self
-            .spans
-            .front()
-            .is_some_and(|span| span.last <= self.purged)
+        while let Some(span) = self.spans.front()
+            && span.last <= self.purged
         {
+            self.span_bytes -= span.bytes as u64;
             self.spans.pop_front();
         }
         // Otherwise each group would keep the memory of its busiest time.
@@ -157,8 +164,7 @@ impl Content {
 
     /// The size of the frames that are needed.
     pub(super) fn bytes(&self) -> u64 {
-        let entries = self.spans.iter().map(|span| span.bytes as u64);
-        entries.sum::<u64>() + self.snapshot_bytes as u64
+        self.span_bytes + self.snapshot_bytes as u64
     }
 
     /// The snapshot if it is in a frame up to `through`. Otherwise, the first entries in such

@@ -34,8 +34,8 @@ impl Gauge {
         }
         self.written = written;
         let sizes = front.groups.iter().map(|(group, slot)| {
-            let spans = slot.content.spans.iter();
-            (group, spans.map(|it| it.bytes as u64 + FRAME_BYTES).sum())
+            let frames = slot.content.spans.len() as u64;
+            (group, slot.content.span_bytes + frames * FRAME_BYTES)
         });
         Some(sizes.collect())
     }

@@ -182,6 +182,7 @@ impl SharedLog {
                     slot.preloaded.push(place, encoded, max_bytes, &mut room);
                 }
                 if frame.is_removed {
+                    room += slot.preloaded.bytes();
                     groups.remove(group);
                 }
                 next = place.next();

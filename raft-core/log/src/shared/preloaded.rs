@@ -42,6 +42,10 @@ impl Preloaded {
         *room -= *bytes;
     }
 
+    pub(super) fn bytes(&self) -> u64 {
+        self.0.as_ref().map_or(0, |frames| frames.bytes)
+    }
+
     pub(super) fn get(&self, place: Place) -> Option<Bytes> {
         let frames = &self.0.as_ref()?.frames;
         let at = frames.binary_search_by_key(&place, |(place, _)| *place);

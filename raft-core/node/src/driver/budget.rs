@@ -46,10 +46,14 @@ impl<S: Replicated> Driver<'_, S> {
     /// free little. The host asks again when its log has grown.
     pub(super) fn cut(&mut self) {
         let (member, raft) = (&mut *self.member, &self.raft);
+        if !member.snapshots.is_idle() {
+            return;
+        }
         let (start, last) = (raft.compacted(), raft.last().index);
         // A follower whose transfer has not begun will get the new snapshot.
         member.snapshots.followers.retain(|&follower| {
-            raft.passed_by(follower) > Some(start)
+            !raft.awaits_snapshot(follower)
+                || member.snapshots.loading_for.contains(&follower)
                 || (member.transfers.as_ref()).is_some_and(|it| it.serves(follower))
         });
         let mut through = Index(last.0 - (last.0 - start.0) / KEPT_PART).min(raft.applied());
@@ -57,10 +61,10 @@ impl<S: Replicated> Driver<'_, S> {
             through = through.min(member.apply.applied);
         }
         let is_worth = self.passed_by_followers(through).0 > start.0.midpoint(last.0);
-        let snapshots = &mut self.member.snapshots;
-        if !is_worth || !snapshots.is_idle() {
+        if !is_worth {
             return;
         }
+        let snapshots = &mut self.member.snapshots;
         snapshots.cut = through;
         if through <= snapshots.durable {
             self.compact_behind(through);

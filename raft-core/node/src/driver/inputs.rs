@@ -240,7 +240,11 @@ impl<S: Replicated> Driver<'_, S> {
 
     fn take_apply_report(&mut self, report: ApplyReport<S::View>) {
         match report {
-            ApplyReport::Restored { position } => {
+            ApplyReport::Restored {
+                position,
+                state_bytes,
+            } => {
+                self.member.snapshots.state_bytes = state_bytes;
                 self.member.apply.note_done(1, position.index);
                 self.member.stalls.apply_at = self.now;
                 // The leader's snapshot is durable and unpacked, so all older files can go.

@@ -34,7 +34,7 @@ pub(super) struct Snapshots {
     pub(super) newest: Index,
     /// The last entry in the newest durable snapshot.
     pub(super) durable: Index,
-    /// The size of the last state that this node saved, or started from.
+    /// The size of the last state that this node saved, received, or started from.
     pub(super) state_bytes: u64,
     /// Whether the newest snapshot is damaged and must be replaced.
     pub(super) is_damaged: bool,

@@ -1,6 +1,7 @@
 //! The memory and the log of all groups together.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use quorate_raft_node::{Bytes, HostOptions, Index, Node, ReadLevel, RestoreError, StateMachine};
@@ -125,4 +126,45 @@ async fn a_large_state_is_not_saved_for_a_short_log() {
         until("a snapshot", || saved() > 0).await;
         assert!(saved() <= if group < 4 { 1 } else { 20 }, "{}", saved());
     }
+}
+
+#[tokio::test]
+async fn a_follower_that_catches_up_needs_no_second_snapshot() {
+    let cluster = Cluster::with_queues(LONG_QUEUES, |options| {
+        small_budgets(options);
+        options.groups.keep_entries = 0;
+    });
+    let groups = &start(&cluster, |_| 1).await[..1];
+    let restored = || groups[0][2].status().counters.snapshots_restored;
+    let loses_entries = &cluster.wires[&FOUNDERS[0]].loses_entries;
+    let command = Arc::from(vec![0; LOG_BYTES as usize / 32]);
+    loses_entries.store(true, Relaxed);
+    write(groups, &command).await;
+    until("a snapshot at the follower", || {
+        groups[0][0].request_snapshot();
+        restored() == 1
+    })
+    .await;
+    for _ in 1..40 {
+        write(groups, &command).await;
+    }
+    loses_entries.store(false, Relaxed);
+    await_count(groups, 40).await;
+    assert_eq!(restored(), 1);
+}
+
+#[tokio::test]
+async fn a_raised_window_keeps_applied_entries() {
+    let cluster = Cluster::with_queues(LONG_QUEUES, |options| {
+        small_budgets(options);
+        options.groups.host_memory_bytes = None;
+        options.groups.raft.window_bytes = 2 << 20;
+    });
+    let groups = &start(&cluster, |_| 1).await[..1];
+    let command = Arc::from([0; COMMAND_BYTES]);
+    for count in 1..=10 {
+        write(groups, &command).await;
+        await_count(groups, count).await;
+    }
+    assert_eq!(Arc::strong_count(&command) - 1, 10);
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
@@ -31,6 +31,8 @@ const HEARTBEATS: usize = 12;
 #[derive(Default)]
 pub(crate) struct Wire {
     switch: Switch,
+    /// Whether the appends with entries that the host sends to the last founder are lost.
+    pub(crate) loses_entries: AtomicBool,
     /// Sent messages of single groups, and heartbeats of single groups in shared messages.
     sent_for_groups: AtomicU64,
     /// Received messages with shared heartbeats.
@@ -56,6 +58,12 @@ impl Transport for Tapped {
     fn send(&mut self, transmit: Transmit<Parcel>) -> Result<(), Refused<Parcel>> {
         if !self.known.contains(&transmit.to) {
             return Err(Refused::UnknownPeer(transmit));
+        }
+        if self.wire.loses_entries.load(Ordering::Relaxed)
+            && transmit.to == FOUNDERS[2]
+            && matches!(&transmit.message, Parcel::Group { message, .. } if message.has_entries())
+        {
+            return Ok(());
         }
         let for_groups = match &transmit.message {
             // The shared heartbeat and its answer count as one each.
