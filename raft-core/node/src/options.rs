@@ -20,10 +20,9 @@ const RECORD_OVERHEAD: usize = 4 << 10;
 ///
 /// # The length of the log
 ///
-/// By default, the log grows with the state, up to a state of 1 GiB. A state in memory is saved
-/// only when the log has grown by about its size. As many bytes of older entries stay, so a member
-/// that has missed less than the state's size receives entries. The log then needs twice the
-/// state's size on the disk, and a start replays at most half of it.
+/// By default, the log grows with the state. A state in memory is saved only when the log has grown
+/// by about twice its size, and a start replays that much. Older entries of the state's size stay,
+/// so a member that has missed less receives entries. Each of the two parts has at most 1 GiB.
 ///
 /// This overrides the defaults of `snapshot_every`, `snapshot_every_bytes`, `keep_entries` and
 /// `keep_bytes`. **Any other value holds as it is.** The defaults are not round, so that they
@@ -115,7 +114,7 @@ pub(crate) struct Growth {
     pub(crate) snapshot_every_bytes: u64,
     pub(crate) keep_entries: u64,
     pub(crate) keep_bytes: u64,
-    /// A larger state counts as this size.
+    /// No limit grows beyond this size.
     pub(crate) max_bytes: u64,
 }
 
@@ -150,7 +149,7 @@ impl NodeOptions {
         options
     }
 
-    /// Treats the current limits of the log as defaults, which grow with a state of up to
+    /// Treats the current limits of the log as defaults, which grow with the state up to
     /// `max_bytes`, and up to 1 GiB.
     #[doc(hidden)]
     pub fn grow_with_state(&mut self, max_bytes: u64) {

@@ -138,7 +138,8 @@ impl<S: Replicated> Driver<'_, S> {
         // A state on disk is only synced.
         let is_written = !S::Running::IS_DURABLE;
         let cost = if is_written { snapshots.state_bytes } else { 0 };
-        let is_worth = bytes >= snapshots.due.after(cost.min(options.growth.max_bytes));
+        let worth_bytes = cost.saturating_mul(2).min(options.growth.max_bytes);
+        let is_worth = bytes >= snapshots.due.after(worth_bytes);
         let by_entries = (1..=since).contains(&every)
             && (cost <= LARGE_STATE_BYTES || bytes >= cost / 4)
             && (is_worth || options.snapshot_every != options.growth.snapshot_every);

@@ -57,7 +57,7 @@ pub struct ServeArgs {
     #[arg(long, value_name = "MS", default_value_t = 500, value_parser = clap::value_parser!(u64).range(20..=60_000))]
     pub election_timeout_ms: u64,
     /// The number of log entries between two snapshots. With the default, a snapshot also waits
-    /// until the log is about as large as the data.
+    /// until the log has about twice the size of the data.
     #[arg(long, value_name = "N", default_value_t = SNAPSHOT_EVERY, value_parser = clap::value_parser!(u64).range(1..))]
     pub snapshot_every: u64,
     /// Keep the last calls of the Raft machine in this many MiB of memory. If the node fails, it

@@ -58,7 +58,7 @@ pub struct ServeOptions {
     /// election. Must be equal on all nodes. Default: 500 ms.
     pub election_timeout: Duration,
     /// The number of log entries between two snapshots. Default: 19,997. With that value, a
-    /// snapshot also waits until the log is about as large as the data.
+    /// snapshot also waits until the log has about twice the size of the data.
     pub snapshot_every: u64,
     /// How many bytes of the last calls to the Raft core are kept. If the node fails, they are
     /// written to `raft.flight` in the data directory. Default: 0, which disables the recorder.
