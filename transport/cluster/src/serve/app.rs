@@ -70,6 +70,9 @@ pub(super) struct App {
     /// Limits the bytes of lists that clients have not accepted yet.
     pub(super) sent: Arc<Semaphore>,
     pub(super) changes: Archive,
+    /// The revision that this node had applied at the last check for watchers. It can be beyond the
+    /// last change of a key. Watchers are notified only if the state is too old.
+    pub(super) checked: watch::Sender<u64>,
     pub(super) watchers: Arc<Semaphore>,
     pub(super) max_watchers: usize,
     /// Limits the connections of clients.

@@ -1,19 +1,22 @@
 //! The newest changes of keys, which watchers have yet to see.
 //!
-//! A change begins in memory. Soon after, the [`Archive`] moves its value to the file of a
-//! [`Block`].
+//! A change begins in memory. Soon after, the [`Archive`] moves it to a [`Block`], which has its
+//! values in a file unless they are small.
 
 mod archive;
 mod block;
+mod quiet;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use tokio::sync::watch;
+use tokio::sync::Notify;
 
 use crate::api::KeyChange;
 pub(super) use archive::{Archive, NoPiece, remove_history};
 use block::Block;
+pub(super) use quiet::Quiet;
+use quiet::QuietPrefixes;
 
 /// How many changes a node keeps, and how many a watcher takes at a time.
 #[derive(Clone, Copy, Debug)]
@@ -26,6 +29,8 @@ pub(crate) struct ChangeLimits {
     pub(crate) piece: usize,
     /// How many bytes of names and values a watcher takes at a time. One change may be larger.
     pub(crate) piece_bytes: usize,
+    /// A block needs no file if its values have fewer bytes than this on average.
+    pub(crate) small_bytes: usize,
 }
 
 impl Default for ChangeLimits {
@@ -35,6 +40,7 @@ impl Default for ChangeLimits {
             kept_bytes: 64 << 20,
             piece: 1_024,
             piece_bytes: 256 << 10,
+            small_bytes: 64,
         }
     }
 }
@@ -60,8 +66,11 @@ pub(super) struct Changes {
     /// Every change is known after this revision. `None` if a snapshot was restored, and nothing is
     /// known since.
     forgotten: Option<u64>,
-    /// Is sent the revision of each change.
-    news: watch::Sender<u64>,
+    /// The revision of the newest change.
+    last: u64,
+    /// Wakes the [`Archive`].
+    news: Arc<Notify>,
+    quiet: QuietPrefixes,
 }
 
 /// What a watcher gets from [`Archive::after`].
@@ -93,6 +102,8 @@ impl Changes {
     pub(super) fn push(&mut self, change: KeyChange) {
         let revision = change.revision;
         self.forgotten.get_or_insert(revision - 1);
+        self.quiet.end(&change.key, revision - 1);
+        self.last = revision;
         self.count += 1;
         self.bytes += size(&change);
         self.total_bytes += size(&change) as u64;
@@ -100,7 +111,7 @@ impl Changes {
         while self.count > self.limits.kept || self.bytes > self.limits.kept_bytes {
             self.forget_oldest();
         }
-        self.news.send_replace(revision);
+        self.news.notify_one();
     }
 
     fn forget_oldest(&mut self) {
@@ -134,7 +145,8 @@ impl Changes {
         self.count = 0;
         self.bytes = 0;
         self.forgotten = None;
-        self.news.send_modify(|_| {});
+        self.quiet.end_all(self.last);
+        self.news.notify_one();
     }
 
     /// Says that this node has applied the log up to `applied`, and returns the revision up to
@@ -225,6 +237,8 @@ fn size(change: &KeyChange) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt;
+
     use super::*;
 
     pub(super) const SMALL: ChangeLimits = ChangeLimits {
@@ -232,6 +246,7 @@ mod tests {
         kept_bytes: 100,
         piece: 3,
         piece_bytes: 50,
+        small_bytes: 2,
     };
 
     pub(super) fn change(revision: u64, key: &str, bytes: usize) -> KeyChange {
@@ -293,10 +308,9 @@ mod tests {
     fn a_snapshot_hides_what_was_before() {
         let mut changes = Changes::new(SMALL);
         changes.push(change(5, "a", 1));
-        let mut news = changes.news.subscribe();
+        assert!(changes.news.notified().now_or_never().is_some());
         changes.clear();
-        assert!(news.has_changed().unwrap());
-        news.mark_unchanged();
+        assert!(changes.news.notified().now_or_never().is_some());
         assert_eq!(watch(&changes, 5, ""), None);
         assert_eq!(changes.begin(9), 9);
         assert_eq!(watch(&changes, 8, ""), None);

@@ -23,6 +23,7 @@ use super::list::MAX_SENT_BYTES;
 use super::permits::Permits;
 use super::router::router;
 use super::start::Prepared;
+use super::watch::check_age;
 use super::write::tick;
 use super::{FaultSwitch, Replica, ServeError};
 use crate::api::MAX_VALUE_BYTES;
@@ -115,6 +116,7 @@ impl Member {
             bodies: Permits::new(options.max_bodies.saturating_mul(MAX_VALUE_BYTES)),
             sent: Arc::new(Semaphore::new(MAX_SENT_BYTES)),
             changes,
+            checked: Default::default(),
             wanted_limits: settings.wanted_limits,
             limits_wait: Once::new(),
             backup: Arc::new(Semaphore::new(1)),
@@ -202,6 +204,7 @@ async fn work_until_stop(app: Arc<App>) {
         // It fails if the member was dropped, which is a stop, too.
         _ = stopping.wait_for(|stop| *stop) => {}
         () = tick(&app) => {}
+        () = check_age(&app) => {}
         () = app.changes.maintain() => {}
         () = promote_learners(&app.node) => {}
     }

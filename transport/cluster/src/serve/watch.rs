@@ -1,9 +1,7 @@
 //! `GET /v1/watch/kv`: the changes of keys as server-sent events.
 
 use std::convert::Infallible;
-use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -13,14 +11,13 @@ use axum::response::IntoResponse;
 use bytes::Bytes;
 use futures_util::stream;
 use quorate_clocks::Instant;
-use quorate_raft_node::env::Timer;
 use quorate_raft_node::{ReadFailed, ReadLevel};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use super::Failure;
 use super::answer::{Answered, typed};
 use super::app::App;
-use super::changes::NoPiece;
+use super::changes::{NoPiece, Quiet};
 use super::connections::EVENTS;
 use super::request::Head;
 use crate::api::{KeyChange, ProblemKind};
@@ -28,8 +25,7 @@ use crate::api::{KeyChange, ProblemKind};
 /// How often a watcher is sent its position. This also keeps the connection open, as many proxies
 /// close idle ones after a minute.
 const HEARTBEAT: Duration = Duration::from_secs(15);
-/// How long a watcher looks at no more changes when the last ones were of other keys. Otherwise,
-/// many watchers would slow down every write.
+/// The least time between two checks of the age of the state.
 const PAUSE: Duration = Duration::from_millis(50);
 /// A node ends its streams if its state may be older than this many election timeouts. An election
 /// takes less.
@@ -67,20 +63,17 @@ async fn open(app: Arc<App>, head: &Head) -> Answered {
             "this node has as many watchers as it may have, a quarter of its connections. Use another node",
         )
     })?;
-    let news = app.changes.subscribe();
     let position = begin(&app, since).await?;
     let now = app.env.now();
-    let mut check = app.env.timer();
-    check.set(Some(now + MIN_MAX_AGE));
     let watcher = Watcher {
         stopping: app.stopping.clone(),
+        checked: app.checked.subscribe(),
         app,
-        prefix,
+        prefix: prefix.into(),
         position,
         told: None,
-        applied: 0,
-        news,
-        check,
+        quiet: None,
+        opened: now,
         heartbeat: now,
         phase: Phase::Running,
         _place: place,
@@ -173,6 +166,37 @@ async fn current_position(app: &App) -> Result<Position, ReadFailed> {
     }
 }
 
+/// Reads how far this node is, once for all watchers. Ends their streams if the node may lack
+/// changes for too long. Runs forever.
+pub(super) async fn check_age(app: &App) {
+    loop {
+        let mut left = max_age(app);
+        if !app.checked.is_closed() {
+            left = left.saturating_sub(check(app).await);
+        }
+        if left.is_zero() {
+            app.checked.send_modify(|_| {});
+        }
+        app.env.sleep(left.clamp(PAUSE, MIN_MAX_AGE)).await;
+    }
+}
+
+/// Updates [`App::checked`] without waking a watcher, and returns how old the state may be.
+async fn check(app: &App) -> Duration {
+    let read = position(app, ReadLevel::Local);
+    match app.env.timeout(max_age(app), read).await {
+        Ok(Ok(position)) => {
+            app.checked.send_if_modified(|applied| {
+                *applied = position.applied.max(*applied);
+                false
+            });
+            position.age
+        }
+        Ok(Err(ReadFailed::Overloaded)) => Duration::ZERO,
+        _ => Duration::MAX,
+    }
+}
+
 fn behind(app: &App, since: Option<u64>, applied: u64) -> Failure {
     let wait = app.session_wait.as_millis();
     let lacks = match since {
@@ -209,19 +233,17 @@ enum Phase {
 
 struct Watcher {
     app: Arc<App>,
-    prefix: String,
+    prefix: Arc<str>,
     /// The client has got all changes up to this revision.
     position: u64,
     /// The last id that the client has got.
     told: Option<u64>,
-    /// The node had applied this revision at the last check. It can be beyond the last change of a
-    /// key.
-    applied: u64,
-    news: watch::Receiver<u64>,
+    /// Begins at or before `position`.
+    quiet: Option<Quiet>,
+    checked: watch::Receiver<u64>,
     stopping: watch::Receiver<bool>,
-    /// When the age of the state is checked next.
-    check: Box<dyn Timer>,
-    /// The first check after this time sends the position.
+    opened: Instant,
+    /// When the position is sent next.
     heartbeat: Instant,
     phase: Phase,
     _place: OwnedSemaphorePermit,
@@ -236,10 +258,13 @@ impl Watcher {
     async fn next(&mut self) -> Result<Option<Bytes>, Failure> {
         while self.phase != Phase::Ended {
             if self.phase == Phase::Running && *self.stopping.borrow() {
-                self.check().await;
+                check(&self.app).await;
                 self.phase = Phase::Ending;
             }
-            self.news.mark_unchanged();
+            let applied = *self.checked.borrow();
+            if let Some(quiet) = &self.quiet {
+                self.position = self.position.max(quiet.until());
+            }
             let (changes, max_wait) = (&self.app.changes, max_age(&self.app));
             let piece = match changes.after(self.position, &self.prefix, max_wait).await {
                 Ok(piece) => piece,
@@ -247,11 +272,11 @@ impl Watcher {
                 // The client has missed nothing, and can go on at another node.
                 Err(NoPiece::Late) => break,
             };
-            let has_moved = piece.position != self.position;
             self.position = piece.position;
             if piece.is_last {
                 // `applied` was read before the piece, so all changes up to it were looked at.
-                self.position = self.position.max(self.applied);
+                self.position = self.position.max(applied);
+                self.quiet = changes.quiet(self.position, &self.prefix);
             }
             if let (Some(first), Some(last)) = (piece.changes.first(), piece.changes.last()) {
                 let Ok(events) = self.app.sent(events(&piece.changes)) else {
@@ -275,53 +300,28 @@ impl Watcher {
                 self.heartbeat = now + HEARTBEAT;
                 return Ok(Some(self.tell_position()));
             }
-            if has_moved {
-                self.app.env.sleep(PAUSE).await;
-            }
             self.wait().await;
         }
         self.phase = Phase::Ended;
         Ok((self.told != Some(self.position)).then(|| self.tell_position()))
     }
 
-    /// Waits for changes, for the next check, or for the end of the node.
+    /// Waits for a change of its keys, for the next heartbeat, or for the end of the stream.
     async fn wait(&mut self) {
-        let check = poll_fn(|cx| {
-            if self.check.is_due(cx) {
-                Poll::Ready(())
-            } else {
-                Poll::Pending
-            }
-        });
+        let Some(quiet) = &mut self.quiet else {
+            return;
+        };
         let has_ended = tokio::select! {
             biased;
             stopping = self.stopping.changed() => stopping.is_err(),
-            () = check => return self.check().await,
-            news = self.news.changed() => news.is_err(),
+            // The state was current when the stream began, which may be after this check.
+            _ = self.checked.changed() => self.app.env.now() >= self.opened + MIN_MAX_AGE,
+            () = quiet.ended() => false,
+            () = self.app.env.sleep_until(self.heartbeat) => false,
         };
         if has_ended {
             self.phase = Phase::Ending;
         }
-    }
-
-    /// Reads how far the node is, and ends the stream if the node may lack changes for too long.
-    async fn check(&mut self) {
-        let (app, max_age) = (&self.app, max_age(&self.app));
-        let read = app.env.timeout(max_age, position(app, ReadLevel::Local));
-        let age = match read.await {
-            Ok(Ok(position)) => {
-                self.applied = position.applied;
-                position.age
-            }
-            Ok(Err(ReadFailed::Overloaded)) => Duration::ZERO,
-            _ => Duration::MAX,
-        };
-        if age >= max_age {
-            self.phase = Phase::Ending;
-            return;
-        }
-        let wait = (max_age - age).clamp(PAUSE, MIN_MAX_AGE);
-        self.check.set(Some(app.env.now() + wait));
     }
 
     /// Without data, it is no event for the client, but a browser remembers the id.

@@ -206,6 +206,7 @@ async fn a_slow_watcher_is_told_that_it_has_missed_changes() {
     let dir = directory();
     let node = single(dir.path()).await;
     let mut events = node.http.watch("/v1/watch/kv", &[]).await;
+    let mut of_other_keys = node.http.watch("/v1/watch/kv?prefix=b", &[]).await;
     let mut seen = 0;
     // Much more than the node remembers. The client reads a little, so that its connection is not
     // closed.
@@ -231,6 +232,9 @@ async fn a_slow_watcher_is_told_that_it_has_missed_changes() {
         ("problem", Some(ProblemKind::RevisionGone))
     );
     assert!(events.next().await.is_none());
+
+    let revision = node.http.put("/v1/kv/b", "1").await.ok().revision();
+    assert_eq!(next_change(&mut of_other_keys).await.revision, revision);
 }
 
 #[tokio::test]

@@ -5,7 +5,6 @@
 //! values stay in memory. When the log needs their room, their changes are forgotten.
 
 use std::collections::VecDeque;
-use std::future::pending;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,9 +12,9 @@ use std::time::Duration;
 
 use quorate_raft_log::files::{FileSystem, Mode};
 use quorate_raft_node::env::{Env, Run, Schedule};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 
-use super::{Block, Changes, Next, Piece, size};
+use super::{Block, Changes, Next, Piece, Quiet, size};
 use crate::serve::LOG_DIRECTORY;
 use crate::sync::{Lock, lock};
 
@@ -27,6 +26,9 @@ const ROUND: Duration = Duration::from_millis(100);
 /// Nothing is written while new changes would replace all others within this many rounds. The files
 /// would only slow down the node.
 const BURST_ROUNDS: usize = 32;
+/// A burst has ended after this time. A short pause of the writes would otherwise move all changes
+/// to files, just before they are forgotten.
+const BURST_PAUSE: Duration = Duration::from_secs(2);
 /// The time until the next attempt after a failed write.
 const RETRY: Duration = Duration::from_secs(10);
 
@@ -65,9 +67,9 @@ impl Archive {
         }
     }
 
-    /// Tells of new changes, also if they were restored from a snapshot.
-    pub(in crate::serve) fn subscribe(&self) -> watch::Receiver<u64> {
-        lock(&self.changes).news.subscribe()
+    /// See [`Quiet::begin`].
+    pub(in crate::serve) fn quiet(&self, position: u64, prefix: &Arc<str>) -> Option<Quiet> {
+        Quiet::begin(&self.changes, position, prefix)
     }
 
     /// The next changes after `position`, of keys that start with `prefix`. Waits at most
@@ -95,6 +97,9 @@ impl Archive {
         if places.is_empty() {
             return Ok(piece);
         }
+        if let Some(changes) = block.in_memory(&places) {
+            return Ok(Piece { changes, ..piece });
+        }
         let path = self.path(block.last());
         let read = self.run(move |files| block.read(&places, &*files.open(&path, Mode::Read)?));
         let read = self.env.timeout(max_wait, read).await;
@@ -119,26 +124,29 @@ impl Archive {
 
     /// Writes and removes files. Runs forever.
     pub(in crate::serve) async fn maintain(&self) {
-        let mut news = self.subscribe();
+        let news = lock(&self.changes).news.clone();
         let mut written = VecDeque::new();
-        let mut retry_at = self.env.now();
+        let mut write_at = self.env.now();
         loop {
-            let revision = *news.borrow_and_update();
+            let revision = lock(&self.changes).last;
             let before = lock(&self.changes).total_bytes;
             self.env.sleep(ROUND).await;
             if !written.is_empty() {
                 self.make_room().await;
             }
             self.remove_forgotten(&mut written).await;
-            if self.env.now() >= retry_at
-                && !self.is_burst(before)
-                && let Err(error) = self.write_up_to(revision, &mut written).await
-            {
+            if self.is_burst(before) {
+                write_at = write_at.max(self.env.now() + BURST_PAUSE);
+            }
+            if self.env.now() < write_at {
+                continue;
+            }
+            if let Err(error) = self.write_up_to(revision, &mut written).await {
                 let directory = self.directory.display();
                 tracing::warn!(%error, %directory, "cannot write older changes for watchers, so they stay in memory. Check the disk");
-                retry_at = self.env.now() + RETRY;
-            } else if news.changed().await.is_err() {
-                return pending().await;
+                write_at = self.env.now() + RETRY;
+            } else {
+                news.notified().await;
             }
         }
     }
@@ -171,6 +179,13 @@ impl Archive {
             let Some(changes) = lock(&self.changes).full_block(revision) else {
                 return Ok(());
             };
+            let values = changes.iter().filter_map(|change| change.value.as_ref());
+            let bytes: usize = values.map(|value| value.len()).sum();
+            if bytes < changes.len() * lock(&self.changes).limits.small_bytes {
+                let block = Block::new(&changes);
+                lock(&self.changes).replace(block);
+                continue;
+            }
             let last = changes[changes.len() - 1].revision;
             let (directory, path) = (self.directory.clone(), self.path(last));
             let reserved = self.reserved_bytes;
@@ -270,6 +285,7 @@ mod tests {
     use futures_util::FutureExt;
     use quorate_clocks::SplitMix64;
     use quorate_raft_node::env::System;
+    use quorate_test_kit::eventually;
     use tempfile::{TempDir, tempdir};
 
     use super::super::tests::{SMALL, change};
@@ -329,7 +345,9 @@ mod tests {
                 assert!(lock(&filed.changes).newest.len() < SMALL.piece);
                 filed.remove_forgotten(&mut written).await;
                 let files = fs::read_dir(&filed.directory).map_or(0, Iterator::count);
-                assert_eq!(files, lock(&filed.changes).blocks.len());
+                let blocks = &lock(&filed.changes).blocks;
+                let in_files = blocks.iter().filter(|block| block.in_memory(&[]).is_none());
+                assert_eq!(files, in_files.count());
             }
             let position = revision.saturating_sub(random.below(20));
             for prefix in ["", "a"] {
@@ -389,6 +407,34 @@ mod tests {
         assert!(archive.wait_for_files().now_or_never().is_none());
         drop(resume);
         assert_eq!(watch(&archive, 0, "").await.unwrap().len(), 4);
+    }
+
+    #[tokio::test]
+    async fn small_values_need_no_file() {
+        let (archive, _data) = archive();
+        let changes = [1, 2, 3].map(|revision| change(revision, "a", 1));
+        for change in &changes {
+            lock(&archive.changes).push(change.clone());
+        }
+        archive.write_up_to(3, &mut VecDeque::new()).await.unwrap();
+        assert!(lock(&archive.changes).newest.is_empty() && !archive.directory.exists());
+        assert_eq!(watch(&archive, 0, "").await.unwrap(), changes);
+    }
+
+    #[tokio::test]
+    async fn a_burst_moves_to_files_only_after_its_end() {
+        let (archive, _data) = archive();
+        let burst = async {
+            let begin = archive.env.now();
+            push(&archive, 1..=4);
+            eventually("a file", async || archive.path(3).exists().then_some(())).await;
+            assert!(archive.env.now() >= begin + BURST_PAUSE);
+        };
+        tokio::select! {
+            biased;
+            () = archive.maintain() => unreachable!(),
+            () = burst => {}
+        }
     }
 
     #[tokio::test]

@@ -1,4 +1,4 @@
-//! Consecutive changes whose values are in a file.
+//! Consecutive changes whose values are in a file, or packed in memory.
 //!
 //! The names stay in memory, so a watcher of other keys reads no file. The file has each value,
 //! followed by one byte. That byte tells an empty value from a deletion, which takes no bytes.
@@ -19,6 +19,8 @@ pub(super) struct Block {
     names: String,
     /// The CRC-32 of the file.
     checksum: u32,
+    /// The content of the file, until it is written.
+    values: Option<Bytes>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,7 +33,7 @@ struct Entry {
 }
 
 impl Block {
-    pub(super) fn write(changes: &[KeyChange], file: &dyn OpenFile) -> io::Result<Self> {
+    pub(super) fn new(changes: &[KeyChange]) -> Self {
         let name_bytes = changes.iter().map(|change| change.key.len()).sum();
         let all_bytes: usize = changes.iter().map(super::size).sum();
         let mut names = String::with_capacity(name_bytes);
@@ -50,12 +52,18 @@ impl Block {
                 value_end: values.len() as u32,
             });
         }
-        file.write_all_at(&values, 0)?;
-        Ok(Self {
+        Self {
             entries,
             names,
             checksum: crc32fast::hash(&values),
-        })
+            values: Some(values.into()),
+        }
+    }
+
+    pub(super) fn write(changes: &[KeyChange], file: &dyn OpenFile) -> io::Result<Self> {
+        let mut block = Self::new(changes);
+        file.write_all_at(&block.values.take().unwrap_or_default(), 0)?;
+        Ok(block)
     }
 
     pub(super) fn len(&self) -> usize {
@@ -90,7 +98,15 @@ impl Block {
             let why = "the file does not match its checksum";
             return Err(io::Error::new(ErrorKind::InvalidData, why));
         }
-        let values = Bytes::from(values);
+        Ok(self.changes(places, &values.into()))
+    }
+
+    /// Like [`read`](Self::read). Returns `None` if the values are in a file.
+    pub(super) fn in_memory(&self, places: &[usize]) -> Option<Vec<KeyChange>> {
+        Some(self.changes(places, self.values.as_ref()?))
+    }
+
+    fn changes(&self, places: &[usize], values: &Bytes) -> Vec<KeyChange> {
         let change = |&at: &usize| {
             let (name, value) = self.name_and_value(at);
             KeyChange {
@@ -99,7 +115,7 @@ impl Block {
                 value: value.map(|value| values.slice(value)),
             }
         };
-        Ok(places.iter().map(change).collect())
+        places.iter().map(change).collect()
     }
 
     /// The value is a range of the file, or `None` for a deletion.

@@ -135,6 +135,7 @@ impl Cluster {
         settings.changes.kept_bytes = pick(random, &[40, 10_000]);
         settings.changes.piece = pick(random, &[1, 3, 100]);
         settings.changes.piece_bytes = pick(random, &[1, 15, 10_000]);
+        settings.changes.small_bytes = pick(random, &[0, 0, 2, 64]);
         Ok(settings)
     }
 
