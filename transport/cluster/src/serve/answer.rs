@@ -41,7 +41,7 @@ pub(super) fn at_revision(revision: u64, mut response: Response) -> Response {
 
 pub(super) fn set_revision(headers: &mut HeaderMap, revision: u64) {
     headers.insert(
-        HeaderName::from_static(names::REVISION),
+        const { HeaderName::from_static(names::REVISION) },
         HeaderValue::from(revision),
     );
 }

@@ -8,6 +8,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
 use bytes::Bytes;
 use quorate_clocks::{Incarnation, NodeId};
 use quorate_consistency::session::Session;
+use quorate_raft_core::ClusterId;
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{Applied, Index, Node, NodeStatus, ProposeFailed, ReadAt, ReadLevel, Term};
 use quorate_tcp::TcpStats;
@@ -37,6 +38,9 @@ const STALLED_WAIT: Duration = Duration::from_millis(250);
 
 pub(super) struct App {
     pub(super) id: NodeId,
+    pub(super) id_header: HeaderValue,
+    /// The last id of the cluster, with its text.
+    pub(super) cluster_header: Lock<Option<(ClusterId, HeaderValue)>>,
     pub(super) incarnation: Incarnation,
     pub(super) cluster: String,
     pub(super) node: Node<Replica>,
@@ -217,11 +221,18 @@ impl App {
 /// Tells the client what its session has seen.
 pub(super) fn set_session(headers: &mut HeaderMap, session: Session) {
     let mut token = session.into_token();
+    let mut text = token.to_string();
     // This cluster needs a few bytes of the token. The rest is what the client has seen of other
     // services.
-    let _ = token.fit_text(MAX_TOKEN_BYTES);
+    if text.len() > MAX_TOKEN_BYTES {
+        let _ = token.fit_text(MAX_TOKEN_BYTES);
+        text = token.to_string();
+    }
     // A token is always visible ASCII.
-    if let Ok(token) = HeaderValue::try_from(token.to_string()) {
-        headers.insert(HeaderName::from_static(names::SESSION_TOKEN), token);
+    if let Ok(token) = HeaderValue::try_from(text) {
+        headers.insert(
+            const { HeaderName::from_static(names::SESSION_TOKEN) },
+            token,
+        );
     }
 }

@@ -11,20 +11,19 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use axum::Router;
 use axum::http::header::CONTENT_TYPE;
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use hyper::server::conn::http1;
-use hyper::service::{Service as _, service_fn};
+use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::service::TowerToHyperService;
 use rustix::process::{Resource, getrlimit};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 
+use super::Routes;
 use super::socket::{self, Stream};
 use crate::sync::{Lock, lock};
 
@@ -60,13 +59,12 @@ pub(super) fn max_connections() -> usize {
 pub(super) async fn serve(
     listener: TcpListener,
     tls: impl Fn() -> Option<TlsAcceptor>,
-    router: Router,
+    router: Routes,
     free: Arc<Semaphore>,
     stopping: watch::Receiver<bool>,
 ) {
     let max = free.available_permits();
     let waiting = Arc::new(Lock::new(Waiting::default()));
-    let router = TowerToHyperService::new(router);
     let mut stop = stopping.clone();
     let mut stop = pin!(stop.wait_for(|stop| *stop));
     loop {
@@ -125,7 +123,7 @@ async fn make_room(free: &Arc<Semaphore>, waiting: &Lock<Waiting>) -> Option<Own
 async fn attend(
     mut socket: TcpStream,
     tls: Option<TlsAcceptor>,
-    router: TowerToHyperService<Router>,
+    router: Routes,
     client: Arc<Client>,
     mut stopping: watch::Receiver<bool>,
 ) {
@@ -157,18 +155,18 @@ enum Dismissal {
 /// Answers the requests of one client, until the connection ends or the client has to leave.
 async fn answer(
     stream: Box<dyn Stream + '_>,
-    router: TowerToHyperService<Router>,
+    router: Routes,
     client: &Arc<Client>,
     stopping: &mut watch::Receiver<bool>,
 ) -> Result<(), Dismissal> {
     let service = service_fn(|request| {
         client.work();
-        let response = router.call(request.map(|body| Upload {
-            body,
-            client: client.clone(),
+        let response = router(request.map(|body| {
+            let client = client.clone();
+            axum::body::Body::new(Upload { body, client })
         }));
         async {
-            let Ok(answer) = response.await;
+            let answer = response.await;
             // A watcher waits for events, so it would not leave.
             if answer
                 .headers()
@@ -334,12 +332,14 @@ impl Body for Upload {
 mod tests {
     use std::net::SocketAddr;
 
+    use axum::Router;
     use axum::routing::{get, put};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::task::JoinHandle;
 
     use super::socket::MAX_STALL;
     use super::*;
+    use crate::serve::router::routes_of;
 
     const LARGE: usize = 64 << 20;
 
@@ -352,7 +352,7 @@ mod tests {
             .route("/large", get(|| async { vec![0; LARGE] }));
         let (stop, stopping) = watch::channel(false);
         let free = Arc::new(Semaphore::new(max));
-        let served = tokio::spawn(serve(listener, || None, router, free, stopping));
+        let served = tokio::spawn(serve(listener, || None, routes_of(router), free, stopping));
         (address, stop, served)
     }
 

@@ -11,8 +11,6 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header;
-use axum::middleware::Next;
-use axum::response::Response;
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
@@ -25,28 +23,34 @@ const MAX_BYTES: usize = 8 << 20;
 /// How long the answer may wait for the rest of the body.
 const MAX_WAIT: Duration = Duration::from_secs(5);
 
-/// Delays an answer until the client has sent its whole body.
-pub(super) async fn receive(app: &App, request: Request, next: Next) -> Response {
-    if request.body().is_end_stream() {
-        return next.run(request).await;
-    }
-    // Such a client sends its body only after it is told to continue, which happens when the body
-    // is read.
-    let asks_first = request.headers().contains_key(header::EXPECT);
-    let rest = Arc::default();
-    let request = request.map(|body| {
-        Body::new(Lent {
-            body,
+/// Gets the body of a request when its handler drops it before its end.
+pub(super) struct Leftover(Arc<Lock<Option<Body>>>);
+
+impl Leftover {
+    /// Returns `None` if the request has no body.
+    pub(super) fn of(request: &mut Request) -> Option<Self> {
+        if request.body().is_end_stream() {
+            return None;
+        }
+        // Such a client sends its body only after it is told to continue, which happens when the
+        // body is read.
+        let asks_first = request.headers().contains_key(header::EXPECT);
+        let rest = Arc::default();
+        *request.body_mut() = Body::new(Lent {
+            body: std::mem::take(request.body_mut()),
             was_read: !asks_first,
             rest: Arc::clone(&rest),
-        })
-    });
-    let response = next.run(request).await;
-    let rest = lock(&rest).take();
-    if let Some(rest) = rest {
-        let _ = app.env.timeout(MAX_WAIT, discard(rest)).await;
+        });
+        Some(Self(rest))
     }
-    response
+
+    /// Delays an answer until the client has sent its whole body.
+    pub(super) async fn receive(self, app: &App) {
+        let rest = lock(&self.0).take();
+        if let Some(rest) = rest {
+            let _ = app.env.timeout(MAX_WAIT, discard(rest)).await;
+        }
+    }
 }
 
 async fn discard(mut body: Body) {

@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use axum::Router;
 use quorate_raft::seam::handle::{hand_over, removed};
 use quorate_raft::seam::steps::promote_learners;
 use quorate_raft_core::Rejection;
@@ -21,7 +20,7 @@ use super::app::App;
 use super::changes::Archive;
 use super::list::MAX_SENT_BYTES;
 use super::permits::Permits;
-use super::router::router;
+use super::router::{Routes, router};
 use super::start::Prepared;
 use super::watch::check_age;
 use super::write::tick;
@@ -89,6 +88,8 @@ impl Member {
         let max_watchers = links.max_connections / 4;
         let app = Arc::new(App {
             id: options.id,
+            id_header: options.id.0.into(),
+            cluster_header: Default::default(),
             incarnation: identity.incarnation,
             cluster: options.cluster,
             statuses: node.subscribe(),
@@ -137,7 +138,7 @@ impl Member {
     }
 
     /// Answers the requests of clients.
-    pub(crate) fn router(&self) -> Router {
+    pub(crate) fn router(&self) -> Routes {
         router(self.app.clone())
     }
 

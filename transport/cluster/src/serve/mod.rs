@@ -92,4 +92,5 @@ use failure::Failure;
 pub(crate) use founder::Founder;
 pub(crate) use member::{Links, Member};
 pub(crate) use options::MAX_CLUSTER_BYTES;
+pub(crate) use router::Routes;
 pub(crate) use start::Settings;

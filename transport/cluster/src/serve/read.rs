@@ -251,7 +251,7 @@ async fn catch_up(app: &App, head: &Head) -> Result<bool, Failure> {
 }
 
 fn leader(app: &App) -> Option<NodeId> {
-    app.node.status().raft.leader
+    app.statuses.borrow().raft.leader
 }
 
 fn too_stale(bound: Duration, staleness: Option<Duration>) -> Failure {

@@ -3,7 +3,7 @@
 use std::mem::take;
 use std::time::Duration;
 
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRequestParts, Path, Query};
 use axum::http::request::Parts;
@@ -44,6 +44,13 @@ pub(super) struct Head {
     headers: HeaderMap,
 }
 
+impl Name {
+    /// Returns `None` unless `text` is a valid name in strict percent-encoding.
+    pub(super) fn decode(text: &str) -> Option<Self> {
+        checked_name(percent_decoded(text)?, "").ok().map(Self)
+    }
+}
+
 impl<S: Send + Sync> FromRequestParts<S> for Name {
     type Rejection = Failure;
 
@@ -63,19 +70,8 @@ impl<S: Send + Sync> FromRequestParts<S> for Head {
     type Rejection = Failure;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Failure> {
-        let session = match single_header(&parts.headers, names::SESSION_TOKEN)? {
-            None => Session::default(),
-            Some(text) => Session::default().with_token(
-                text.parse()
-                    .map_err(|error| Failure::malformed(format!("Session-Token: {error}")))?,
-            ),
-        };
-        Ok(Self {
-            uri: parts.uri.clone(),
-            session,
-            // Nothing else reads them.
-            headers: take(&mut parts.headers),
-        })
+        // Nothing else reads the headers.
+        Self::new(parts.uri.clone(), take(&mut parts.headers))
     }
 }
 
@@ -117,6 +113,21 @@ struct ReleaseQuery {
 }
 
 impl Head {
+    pub(super) fn new(uri: Uri, headers: HeaderMap) -> Result<Self, Failure> {
+        let session = match single_header(&headers, names::SESSION_TOKEN)? {
+            None => Session::default(),
+            Some(text) => Session::default().with_token(
+                text.parse()
+                    .map_err(|error| Failure::malformed(format!("Session-Token: {error}")))?,
+            ),
+        };
+        Ok(Self {
+            uri,
+            session,
+            headers,
+        })
+    }
+
     /// The token in the query of a release.
     pub(super) fn token(&self) -> Result<Option<u64>, Failure> {
         let query: ReleaseQuery = self.query("token=<number>")?;
@@ -354,6 +365,9 @@ async fn read_all(app: &App, mut body: Body, max: usize) -> Result<Option<Bytes>
         let is_small_json = max == MAX_JSON_BYTES && bytes.len() + data.len() <= SMALL_JSON_BYTES;
         if !is_small_json && !room.take(data.len()) {
             return Err(app.too_many_bodies());
+        }
+        if bytes.is_empty() && body.is_end_stream() {
+            return Ok(Some(data));
         }
         bytes.extend_from_slice(&data);
     }

@@ -6,15 +6,20 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::handler::Handler;
 use axum::http::{HeaderName, HeaderValue, Method, header};
-use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, MethodRouter, on};
+use futures_util::future::BoxFuture;
+use hyper::service::Service as _;
+use hyper_util::service::TowerToHyperService;
 
 use super::access::Needs;
+use super::answer::Answered;
 use super::app::App;
+use super::leftover::Leftover;
+use super::request::{Head, Name};
 use super::{
-    Failure, admin, backup, direct, leftover, list, members, metrics, other_sites, page, pin, read,
-    recover, watch, write,
+    Failure, admin, backup, direct, list, members, metrics, other_sites, page, pin, read, recover,
+    watch, write,
 };
 use crate::api::{ProblemKind, header as names};
 
@@ -59,15 +64,40 @@ fn routes() -> Vec<Route> {
     ]
 }
 
-pub(super) fn router(app: Arc<App>) -> Router {
+/// Answers the requests of clients.
+pub(crate) type Routes = Arc<dyn Fn(Request) -> BoxFuture<'static, Response> + Send + Sync>;
+
+pub(super) fn router(app: Arc<App>) -> Routes {
     let add = |router: Router<_>, route: Route| router.route(route.path, route.handler);
-    routes()
+    let router = routes()
         .into_iter()
         .fold(Router::new(), add)
         .method_not_allowed_fallback(method_not_allowed)
-        .fallback(not_found)
-        .layer(middleware::from_fn_with_state(app.clone(), observe))
-        .with_state(app)
+        .fallback(not_found);
+    let all = routes_of(router.with_state(app.clone()));
+    Arc::new(move |request| Box::pin(observe(app.clone(), request, all.clone())))
+}
+
+pub(super) fn routes_of(router: Router) -> Routes {
+    let router = TowerToHyperService::new(router);
+    Arc::new(move |request| {
+        let response = router.call(request);
+        Box::pin(async { response.await.into_response() })
+    })
+}
+
+/// The key, if the request is for `PUT /v1/kv/{*key}` and has a valid one.
+fn key_to_put(request: &Request) -> Option<Name> {
+    let key = request.uri().path().strip_prefix("/v1/kv/");
+    Name::decode(key.filter(|_| request.method() == Method::PUT)?)
+}
+
+/// Does the same as that route. The way through the [`Router`] costs more than the write in Raft.
+async fn put(app: &Arc<App>, key: Name, request: Request) -> Answered {
+    check(app, &request, Needs::Data, Query::Refused)?;
+    let (parts, body) = request.into_parts();
+    let head = Head::new(parts.uri, parts.headers)?;
+    write::put_value(State(app.clone()), key, head, body).await
 }
 
 /// A line with the method and the path of each route.
@@ -119,7 +149,9 @@ fn check(app: &App, request: &Request, needs: Needs, query: Query) -> Result<(),
     let (method, headers) = (request.method(), request.headers());
     other_sites::check(method, headers, &app.addresses.own.http)?;
     // Another cluster may have other tokens, and the client must go on to the next node.
-    pin::check(app, headers.get(names::CLUSTER_ID))?;
+    if let Some(pinned) = headers.get(pin::HEADER) {
+        pin::check(app, Some(pinned))?;
+    }
     app.credentials.tokens.check(needs, headers)?;
     if query == Query::Refused && request.uri().query().is_some_and(|text| !text.is_empty()) {
         return Err(Failure::malformed(format!(
@@ -149,25 +181,32 @@ async fn method_not_allowed() -> Failure {
 ///
 /// This does not limit the number of requests, so that operators always get an answer.
 /// [`App::admit`] limits reads and writes.
-async fn observe(State(app): State<Arc<App>>, request: Request, next: Next) -> Response {
+async fn observe(app: Arc<App>, mut request: Request, all: Routes) -> Response {
     let start = app.env.now();
     let route = route_of(request.uri().path());
     let method = method_of(request.method());
-    let pinned = request.headers().get(names::CLUSTER_ID).cloned();
-    // Not a layer of its own, which would cost each request several allocations.
-    let mut response = leftover::receive(&app, request, next).await;
+    let pinned = request.headers().get(pin::HEADER).cloned();
+    let leftover = Leftover::of(&mut request);
+    let mut response = match key_to_put(&request) {
+        Some(key) => put(&app, key, request).await.into_response(),
+        None => all(request).await,
+    };
+    if let Some(leftover) = leftover {
+        leftover.receive(&app).await;
+    }
     let headers = response.headers_mut();
     headers.insert(
-        HeaderName::from_static(names::NODE),
-        HeaderValue::from(app.id.0),
+        const { HeaderName::from_static(names::NODE) },
+        app.id_header.clone(),
     );
     // A client adopts this id, so the client of another cluster must not get it.
-    if let Ok(Some(id)) = pin::check(&app, pinned.as_ref())
-        && let Ok(id) = id.to_string().try_into()
-    {
-        headers.insert(names::CLUSTER_ID, id);
+    if let Ok(Some(id)) = pin::check(&app, pinned.as_ref()) {
+        headers.insert(pin::HEADER, id);
     }
-    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    headers.insert(
+        header::CACHE_CONTROL,
+        const { HeaderValue::from_static("no-store") },
+    );
     let took = app.env.now().since(start);
     app.metrics
         .record(route, method, response.status().as_u16(), took);

@@ -15,6 +15,7 @@ use super::access::Needs;
 use super::connections::{self, max_connections};
 use super::direct::{health, member_id};
 use super::join::{anonymous_client, with_token};
+use super::router::routes_of;
 use super::{Failure, Replica, ServeError, Settings};
 use crate::api::{ProblemKind, header as names};
 use crate::client::{Client, Route};
@@ -41,7 +42,13 @@ pub(super) async fn cluster_exists(
     // The drop of the sender ends the task and its connections.
     let (_stop, stopping) = watch::channel(false);
     let free = Arc::new(Semaphore::new(max_connections()));
-    tokio::spawn(connections::serve(http, tls, router, free, stopping));
+    tokio::spawn(connections::serve(
+        http,
+        tls,
+        routes_of(router),
+        free,
+        stopping,
+    ));
 
     let others = &settings.hints.joined_through;
     let enough = match settings.node.raft.founding {

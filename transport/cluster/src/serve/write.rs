@@ -181,10 +181,13 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
     );
     let _permit = (!is_urgent).then(|| app.admit()).transpose()?;
     let idempotency_key = head.idempotency_key()?;
-    let node = app.node.status();
-    let raft = &node.raft;
-    if raft.role != Role::Leader {
-        return Err(app.redirect(raft.leader, &head.uri));
+    let (role, leader, term, encode) = {
+        let node = app.statuses.borrow();
+        let raft = &node.raft;
+        (raft.role, raft.leader, raft.term, encoding(&node))
+    };
+    if role != Role::Leader {
+        return Err(app.redirect(leader, &head.uri));
     }
     let _running = match idempotency_key.as_deref() {
         None => None,
@@ -196,12 +199,7 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
         })?),
     };
     let is_lease = operation.is_of_lease();
-    let proposal = app.propose(
-        raft.term,
-        operation,
-        idempotency_key.clone(),
-        encoding(&node),
-    );
+    let proposal = app.propose(term, operation, idempotency_key.clone(), encode);
     // From here on, the command may be in the log. So a timeout must be answered as an unknown
     // outcome, never as a refusal: only a retry with the same idempotency key is safe.
     let applied = match app.env.timeout(app.request_timeout, proposal).await {
@@ -265,7 +263,7 @@ async fn has_seen_v4(app: &App) -> Option<bool> {
 /// Whether this node may propose an [`Operation::Queue`]. After an election, the leader may not
 /// know the versions of all members, but the state remembers that they were new enough.
 async fn has_queues(app: &App, head: &Head) -> Result<bool, Failure> {
-    if all_read(4, &app.node.status()) || has_seen_v4(app).await == Some(true) {
+    if all_read(4, &app.statuses.borrow()) || has_seen_v4(app).await == Some(true) {
         return Ok(true);
     }
     // The state of a node that has just started may be old. A wrong `false` would remove the waiter

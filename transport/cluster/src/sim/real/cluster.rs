@@ -7,15 +7,12 @@ use std::net::SocketAddr;
 use std::sync::MutexGuard;
 use std::time::Duration;
 
-use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode};
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
-use hyper::service::Service as _;
-use hyper_util::service::TowerToHyperService;
 use quorate_clocks::{NodeId, SplitMix64};
 use quorate_raft_node::Node;
 use quorate_raft_sim::Plan;
@@ -25,7 +22,9 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::observations::Observations;
 use crate::api::{Problem, ProblemKind};
-use crate::serve::{MemberOptions, PeerAddresses, Replica, ServeError, ServeOptions, Settings};
+use crate::serve::{
+    MemberOptions, PeerAddresses, Replica, Routes, ServeError, ServeOptions, Settings,
+};
 use crate::sync::{Lock, lock};
 
 pub(super) const DATA: &str = "/data";
@@ -50,7 +49,7 @@ pub(super) struct Cluster {
 pub(super) struct Listener {
     pub(super) computer: Computer,
     pub(super) node: Node<Replica>,
-    pub(super) router: Router,
+    pub(super) router: Routes,
     pub(super) orders: mpsc::UnboundedSender<Order>,
     /// Each running request has a clone.
     pub(super) running: mpsc::Sender<Infallible>,
@@ -166,14 +165,14 @@ impl Listener {
     /// stream drops the request.
     pub(super) fn send(self, request: Request) -> oneshot::Receiver<Answer> {
         let (mut reply, answer) = oneshot::channel();
-        let answering = TowerToHyperService::new(self.router).call(request);
+        let answering = (self.router)(request);
         let running = self.running;
         self.computer.spawn(async move {
             let _until_the_end = running;
             tokio::select! {
                 biased;
                 () = reply.closed() => {}
-                Ok(response) = answering => {
+                response = answering => {
                     let (head, body) = response.into_parts();
                     deliver(head.status, head.headers, body, reply).await;
                 }
