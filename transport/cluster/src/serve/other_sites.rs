@@ -7,6 +7,7 @@
 use axum::http::{HeaderMap, HeaderValue, Method, header};
 
 use super::Failure;
+use super::request::header_lines;
 
 /// Returns an error if a browser has sent this write for a page of another site. `advertised` is
 /// this node's address for clients.
@@ -24,7 +25,7 @@ pub(super) fn check(method: &Method, headers: &HeaderMap, advertised: &str) -> R
 fn is_own(headers: &HeaderMap, advertised: &str) -> bool {
     // Browsers leave it out if the connection is neither encrypted nor local. `none` means that the
     // user made the request.
-    if let Some(site) = headers.get("sec-fetch-site") {
+    if let Some(site) = header_lines(headers, "sec-fetch-site").next() {
         return site == "same-origin" || site == "none";
     }
     let Some(origin) = headers.get(header::ORIGIN) else {

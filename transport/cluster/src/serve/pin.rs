@@ -1,14 +1,12 @@
 //! Keeps the clients of one cluster away from another one at the same addresses.
 
-use axum::http::{HeaderName, HeaderValue};
+use axum::http::HeaderValue;
 use quorate_raft_core::ClusterId;
 
 use super::Failure;
 use super::app::App;
-use crate::api::{ProblemKind, header as names};
+use crate::api::ProblemKind;
 use crate::sync::lock;
-
-pub(super) const HEADER: HeaderName = HeaderName::from_static(names::CLUSTER_ID);
 
 fn header_value(app: &App, id: ClusterId) -> Option<HeaderValue> {
     let mut last = lock(&app.cluster_header);

@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 
 use super::Failure;
 use super::answer::{at_revision, revision_mismatch};
+use super::request::header_lines;
 use crate::api::header as names;
 use crate::service::{Condition, MAX_REVISIONS, Operation};
 
@@ -112,7 +113,7 @@ struct Tag {
 impl Tags {
     /// Reads a header. Its list may be spread over several lines.
     fn of(headers: &HeaderMap, name: &str) -> Result<Option<Self>, Failure> {
-        let lines: Vec<_> = headers.get_all(name).iter().collect();
+        let lines: Vec<_> = header_lines(headers, name).collect();
         if lines.is_empty() {
             return Ok(None);
         }

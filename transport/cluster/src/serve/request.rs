@@ -7,7 +7,7 @@ use axum::body::{Body, HttpBody};
 use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRequestParts, Path, Query};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, Uri};
+use axum::http::{HeaderMap, HeaderValue, Uri};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
 use quorate_consistency::Level;
@@ -245,9 +245,19 @@ fn parse_level(text: Option<&str>) -> Result<Level, Failure> {
         .map_err(|error| Failure::malformed(format!("consistency={text}: {error}")))
 }
 
+/// The values of a header, whose name is in lower case. Requests have few headers, so a scan is
+/// faster than a lookup, which checks and hashes the name.
+pub(super) fn header_lines<'a>(
+    headers: &'a HeaderMap,
+    name: &str,
+) -> impl Iterator<Item = &'a HeaderValue> {
+    let lines = headers.iter();
+    lines.filter_map(move |(found, value)| (found.as_str() == name).then_some(value))
+}
+
 /// The value of a header that may occur only once.
 fn single_header<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a str>, Failure> {
-    let mut values = headers.get_all(name).iter();
+    let mut values = header_lines(headers, name);
     let Some(value) = values.next() else {
         return Ok(None);
     };

@@ -16,7 +16,7 @@ use super::access::Needs;
 use super::answer::Answered;
 use super::app::App;
 use super::leftover::Leftover;
-use super::request::{Head, Name};
+use super::request::{Head, Name, header_lines};
 use super::{
     Failure, admin, backup, direct, list, members, metrics, other_sites, page, pin, read, recover,
     watch, write,
@@ -149,7 +149,7 @@ fn check(app: &App, request: &Request, needs: Needs, query: Query) -> Result<(),
     let (method, headers) = (request.method(), request.headers());
     other_sites::check(method, headers, &app.addresses.own.http)?;
     // Another cluster may have other tokens, and the client must go on to the next node.
-    if let Some(pinned) = headers.get(pin::HEADER) {
+    if let Some(pinned) = header_lines(headers, names::CLUSTER_ID).next() {
         pin::check(app, Some(pinned))?;
     }
     app.credentials.tokens.check(needs, headers)?;
@@ -185,7 +185,9 @@ async fn observe(app: Arc<App>, mut request: Request, all: Routes) -> Response {
     let start = app.env.now();
     let route = route_of(request.uri().path());
     let method = method_of(request.method());
-    let pinned = request.headers().get(pin::HEADER).cloned();
+    let pinned = header_lines(request.headers(), names::CLUSTER_ID)
+        .next()
+        .cloned();
     let leftover = Leftover::of(&mut request);
     let mut response = match key_to_put(&request) {
         Some(key) => put(&app, key, request).await.into_response(),
@@ -201,7 +203,7 @@ async fn observe(app: Arc<App>, mut request: Request, all: Routes) -> Response {
     );
     // A client adopts this id, so the client of another cluster must not get it.
     if let Ok(Some(id)) = pin::check(&app, pinned.as_ref()) {
-        headers.insert(pin::HEADER, id);
+        headers.insert(const { HeaderName::from_static(names::CLUSTER_ID) }, id);
     }
     headers.insert(
         header::CACHE_CONTROL,
