@@ -134,7 +134,7 @@ impl<A: Stored> StateMachine for Alone<A> {
         let memory = A::IN_MEMORY.expect("only a state in memory is frozen");
         // The simulator restores the snapshot itself, and explains a failure.
         let mut read_back = ReadBack::default();
-        read_back.max_bytes = Some(0);
+        (read_back.max_bytes, read_back.accepts_changes) = (Some(0), true);
         (memory.freeze)(&self.app, Encoding::Second, Vec::new(), read_back)
     }
 

@@ -20,6 +20,8 @@ use crate::codec::{self, Encoding};
 #[derive(Clone, Default)]
 pub(crate) struct ReadBack {
     pub(crate) max_bytes: Option<u64>,
+    /// Whether a readable snapshot passes although another encoding might keep more of the state.
+    pub(crate) accepts_changes: bool,
     /// After one unreadable snapshot, all are read back. The apply thread then chooses their
     /// encoding, because only the state itself can be written in each one.
     has_failed: Arc<AtomicBool>,
@@ -45,6 +47,9 @@ pub(crate) fn freeze<A: App + Serialize + DeserializeOwned>(
         if let Some(copy) = copy {
             encoded = codec::write_stream(encoding, draft, &copy);
         }
+        if encoded.as_ref().is_err_and(|it| it == codec::WRONG_LENGTH) {
+            read_back.has_failed.store(true, Ordering::Relaxed);
+        }
         let fingerprint = encoded.map_err(io::Error::other)?;
         let is_large = read_back.max_bytes.is_some_and(|most| draft.size() > most);
         if is_large && fingerprint.is_none() && !has_failed {
@@ -54,24 +59,30 @@ pub(crate) fn freeze<A: App + Serialize + DeserializeOwned>(
         // glibc returns the small blocks of the second state to the system only when it frees a
         // block of this size. Do that before another allocation takes one of them.
         drop(std::hint::black_box(Vec::<u8>::with_capacity(64 << 10)));
-        checked?.map_err(|error| {
+        let checked = checked?.and_then(|is_kept| {
+            let changed = || "it changes. The next attempt tries another encoding".to_owned();
+            (is_kept || read_back.accepts_changes)
+                .then_some(())
+                .ok_or_else(changed)
+        });
+        checked.map_err(|error| {
             read_back.has_failed.store(true, Ordering::Relaxed);
             io::Error::other(format!("the state cannot be read back: {error}"))
         })
     })
 }
 
-/// Reads the state back, and removes its marks if the type needs that. The outer error is one of
-/// the disk.
+/// Reads the state back, and removes its marks if the type needs that. Returns whether it is
+/// unchanged. The outer error is one of the disk.
 fn check<A: Serialize + DeserializeOwned>(
     draft: &mut dyn Draft,
     head: &[u8],
     fingerprint: Option<u64>,
-) -> io::Result<Result<(), String>> {
+) -> io::Result<Result<bool, String>> {
     let is_kept = |back: A| fingerprint.is_none_or(|it| codec::fingerprint(&back) == Ok(it));
     let (start, mut buffer) = (head.len() as u64, Vec::new());
     if codec::read_stream(draft, start, &mut buffer, MAX_STATE_DEPTH).is_some_and(is_kept) {
-        return Ok(Ok(()));
+        return Ok(Ok(true));
     }
     // A start has all bytes in memory, so this attempt decides.
     buffer.resize(draft.size() as usize - head.len(), 0);
@@ -82,9 +93,8 @@ fn check<A: Serialize + DeserializeOwned>(
         if codec::read_all(&buffer, MAX_STATE_DEPTH).is_ok_and(is_kept) {
             draft.clear()?;
             draft.write_all(head)?;
-            return draft.write_all(&buffer).map(Ok);
+            return draft.write_all(&buffer).map(|()| Ok(true));
         }
     }
-    // A type may change a value on purpose. Then it is enough that it can read the marks.
-    Ok(with_marks.map(drop))
+    Ok(with_marks)
 }

@@ -22,7 +22,9 @@ const RECORD_OVERHEAD: usize = 4 << 10;
 ///
 /// By default, the log grows with the state. A state in memory is saved only when the log has grown
 /// by about twice its size, and a start replays that much. Older entries of the state's size stay,
-/// so a member that has missed less receives entries. Each of the two parts has at most 1 GiB.
+/// so a member that has missed less receives entries. Each of the two parts grows to about 1 GiB,
+/// and to an eighth of the room that was free at the start. For a while after a restart, more of
+/// the older entries can stay.
 ///
 /// This overrides the defaults of `snapshot_every`, `snapshot_every_bytes`, `keep_entries` and
 /// `keep_bytes`. **Any other value holds as it is.** The defaults are not round, so that they
@@ -96,8 +98,8 @@ pub struct NodeOptions {
     /// The [budget](crate::Host#budgets) for the log of a host, in bytes. It takes precedence over
     /// the settings for snapshots and kept entries. A single node ignores it.
     ///
-    /// The default is `None`: 512 MiB, or no limit if you have changed `snapshot_every`,
-    /// `snapshot_every_bytes`, `keep_entries` or `keep_bytes`.
+    /// The default is `None`: 512 MiB beyond the size of the states. There is no limit if you have
+    /// set `keep_entries`, or have raised or disabled another limit of the log.
     pub host_log_bytes: Option<u64>,
     /// The [budget](crate::Host#budgets) for the entries that all groups of a host keep in memory,
     /// in bytes. A single node ignores it.

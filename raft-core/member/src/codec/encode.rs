@@ -9,6 +9,9 @@ use serde::{Serialize, Serializer};
 use super::walk::{Done, Name, Plain, Shape, Sink, walk};
 use super::{Encoding, MARK, NIL, PIECE_BYTES, fingerprint};
 
+/// Only a stream fails with this, because it cannot correct a head that it has written.
+pub(crate) const WRONG_LENGTH: &str = "a `Serialize` has announced a wrong length";
+
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Marks {
     Write,
@@ -139,7 +142,7 @@ impl Sink for Encoder<'_> {
     fn close(&mut self, open: Open) -> Done {
         self.without_length -= usize::from(open.guess == 0);
         if open.piece != self.pieces {
-            let wrong = || Error::custom("a `Serialize` has announced a wrong length");
+            let wrong = || Error::custom(WRONG_LENGTH);
             return (open.parts == open.guess).then_some(()).ok_or_else(wrong);
         }
         let may_mark = open.shape == Shape::Some && self.marks == Marks::Write;

@@ -5,6 +5,7 @@ use std::cell::Cell;
 use bytes::Bytes;
 use quorate_raft_node::{Frozen, Index, Node, NodeId, NodeOptions, RestoreError, StateMachine};
 use quorate_test_kit::{soon, until};
+use serde::ser::SerializeSeq as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::codec::{self, Encoding};
@@ -28,6 +29,25 @@ struct State {
     patch: Option<Option<u8>>,
     #[serde(deserialize_with = "borrowed")]
     borrowed: Option<String>,
+    #[serde(serialize_with = "without_empty")]
+    filtered: Vec<String>,
+    #[serde(deserialize_with = "lossy_as_text")]
+    number: u8,
+}
+
+/// Announces too many items.
+fn without_empty<S: Serializer>(items: &[String], out: S) -> Result<S::Ok, S::Error> {
+    let mut list = out.serialize_seq(Some(items.len()))?;
+    for item in items.iter().filter(|item| !item.is_empty()) {
+        list.serialize_element(item)?;
+    }
+    list.end()
+}
+
+/// Survives only the first encoding.
+fn lossy_as_text<'de, D: Deserializer<'de>>(field: D) -> Result<u8, D::Error> {
+    let is_text = field.is_human_readable();
+    u8::deserialize(field).map(|number| if is_text { 0 } else { number })
 }
 
 fn count_write<S: Serializer>(is_bad: &bool, out: S) -> Result<S::Ok, S::Error> {
@@ -111,6 +131,22 @@ fn a_snapshot_above_the_limit_is_read_back_only_with_a_mark_or_after_a_failure()
     assert!(is_saved(2_000, None, read_back.clone()));
     assert!(!is_saved(2_000, Some(None), read_back.clone()));
     assert!(!is_saved(2_000, None, read_back));
+}
+
+#[test]
+fn what_the_snapshot_thread_cannot_keep_is_saved_by_the_next_attempt() {
+    for mut state in [
+        state(|it| it.filtered = vec!["x".repeat(70_000), String::new()]),
+        state(|it| (it.patch, it.number) = (Some(None), 7)),
+    ] {
+        state.has_copy = true;
+        let read_back = ReadBack::default();
+        let save = || freeze(&state, Encoding::Second, Vec::new(), read_back.clone()).into_bytes();
+        assert!(save().is_err());
+        let saved = save().unwrap();
+        state.filtered.truncate(1);
+        assert!(codec::read(&saved) == Ok(state));
+    }
 }
 
 #[tokio::test]

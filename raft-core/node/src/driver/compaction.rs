@@ -17,7 +17,7 @@ impl<S: Replicated> Driver<'_, S> {
         let mut kept_bytes = sizes.before(options.keep_bytes);
         // By default, entries stay while sending them costs less than sending the state.
         let (growth, state_bytes) = (&options.growth, self.member.snapshots.state_bytes);
-        let cheaper = sizes.about_before(state_bytes.min(growth.max_bytes));
+        let cheaper = sizes.about_before(state_bytes.min(self.member.snapshots.growth_bytes));
         if options.keep_entries == growth.keep_entries {
             kept = kept.min(cheaper);
         }

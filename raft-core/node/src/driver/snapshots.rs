@@ -50,6 +50,8 @@ pub(super) struct Snapshots {
     /// The log is kept from here on only because of these followers.
     pub(super) kept_until_passed: Option<Index>,
     pub(super) sizes: Sizes,
+    /// How far a default limit of the log may grow with the state.
+    pub(super) growth_bytes: u64,
 }
 
 /// What the workers with snapshot files need. Dropping it interrupts their writing.
@@ -93,6 +95,14 @@ pub(super) enum Step {
 
 impl Snapshots {
     pub(super) fn new(folder: Folder, newest: Index, seed: u64, options: &NodeOptions) -> Self {
+        let bound_bytes = match options.snapshot_every_bytes {
+            0 => options.keep_bytes,
+            bytes => bytes,
+        };
+        // The folder is created with its first snapshot.
+        let free =
+            (folder.path().ancestors()).find_map(|path| folder.files().free_bytes(path).ok());
+        let growth_bytes = options.growth.max_bytes.min(free.unwrap_or(u64::MAX) / 8);
         let step_bytes = folder.env().limits().purge_step_bytes;
         Self {
             files: Some(Files { folder, pace: None }),
@@ -109,7 +119,8 @@ impl Snapshots {
             loading_for: BTreeSet::new(),
             followers: BTreeSet::new(),
             kept_until_passed: None,
-            sizes: Sizes::new(options.snapshot_every_bytes, step_bytes),
+            sizes: Sizes::new(bound_bytes, step_bytes),
+            growth_bytes,
         }
     }
 
@@ -138,7 +149,7 @@ impl<S: Replicated> Driver<'_, S> {
         // A state on disk is only synced.
         let is_written = !S::Running::IS_DURABLE;
         let cost = if is_written { snapshots.state_bytes } else { 0 };
-        let worth_bytes = cost.saturating_mul(2).min(options.growth.max_bytes);
+        let worth_bytes = cost.saturating_mul(2).min(snapshots.growth_bytes);
         let is_worth = bytes >= snapshots.due.after(worth_bytes);
         let by_entries = (1..=since).contains(&every)
             && (cost <= LARGE_STATE_BYTES || bytes >= cost / 4)

@@ -73,12 +73,12 @@ impl HostOptions {
     }
 
     pub(super) fn log_bytes(&self) -> u64 {
-        let rules = |it: &NodeOptions| {
-            let kept = (it.keep_entries, it.keep_bytes);
-            (it.snapshot_every, it.snapshot_every_bytes, kept)
-        };
-        let is_default = rules(&self.groups) == rules(&Self::new(NodeId(0)).groups);
-        let default = is_default.then_some(512 << 20);
+        let (given, usual) = (&self.groups, Self::new(NodeId(0)).groups);
+        let agrees = (1..=usual.snapshot_every).contains(&given.snapshot_every)
+            && (1..=usual.snapshot_every_bytes).contains(&given.snapshot_every_bytes)
+            && given.keep_bytes <= usual.keep_bytes
+            && given.keep_entries == usual.keep_entries;
+        let default = agrees.then_some(512 << 20);
         self.groups.host_log_bytes.or(default).unwrap_or(u64::MAX)
     }
 
@@ -112,6 +112,8 @@ mod tests {
     fn default_budgets_give_way_to_the_settings_of_groups() {
         let budgets = |options: &HostOptions| (options.log_bytes(), options.memory_bytes());
         let mut options = HostOptions::new(NodeId(1));
+        assert_eq!(budgets(&options), (512 << 20, 64 << 20));
+        options.groups.snapshot_every = 1_024;
         assert_eq!(budgets(&options), (512 << 20, 64 << 20));
         options.groups.keep_entries = 1_000_000;
         options.groups.raft.window_bytes = 1 << 30;
