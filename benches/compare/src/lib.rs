@@ -22,13 +22,10 @@ mod members;
 mod omni_paxos;
 mod output;
 mod raft_cores;
-#[cfg(feature = "openraft")]
-mod raft_nodes;
 mod raft_rs;
 mod reads;
 mod registers;
 mod report;
-mod services;
 mod table;
 mod transport;
 
@@ -38,7 +35,7 @@ pub use allocator::{Allocated, Meter};
 
 /// Compares the speed of Quorate with that of other crates that do the same work.
 ///
-/// Without a command, it runs all comparisons, which takes about five minutes after they are built,
+/// Without a command, it runs all comparisons, which takes about ten minutes after they are built,
 /// and writes a report. All systems take turns, so that other load on the machine slows them
 /// equally. Measure with the profile `bench`: cargo run --profile bench -p quorate-compare
 #[derive(Debug, Parser)]
@@ -50,8 +47,7 @@ pub use allocator::{Allocated, Meter};
         --bin count-memory -- groups        also the memory; the same for `isolation`\n  \
         --bin raft-cores                    replication by Raft cores: Quorate, omnipaxos and raft-rs\n  \
         --features logs -- logs             appends to logs: Quorate, raft-engine and redb\n  \
-        --features members -- members       typed writes that run exactly once, beside plain proposals\n  \
-        --features openraft -- openraft     replication by Raft nodes: Quorate and openraft"
+        --features members -- members       typed writes that run exactly once, beside plain proposals"
 )]
 struct Arguments {
     #[command(subcommand)]
@@ -94,17 +90,11 @@ enum Command {
     /// Raft members: the time of a typed write that runs exactly once, beside a plain proposal
     #[cfg(feature = "members")]
     Members(table::Arguments),
-    /// Raft nodes: the time to replicate an entry, with runtime and log
-    #[cfg(feature = "openraft")]
-    Openraft(table::Arguments),
     /// Raft cores: the time of a linearizable read
     Reads(table::Arguments),
     /// Paxos registers beside Raft and omnipaxos: the cost of each operation, and the delay under
     /// contention
     Registers(table::Arguments),
-    /// Services: the writes per second and the latency of `quorate serve` and etcd, with three
-    /// nodes each
-    Services(services::Arguments),
     /// Transports: the time of messages there and back over loopback TCP
     Transport(transport::Arguments),
 }
@@ -118,7 +108,7 @@ fn processor_time() -> std::time::Duration {
 
 /// Returns a folder in memory if the machine has one, so that the speed of its disk does not
 /// matter.
-#[cfg(any(feature = "members", feature = "openraft"))]
+#[cfg(feature = "members")]
 fn log_folder() -> std::path::PathBuf {
     let memory = std::path::PathBuf::from("/dev/shm");
     if memory.is_dir() {
@@ -159,11 +149,8 @@ pub fn compare(meter: Option<Meter>) {
         Command::Logs(arguments) => logs::report(&arguments),
         #[cfg(feature = "members")]
         Command::Members(arguments) => members::report(&arguments),
-        #[cfg(feature = "openraft")]
-        Command::Openraft(arguments) => raft_nodes::report(&arguments),
         Command::Reads(arguments) => reads::report(&arguments),
         Command::Registers(arguments) => registers::report(&arguments),
-        Command::Services(arguments) => services::report(&arguments),
         Command::Transport(arguments) => transport::report(&arguments),
     }
 }

@@ -39,7 +39,7 @@ impl Summary {
     }
 
     pub(crate) fn is_ours(&self) -> bool {
-        self.name.starts_with("quorate")
+        is_ours(&self.name)
     }
 
     /// Whether another system does the same work. A floor does only the part that no system can
@@ -47,6 +47,10 @@ impl Summary {
     pub(crate) fn is_rival(&self) -> bool {
         !self.is_ours() && !self.name.starts_with("floor")
     }
+}
+
+pub(crate) fn is_ours(name: &str) -> bool {
+    name.starts_with("quorate")
 }
 
 /// A system to measure: Quorate, or a rival.

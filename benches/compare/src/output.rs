@@ -1,8 +1,10 @@
 //! Results, as text for people or as JSON for the report.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
-use crate::measure::Summary;
+use crate::measure::{Summary, is_ours};
 
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub(crate) struct Output {
@@ -29,6 +31,9 @@ pub(crate) struct Row {
     #[serde(default)]
     pub(crate) is_tuned: bool,
     pub(crate) systems: Vec<Summary>,
+    /// The systems without a figure, each with a text for its cell.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) failed: BTreeMap<String, String>,
 }
 
 impl Row {
@@ -40,6 +45,7 @@ impl Row {
             is_rate: false,
             is_tuned: false,
             systems,
+            failed: BTreeMap::new(),
         }
     }
 
@@ -52,7 +58,9 @@ impl Row {
     /// How many times better the first system is than this one. Below 1, this one is better.
     pub(crate) fn lead_over(&self, system: &Summary) -> f64 {
         let ours = self.systems.first().map_or(f64::NAN, |ours| ours.median);
-        if self.is_rate {
+        if self.failed.keys().any(|name| is_ours(name)) {
+            0.0
+        } else if self.is_rate {
             ours / system.median
         } else {
             system.median / ours

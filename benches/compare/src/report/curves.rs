@@ -1,24 +1,30 @@
-//! The cost over the size of a batch or of a cluster, as SVG.
+//! The cost over the load, or over the size of a batch or of a cluster, as SVG.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use crate::output::{Row, number};
 
-const WIDTH: f64 = 640.0;
-const HEIGHT: f64 = 300.0;
+const WIDTH: f64 = 760.0;
+const HEIGHT: f64 = 340.0;
 /// Room for the numbers on the left and below, and for the names on the right.
 const LEFT: f64 = 64.0;
 const RIGHT: f64 = 210.0;
-const BELOW: f64 = 30.0;
+const BELOW: f64 = 50.0;
+/// Each variant of Quorate has a colour, which its rivals share.
+const COLOURS: [&str; 3] = ["#0a7a5c", "#c2570c", "#2563c9"];
 
 /// Draws a curve for each system, if the rows have at least two points. Both axes are logarithmic.
 pub(super) fn draw(out: &mut String, axis: &str, rows: &[Row]) {
     let untuned = rows.iter().filter(|row| !row.is_tuned);
     let points = untuned.filter_map(|row| Some((row.at? as f64, row)));
     let points: Vec<_> = points.collect();
-    let [(first, row), .., (last, _)] = &points[..] else {
+    let places: BTreeSet<_> = points.iter().filter_map(|(_, row)| row.at).collect();
+    let places: Vec<_> = places.into_iter().map(|at| at as f64).collect();
+    let [first, .., last] = &places[..] else {
         return;
     };
+    let row = points[0].1;
     let values = points.iter().flat_map(|(_, row)| &row.systems);
     let values = values.map(|system| system.median);
     let (low, high) = values.fold((f64::MAX, 0.0_f64), |(low, high), value| {
@@ -29,21 +35,20 @@ pub(super) fn draw(out: &mut String, axis: &str, rows: &[Row]) {
     let y = |value: f64| 10.0 + (1.0 - share(value, low, high)) * (HEIGHT - BELOW - 10.0);
     let _ = writeln!(
         out,
-        "<svg viewBox=\"0 0 {WIDTH} {HEIGHT}\" role=\"img\" aria-label=\"{} over {first} to {last}; the numbers follow\">",
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" font-family=\"sans-serif\" font-size=\"12\" \
+         role=\"img\" aria-label=\"{} over {first} to {last}\"><rect width=\"100%\" height=\"100%\" fill=\"white\"/>",
         escaped(&row.unit)
     );
-    for (at, _) in &points {
+    for &at in &places {
+        let (x, y, at) = (x(at), HEIGHT - 30.0, number(at));
         let _ = writeln!(
             out,
-            "<text x=\"{:.1}\" y=\"{}\">{at}</text>",
-            x(*at),
-            HEIGHT - 8.0
+            "<text x=\"{x:.1}\" y=\"{y}\" text-anchor=\"middle\">{at}</text>"
         );
     }
     let _ = writeln!(
         out,
-        "<text x=\"{}\" y=\"{}\">{axis}</text>",
-        WIDTH - RIGHT + 30.0,
+        "<text x=\"{LEFT}\" y=\"{}\">{axis}</text>",
         HEIGHT - 8.0
     );
     let mut power = 10_f64.powf(low.log10().ceil());
@@ -51,34 +56,42 @@ pub(super) fn draw(out: &mut String, axis: &str, rows: &[Row]) {
         let (height, end) = (y(power), WIDTH - RIGHT);
         let _ = writeln!(
             out,
-            "<path class=\"grid\" d=\"M{LEFT} {height:.1}H{end}\"/><text x=\"4\" y=\"{:.1}\">{} {}</text>",
+            "<path stroke=\"#ddd\" d=\"M{LEFT} {height:.1}H{end}\"/><text x=\"4\" y=\"{:.1}\">{} {}</text>",
             height + 4.0,
             number(power),
             escaped(&row.unit)
         );
         power *= 10.0;
     }
-    // Names must not cover each other.
-    let mut names: Vec<_> = (0..row.systems.len())
-        .filter_map(|at| Some((y(points.last()?.1.systems.get(at)?.median), at)))
-        .collect();
-    names.sort_by(|a, b| a.0.total_cmp(&b.0));
-    let mut free = 0.0_f64;
-    for (height, at) in names {
+    let mut names = Vec::new();
+    let (mut colours, mut colour, mut rivals) = (COLOURS.into_iter().cycle(), "gray", 0);
+    for system in points.iter().flat_map(|(_, row)| &row.systems) {
+        if names.contains(&&system.name) {
+            continue;
+        }
+        names.push(&system.name);
         let line = points.iter().filter_map(|(place, row)| {
-            let system = row.systems.get(at)?;
-            Some(format!("{:.1},{:.1}", x(*place), y(system.median)))
+            let same = row.systems.iter().find(|it| it.name == system.name)?;
+            Some(format!("{:.1},{:.1}", x(*place), y(same.median)))
         });
-        let system = &row.systems[at];
-        let class = if system.is_ours() { "ours" } else { "other" };
-        let height = height.max(free);
-        free = height + 15.0;
+        let style = if system.is_ours() {
+            (colour, rivals) = (colours.next().unwrap_or(colour), 0);
+            format!("stroke=\"{colour}\" stroke-width=\"3\"")
+        } else if system.is_rival() {
+            rivals += 1;
+            format!(
+                "stroke=\"{colour}\" stroke-width=\"1.5\" stroke-dasharray=\"{} 3\"",
+                4 * rivals
+            )
+        } else {
+            "stroke=\"gray\"".to_owned()
+        };
+        let (left, height) = (WIDTH - RIGHT + 12.0, 20 * names.len());
         let _ = writeln!(
             out,
-            "<polyline class=\"{class}\" points=\"{}\"/><text class=\"{class}\" x=\"{}\" y=\"{:.1}\">{}</text>",
+            "<g fill=\"none\" {style}><polyline points=\"{}\"/><path d=\"M{left} {height}h30\"/></g>\
+             <text x=\"{left}\" y=\"{height}\" dx=\"36\" dy=\"4\">{}</text>",
             line.collect::<Vec<_>>().join(" "),
-            WIDTH - RIGHT + 6.0,
-            height + 4.0,
             escaped(&system.name)
         );
     }

@@ -129,6 +129,10 @@ fn bars(out: &mut String, row: &Row) {
             number(system.median)
         );
     }
+    for (name, why) in &row.failed {
+        let (name, why) = (escaped(name), escaped(why));
+        let _ = writeln!(out, "<tr><th scope=\"row\">{name}<td><td>{why}<td>");
+    }
     out.push_str("</table>\n");
 }
 

@@ -5,10 +5,11 @@ use std::process::Command;
 use serde::{Deserialize, Serialize};
 
 /// The crates whose versions the report names.
-const RIVALS: [&str; 17] = [
+const RIVALS: [&str; 18] = [
     "adya",
     "crdts",
     "dashmap",
+    "hiqlite",
     "hlc-gen",
     "idempotent",
     "itc",
@@ -71,8 +72,12 @@ impl Machine {
 }
 
 fn crate_version(name: &str) -> Option<String> {
-    let locked = include_str!("../../../../Cargo.lock");
-    let (_, rest) = locked.split_once(&format!("name = \"{name}\"\nversion = \""))?;
+    let locked = concat!(
+        include_str!("../../../../Cargo.lock"),
+        include_str!("../../clusters/Cargo.lock")
+    );
+    // hiqlite has an older openraft. Of several versions, the newest is the last.
+    let (_, rest) = locked.rsplit_once(&format!("name = \"{name}\"\nversion = \""))?;
     let (version, _) = rest.split_once('"')?;
     let name = if name == "raft" { "raft-rs" } else { name };
     Some(format!("{name} {version}"))

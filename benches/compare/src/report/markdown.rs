@@ -43,40 +43,53 @@ pub(super) fn tables(results: &Results) -> String {
             out.push('\n');
             measurements(&mut out, &machine.processor, &rows);
         }
+        if let Some(file) = section.drawing {
+            let _ = writeln!(out, "\n![{}]({file})", section.axis);
+        }
     }
     let versions = wrapped(&machine.versions.join(", "));
     let _ = writeln!(out, "\n## Versions\n\n{versions}.");
     out
 }
 
-/// A table with a column for each system.
+/// A table with a column for each system. Rows with the same label share a line.
 fn measurements(out: &mut String, processor: &str, rows: &[&Row]) {
     let mut names = Vec::new();
-    for system in rows.iter().flat_map(|row| &row.systems) {
-        if !names.contains(&&system.name) {
-            names.push(&system.name);
+    let mut labels = Vec::new();
+    for row in rows {
+        let measured = row.systems.iter().map(|system| &system.name);
+        for name in measured.chain(row.failed.keys()) {
+            if !names.contains(&name) {
+                names.push(name);
+            }
+        }
+        if !labels.contains(&row.label()) {
+            labels.push(row.label());
         }
     }
     let mut head = vec![processor.to_owned()];
     head.extend(names.iter().map(|&name| name.clone()));
-    let lines = rows.iter().map(|row| {
-        let cells = names.iter().map(|&name| cell(row, name));
-        [row.label()].into_iter().chain(cells).collect::<Vec<_>>()
+    let lines = labels.iter().map(|label| {
+        let cells = names.iter().map(|&name| {
+            let mut rows = rows.iter().filter(|row| row.label() == *label);
+            rows.find_map(|row| cell(row, name)).unwrap_or_default()
+        });
+        [label.clone()].into_iter().chain(cells).collect::<Vec<_>>()
     });
     table(out, &head, &lines.collect::<Vec<_>>());
 }
 
 /// The result of the system with this name, if the row has it.
-fn cell(row: &Row, name: &str) -> String {
+fn cell(row: &Row, name: &str) -> Option<String> {
     let Some(system) = row.systems.iter().find(|system| system.name == name) else {
-        return String::new();
+        return row.failed.get(name).cloned();
     };
     let median = number(system.median);
-    if system.is_rival() {
+    Some(if system.is_rival() {
         format!("{median} ({})", times(row.lead_over(system)))
     } else {
         format!("{median} {}", row.unit)
-    }
+    })
 }
 
 fn table(out: &mut String, head: &[String], lines: &[impl AsRef<[String]>]) {

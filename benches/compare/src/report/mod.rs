@@ -120,6 +120,13 @@ fn write(arguments: &Arguments, results: &Results) -> std::io::Result<()> {
         ("report.html", html::page(results)),
         ("tables.md", markdown::tables(results)),
     ];
+    for (section, comparison) in results.sections() {
+        if let Some(file) = section.drawing {
+            let mut drawing = String::new();
+            curves::draw(&mut drawing, section.axis, &comparison.rows);
+            files.push((file, drawing));
+        }
+    }
     if arguments.json {
         files.push(("results.json", serde_json::to_string_pretty(results)?));
     }
@@ -201,6 +208,16 @@ mod tests {
     }
 
     #[test]
+    fn pairs_share_a_line_and_a_failure_of_ours_is_a_loss() {
+        let mut second = Row::new("x", "ns", vec![Summary::exact("d", 5.0)]);
+        second.failed.insert("quorate 2".into(), "failed".into());
+        let results = results("reads", vec![row("x", 1.0, 2.0), second]);
+        assert_eq!(results.losses()[0].1, ["x: only d has a result"]);
+        let line = "| x | 1 ns | 2 (2.0×) | 5 (0.00×) | failed |";
+        assert!(markdown::tables(&results).contains(line));
+    }
+
+    #[test]
     fn a_curve_needs_several_points() {
         let at = |at, ours| Row {
             at: Some(at),
@@ -215,7 +232,7 @@ mod tests {
 
     #[test]
     fn a_missing_result_has_a_reason() {
-        let mut results = results("services", Vec::new());
+        let mut results = results("clusters", Vec::new());
         results.comparisons[0].error = Some("install etcd-server".to_owned());
         assert!(html::page(&results).contains("install etcd-server"));
         assert!(markdown::tables(&results).contains("install etcd-server"));

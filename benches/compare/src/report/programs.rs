@@ -12,15 +12,14 @@ use crate::output::Row;
 /// The options of cargo for all programs with the default profile. They are the same for any choice
 /// of comparisons, so that the programs share their dependencies, and nothing is built twice.
 /// `idempotent` asks for a newer Rust than it needs.
-const UNTUNED: &str = "--profile untuned -p quorate-compare -p quorate-compare-cells --features idempotent,logs,openraft --ignore-rust-version";
+const UNTUNED: &str = "--profile untuned -p quorate-compare -p quorate-compare-cells --features idempotent,logs --ignore-rust-version";
 
 /// The options of the command that starts the report, which has built most of this. Large rivals
 /// would take minutes with fat LTO.
 const TUNED: &str = "--profile bench -p quorate-compare";
 
-/// The service is built alone. The comparisons enable features that it does not have for its users,
-/// and one of them removes its logging.
-const SERVICE: &str = "--profile untuned -p quorate";
+/// The service is built with the comparison of clusters, which starts it. They share the libraries.
+const CLUSTERS: &str = "--release --manifest-path benches/compare/clusters/Cargo.toml --target-dir target/clusters -p quorate -p quorate-compare-clusters";
 
 /// A program for cargo to build.
 #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
@@ -32,19 +31,22 @@ struct Target {
 
 impl Target {
     const SERVICE: Self = Self {
-        options: SERVICE,
+        options: CLUSTERS,
         name: "quorate",
     };
 
     fn of(program: Program, build: Build) -> Self {
-        let options = if build == Build::Tuned {
+        let options = if program == Program::Clusters {
+            CLUSTERS
+        } else if build == Build::Tuned {
             TUNED
         } else {
             UNTUNED
         };
         let name = match program {
             _ if build == Build::Counting => "count-memory",
-            Program::Compare | Program::LargeRivals | Program::Services => "quorate-compare",
+            Program::Compare | Program::LargeRivals => "quorate-compare",
+            Program::Clusters => "quorate-compare-clusters",
             Program::RaftCores => "raft-cores",
             Program::Cells => "quorate-compare-cells",
         };
@@ -63,7 +65,7 @@ impl Programs {
         for section in sections {
             let builds = section.builds.iter();
             let targets = builds.map(|&build| Target::of(section.program, build));
-            let service = (section.program == Program::Services).then_some(Target::SERVICE);
+            let service = (section.program == Program::Clusters).then_some(Target::SERVICE);
             for Target { options, name } in targets.chain(service) {
                 wanted.entry(options).or_default().insert(name);
             }
@@ -97,7 +99,7 @@ impl Programs {
         build: Build,
         is_quick: bool,
     ) -> Result<Vec<Row>, String> {
-        if section.program == Program::Services {
+        if section.program == Program::Clusters {
             self.0[&Target::SERVICE].clone()?;
         }
         let target = Target::of(section.program, build);
@@ -110,6 +112,8 @@ impl Programs {
         if !output.status.success() {
             return Err(failure(&format!("{} {arguments}", target.name), &output));
         }
+        // Says why single systems have failed.
+        eprint!("{}", String::from_utf8_lossy(&output.stderr));
         let output = String::from_utf8_lossy(&output.stdout);
         let mut rows = Vec::new();
         for line in output.lines().filter(|line| line.starts_with('{')) {
@@ -132,10 +136,13 @@ pub(super) fn command_line(section: &Section, build: Build) -> String {
         "untuned"
     };
     let package = match section.program {
-        Program::Compare | Program::RaftCores | Program::Services => "quorate-compare",
-        Program::LargeRivals => {
-            "quorate-compare --features idempotent,logs,openraft --ignore-rust-version"
+        Program::Clusters => {
+            return format!(
+                "cargo build {CLUSTERS} && target/clusters/release/quorate-compare-clusters"
+            );
         }
+        Program::Compare | Program::RaftCores => "quorate-compare",
+        Program::LargeRivals => "quorate-compare --features idempotent,logs --ignore-rust-version",
         Program::Cells => "quorate-compare-cells --features idempotent --ignore-rust-version",
     };
     let (name, arguments) = (Target::of(section.program, build).name, section.arguments);

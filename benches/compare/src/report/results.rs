@@ -99,5 +99,8 @@ impl Results {
 fn loss(row: &Row) -> Option<String> {
     let rival = row.best_rival()?;
     let lead = 1.0 / row.lead_over(rival);
+    if lead.is_infinite() {
+        return Some(format!("{}: only {} has a result", row.label(), rival.name));
+    }
     (lead > AHEAD).then(|| format!("{}: {} by {}", row.label(), rival.name, times(lead)))
 }

@@ -6,9 +6,8 @@ pub(super) enum Program {
     RaftCores,
     /// `quorate-compare` with the rivals that take long to build. Only [`Build::Untuned`] has them.
     LargeRivals,
-    /// `quorate-compare`, which starts the program `quorate` beside it. Only for
-    /// [`Build::Untuned`].
-    Services,
+    /// Starts the program `quorate` beside it. Only for [`Build::Untuned`].
+    Clusters,
     /// Only for [`Build::Untuned`].
     Cells,
 }
@@ -43,6 +42,8 @@ pub(super) struct Section {
     pub(super) in_markdown: &'static [&'static str],
     /// What changes along its curves, if it has any.
     pub(super) axis: &'static str,
+    /// A file for its curves, which the Markdown shows.
+    pub(super) drawing: Option<&'static str>,
 }
 
 /// The values that most sections share.
@@ -57,12 +58,31 @@ const USUAL: Section = Section {
     builds: &[Build::Untuned],
     in_markdown: &[""],
     axis: "",
+    drawing: None,
 };
 
 const BOTH_PROFILES: &[Build] = &[Build::Untuned, Build::Tuned];
 const WITH_MEMORY: &[Build] = &[Build::Untuned, Build::Counting];
 
 pub(super) const SECTIONS: &[Section] = &[
+    Section {
+        name: "clusters",
+        title: "Clusters of three processes",
+        about: "Three processes on this machine talk over TCP, and a majority syncs each write before its answer. The state has \
+                100,000 values of 1,000 bytes. Each rival takes turns with the variant of Quorate before it, and its factor refers to \
+                that variant. The callers of a library are tasks in the leader's process. A latency counts from when its call was \
+                due. The figures are over all runs together, because a median would hide the runs with a snapshot. The clusters with \
+                a round trip of 20 ms begin empty. `benches/DETAILS.md` has the settings of each system.",
+        obstacle: "Quorate has threads of its own for Raft and for the state, and each call crosses them. `Member` also runs each write \
+                   exactly once, and by default reads each snapshot back into a second state. A leader of Quorate answers only after \
+                   its own sync, so it hands over if its disk hangs. A leader of openraft answers when both followers have synced.",
+        program: Program::Clusters,
+        quick: "--runs 1",
+        in_markdown: &["writes", "reads", "memory", "gap"],
+        axis: "p99 of the latency against the writes per second",
+        drawing: Some("latency.svg"),
+        ..USUAL
+    },
     Section {
         name: "raft-batches",
         title: "Raft core",
@@ -132,48 +152,6 @@ pub(super) const SECTIONS: &[Section] = &[
                    Quorate also syncs a snapshot before it drops entries.",
         program: Program::LargeRivals,
         arguments: "logs --millis 300",
-        ..USUAL
-    },
-    Section {
-        name: "raft-nodes",
-        title: "Raft node with log files",
-        about: "The time of an entry of 256 bytes, until all three members have applied it. Members and callers share a tokio runtime of \
-                one thread. Each log has a thread, and its files are on a memory file system. So a sync is free, and there is no TCP: \
-                the rows compare the overhead of the nodes, not the latency of a real cluster. The callers move in lockstep, and a real \
-                caller does not wait for all three members. openraft's log only appends to one file, without checksums. By default, each \
-                of Quorate's state machines has a thread, so that a slow one delays no heartbeats. With `apply_on_runtime` they run on \
-                the runtime, as openraft's do.",
-        obstacle: "By default, each of Quorate's state machines has a thread, and openraft's have none. An entry alone then wakes \
-                   six threads instead of three, and the wake-ups take most of its time.",
-        program: Program::LargeRivals,
-        arguments: "openraft --only files --millis 200",
-        ..USUAL
-    },
-    Section {
-        name: "raft-nodes-in-memory",
-        title: "Raft node with a log in memory",
-        about: "The same work with logs that encode nothing: Quorate's `MemoryLog`, and a `VecDeque` for openraft. There is no disk and \
-                no TCP, and Quorate uses `apply_on_runtime`, which is not its default. A batch is one call of `propose_many` or \
-                `client_write_many`. In one floor, a task answers the same callers at once. The other floor has only Quorate's cores, \
-                without a runtime.",
-        program: Program::LargeRivals,
-        arguments: "openraft --only memory --millis 200",
-        ..USUAL
-    },
-    Section {
-        name: "services",
-        title: "Service",
-        about: "Clients write values of 256 bytes under 1,000 keys to three nodes of `quorate serve` and of etcd. All nodes run on this \
-                machine and sync every write. Clients use the fastest protocol of each service: HTTP/1.1 for Quorate, gRPC for etcd. \
-                Each client has its own connection, so these factors overstate the lead: etcd is faster if its clients share a \
-                connection. Against etcd 3.5.16 with a shared connection, Quorate did 1.5 to 2 times as many writes, in separate runs on \
-                an AMD EPYC. etcd also does more: it stores every revision in a B-tree on disk. In `report.html`, the range of a latency \
-                is p50 to p99. The memory is the sum of the resident peaks of the three nodes since their start. It includes the pages \
-                of the program, but not files that only the kernel caches.",
-        program: Program::Services,
-        arguments: "services --keys 1000 --runs 5 --seconds 1",
-        quick: "--runs 1",
-        in_markdown: &["writes", "latency", "memory"],
         ..USUAL
     },
     Section {
@@ -285,7 +263,7 @@ pub(super) struct Headline {
     pub(super) row: &'static str,
 }
 
-pub(super) const HEADLINES: [Headline; 7] = [
+pub(super) const HEADLINES: [Headline; 5] = [
     Headline {
         label: "Raft core, an entry alone",
         section: "raft-batches",
@@ -300,16 +278,6 @@ pub(super) const HEADLINES: [Headline; 7] = [
         label: "Raft core, a linearizable read",
         section: "reads",
         row: "one read per round of heartbeats",
-    },
-    Headline {
-        label: "Raft node without TCP, log files in memory, an entry alone",
-        section: "raft-nodes",
-        row: "files, 1 caller",
-    },
-    Headline {
-        label: "Raft node without TCP or files, apply_on_runtime, an entry alone",
-        section: "raft-nodes-in-memory",
-        row: "memory, 1 caller",
     },
     Headline {
         label: "a stamp of a shared hybrid clock, on one thread",

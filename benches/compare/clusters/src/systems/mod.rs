@@ -1,0 +1,59 @@
+//! A map from numbers to bytes in each system.
+
+pub mod etcd;
+pub mod floor;
+pub mod hiqlite;
+pub mod member;
+pub mod open_raft;
+pub mod service;
+pub mod sqlite;
+
+use anyhow::Result;
+use bytes::Bytes;
+use futures_util::future::try_join_all;
+use serde::{Deserialize, Serialize};
+
+/// The libraries save a snapshot when the log has twice the size of the state, as `Member` does.
+const WRITES_PER_SNAPSHOT: u64 = 2 * crate::load::KEYS;
+
+#[derive(Clone, Copy, Deserialize, PartialEq, Serialize, clap::ValueEnum)]
+pub enum System {
+    Member,
+    Openraft,
+    Floor,
+    Sqlite,
+    Hiqlite,
+    Service,
+    Etcd,
+}
+
+impl System {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Member => "quorate Member",
+            Self::Openraft => "openraft",
+            Self::Floor => "floor: no Raft",
+            Self::Sqlite => "quorate Member, SQLite",
+            Self::Hiqlite => "hiqlite",
+            Self::Service => "quorate serve",
+            Self::Etcd => "etcd",
+        }
+    }
+}
+
+/// One node, as its callers see it.
+pub trait Store: Send + Sync + 'static {
+    fn leads(&self) -> impl Future<Output = Result<bool>> + Send;
+
+    /// Returns when a majority has synced the write, and this node has applied it.
+    fn put(&self, key: u64, value: Bytes) -> impl Future<Output = Result<()>> + Send;
+
+    /// Fails if the key is missing. A read that is not linearizable sees this node's own state.
+    fn get(&self, key: u64, is_linearizable: bool) -> impl Future<Output = Result<Bytes>> + Send;
+
+    /// Writes a part of the first state, which is not measured.
+    fn fill(&self, pairs: Vec<(u64, Bytes)>) -> impl Future<Output = Result<()>> + Send {
+        let puts = try_join_all(pairs.into_iter().map(|(key, value)| self.put(key, value)));
+        async { puts.await.map(drop) }
+    }
+}

@@ -1,0 +1,221 @@
+//! The network. Appends are pipelined on a connection that stays open.
+
+use std::fs::File;
+use std::future::ready;
+use std::io;
+use std::net::SocketAddr;
+use std::os::unix::fs::FileExt;
+use std::task::{self, Poll};
+
+use anyhow::{Context, Result};
+use bytes::Bytes;
+use futures_util::stream::{self, FusedStream};
+use futures_util::{SinkExt, Stream, StreamExt};
+use openraft::base::{BoxFuture, BoxStream};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::RPCOption;
+use openraft::raft::{
+    AppendEntriesRequest, AppendError, AppendResult, ConflictHint, SnapshotResponse, VoteRequest,
+    VoteResponse,
+};
+use openraft::{EmptyNode, RaftNetworkFactory, RaftNetworkV2};
+use serde::{Deserialize, Serialize};
+use tokio::io::AsyncReadExt;
+
+use super::{LogId, Meta, Raft, Snapshot, Types, Vote};
+use crate::node::Place;
+use crate::wire::{self, Connection, encode};
+
+type Append = AppendEntriesRequest<Types>;
+type Sent<T> = Result<T, RPCError<Types>>;
+
+/// The first message of a connection.
+#[derive(Deserialize, Serialize)]
+enum Request {
+    /// Each further message is an [`Append`].
+    Appends,
+    PreVote(VoteRequest<Types>),
+    Vote(VoteRequest<Types>),
+    Snapshot(Vote, Meta, Bytes),
+}
+
+/// An [`AppendResult`], which has no serde.
+#[derive(Deserialize, Serialize)]
+enum Appended {
+    Through(Option<LogId>),
+    Conflict(LogId, Option<Vec<LogId>>),
+    HigherVote(Vote),
+}
+
+pub async fn answer(raft: Raft, mut connection: Connection) -> Result<()> {
+    let answer = match wire::receive(&mut connection).await? {
+        Request::Appends => return answer_appends(raft, connection).await,
+        Request::PreVote(request) => encode(&raft.pre_vote(request).await?),
+        Request::Vote(request) => encode(&raft.vote(request).await?),
+        Request::Snapshot(vote, meta, map) => {
+            let snapshot = tempfile::tempfile()?;
+            snapshot.write_all_at(&map, 0)?;
+            encode(
+                &raft
+                    .install_full_snapshot(vote, Snapshot { meta, snapshot })
+                    .await?,
+            )
+        }
+    };
+    Ok(connection.send(answer).await?)
+}
+
+async fn answer_appends(raft: Raft, connection: Connection) -> Result<()> {
+    let (sink, frames) = connection.split();
+    let appends = frames.scan((), |(), frame| {
+        ready(
+            frame
+                .ok()
+                .and_then(|frame| rmp_serde::from_slice(&frame).ok()),
+        )
+    });
+    let answers = raft.stream_append(appends).map(|result| {
+        Ok(encode(&match result.map_err(io::Error::other)? {
+            Ok(last) => Appended::Through(last),
+            Err(AppendError::Conflict { log_id, hint }) => {
+                Appended::Conflict(log_id, hint.map(|hint| hint.log_ids))
+            }
+            Err(AppendError::HigherVote(vote)) => Appended::HigherVote(vote),
+        }))
+    });
+    Ok(answers.boxed().forward(sink).await?)
+}
+
+pub struct Network(pub Place);
+
+impl RaftNetworkFactory<Types> for Network {
+    type Network = Link;
+
+    async fn new_client(&mut self, to: u64, _: &EmptyNode) -> Link {
+        Link {
+            address: self.0.of(to).advertised,
+            connection: None,
+            unanswered: 0,
+        }
+    }
+}
+
+pub struct Link {
+    address: SocketAddr,
+    connection: Option<Connection>,
+    unanswered: usize,
+}
+
+fn failed(error: impl ToString) -> RPCError<Types> {
+    Unreachable::from_string(error.to_string()).into()
+}
+
+impl Link {
+    /// Sends all appends that are ready, and returns the next answer.
+    fn poll_answer(
+        &mut self,
+        appends: &mut (impl FusedStream<Item = Append> + Unpin),
+        context: &mut task::Context<'_>,
+    ) -> Poll<Option<Result<AppendResult<Types>>>> {
+        let Some(connection) = &mut self.connection else {
+            return Poll::Ready(None);
+        };
+        while SinkExt::<Bytes>::poll_ready_unpin(connection, context)?.is_ready()
+            && let Poll::Ready(Some(append)) = appends.poll_next_unpin(context)
+        {
+            connection.start_send_unpin(encode(&append))?;
+            self.unanswered += 1;
+        }
+        let _ = SinkExt::<Bytes>::poll_flush_unpin(connection, context)?;
+        if self.unanswered == 0 && appends.is_terminated() {
+            return Poll::Ready(None);
+        }
+        let frame = task::ready!(connection.poll_next_unpin(context))
+            .context("the connection is closed")??;
+        self.unanswered -= 1;
+        Poll::Ready(Some(Ok(match rmp_serde::from_slice(&frame)? {
+            Appended::Through(last) => Ok(last),
+            Appended::Conflict(log_id, hint) => Err(AppendError::Conflict {
+                log_id,
+                hint: hint.map(ConflictHint::new),
+            }),
+            Appended::HigherVote(vote) => Err(AppendError::HigherVote(vote)),
+        })))
+    }
+}
+
+impl RaftNetworkV2<Types> for Link {
+    type SnapshotData = File;
+
+    async fn append_entries(
+        &mut self,
+        append: Append,
+        option: RPCOption,
+    ) -> Sent<AppendResult<Types>> {
+        let mut answers = self.stream_append(stream::iter([append]), option).await?;
+        answers.next().await.ok_or_else(|| failed("no answer"))?
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        appends: S,
+        _: RPCOption,
+    ) -> BoxFuture<'s, Sent<BoxStream<'s, Sent<AppendResult<Types>>>>>
+    where
+        S: Stream<Item = Append> + Send + Unpin + 'static,
+    {
+        Box::pin(async move {
+            if self.connection.is_none() || self.unanswered > 0 {
+                let mut connection = wire::connect(self.address).await.map_err(failed)?;
+                connection
+                    .feed(encode(&Request::Appends))
+                    .await
+                    .map_err(failed)?;
+                (self.connection, self.unanswered) = (Some(connection), 0);
+            }
+            let mut appends = appends.fuse();
+            let answers = stream::poll_fn(move |context| {
+                let answer = self.poll_answer(&mut appends, context);
+                // The follower closes the connection after a refusal.
+                if let Poll::Ready(Some(Err(_) | Ok(Err(_)))) = answer {
+                    self.connection = None;
+                }
+                answer.map_err(failed)
+            });
+            Ok(answers.boxed())
+        })
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: Snapshot,
+        _: impl Future<Output = ReplicationClosed> + Send + 'static,
+        _: RPCOption,
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let (mut file, mut map) = (tokio::fs::File::from(snapshot.snapshot), Vec::new());
+        file.read_to_end(&mut map).await.map_err(failed)?;
+        let request = Request::Snapshot(vote, snapshot.meta, map.into());
+        Ok(wire::call(self.address, request).await.map_err(failed)?)
+    }
+
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        _: RPCOption,
+    ) -> Sent<VoteResponse<Types>> {
+        wire::call(self.address, Request::PreVote(request))
+            .await
+            .map_err(failed)
+    }
+
+    async fn vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        _: RPCOption,
+    ) -> Sent<VoteResponse<Types>> {
+        wire::call(self.address, Request::Vote(request))
+            .await
+            .map_err(failed)
+    }
+}
