@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use hiqlite::{Client, LogSync, Node, NodeConfig, Param, RaftConfig};
+use hiqlite::{Client, LogSync, Node, NodeConfig, Param};
 
 use super::sqlite::{CREATE, GET, PUT};
 use super::{Store, WRITES_PER_SNAPSHOT};
@@ -24,12 +24,10 @@ pub async fn start(place: &Place) -> Result<Client> {
         secret_api: "only for this comparison".into(),
         secret_raft: "only for this comparison".into(),
         wal_sync: LogSync::Immediate,
-        wal_size: 16 << 20,
-        raft_config: RaftConfig {
-            max_payload_entries: 512,
-            // Shorter timeouts let the leader change under load.
-            ..NodeConfig::default_raft_config(WRITES_PER_SNAPSHOT)
-        },
+        // Linux maps larger files in larger pieces, and each sync writes a whole piece.
+        wal_size: 1 << 20,
+        // Shorter timeouts let the leader change under load.
+        raft_config: NodeConfig::default_raft_config(WRITES_PER_SNAPSHOT),
         ..NodeConfig::default()
     };
     let client = hiqlite::start_node(config).await?;
