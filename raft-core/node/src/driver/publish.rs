@@ -74,11 +74,16 @@ impl fmt::Display for Cause {
 
 impl<S: Replicated> Driver<'_, S> {
     /// Publishes a change of the role, the term or the leader immediately.
+    #[inline]
     pub(super) fn publish_role(&mut self, cause: Cause) {
         let state = (self.raft.role(), self.raft.term(), self.raft.leader());
-        if state == self.member.publisher.role {
-            return;
+        if state != self.member.publisher.role {
+            self.publish_new_role(state, cause);
         }
+    }
+
+    #[cold]
+    fn publish_new_role(&mut self, state: (Role, Term, Option<NodeId>), cause: Cause) {
         let (role, term, leader) = state;
         let (was, _, _) = std::mem::replace(&mut self.member.publisher.role, state);
         tracing::info!(
