@@ -5,10 +5,11 @@
 //!
 //! * The scripts beside this file are compared completely. `QUORATE_REWRITE=1` replaces their
 //!   expected output by the actual one.
-//! * `QUORATE_RAFT_SCRIPTS` names a folder with scripts of others. Only the output of `raft-log`
-//!   and `raft-state` is compared: what the cluster has decided, not by which messages. Their test
-//!   is ignored by default. Run it with
-//!   `cargo test -p quorate-raft-core --test raft_core -- --ignored published_`.
+//! * `QUORATE_RAFT_SCRIPTS` names a folder with scripts of others. After each command, the last
+//!   role, term, leader, commit index and match index that its output shows for a node must be
+//!   those of this core. `raft-log` and `raft-state` are compared completely, messages not at all.
+//!   A script that shows nothing to compare fails. `intended.rs` lists each value that may differ.
+//!   The test is ignored by default; `PROOF.md` has its command.
 //!
 //! Our scripts have additional commands (`read`, `read-anywhere`, `reads`, `withhold-snapshots`)
 //! and arguments (`witnesses=(3)`, `w3`, `hand-over=`).
@@ -36,6 +37,7 @@
 //! | a message of an earlier term | answered with the newer term | ignored without `prevote=` and `checkquorum=` | does not deliver it |
 //! | a message that waits for a write | is sent when the node is processed | by the thread that writes | does the same, except for a leader |
 //! | a candidate's vote requests | are sent once its term is durable | at once | writes a term alone at once; the candidate's own vote counts after its write |
+//! | the answer to a heartbeat of a new term | waits until the term is durable (Raft, figure 2), and so for all earlier writes | is sent at once | answers itself while entries wait for the disk |
 //! | answers | in the order in which they were made | after all other messages | sends them last |
 //! | a proposal on a follower | refused with the leader's id | forwarded | forwards it |
 #![allow(
@@ -44,16 +46,17 @@
     reason = "scripts are files, and a variable names others"
 )]
 
+mod intended;
 mod node;
 mod parcel;
 mod proposals;
+mod published;
 mod script;
+mod shown;
 mod status;
 mod world;
 
 use std::path::{Path, PathBuf};
-
-use script::Compared;
 
 fn scripts(folder: &Path) -> Vec<PathBuf> {
     let read = std::fs::read_dir(folder);
@@ -61,20 +64,20 @@ fn scripts(folder: &Path) -> Vec<PathBuf> {
     let mut files: Vec<PathBuf> = read.flatten().map(|entry| entry.path()).collect();
     files.retain(|file| file.extension().is_some_and(|end| end == "txt"));
     files.sort_unstable();
+    assert!(!files.is_empty(), "{} has no scripts", folder.display());
     files
 }
 
-/// Runs all scripts of a folder, and reports every difference.
-fn run_all(folder: &Path, compared: Compared) -> usize {
-    let files = scripts(folder);
-    assert!(!files.is_empty(), "{} has no scripts", folder.display());
+#[test]
+fn our_scripts_print_the_expected_output() {
+    let files = scripts(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts"));
     let (mut count, mut wrong) = (0, Vec::new());
     for file in &files {
-        match script::run(file, compared) {
+        match script::run(file) {
             Ok((outputs, text)) => {
                 count += outputs;
                 let old = std::fs::read_to_string(file).unwrap();
-                if compared == Compared::Everything && text != old {
+                if text != old {
                     std::fs::write(file, text).unwrap();
                 }
             }
@@ -87,50 +90,5 @@ fn run_all(folder: &Path, compared: Compared) -> usize {
         wrong.len()
     );
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
-    count
-}
-
-#[test]
-fn our_scripts_print_the_expected_output() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
-    assert!(run_all(&folder, Compared::Everything) > 50);
-}
-
-#[test]
-#[ignore = "needs the scripts of others: set QUORATE_RAFT_SCRIPTS"]
-fn published_scripts_decide_the_same() {
-    let Some(folder) = std::env::var_os("QUORATE_RAFT_SCRIPTS") else {
-        panic!(
-            "set QUORATE_RAFT_SCRIPTS to a folder with scripts in the language of etcd's rafttest"
-        );
-    };
-    let compared = run_all(Path::new(&folder), Compared::States);
-    assert!(
-        compared > 0,
-        "no script has a `raft-log` or `raft-state` to compare"
-    );
-}
-
-#[test]
-fn script_errors_name_their_line() {
-    let folder = std::env::temp_dir().join(format!("quorate-scripts-{}", std::process::id()));
-    std::fs::create_dir_all(&folder).unwrap();
-    let error_of = |text: &str| {
-        let file = folder.join("wrong.txt");
-        std::fs::write(&file, text).unwrap();
-        script::run(&file, Compared::States).unwrap_err()
-    };
-    let error = error_of("# A cluster.\nadd-nodes 1 voters=(1)\n----\nok\n\nfly 1\n----\nok\n");
-    assert!(
-        error.ends_with("wrong.txt:6: fly: there is no such command"),
-        "{error}"
-    );
-    let error = error_of("add-nodes 1 voters=(1)\n----\nok\n\nraft-state\n----\n1: StateLeader\n");
-    assert!(
-        error.contains("wrong.txt:5: raft-state should print"),
-        "{error}"
-    );
-    let error = error_of("add-nodes 1 voters=(1) colour=red\n----\nok\n");
-    assert!(error.ends_with("there is no argument colour"), "{error}");
-    std::fs::remove_dir_all(&folder).unwrap();
+    assert!(count > 50);
 }

@@ -6,10 +6,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{
-    Cause, Entry, Event, Index, Leadership, Membership, Message, Payload, Persist, Position, Raft,
-    Role, Snapshot, Term, VoteReply,
+    Cause, Entry, Event, HeartbeatReply, Index, Leadership, Membership, Message, Payload, Persist,
+    Position, Raft, Role, Snapshot, Term, VoteReply,
 };
 use quorate_transport::Write;
+
+use super::shown::Field;
 
 /// One tick of a script.
 pub(crate) const TICK: Duration = Duration::from_millis(100);
@@ -24,6 +26,14 @@ pub(crate) struct Append {
     answers: Vec<(u64, Message)>,
     /// Votes for this node, which count together with its own.
     votes: Vec<(u64, Message)>,
+}
+
+impl Append {
+    /// Whether it writes at most a term and a vote.
+    fn is_light(&self) -> bool {
+        let mut writes = self.writes.iter();
+        writes.all(|write| write.what.entries.is_empty() && write.what.snapshot.is_none())
+    }
 }
 
 pub(crate) struct Node {
@@ -77,11 +87,7 @@ impl Node {
             }
         }
         // A term and a vote are written at once, so that a candidate requests votes immediately.
-        let is_light = |append: &Append| {
-            let mut writes = append.writes.iter();
-            writes.all(|write| write.what.entries.is_empty() && write.what.snapshot.is_none())
-        };
-        if is_light(&append) && self.appends.iter().all(is_light) {
+        if append.is_light() && self.appends.iter().all(Append::is_light) {
             receipt = receipt.or_else(|| append.writes.last().map(|write| write.receipt));
         }
         self.transmit(&mut messages);
@@ -296,6 +302,18 @@ impl Node {
                 | Message::Heartbeat(_)
                 | Message::SnapshotChunk(_)
         );
+        // The core answers once the new term is durable, which is after the entries that wait.
+        let is_writing = !self.appends.iter().all(Append::is_light);
+        let early = match &message {
+            Message::Heartbeat(heartbeat) if heartbeat.term > term && is_writing => {
+                Some(Message::HeartbeatReply(HeartbeatReply {
+                    term: heartbeat.term,
+                    round: heartbeat.round,
+                    mark: 0,
+                }))
+            }
+            _ => None,
+        };
         // An answer without progress shows a loss only if it comes again later.
         let again = matches!(message, Message::HeartbeatReply(_)).then(|| message.clone());
         self.raft.handle_message(NodeId(from), message, self.now);
@@ -307,7 +325,7 @@ impl Node {
         if is_word || self.raft.term() != term {
             self.elapsed = 0;
         }
-        None
+        early
     }
 
     /// Whether a message is from an earlier term, and the other library would ignore it.
@@ -326,6 +344,29 @@ impl Node {
 
     /// The state as `raft-state` prints it.
     pub(crate) fn state(&self) -> String {
+        let (role, leader) = self.role_and_leader();
+        let voter = if self.votes() { "Voter" } else { "Non-Voter" };
+        let (id, term) = (self.id, self.raft.term().0);
+        format!("{id}: {role} ({voter}) Term:{term} Lead:{leader}\n")
+    }
+
+    /// A value as the other library prints it.
+    pub(crate) fn value(&self, field: Field) -> String {
+        let (status, (role, leader)) = (self.raft.status(), self.role_and_leader());
+        match field {
+            Field::Role => role.to_owned(),
+            Field::Term => status.term.0.to_string(),
+            Field::Leader => leader.to_string(),
+            Field::Commit => status.commit.0.to_string(),
+            Field::Match(id) if id == self.id => status.durable.0.to_string(),
+            Field::Match(id) => {
+                let peer = status.peers.iter().find(|peer| peer.id.0 == id);
+                peer.map_or_else(|| "unknown".to_owned(), |peer| peer.matched.0.to_string())
+            }
+        }
+    }
+
+    fn role_and_leader(&self) -> (&'static str, u64) {
         let raft = &self.raft;
         let retired = self.retired == Some(raft.term()) && raft.role() == Role::Follower;
         let has_stepped_down = self.steps_down && self.is_out();
@@ -340,10 +381,7 @@ impl Node {
         };
         let leader = raft.leader().filter(|_| !has_stepped_down);
         let leader = leader.map_or(0, |leader| leader.0);
-        let leader = if retired { self.id } else { leader };
-        let voter = if self.votes() { "Voter" } else { "Non-Voter" };
-        let (id, term) = (self.id, raft.term().0);
-        format!("{id}: {role} ({voter}) Term:{term} Lead:{leader}\n")
+        (role, if retired { self.id } else { leader })
     }
 
     /// Whether too many members have refused for this candidate to win.

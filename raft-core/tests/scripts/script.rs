@@ -12,13 +12,20 @@ pub(crate) struct Command {
     pub(crate) words: Vec<String>,
     pub(crate) pairs: Vec<(String, String)>,
     pub(crate) input: String,
-    line: usize,
+    pub(crate) line: usize,
     /// The line before the output, and the line after it.
     output: (usize, usize),
-    expected: String,
+    pub(crate) expected: String,
 }
 
 impl Command {
+    /// Describes an output that is not the expected one.
+    pub(crate) fn difference(&self, printed: &str) -> Option<String> {
+        let Self { name, expected, .. } = self;
+        (printed != expected)
+            .then(|| format!("{name} should print\n{expected}and prints\n{printed}"))
+    }
+
     pub(crate) fn pair(&self, key: &str) -> Option<&str> {
         let found = self.pairs.iter().find(|(name, _)| name == key);
         found.map(|(_, value)| value.as_str())
@@ -147,23 +154,15 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Command>, String> {
     Ok(commands)
 }
 
-/// Which outputs are compared.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Compared {
-    Everything,
-    /// Only those of `raft-log` and `raft-state`.
-    States,
-}
-
 /// Runs a script. Returns the number of compared outputs, and the script with the actual outputs.
-pub(crate) fn run(file: &Path, compared: Compared) -> Result<(usize, String), String> {
+pub(crate) fn run(file: &Path) -> Result<(usize, String), String> {
     let at = |line: usize| format!("{}:{line}", file.display());
     let text = std::fs::read_to_string(file).map_err(|error| format!("{}: {error}", at(0)))?;
     let commands = parse(&text).map_err(|error| format!("{}: {error}", at(0)))?;
     let lines: Vec<&str> = text.lines().collect();
     let mut world = World::default();
     let (mut rewritten, mut copied) = (String::new(), 0);
-    let (mut count, mut wrong) = (0, String::new());
+    let mut wrong = String::new();
     for command in &commands {
         let printed = world
             .run(command)
@@ -173,27 +172,16 @@ pub(crate) fn run(file: &Path, compared: Compared) -> Result<(usize, String), St
         }
         copied = command.output.1;
         rewritten.push_str(&printed);
-        let is_state = matches!(command.name.as_str(), "raft-log" | "raft-state");
-        if compared == Compared::States && !is_state {
-            continue;
-        }
-        count += 1;
-        if printed != command.expected {
-            let (line, name) = (at(command.line), &command.name);
-            let _ = writeln!(
-                wrong,
-                "{line}: {name} should print\n{}and prints\n{printed}",
-                command.expected
-            );
+        if let Some(difference) = command.difference(&printed) {
+            let _ = writeln!(wrong, "{}: {difference}", at(command.line));
         }
     }
     for line in &lines[copied..] {
         let _ = writeln!(rewritten, "{line}");
     }
-    let rewrites = compared == Compared::Everything
-        && std::env::var_os("QUORATE_REWRITE").is_some_and(|value| value == "1");
+    let rewrites = std::env::var_os("QUORATE_REWRITE").is_some_and(|value| value == "1");
     if wrong.is_empty() || rewrites {
-        Ok((count, rewritten))
+        Ok((commands.len(), rewritten))
     } else {
         Err(wrong)
     }

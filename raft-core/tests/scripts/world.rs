@@ -39,6 +39,9 @@ pub(crate) fn or_ok(printed: String) -> Printed {
 
 impl World {
     pub(crate) fn run(&mut self, command: &Command) -> Printed {
+        if !command.input.trim().is_empty() && command.name != "propose-conf-change" {
+            return Err("only propose-conf-change takes further lines before ----".to_owned());
+        }
         match command.name.as_str() {
             // There is no log output to hide, and no breakpoint.
             "log-level" | "_breakpoint" => ok(),
