@@ -59,8 +59,7 @@
 //! - A check only sees what was recorded. Record a timeout as [`Outcome::Unknown`], never
 //!   as [`Outcome::Failed`]: the request may still take effect.
 //! - Checking linearizability takes exponential time in the worst case. When the [`Budget`] is used
-//!   up, the verdict is [`Verdict::Unknown`]. If every written value is different, registers, sets,
-//!   queues, stacks and priority queues take `O(n log n)`, see [`quick`].
+//!   up, the verdict is [`Verdict::Unknown`]. [`linearizability`] says which histories are hard.
 //! - A session protects only what its own user saw. Use a [`Level`] or a [`choose::Policy`] to
 //!   limit how old other data may be.
 //!

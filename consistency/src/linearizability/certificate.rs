@@ -52,7 +52,7 @@ pub fn verify<M: Model>(
             if !placed.insert(at) {
                 return Err(CertificateError::PlacedTwice { operation: at });
             }
-            Ok(())
+            Ok(true)
         })?;
     }
     for (at, operation) in history.operations.iter().enumerate() {
@@ -63,31 +63,42 @@ pub fn verify<M: Model>(
     Ok(())
 }
 
-/// Returns whether an order of one object's operations is valid and includes all answered
-/// operations.
+/// Returns whether an order of one object's operations is valid and includes all of `kept`. Other
+/// answers are ignored.
 pub(super) fn is_order<M: Model>(
     model: &M,
     history: &History<M::Input, M::Output>,
-    answered: &[usize],
+    kept: &[usize],
     order: &[usize],
 ) -> bool {
-    let mut placed = BTreeSet::new();
-    let replayed = replay(model, history, order, |at, _| {
-        let is_new = placed.insert(at);
-        is_new
-            .then_some(())
-            .ok_or(CertificateError::PlacedTwice { operation: at })
-    });
-    replayed.is_ok() && answered.iter().all(|at| placed.contains(at))
+    let (mut kept, mut placed) = (kept.to_vec(), order.to_vec());
+    kept.sort_unstable();
+    placed.sort_unstable();
+    placed.is_sorted_by(|a, b| a < b)
+        && kept.iter().all(|at| placed.binary_search(at).is_ok())
+        && state_after(model, history, &kept, order).is_some()
 }
 
-/// Applies the operations of one object in this order.
+/// Returns the state after an order; `None` if the order is invalid. `kept` is sorted.
+pub(super) fn state_after<M: Model>(
+    model: &M,
+    history: &History<M::Input, M::Output>,
+    kept: &[usize],
+    order: &[usize],
+) -> Option<M::State> {
+    replay(model, history, order, |at, _| {
+        Ok(kept.binary_search(&at).is_ok())
+    })
+    .ok()
+}
+
+/// Applies the operations of one object in this order. `see` says whether an answer counts.
 fn replay<M: Model>(
     model: &M,
     history: &History<M::Input, M::Output>,
     order: &[usize],
-    mut see: impl FnMut(usize, &M::Input) -> Result<(), CertificateError>,
-) -> Result<(), CertificateError> {
+    mut see: impl FnMut(usize, &M::Input) -> Result<bool, CertificateError>,
+) -> Result<M::State, CertificateError> {
     let mut state = model.initial();
     let mut latest_call = 0;
     for &at in order {
@@ -95,9 +106,9 @@ fn replay<M: Model>(
             .operations
             .get(at)
             .ok_or(CertificateError::NoSuchOperation { operation: at })?;
-        see(at, &operation.input)?;
+        let counts = see(at, &operation.input)?;
         let output = match &operation.output {
-            Outcome::Ok(output) => {
+            Outcome::Ok(output) if counts => {
                 // The order contradicts real time: this operation returned before an earlier one
                 // was called.
                 if operation.ret < latest_call || operation.ret < operation.call {
@@ -105,7 +116,7 @@ fn replay<M: Model>(
                 }
                 Some(output)
             }
-            Outcome::Unknown => None,
+            Outcome::Ok(_) | Outcome::Unknown => None,
             Outcome::Failed => return Err(CertificateError::Failed { operation: at }),
         };
         latest_call = latest_call.max(operation.call);
@@ -113,7 +124,7 @@ fn replay<M: Model>(
             .step(&state, &operation.input, output)
             .ok_or(CertificateError::Refused { operation: at })?;
     }
-    Ok(())
+    Ok(state)
 }
 
 /// Why an order does not prove a history linearizable. Operations are named by their position in

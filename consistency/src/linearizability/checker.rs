@@ -1,15 +1,13 @@
 //! Checks a history, at once or in slices.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
-use super::evidence::Evidence;
-use super::partition::Partition;
+use super::evidence::{Evidence, Lead};
+use super::part::{Judge, Part};
 use super::search::{Found, Search, Stopped};
-use super::sorted;
-use super::verdict::Core;
-use super::{Budget, Fuel, Linearizability, Linearization, Quick, certificate, refutation};
-use crate::{History, Inconclusive, Model, Numbered, Operation, Outcome, Verdict};
+use super::{Budget, Fuel, Linearizability, Linearization, Quick, answer_of, refutation, sorted};
+use crate::{History, Inconclusive, Model, Operation, Outcome, Verdict};
 
 /// Checks whether a history is linearizable: whether every operation can have taken effect at one
 /// moment between its call and its return, with the answers that the model gives (Herlihy and Wing,
@@ -17,8 +15,8 @@ use crate::{History, Inconclusive, Model, Numbered, Operation, Outcome, Verdict}
 ///
 /// [Failed](crate::Outcome::Failed) operations are ignored. Operations of
 /// [unknown](crate::Outcome::Unknown) outcome may take effect at any time after their call, or
-/// never. Each object is checked separately, smallest first, and with a [fast
-/// algorithm](Model::quick) if the model has one.
+/// never. Each object is checked separately, and with a [fast algorithm](Model::quick) if the model
+/// has one. The violation is the earliest one, unless the history before it is too hard to decide.
 ///
 /// A history without answers is linearizable. If your test must fail when the store is down, also
 /// assert [`History::has_answers`].
@@ -65,14 +63,13 @@ pub fn check<M: Model>(
 /// assert!(verdict.holds());
 /// ```
 pub struct Checker<'a, M: Model> {
-    model: &'a M,
-    history: &'a History<M::Input, M::Output>,
-    memory_bytes: u64,
-    is_general: bool,
+    judge: Judge<'a, M>,
     /// Set if the history itself is invalid.
     malformed: Option<Inconclusive>,
     /// The objects that are not checked yet, the next one last.
-    objects: Vec<(M::Key, Object)>,
+    objects: Vec<(M::Key, Part)>,
+    /// The objects that need a search. They wait, so that they hide no violation of another one.
+    hard: VecDeque<(M::Key, Part)>,
     current: Option<Current<'a, M>>,
     order: Vec<Linearization<M::Key>>,
     /// Why an object could not be decided. Another object may still be violated.
@@ -80,24 +77,10 @@ pub struct Checker<'a, M: Model> {
     progress: Progress,
 }
 
-/// The operations of an object, as positions in the history.
-#[derive(Default)]
-struct Object {
-    answered: Vec<usize>,
-    unknown: Vec<usize>,
-}
-
-impl Object {
-    const fn len(&self) -> usize {
-        self.answered.len() + self.unknown.len()
-    }
-}
-
 struct Current<'a, M: Model> {
     key: M::Key,
-    object: Object,
+    object: Part,
     search: Search<'a, M>,
-    spent: u64,
 }
 
 /// The progress of a [`Checker`].
@@ -117,27 +100,19 @@ pub struct Progress {
 impl<'a, M: Model> Checker<'a, M> {
     /// Creates a checker with the memory limit of [`Budget::default`].
     pub fn new(model: &'a M, history: &'a History<M::Input, M::Output>) -> Self {
-        let mut objects: BTreeMap<M::Key, Object> = BTreeMap::new();
-        let mut operations = 0;
-        for (at, operation) in history.operations.iter().enumerate() {
-            if matches!(operation.output, Outcome::Failed) {
-                continue;
-            }
-            let object = objects.entry(model.key(&operation.input)).or_default();
-            if matches!(operation.output, Outcome::Ok(_)) {
-                object.answered.push(at);
-                operations += 1;
-            } else {
-                object.unknown.push(at);
-            }
-        }
-        Self {
+        let judge = Judge {
             model,
             history,
             memory_bytes: Budget::default().memory_bytes,
             is_general: false,
+        };
+        let objects = judge.objects();
+        let operations = objects.values().map(|object| object.kept.len()).sum();
+        Self {
+            judge,
             malformed: malformed(history),
             objects: smallest_last(objects),
+            hard: VecDeque::new(),
             current: None,
             order: Vec::new(),
             gave_up: None,
@@ -151,14 +126,15 @@ impl<'a, M: Model> Checker<'a, M> {
     /// Sets the memory limit, in bytes. Default: 512 MiB.
     #[must_use]
     pub const fn memory_bytes(mut self, limit: u64) -> Self {
-        self.memory_bytes = limit;
+        self.judge.memory_bytes = limit;
         self
     }
 
-    /// Disables the [fast algorithms](Model::quick) of models, to compare them with the search.
+    /// Leaves everything to the depth-first search, to compare the [fast algorithms](crate::quick)
+    /// with it.
     #[must_use]
     pub const fn general(mut self) -> Self {
-        self.is_general = true;
+        self.judge.is_general = true;
         self
     }
 
@@ -176,57 +152,47 @@ impl<'a, M: Model> Checker<'a, M> {
     /// again to continue.
     ///
     /// If a violation is found, the remaining fuel is used to [shrink](crate::Violation::shrink)
-    /// it, within limits.
+    /// it, within limits. Beside the fuel, the look for the earliest violation takes up to 2,000
+    /// steps for each operation, and 20 million in all.
     pub fn run(&mut self, fuel: &mut Fuel) -> Option<Linearizability<M::Key, M::Output>> {
         if let Some(reason) = self.malformed {
             return Some(Verdict::Unknown(reason));
         }
+        while let Some((key, object)) = self.objects.pop() {
+            // Preparing the operations takes linear time. It happens at once, so that a slice of
+            // any size makes progress.
+            fuel.spend((object.len() as u64).min(fuel.left()));
+            match self.without_search(&object) {
+                Some(Ok(order)) => self.decided(key, &object, order),
+                Some(Err(lead)) => return Some(self.violated((key, object), lead, fuel)),
+                None if self.judge.is_general => self.hard.push_back((key, object)),
+                None => self
+                    .hard
+                    .push_back((key, self.judge.without_unseen(object))),
+            }
+        }
         loop {
             let Some(mut current) = self.current.take() else {
-                let Some((key, object)) = self.objects.pop() else {
+                let Some((key, object)) = self.hard.pop_front() else {
                     return Some(self.finish());
                 };
-                // Preparing the operations takes linear time. It happens at once, so that a slice
-                // of any size makes progress.
-                let _ = fuel.spend((object.len() as u64).min(fuel.left()));
-                match self.quick(&object) {
-                    Some(Ok(order)) => self.decided(key, &object, order),
-                    Some(Err(core)) => {
-                        let evidence = Evidence::new(self.model, self.history, self.memory_bytes);
-                        return Some(Verdict::Violated(evidence.of_core(key, core, u64::MAX)));
-                    }
-                    None => {
-                        let partition = Partition::new(
-                            self.model,
-                            self.history,
-                            &object.answered,
-                            &object.unknown,
-                        );
-                        self.current = Some(Current {
-                            key,
-                            object,
-                            search: Search::new(self.model, self.history, partition),
-                            spent: 0,
-                        });
-                    }
-                }
+                let search = self.judge.search(&object);
+                self.current = Some(Current {
+                    key,
+                    object,
+                    search,
+                });
                 continue;
             };
-            let before = fuel.left();
-            let found = current.search.run(fuel, self.memory_bytes);
-            current.spent += before - fuel.left();
-            match found {
+            match current.search.run(fuel, self.judge.memory_bytes) {
                 Ok(Found::Order(order)) => self.decided(current.key, &current.object, order),
                 Ok(Found::None { deepest }) => {
-                    let core = Core {
-                        kept: current.object.answered,
-                        perhaps: current.object.unknown,
-                        is_minimal: false,
-                    };
-                    let evidence = Evidence::new(self.model, self.history, self.memory_bytes);
-                    let violation =
-                        evidence.of_search(current.key, core, deepest, current.spent, fuel);
-                    return Some(Verdict::Violated(violation));
+                    let lead = Lead::new(
+                        current.object.clone(),
+                        Some((current.search.spent(), deepest)),
+                    );
+                    drop(current.search);
+                    return Some(self.violated((current.key, current.object), lead, fuel));
                 }
                 Err(Stopped::OutOfFuel) => match fuel.taken_reason() {
                     Some(reason) => {
@@ -238,51 +204,64 @@ impl<'a, M: Model> Checker<'a, M> {
                     }
                 },
                 Err(Stopped::OutOfMemory) => {
-                    let limit = self.memory_bytes;
+                    let limit = self.judge.memory_bytes;
                     self.gave_up.get_or_insert(Inconclusive::Memory { limit });
                 }
             }
         }
     }
 
-    /// Returns the answer of the model's fast algorithm, if it has one and the answer can be
-    /// verified: an order, or operations that contradict each other.
-    fn quick(&self, object: &Object) -> Option<Result<Vec<usize>, Core>> {
-        if self.is_general {
+    /// Decides an object by the model's fast algorithm or its rules, if they can.
+    fn without_search(&self, object: &Part) -> Option<Result<Vec<usize>, Lead<M::Output>>> {
+        let judge @ &Judge { model, history, .. } = &self.judge;
+        if judge.is_general {
             return None;
         }
-        let at = |at: &usize| Some((*at, self.history.operations.get(*at)?));
-        let both = object.answered.iter().chain(&object.unknown);
-        let operations: Vec<Numbered<'_, M::Input, M::Output>> = both.filter_map(at).collect();
-        match self.model.quick(&operations) {
-            Quick::Unsuited => None,
-            Quick::Holds(order) => {
-                certificate::is_order(self.model, self.history, &object.answered, &order)
-                    .then_some(Ok(order))
-            }
+        let both = object.kept.iter().chain(&object.perhaps);
+        let operations: Vec<_> = both.map(|&at| (at, &history.operations[at])).collect();
+        let suspects = match model.quick(&operations) {
+            Quick::Holds(order) if judge.is_order(object, &order) => return Some(Ok(order)),
+            Quick::Violated { kept } => Some(kept),
+            _ => None,
+        };
+        let mut evidence = Evidence::new(judge);
+        match judge.deduce(object) {
+            Quick::Holds(order) if judge.is_order(object, &order) => return Some(Ok(order)),
             Quick::Violated { kept } => {
-                let is_answered = |at: &usize| {
-                    let operation = self.history.operations.get(*at);
-                    operation.is_some_and(|operation| matches!(operation.output, Outcome::Ok(_)))
-                };
-                let (kept, perhaps) = kept.into_iter().partition(is_answered);
-                let mut core = Core {
-                    kept,
-                    perhaps,
-                    is_minimal: false,
-                };
-                core.kept.sort_unstable();
-                core.perhaps.sort_unstable();
-                let mut fuel = Fuel::new(QUICK_STEPS);
-                refutation::refute(self.model, self.history, &operations, &core, &mut fuel)
-                    .is_ok()
-                    .then_some(Err(core))
+                return Some(Err(evidence.earliest(object, object.clone(), kept)));
             }
+            _ => {}
         }
+        // The algorithm of a user's model is not trusted.
+        let is_answered = |at: &usize| history.operations.get(*at).and_then(answer_of).is_some();
+        let (kept, perhaps) = suspects?.into_iter().partition(is_answered);
+        let part = Part { kept, perhaps };
+        let (core, mut fuel) = (part.clone().into_core(false), Fuel::new(QUICK_STEPS));
+        refutation::refute(model, history, &operations, &core, &mut fuel).ok()?;
+        let earlier = evidence.before(object, judge.last_return(&part.kept));
+        Some(Err(earlier.unwrap_or_else(|| Lead::new(part, None))))
     }
 
-    fn decided(&mut self, key: M::Key, object: &Object, operations: Vec<usize>) {
-        self.progress.placed += object.answered.len();
+    /// Reports this violation, or an earlier one of an object that is not checked yet.
+    fn violated(
+        &self,
+        object: (M::Key, Part),
+        lead: Lead<M::Output>,
+        fuel: &mut Fuel,
+    ) -> Linearizability<M::Key, M::Output> {
+        let mut evidence = Evidence::new(&self.judge);
+        let mut violation = evidence.build(&object, lead, fuel);
+        for other in self.objects.iter().rev().chain(&self.hard) {
+            let time = self.judge.last_return(&violation.core.kept);
+            if let Some(earlier) = evidence.before(&other.1, time) {
+                violation = evidence.build(other, earlier, fuel);
+            }
+        }
+        Verdict::Violated(violation)
+    }
+
+    fn decided(&mut self, key: M::Key, object: &Part, operations: Vec<usize>) {
+        self.progress.placed += object.kept.len();
         self.progress.objects += 1;
         self.order.push(Linearization { key, operations });
     }
@@ -299,7 +278,7 @@ impl<'a, M: Model> Checker<'a, M> {
 
 /// Objects are taken from the end: small ones first, and those of the same size in the order of
 /// their keys.
-fn smallest_last<K>(objects: BTreeMap<K, Object>) -> Vec<(K, Object)> {
+fn smallest_last<K>(objects: BTreeMap<K, Part>) -> Vec<(K, Part)> {
     let mut objects: Vec<_> = objects.into_iter().collect();
     objects.sort_by_key(|(_, object)| object.len());
     objects.reverse();

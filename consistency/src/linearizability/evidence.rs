@@ -2,13 +2,12 @@
 
 use alloc::vec::Vec;
 
-use super::fuel::Fuel;
 use super::minimal::Minimizer;
-use super::partition::Partition;
-use super::search::{Found, Search};
-use super::sorted;
+use super::part::{Judge, Part};
+use super::search::Found;
 use super::verdict::{Blocked, Core, Violation};
-use crate::{History, Model, Outcome};
+use super::{Budget, Fuel, Quick, answer_of, certificate, sorted};
+use crate::{History, Model};
 
 /// Shrinking a violation may take this many times the steps of finding it, and [`AT_LEAST`] steps
 /// in any case.
@@ -16,97 +15,204 @@ const TIMES: u64 = 4;
 const AT_LEAST: u64 = 20_000;
 /// In orders up to this length, each operation that is not needed is removed.
 const PLAIN: usize = 200;
+/// The steps for each operation of the history, and in all, that the evidence gets beside the
+/// caller's fuel.
+const OWN_STEPS: u64 = 1_000;
+const MAX_OWN_STEPS: u64 = 10_000_000;
 
 pub(super) struct Evidence<'a, M: Model> {
-    model: &'a M,
-    history: &'a History<M::Input, M::Output>,
-    memory_bytes: u64,
+    judge: &'a Judge<'a, M>,
+    /// For the searches that look at the rest of the history.
+    fuel: Fuel,
+}
+
+/// A violation before it is shrunk.
+pub(super) struct Lead<O> {
+    pub(super) part: Part,
+    /// The steps of the search that found it, and the longest order of that search.
+    pub(super) searched: Option<(u64, Vec<usize>)>,
+    /// The first answer that cannot be explained, if that is known.
+    pub(super) blocked: Option<Blocked<O>>,
 }
 
 impl<'a, M: Model> Evidence<'a, M> {
-    pub(super) const fn new(
-        model: &'a M,
-        history: &'a History<M::Input, M::Output>,
-        memory_bytes: u64,
-    ) -> Self {
-        Self {
-            model,
-            history,
-            memory_bytes,
+    pub(super) fn new(judge: &'a Judge<'a, M>) -> Self {
+        let steps = (judge.history.len() as u64 * OWN_STEPS).min(MAX_OWN_STEPS);
+        let fuel = Fuel::new(steps + AT_LEAST);
+        Self { judge, fuel }
+    }
+
+    /// Looks for a violation among the answers that were given before this time.
+    pub(super) fn before(&mut self, object: &Part, time: u64) -> Option<Lead<M::Output>> {
+        let part = self.judge.before(object, time);
+        match self.judge.deduce(&part) {
+            Quick::Violated { kept } => Some(self.earliest(object, part, kept)),
+            Quick::Holds(order) if self.judge.is_order(&part, &order) => None,
+            _ => {
+                let mut search = self.judge.search(&part);
+                let found = search.run(&mut self.fuel, self.judge.memory_bytes);
+                let Ok(Found::None { deepest }) = found else {
+                    return None;
+                };
+                Some(Lead::new(part, Some((search.spent(), deepest))))
+            }
         }
     }
 
-    /// Builds the evidence after a search that took `spent` steps and found no order.
-    pub(super) fn of_search(
-        &self,
-        key: M::Key,
-        core: Core,
-        deepest: Vec<usize>,
-        spent: u64,
-        fuel: &mut Fuel,
-    ) -> Violation<M::Key, M::Output> {
-        let prefix = self.plain(&core, deepest);
-        let mut violation = Violation {
-            key,
-            blocked: self.blocked(&core, &prefix),
-            core,
-            prefix,
+    /// Finds the first answer that cannot be explained, after the rules have refuted a part.
+    pub(super) fn earliest(
+        &mut self,
+        object: &Part,
+        mut part: Part,
+        mut suspects: Vec<usize>,
+    ) -> Lead<M::Output> {
+        let judge = self.judge;
+        part.kept = judge.by_return(&part.kept);
+        suspects.sort_unstable();
+        // The rules refute `part`, but not its first `low` answers. The suspects usually end at the
+        // right place. Every third round halves the range, in case they do not.
+        let (mut low, mut round) = (0, 0);
+        while low + 1 < part.kept.len() {
+            round += 1;
+            let end = match part
+                .kept
+                .iter()
+                .rposition(|at| suspects.binary_search(at).is_ok())
+            {
+                Some(last) if round % 3 > 0 => (last + 1).clamp(low + 1, part.kept.len() - 1),
+                _ => low.midpoint(part.kept.len()),
+            };
+            let shorter = judge.ignoring(&part, |number| number >= end);
+            if let Quick::Violated { kept } = judge.deduce(&shorter) {
+                (part, suspects) = (shorter, kept);
+                suspects.sort_unstable();
+            } else {
+                low = end;
+            }
+        }
+        let Some(&operation) = part.kept.last() else {
+            return Lead::new(part, None);
         };
-        let share = spent.saturating_mul(TIMES).saturating_add(AT_LEAST);
-        let mut share = Fuel::new(share.min(fuel.left()));
-        let given = share.left();
-        self.shrink(&mut violation, spent, &mut share);
-        let _ = fuel.spend(given - share.left());
-        violation
+        let (order, allowed) = self.possible(object, operation).unzip();
+        if order.is_none()
+            && let Some(earlier) = self.before(object, judge.ret(operation))
+        {
+            return earlier;
+        }
+        // Shrinking prefers late operations, so the core shows the change that explains `allowed`.
+        let last_change = order
+            .into_iter()
+            .flatten()
+            .rfind(|&at| !judge.is_observation(at));
+        let is_suspect = |at| Some(at) == last_change || suspects.binary_search(&at).is_ok();
+        let few = judge.without_unseen(judge.ignoring(&part, |it| !is_suspect(part.kept[it])));
+        let is_enough = matches!(judge.deduce(&few), Quick::Violated { .. });
+        let allowed = allowed.flatten();
+        Lead {
+            blocked: Some(Blocked { operation, allowed }),
+            ..Lead::new(if is_enough { few } else { part }, None)
+        }
     }
 
-    /// Builds the evidence from operations that contradict each other. A search needs at most
-    /// `steps` to see that.
-    pub(super) fn of_core(
-        &self,
-        key: M::Key,
-        core: Core,
-        steps: u64,
+    /// Finds an order of all answers of the object before that of an operation. Returns it with the
+    /// answer that the operation would get at its end, unless that is the recorded one.
+    fn possible(&mut self, object: &Part, at: usize) -> Option<(Vec<usize>, Option<M::Output>)> {
+        let Judge { model, history, .. } = *self.judge;
+        let operation = history.operations.get(at)?;
+        let others = object.without(&[at]);
+        let mut before = self.judge.before(&others, operation.ret.saturating_add(1));
+        let Found::Order(order) = self.judge.decide(&before, &mut self.fuel)? else {
+            return None;
+        };
+        before.kept.sort_unstable();
+        let state = certificate::state_after(model, history, &before.kept, &order)?;
+        let is_refused = model
+            .step(&state, &operation.input, answer_of(operation))
+            .is_none();
+        Some((
+            order,
+            model
+                .answer(&state, &operation.input)
+                .filter(|_| is_refused),
+        ))
+    }
+
+    /// Shrinks and explains a violation. One that a search has found is shrunk with `fuel`.
+    pub(super) fn build(
+        &mut self,
+        (key, object): &(M::Key, Part),
+        lead: Lead<M::Output>,
+        fuel: &mut Fuel,
     ) -> Violation<M::Key, M::Output> {
+        let (spent, deepest) = lead.searched.unzip();
+        let attempt = attempt_steps(spent.unwrap_or(AT_LEAST));
+        let given = match spent {
+            Some(_) => attempt.min(fuel.left()),
+            None => (lead.part.len() as u64 * OWN_STEPS).min(MAX_OWN_STEPS) / 8 + AT_LEAST,
+        };
+        let (whole, mut share) = (lead.part.into_core(false), Fuel::new(given));
         let mut violation = Violation {
-            key,
-            core,
+            key: key.clone(),
+            core: Minimizer::shrink(self.judge, &whole, attempt, &mut share),
             prefix: Vec::new(),
-            blocked: Vec::new(),
+            blocked: lead.blocked.into_iter().collect(),
         };
-        self.shrink(&mut violation, steps, &mut Fuel::new(AT_LEAST));
-        self.explain(&mut violation, steps);
+        fuel.spend(spent.map_or(0, |_| given - share.left()));
+        let deepest = deepest.filter(|_| is_same(&whole, &violation.core));
+        self.explain(&mut violation, object, deepest, attempt);
         violation
     }
 
-    /// Removes operations from a violation. Each attempt takes a few times `spent` steps.
-    pub(super) fn shrink(
-        &self,
+    /// Sets the prefix and the blocked operations. `deepest` is the longest order, if it is known.
+    fn explain(
+        &mut self,
         violation: &mut Violation<M::Key, M::Output>,
-        spent: u64,
-        fuel: &mut Fuel,
+        object: &Part,
+        deepest: Option<Vec<usize>>,
+        steps: u64,
     ) {
-        let attempt = spent.saturating_mul(TIMES).saturating_add(AT_LEAST);
-        let before = violation.core.clone();
-        Minimizer::new(self.model, self.history, attempt, self.memory_bytes)
-            .shrink(&mut violation.core, fuel);
-        if (&violation.core.kept, &violation.core.perhaps) != (&before.kept, &before.perhaps) {
-            self.explain(violation, attempt);
+        let (judge, core) = (self.judge, &violation.core);
+        let part = Part {
+            kept: judge.by_return(&core.kept),
+            perhaps: core.perhaps.clone(),
+        };
+        let last = part.kept.last().copied();
+        let deepest = deepest.or_else(|| {
+            // An order of all answers but one is a longest one.
+            if let Some(Found::Order(order)) =
+                judge.decide(&part.without(&last), &mut Fuel::new(steps))
+            {
+                return Some(order);
+            }
+            match judge
+                .search(&part)
+                .run(&mut Fuel::new(steps), judge.memory_bytes)
+            {
+                Ok(Found::None { deepest }) => Some(deepest),
+                _ => None,
+            }
+        });
+        let blocked = match &deepest {
+            Some(order) => self.next_in_time(part.without(order).kept),
+            None => last.into_iter().collect(),
+        };
+        violation.prefix = self.plain(core, deepest.unwrap_or_default());
+        let mut known = core::mem::take(&mut violation.blocked);
+        for operation in blocked {
+            let known = known.iter_mut().find(|it| it.operation == operation);
+            let allowed = known.map_or_else(
+                || self.possible(object, operation)?.1,
+                |it| it.allowed.take(),
+            );
+            violation.blocked.push(Blocked { operation, allowed });
         }
     }
 
-    /// Finds the longest order of the core. A search has shown within `steps` that no order is
-    /// complete.
-    fn explain(&self, violation: &mut Violation<M::Key, M::Output>, steps: u64) {
-        let core = &violation.core;
-        let partition = Partition::new(self.model, self.history, &core.kept, &core.perhaps);
-        let found = Search::new(self.model, self.history, partition)
-            .run(&mut Fuel::new(steps), self.memory_bytes);
-        if let Ok(Found::None { deepest }) = found {
-            let prefix = self.plain(core, deepest);
-            violation.blocked = self.blocked(core, &prefix);
-            violation.prefix = prefix;
-        }
+    /// Of operations that are sorted by their returns, those that no other one precedes.
+    fn next_in_time(&self, mut remaining: Vec<usize>) -> Vec<usize> {
+        let first_return = remaining.first().map(|&at| self.judge.ret(at));
+        remaining.retain(|&at| Some(self.judge.call(at)) <= first_return);
+        sorted::by_time(&remaining, |at| self.judge.call(at))
     }
 
     /// Removes operations of unknown outcome that the order does not need. The blocked operations
@@ -132,43 +238,27 @@ impl<'a, M: Model> Evidence<'a, M> {
         order
     }
 
-    /// Returns the state after an order; `None` if the order is invalid.
     fn state_after(&self, core: &Core, order: &[usize]) -> Option<M::State> {
-        let mut state = self.model.initial();
-        for at in order {
-            let operation = self.history.operations.get(*at)?;
-            let output = match &operation.output {
-                Outcome::Ok(output) if core.kept.binary_search(at).is_ok() => Some(output),
-                _ => None,
-            };
-            state = self.model.step(&state, &operation.input, output)?;
-        }
-        Some(state)
+        certificate::state_after(self.judge.model, self.judge.history, &core.kept, order)
     }
+}
 
-    /// Returns the kept operations that can come next in time, with the answers that the model
-    /// expects.
-    fn blocked(&self, core: &Core, prefix: &[usize]) -> Vec<Blocked<M::Output>> {
-        let state = self.state_after(core, prefix);
-        let mut placed = prefix.to_vec();
-        placed.sort_unstable();
-        let mut remaining = core.kept.clone();
-        remaining.retain(|at| placed.binary_search(at).is_err());
-        let operation = |at: usize| self.history.operations.get(at);
-        let returns = remaining.iter().filter_map(|&at| Some(operation(at)?.ret));
-        let first_return = returns.min();
-        sorted::by_time(&remaining, |at| operation(at).map_or(0, |asked| asked.call))
-            .into_iter()
-            .filter_map(|at| Some((at, operation(at)?)))
-            .filter(|(_, asked)| first_return.is_some_and(|ret| asked.call <= ret))
-            .map(|(operation, asked)| Blocked {
-                operation,
-                allowed: state
-                    .as_ref()
-                    .and_then(|state| self.model.answer(state, &asked.input)),
-            })
-            .collect()
+impl<O> Lead<O> {
+    pub(super) const fn new(part: Part, searched: Option<(u64, Vec<usize>)>) -> Self {
+        Self {
+            part,
+            searched,
+            blocked: None,
+        }
     }
+}
+
+const fn attempt_steps(spent: u64) -> u64 {
+    spent.saturating_mul(TIMES).saturating_add(AT_LEAST)
+}
+
+fn is_same(one: &Core, other: &Core) -> bool {
+    one.kept == other.kept && one.perhaps == other.perhaps
 }
 
 impl<K, O> Violation<K, O> {
@@ -203,9 +293,18 @@ impl<K, O> Violation<K, O> {
         fuel: &mut Fuel,
     ) -> bool {
         if !self.core.is_minimal {
-            let spent = fuel.left() / 64;
-            Evidence::new(model, history, super::Budget::default().memory_bytes)
-                .shrink(self, spent, fuel);
+            let judge = Judge {
+                model,
+                history,
+                memory_bytes: Budget::default().memory_bytes,
+                is_general: false,
+            };
+            let attempt = attempt_steps(fuel.left() / 64);
+            let core = Minimizer::shrink(&judge, &self.core, attempt, fuel);
+            if !is_same(&core::mem::replace(&mut self.core, core), &self.core) {
+                let object = judge.object(&self.key);
+                Evidence::new(&judge).explain(self, &object, None, attempt);
+            }
         }
         self.core.is_minimal
     }

@@ -1,5 +1,23 @@
 //! Checks whether a history is linearizable.
 //!
+//! # What is decided quickly
+//!
+//! The checker first uses what the answers show: which operations of unknown outcome took effect,
+//! in which order, and whether one value or one bound refutes the history. The tests decide the
+//! histories of the second column with 30 clients, 10,000 operations and 10 % timeouts.
+//!
+//! | model | easy | can stay undecided |
+//! |---|---|---|
+//! | set | additions, and reads of the whole set | removals beside such reads |
+//! | counter | equal or small additions | large or negative additions; with unequal ones, a wrong sum within the bounds |
+//! | queue | unique values | repeated values, `Peek` and `Len` |
+//! | register | unique values, or five that repeat | many values that repeat; a fault that no single value shows |
+//! | strings | appends that a read tells apart | reads that can be split into appends in many ways |
+//!
+//! For a hard history, write unique values, or spread the clients over more keys.
+//!
+//! # The search
+//!
 //! The search is that of Wing and Gong ("Testing and Verifying Concurrent Objects", 1993) with
 //! Lowe's memoisation ("Testing for Linearizability", 2017). It goes depth first: it places any
 //! operation that no remaining one precedes, and takes it back if the model refuses everything that
@@ -16,14 +34,20 @@
 //! Operations that do not change the state, such as reads, are placed as soon as their answer
 //! matches the state. No other choice is tried, because an order that places them later can place
 //! them now.
+//!
+//! If this takes long, a beam search gets half of the steps. It often finds an order among many
+//! clients, but never shows that there is none.
 
+mod beam;
 mod certificate;
 mod checker;
+pub(crate) mod deduce;
 mod deepest;
 mod evidence;
 mod fuel;
 mod interner;
 mod minimal;
+mod part;
 mod partition;
 pub mod quick;
 mod refutation;

@@ -98,6 +98,8 @@ pub(super) fn refute<M: Model>(
     for (operation, _) in &asked {
         match model.footprint(&operation.input, answer_of(operation)) {
             Some(values) => footprints.extend(values),
+            // If it found one of the other values, it is removed with that value.
+            None if answer_of(operation).is_none() && model.takes_one(&operation.input) => {}
             None => touches_all = true,
         }
     }

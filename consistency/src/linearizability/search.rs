@@ -1,15 +1,23 @@
 //! Searches for a valid order of one object's operations. The [parent module](super) describes the
 //! algorithm and its sources.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use super::beam::{Beam, End};
 use super::deepest::Deepest;
 use super::fuel::Fuel;
 use super::interner::{Interner, mixed};
+use super::part::asked;
 use super::partition::{Partition, Remaining, has_bit, set_bit};
 use super::seen::Seen;
 use super::transitions::Transitions;
 use crate::{History, Model, Outcome};
+
+/// After this many steps for each operation, a [`Beam`] gets every other step.
+const STEPS_ALONE: u64 = 100;
+/// The beam is given up if it needs more steps for one configuration.
+const MAX_BEAM_STEPS: u64 = 1_000_000;
 
 /// The result of a search. Operations are positions in the history.
 pub(super) enum Found {
@@ -95,6 +103,10 @@ pub(super) struct Search<'a, M: Model> {
     next: Next,
     /// A buffer for the key of the current configuration, which spares allocations.
     key: Vec<u64>,
+    beam: Option<Box<Beam<'a, M>>>,
+    /// The steps of earlier runs, and the number of steps after which it is the turn of the beam.
+    spent: u64,
+    beam_at: u64,
 }
 
 impl<'a, M: Model> Search<'a, M> {
@@ -102,7 +114,9 @@ impl<'a, M: Model> Search<'a, M> {
         model: &'a M,
         history: &'a History<M::Input, M::Output>,
         partition: Partition,
+        has_beam: bool,
     ) -> Self {
+        let alone = (partition.answered.len() as u64 + 100) * STEPS_ALONE;
         let mut states = Interner::new();
         let initial = model.initial();
         let states_own = model.owned_bytes(&initial) as u64;
@@ -131,6 +145,9 @@ impl<'a, M: Model> Search<'a, M> {
             seen: Seen::new(unknown_words),
             deepest: Deepest::new(),
             key: Vec::new(),
+            beam: None,
+            spent: 0,
+            beam_at: if has_beam { alone } else { u64::MAX },
             partition,
         }
     }
@@ -140,6 +157,10 @@ impl<'a, M: Model> Search<'a, M> {
         self.answered_on_stack.max(self.deepest.answered())
     }
 
+    pub(super) const fn spent(&self) -> u64 {
+        self.spent
+    }
+
     pub(super) fn bytes(&self) -> u64 {
         self.seen.bytes() + self.states.bytes() + self.states_own + self.transitions.bytes()
     }
@@ -147,6 +168,39 @@ impl<'a, M: Model> Search<'a, M> {
     /// Searches until there is a result, or fuel or memory run out. The whole position is in
     /// `self.next` and `self.stack`, so a later call continues where this one stopped.
     pub(super) fn run(&mut self, fuel: &mut Fuel, memory_bytes: u64) -> Result<Found, Stopped> {
+        let given = fuel.left();
+        let found = self.descend(fuel, memory_bytes);
+        self.spent += given - fuel.left();
+        found
+    }
+
+    /// Gives the beam one turn. It may use the memory that this search leaves.
+    #[inline(never)]
+    fn advance_beam(&mut self, fuel: &mut Fuel, free_bytes: u64) -> Option<Vec<usize>> {
+        let beam = self.beam.get_or_insert_with(|| {
+            let operations = asked(
+                self.history,
+                &self.partition.answered,
+                &self.partition.unknown,
+            );
+            Box::new(Beam::new(self.model, operations, &self.twins))
+        });
+        // A turn cannot be interrupted, so it is paid afterwards.
+        let mut turn = Fuel::new(MAX_BEAM_STEPS);
+        let advanced = beam.advance(&mut turn);
+        let steps = MAX_BEAM_STEPS - turn.left() + 1;
+        self.beam_at += steps + steps.min(fuel.left());
+        fuel.spend(steps);
+        match advanced {
+            Err(End::Order(order)) => return Some(order),
+            Ok(()) if !turn.has_run_out() && beam.bytes() <= free_bytes => {}
+            _ => (self.beam, self.beam_at) = (None, u64::MAX),
+        }
+        None
+    }
+
+    fn descend(&mut self, fuel: &mut Fuel, memory_bytes: u64) -> Result<Found, Stopped> {
+        let given = fuel.left();
         loop {
             // Invariant: `stack` is a valid order of the placed operations, and leads to `state`.
             // `remaining` has the calls and returns of the other answered operations, by time. An
@@ -168,6 +222,11 @@ impl<'a, M: Model> Search<'a, M> {
                     }
                     if self.bytes() > memory_bytes {
                         return Err(Stopped::OutOfMemory);
+                    }
+                    while self.spent + (given - fuel.left()) > self.beam_at && fuel.left() > 0 {
+                        if let Some(order) = self.advance_beam(fuel, memory_bytes - self.bytes()) {
+                            return Ok(Found::Order(order));
+                        }
                     }
                     self.enter(fuel)?
                 }

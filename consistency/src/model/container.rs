@@ -69,6 +69,19 @@ macro_rules! container {
             }
 
             fn quick(&self, operations: &[Numbered<'_, $input<V>, $output<V>>]) -> Quick {
+                let operations = super::asked(operations);
+                let is_read = |(input, output): (_, Option<_>)| self.is_read(input) && output.is_some();
+                if operations.iter().any(|it| is_read(it.action)) {
+                    return Quick::Unsuited;
+                }
+                self.deduce(&operations)
+            }
+
+            fn takes_one(&self, input: &$input<V>) -> bool {
+                *input == $input::$take
+            }
+
+            fn deduce(&self, operations: &[super::Asked<'_, $input<V>, $output<V>>]) -> Quick {
                 decide(operations, $quick, |input, output| match (input, output) {
                     ($input::$put(value), None | Some($output::$done)) => {
                         Ok(Some(ContainerAction::Put(value)))
@@ -77,7 +90,7 @@ macro_rules! container {
                     ($input::$take, Some($output::Value(value))) => {
                         Ok(Some(ContainerAction::Take(value.as_ref())))
                     }
-                    ($input::$look | $input::Len, None) => Ok(None),
+                    ($input::$look | $input::Len, _) => Ok(None),
                     _ => Err(Unsuited),
                 })
             }

@@ -1,6 +1,9 @@
 //! A counter.
 
-use super::Model;
+use alloc::vec::Vec;
+
+use super::{Asked, Growth, Model, as_counter, deduce};
+use crate::Quick;
 
 /// A number that clients add to and read.
 ///
@@ -38,6 +41,18 @@ impl Counter {
     /// Creates a counter that starts at `initial`.
     pub const fn starting_at(initial: i64) -> Self {
         Self { initial }
+    }
+
+    /// What an operation adds, and the sum of all additions that its answer shows.
+    fn change(self, input: &CounterInput, output: Option<&CounterOutput>) -> (i64, Option<i128>) {
+        let adds = match *input {
+            CounterInput::Read => 0,
+            CounterInput::Add(by) | CounterInput::AddAndGet(by) => by,
+        };
+        let Some(&CounterOutput::Value(sum)) = output else {
+            return (adds, None);
+        };
+        (adds, Some(i128::from(sum) - i128::from(self.initial)))
     }
 }
 
@@ -91,6 +106,22 @@ impl Model for Counter {
 
     fn is_read(&self, input: &CounterInput) -> bool {
         matches!(input, CounterInput::Read)
+    }
+
+    fn is_observation(&self, input: &CounterInput, _: &CounterOutput) -> bool {
+        self.change(input, None).0 == 0
+    }
+
+    fn deduce(&self, operations: &[Asked<'_, CounterInput, CounterOutput>]) -> Quick {
+        as_counter(self, operations).or_else(|| {
+            let change = |it: &Asked<'_, _, _>| it.with(self.change(it.action.0, it.action.1));
+            deduce::bounds(&Vec::from_iter(operations.iter().map(change)))
+        })
+    }
+
+    fn growth(&self, input: &CounterInput, output: Option<&CounterOutput>) -> Option<Growth> {
+        let (adds, sum) = self.change(input, output);
+        Some((adds.try_into().ok()?, sum.map(|sum| sum - i128::from(adds))))
     }
 
     fn answer(&self, state: &i64, input: &CounterInput) -> Option<CounterOutput> {

@@ -40,6 +40,7 @@ pub use together::{Together, TogetherState};
 use alloc::vec::Vec;
 use core::hash::Hash;
 
+use crate::linearizability::deduce::{self, Asked, Growth};
 use crate::linearizability::{answer_of, hash_of};
 use crate::quick::Timed;
 use crate::{Fuel, Numbered, Quick};
@@ -173,7 +174,7 @@ pub trait Model {
     }
 
     /// Returns hashes of the values that an operation uses. The checker needs them to reduce a
-    /// violation to a few operations.
+    /// violation to a few operations, and to skip the timeouts whose values nobody saw.
     ///
     /// Implement this only if values are independent: if all operations on some values are removed
     /// from a valid order, the rest must still be valid. A register is such an object, because a
@@ -191,6 +192,25 @@ pub trait Model {
         let _ = (state, input);
         None
     }
+
+    /// Like [`quick`](Self::quick), but the checker trusts a violation, and takes its operations
+    /// only as suspects. An order may be a guess.
+    #[doc(hidden)]
+    fn deduce(&self, _: &[Asked<'_, Self::Input, Self::Output>]) -> Quick {
+        Quick::Unsuited
+    }
+
+    /// Describes an operation as one on a counter that only grows.
+    #[doc(hidden)]
+    fn growth(&self, _: &Self::Input, _: Option<&Self::Output>) -> Option<Growth> {
+        None
+    }
+
+    /// Whether the input uses at most one value, which only its answer names.
+    #[doc(hidden)]
+    fn takes_one(&self, _: &Self::Input) -> bool {
+        false
+    }
 }
 
 /// An operation that an algorithm of [`quick`](crate::quick) does not know.
@@ -201,20 +221,31 @@ struct Unsuited;
 /// `action` translates an input and its answer. It returns `Ok(None)` for an operation that says
 /// nothing, and `Err(Unsuited)` for one that the algorithm does not know.
 fn decide<'a, I, O, A>(
-    operations: &[Numbered<'a, I, O>],
+    operations: &[Asked<'a, I, O>],
     algorithm: impl FnOnce(Vec<Timed<A>>) -> Quick,
     action: impl Fn(&'a I, Option<&'a O>) -> Result<Option<A>, Unsuited>,
 ) -> Quick {
     let mut timed = Vec::with_capacity(operations.len());
-    for &numbered in operations {
-        let (_, operation) = numbered;
-        match action(&operation.input, answer_of(operation)) {
-            Ok(Some(action)) => timed.push(Timed::new(numbered, action)),
+    for operation in operations {
+        match action(operation.action.0, operation.action.1) {
+            Ok(Some(action)) => timed.push(operation.with(action)),
             Ok(None) => {}
             Err(Unsuited) => return Quick::Unsuited,
         }
     }
     algorithm(timed)
+}
+
+fn asked<'a, I, O>(operations: &[Numbered<'a, I, O>]) -> Vec<Asked<'a, I, O>> {
+    let timed = |&it: &Numbered<'a, I, O>| Timed::new(it, (&it.1.input, answer_of(it.1)));
+    operations.iter().map(timed).collect()
+}
+
+/// Implements [`Model::deduce`] with [`Model::growth`].
+fn as_counter<M: Model>(model: &M, operations: &[Asked<'_, M::Input, M::Output>]) -> Quick {
+    decide(operations, deduce::counter, |input, output| {
+        model.growth(input, output).map(Some).ok_or(Unsuited)
+    })
 }
 
 /// Implements `new` and `Default` for a model without settings.

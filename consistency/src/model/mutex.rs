@@ -1,6 +1,7 @@
 //! A lock.
 
-use super::Model;
+use super::{Asked, Model, decide};
+use crate::quick::{self, Quick, SetAction};
 
 /// A lock that at most one client holds. It is not reentrant: an acquire by the holder is refused
 /// too.
@@ -108,6 +109,18 @@ impl Model for Mutex {
 
     fn is_observation(&self, _: &MutexInput, output: &MutexOutput) -> bool {
         *output == MutexOutput::Refused
+    }
+
+    /// Without its owners, a lock is a set with one value.
+    fn deduce(&self, operations: &[Asked<'_, MutexInput, MutexOutput>]) -> Quick {
+        decide(operations, quick::set, |input, output| {
+            let is_granted = output != Some(&MutexOutput::Refused);
+            Ok(match input {
+                MutexInput::Acquire { .. } => Some(SetAction::Insert((), is_granted)),
+                MutexInput::Release { owner: Some(_) } if !is_granted => None,
+                MutexInput::Release { .. } => Some(SetAction::Remove((), is_granted)),
+            })
+        })
     }
 
     fn answer(&self, state: &MutexState, input: &MutexInput) -> Option<MutexOutput> {

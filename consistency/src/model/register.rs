@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::hash::Hash;
 
-use super::{Model, Unsuited, decide, hash_of};
+use super::{Asked, Model, Unsuited, asked, decide, deduce, hash_of};
 use crate::quick::{self, RegisterAction, Timed};
 use crate::{Numbered, Quick};
 
@@ -185,30 +185,13 @@ impl<V: Clone + Eq + Hash> Model for Register<V> {
     }
 
     fn quick(&self, operations: &[Numbered<'_, RegisterInput<V>, RegisterOutput<V>>]) -> Quick {
-        decide(
-            operations,
-            |timed| self.decide_timed(timed),
-            |input, output| {
-                Ok(Some(match (input, output) {
-                    (RegisterInput::Read, None) => RegisterAction::Read(None),
-                    (RegisterInput::Read, Some(RegisterOutput::Value(value))) => {
-                        RegisterAction::Read(value.as_ref())
-                    }
-                    (RegisterInput::Write(value), None | Some(RegisterOutput::Written)) => {
-                        RegisterAction::Write(value)
-                    }
-                    (
-                        RegisterInput::CompareAndSet { expected, value },
-                        None | Some(RegisterOutput::Swapped(_)),
-                    ) => RegisterAction::CompareAndSet {
-                        expected: expected.as_ref(),
-                        value,
-                        swapped: matches!(output, Some(RegisterOutput::Swapped(true))),
-                    },
-                    _ => return Err(Unsuited),
-                }))
-            },
-        )
+        decide(&asked(operations), |timed| self.decide_timed(timed), action)
+    }
+
+    fn deduce(&self, operations: &[Asked<'_, RegisterInput<V>, RegisterOutput<V>>]) -> Quick {
+        let by_value = |timed| deduce::register(timed, self.initial.as_ref(), |value| value);
+        decide(operations, |timed| self.decide_timed(timed), action)
+            .or_else(|| decide(operations, by_value, action))
     }
 
     fn answer(&self, state: &Option<V>, input: &RegisterInput<V>) -> Option<RegisterOutput<V>> {
@@ -220,4 +203,28 @@ impl<V: Clone + Eq + Hash> Model for Register<V> {
             }
         })
     }
+}
+
+fn action<'a, V>(
+    input: &'a RegisterInput<V>,
+    output: Option<&'a RegisterOutput<V>>,
+) -> Result<Option<RegisterAction<&'a V>>, Unsuited> {
+    Ok(Some(match (input, output) {
+        (RegisterInput::Read, None) => RegisterAction::Read(None),
+        (RegisterInput::Read, Some(RegisterOutput::Value(value))) => {
+            RegisterAction::Read(value.as_ref())
+        }
+        (RegisterInput::Write(value), None | Some(RegisterOutput::Written)) => {
+            RegisterAction::Write(value)
+        }
+        (
+            RegisterInput::CompareAndSet { expected, value },
+            None | Some(RegisterOutput::Swapped(_)),
+        ) => RegisterAction::CompareAndSet {
+            expected: expected.as_ref(),
+            value,
+            swapped: matches!(output, Some(RegisterOutput::Swapped(true))),
+        },
+        _ => return Err(Unsuited),
+    }))
 }

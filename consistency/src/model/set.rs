@@ -6,7 +6,7 @@ use core::hash::Hash;
 use core::marker::PhantomData;
 
 use super::shared::Tree;
-use super::{Model, Unsuited, decide, hash_of, starts_empty};
+use super::{Asked, Model, Unsuited, asked, decide, deduce, hash_of, starts_empty};
 use crate::quick::{self, SetAction};
 use crate::{Fuel, Numbered, Quick};
 
@@ -143,26 +143,11 @@ impl<V: Clone + Hash + Ord> Model for Set<V> {
     }
 
     fn quick(&self, operations: &[Numbered<'_, SetInput<V>, SetOutput<V>>]) -> Quick {
-        decide(operations, quick::set, |input, output| {
-            Ok(Some(match (input, output) {
-                // `set` ignores the answer of an operation of unknown outcome.
-                (SetInput::Add(value), None) => SetAction::Insert(value, true),
-                (SetInput::Remove(value), None) => SetAction::Remove(value, true),
-                (SetInput::Contains(value), None) => SetAction::Contains(value, true),
-                (SetInput::ReadAll, None) => return Ok(None),
-                (SetInput::Add(value), Some(SetOutput::Changed(Some(changed)))) => {
-                    SetAction::Insert(value, *changed)
-                }
-                (SetInput::Remove(value), Some(SetOutput::Changed(Some(changed)))) => {
-                    SetAction::Remove(value, *changed)
-                }
-                (SetInput::Contains(value), Some(SetOutput::Contains(is_in))) => {
-                    SetAction::Contains(value, *is_in)
-                }
-                // The whole set was read, or it is not known whether the operation changed the set.
-                _ => return Err(Unsuited),
-            }))
-        })
+        by_value(&asked(operations))
+    }
+
+    fn deduce(&self, operations: &[Asked<'_, SetInput<V>, SetOutput<V>>]) -> Quick {
+        by_value(operations).or_else(|| deduce::set(operations))
     }
 
     fn is_observation(&self, input: &SetInput<V>, output: &SetOutput<V>) -> bool {
@@ -193,4 +178,27 @@ impl<V: Clone + Hash + Ord> Model for Set<V> {
             }
         })
     }
+}
+
+fn by_value<V: Eq + Hash>(operations: &[Asked<'_, SetInput<V>, SetOutput<V>>]) -> Quick {
+    decide(operations, quick::set, |input, output| {
+        Ok(Some(match (input, output) {
+            // `set` ignores the answer of an operation of unknown outcome.
+            (SetInput::Add(value), None) => SetAction::Insert(value, true),
+            (SetInput::Remove(value), None) => SetAction::Remove(value, true),
+            (SetInput::Contains(value), None) => SetAction::Contains(value, true),
+            (SetInput::ReadAll, None) => return Ok(None),
+            (SetInput::Add(value), Some(SetOutput::Changed(Some(changed)))) => {
+                SetAction::Insert(value, *changed)
+            }
+            (SetInput::Remove(value), Some(SetOutput::Changed(Some(changed)))) => {
+                SetAction::Remove(value, *changed)
+            }
+            (SetInput::Contains(value), Some(SetOutput::Contains(is_in))) => {
+                SetAction::Contains(value, *is_in)
+            }
+            // The whole set was read, or it is not known whether the operation changed the set.
+            _ => return Err(Unsuited),
+        }))
+    })
 }

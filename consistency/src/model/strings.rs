@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
-use super::Model;
 use super::shared::Text;
-use crate::Fuel;
+use super::{Asked, Model, deduce};
+use crate::{Fuel, Quick};
 
 /// A map of keys to strings with get, put and append. A key that was never written holds the empty
 /// string. Keys are independent.
@@ -148,6 +148,10 @@ impl Model for Strings {
 
     fn is_read(&self, input: &StringsInput) -> bool {
         matches!(input, StringsInput::Get { .. })
+    }
+
+    fn deduce(&self, operations: &[Asked<'_, StringsInput, StringsOutput>]) -> Quick {
+        deduce::strings(operations)
     }
 
     fn owned_bytes(&self, _: &StringsState) -> usize {

@@ -9,3 +9,4 @@ mod nondeterministic;
 mod oracle;
 mod scale;
 mod sequential;
+mod workloads;

@@ -59,11 +59,10 @@
 //! outcome took effect if its value was read. Otherwise it can be left out: an order that is valid
 //! with it is also valid without it. A read of unknown outcome says nothing.
 //!
-//! A **take** of unknown outcome is the hard case, because it is not known which value it took. If
-//! the other operations are valid without it, or invalid whatever it took, the answer is exact.
-//! Otherwise the algorithm guesses: the takes, in the order of their calls, get the values that
-//! block the others first. This finds an order for most histories that have one. If it does not,
-//! the answer is [`Quick::Unsuited`].
+//! A **take** of unknown outcome is the hard case, because it is not known which value it took. The
+//! takes, in the order of their calls, get the values that block the others first. For a queue,
+//! this is exact. For a stack and a priority queue it is a guess, and the answer can be
+//! [`Quick::Unsuited`].
 
 mod container;
 mod register;
@@ -135,6 +134,16 @@ pub struct Timed<A> {
 }
 
 impl<A> Timed<A> {
+    /// The same operation with another action.
+    pub(crate) const fn with<B>(&self, action: B) -> Timed<B> {
+        Timed {
+            position: self.position,
+            call: self.call,
+            ret: self.ret,
+            action,
+        }
+    }
+
     /// Takes the position and times from an operation of a history, which must not have failed.
     pub const fn new<I, O>((position, operation): Numbered<'_, I, O>, action: A) -> Self {
         Self {

@@ -5,44 +5,58 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{Expected, KeyValueInput as In, KeyValueOutput as Out};
-use crate::model::{Unsuited, decide};
+use crate::Quick;
+use crate::model::{Asked, Unsuited, decide, deduce};
 use crate::quick::{self, RegisterAction, Timed};
-use crate::{Numbered, Quick};
 
 /// A value of the register. A delete writes the value `None`, which differs from the initial state
 /// of the register.
 type Value<'a> = Option<&'a Bytes>;
 
 /// Ignores revisions, so an order in the answer may contradict them.
-pub(super) fn as_register(operations: &[Numbered<'_, In, Out>]) -> Quick {
-    decide(operations, with_deletes, |input, output| {
-        let swapped = matches!(output, Some(Out::Swapped { swapped: true, .. }));
-        Ok(Some(match (input, output) {
-            (In::Get { .. }, None) => return Ok(None),
-            (In::Get { .. }, Some(Out::Got { value, .. })) => {
-                RegisterAction::Read(value.as_ref().map(Some))
-            }
-            (In::Put { value, .. }, None | Some(Out::Written { .. })) => {
-                RegisterAction::Write(Some(value))
-            }
-            (In::Delete { .. }, None | Some(Out::Written { .. })) => RegisterAction::Write(None),
-            (
-                In::CompareAndSet {
-                    expected, value, ..
-                },
-                None | Some(Out::Swapped { .. }),
-            ) => RegisterAction::CompareAndSet {
-                expected: match expected {
-                    Expected::Absent => None,
-                    Expected::Value(value) => Some(Some(value)),
-                    Expected::Present | Expected::Revision(_) => return Err(Unsuited),
-                },
-                value: value.as_ref(),
-                swapped,
+pub(super) fn as_register(operations: &[Asked<'_, In, Out>]) -> Quick {
+    decide(operations, with_deletes, action)
+}
+
+/// Looks for a value that refutes a key whose values repeat.
+pub(super) fn by_value(operations: &[Asked<'_, In, Out>]) -> Quick {
+    decide(
+        operations,
+        |timed| deduce::register(timed, None, Option::flatten),
+        action,
+    )
+}
+
+fn action<'a>(
+    input: &'a In,
+    output: Option<&'a Out>,
+) -> Result<Option<RegisterAction<Value<'a>>>, Unsuited> {
+    let swapped = matches!(output, Some(Out::Swapped { swapped: true, .. }));
+    Ok(Some(match (input, output) {
+        (In::Get { .. }, None) => return Ok(None),
+        (In::Get { .. }, Some(Out::Got { value, .. })) => {
+            RegisterAction::Read(value.as_ref().map(Some))
+        }
+        (In::Put { value, .. }, None | Some(Out::Written { .. })) => {
+            RegisterAction::Write(Some(value))
+        }
+        (In::Delete { .. }, None | Some(Out::Written { .. })) => RegisterAction::Write(None),
+        (
+            In::CompareAndSet {
+                expected, value, ..
             },
-            _ => return Err(Unsuited),
-        }))
-    })
+            None | Some(Out::Swapped { .. }),
+        ) => RegisterAction::CompareAndSet {
+            expected: match expected {
+                Expected::Absent => None,
+                Expected::Value(value) => Some(Some(value)),
+                Expected::Present | Expected::Revision(_) => return Err(Unsuited),
+            },
+            value: value.as_ref(),
+            swapped,
+        },
+        _ => return Err(Unsuited),
+    }))
 }
 
 /// Finds out whether each operation that found no value saw the initial state or a delete, and then

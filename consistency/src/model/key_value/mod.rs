@@ -13,7 +13,7 @@ use super::revision::Revision;
 use super::{Model, hash_of};
 use crate::linearizability::answer_of;
 use crate::{Numbered, Quick};
-use as_register::as_register;
+use as_register::{as_register, by_value};
 use by_revision::by_revision;
 
 /// A map of keys to values with get, put, delete, compare-and-set, and counters. Keys are
@@ -396,7 +396,7 @@ impl Model for KeyValue {
         if let Some(order) = by_revision(operations) {
             return Quick::Holds(order);
         }
-        let answer = as_register(operations);
+        let answer = as_register(&super::asked(operations));
         if let Quick::Holds(order) = &answer {
             let at: BTreeMap<_, _> = operations.iter().copied().collect();
             let last = order.iter().try_fold(self.initial(), |state, position| {
@@ -408,6 +408,28 @@ impl Model for KeyValue {
             }
         }
         answer
+    }
+
+    fn deduce(&self, operations: &[super::Asked<'_, KeyValueInput, KeyValueOutput>]) -> Quick {
+        as_register(operations)
+            .or_else(|| by_value(operations))
+            .or_else(|| super::as_counter(self, operations))
+    }
+
+    fn growth(
+        &self,
+        input: &KeyValueInput,
+        output: Option<&KeyValueOutput>,
+    ) -> Option<super::Growth> {
+        let adds = match *input {
+            KeyValueInput::Count { .. } => 0,
+            KeyValueInput::Increment { by, .. } => u64::try_from(by).ok()?,
+            _ => return None,
+        };
+        let Some(KeyValueOutput::Counted { value, .. }) = output else {
+            return Some((adds, None));
+        };
+        Some((adds, value.map(|sum| i128::from(sum) - i128::from(adds))))
     }
 
     fn is_read(&self, input: &KeyValueInput) -> bool {

@@ -227,6 +227,10 @@ impl Gathered {
         operations.into_iter().filter_map(position)
     }
 
+    pub(super) fn violated_as_a_whole(&self) -> Quick {
+        self.violated((0..self.positions.len() as u32).collect())
+    }
+
     pub(super) fn violated(&self, kept: Vec<u32>) -> Quick {
         let mut kept: Vec<_> = self.positions(kept).collect();
         kept.sort_unstable();

@@ -102,11 +102,11 @@ const MOST_SPARE: usize = 8;
 /// Decides a container with an algorithm, and finds out what takes of unknown outcome could change
 /// about the answer.
 ///
-/// `sort` returns new numbers for the values, if their order matters.
+/// `sort` returns new numbers for the values, if their order matters. A queue has no `discipline`.
 fn decide<V: Eq + Hash>(
     operations: impl IntoIterator<Item = Timed<ContainerAction<V>>>,
     sort: impl FnOnce(&[V]) -> Option<Vec<u32>>,
-    discipline: Discipline,
+    discipline: Option<Discipline>,
     algorithm: impl Fn(&Elements<'_>) -> Found,
 ) -> Quick {
     let Some(mut gathered) = Gathered::read(operations, sort) else {
@@ -142,10 +142,28 @@ fn decide<V: Eq + Hash>(
             kept.extend(in_time.take(MOST_SPARE).map(|&(_, take)| take));
             return gathered.violated(kept);
         }
+        // A queue needs no guess: its values leave in the order in which their puts return.
+        let Some(discipline) = discipline else {
+            let mut open = gathered.elements().elements.to_vec();
+            open.retain(|element| gathered.is_open(element));
+            open.sort_unstable_by_key(|element| (element.put_ret, element.put));
+            if tried == 0 {
+                for (element, (call, take)) in open.iter().zip(&mut spare) {
+                    gathered.give(element.put, take, call);
+                }
+                continue;
+            }
+            // Too many values must have left.
+            open.retain(|element| element.put_ret <= last);
+            let mut kept = gathered.evidence(&[elements, open].concat(), empty);
+            kept.extend(in_time.map(|&(_, take)| take));
+            return gathered.violated(kept);
+        };
         if tried == 0 {
-            for (_, put) in deadlines(discipline, &gathered.elements()) {
-                if let Some((call, take)) = spare.next() {
-                    gathered.give(put, take, call);
+            for (deadline, put) in deadlines(discipline, &gathered.elements()) {
+                match spare.next() {
+                    Some((call, take)) if call <= deadline => gathered.give(put, take, call),
+                    _ => return gathered.violated_as_a_whole(),
                 }
             }
             continue;

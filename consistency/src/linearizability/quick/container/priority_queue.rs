@@ -45,7 +45,7 @@ use super::{ContainerAction, Element, Elements, Found, NONE, decide};
 pub fn priority_queue<V: Hash + Ord>(
     operations: impl IntoIterator<Item = Timed<ContainerAction<V>>>,
 ) -> Quick {
-    decide(operations, by_size, Discipline::Least, order)
+    decide(operations, by_size, Some(Discipline::Least), order)
 }
 
 /// Numbers the values by size.

@@ -19,7 +19,6 @@ use core::hash::Hash;
 use super::super::steps::step;
 use super::super::{Quick, Timed};
 use super::inside::{begins, count_until};
-use super::spare::Discipline;
 use super::{ContainerAction, Element, Elements, Empty, Found, NONE, decide};
 
 /// Decides whether the operations on a first-in, first-out queue that starts empty are
@@ -42,7 +41,7 @@ use super::{ContainerAction, Element, Elements, Empty, Found, NONE, decide};
 pub fn queue<V: Eq + Hash>(
     operations: impl IntoIterator<Item = Timed<ContainerAction<V>>>,
 ) -> Quick {
-    decide(operations, |_| None, Discipline::Oldest, order)
+    decide(operations, |_| None, None, order)
 }
 
 fn order(all: &Elements<'_>) -> Found {

@@ -14,8 +14,6 @@ use super::{Element, Elements, NONE};
 /// Decides which of two elements leaves first.
 #[derive(Clone, Copy)]
 pub(super) enum Discipline {
-    /// The element that was put in first.
-    Oldest,
     /// The element that was put in last, if this was before the other is taken.
     Newest,
     /// The smaller element, if it was put in before the other is taken.
@@ -27,7 +25,6 @@ impl Discipline {
     /// the second one of the other.
     const fn numbers(self, element: &Element) -> (u32, u32) {
         match self {
-            Self::Oldest => (element.put_ret, element.put_call),
             Self::Newest => (NONE - element.put_call, NONE - element.put_ret),
             Self::Least => (element.value, element.value),
         }

@@ -48,7 +48,7 @@ use super::{ContainerAction, Element, Elements, Found, NONE, decide};
 pub fn stack<V: Eq + Hash>(
     operations: impl IntoIterator<Item = Timed<ContainerAction<V>>>,
 ) -> Quick {
-    decide(operations, |_| None, Discipline::Newest, order)
+    decide(operations, |_| None, Some(Discipline::Newest), order)
 }
 
 fn order(all: &Elements<'_>) -> Found {

@@ -14,6 +14,7 @@
 mod blocks;
 mod misses;
 
+use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 use core::hash::Hash;
@@ -190,11 +191,17 @@ impl Analysis {
     /// Reports operations that contradict each other. Adds the operations that prove that those of
     /// unknown outcome took effect.
     fn violated(&self, kept: impl IntoIterator<Item = u32>) -> Quick {
-        let mut kept: Vec<_> = kept
-            .into_iter()
-            .flat_map(|at| self.seen_by(at))
-            .filter_map(|at| Some(self.step(at)?.position))
-            .collect();
+        let mut all = BTreeSet::new();
+        for mut at in kept {
+            // An operation that saw its value, and so on, up to an answered one.
+            while all.insert(at) {
+                at = self.causes.get(at as usize).copied().unwrap_or(NONE);
+            }
+        }
+        let mut kept = Vec::from_iter(
+            all.into_iter()
+                .filter_map(|at| Some(self.step(at)?.position)),
+        );
         kept.sort_unstable();
         kept.dedup();
         Quick::Violated { kept }
@@ -328,21 +335,6 @@ impl Analysis {
             );
         }
         Ok(())
-    }
-
-    /// Returns an operation that certainly took effect, with the operations that prove it: one that
-    /// saw its value, and so on, up to an answered one.
-    fn seen_by(&self, at: u32) -> Vec<u32> {
-        let mut kept = vec![at];
-        let mut last = at;
-        while self.step(last).is_some_and(|step| !step.answered)
-            && let Some(&cause) = self.causes.get(last as usize)
-            && cause != NONE
-        {
-            kept.push(cause);
-            last = cause;
-        }
-        kept
     }
 
     /// Returns an operation with the writes that led to the value that it saw.

@@ -1,0 +1,53 @@
+//! What the answers show before any search.
+//!
+//! Each rule takes the operations of one object, and implements
+//! [`Model::deduce`](crate::Model::deduce). It reasons about a history with fewer demands than the
+//! real one. So a contradiction is final, but an order is a guess, which the checker verifies.
+
+mod counter;
+mod register;
+mod set;
+mod strings;
+
+pub(crate) use counter::{bounds, counter};
+pub(crate) use register::register;
+pub(crate) use set::set;
+pub(crate) use strings::strings;
+
+use alloc::vec::Vec;
+
+use super::quick::{Quick, Timed};
+
+/// An operation with its input, and with its answer if that counts.
+pub(crate) type Asked<'a, I, O> = Timed<(&'a I, Option<&'a O>)>;
+
+/// What an operation adds to a counter, and by how much the counter had grown before, if the answer
+/// shows that.
+pub(crate) type Growth = (u64, Option<i128>);
+
+impl Quick {
+    /// Tries another rule if this one has no answer.
+    pub(crate) fn or_else(self, other: impl FnOnce() -> Self) -> Self {
+        match self {
+            Self::Unsuited => other(),
+            answer => answer,
+        }
+    }
+}
+
+fn violated(suspects: impl IntoIterator<Item = usize>) -> Quick {
+    let kept = suspects.into_iter().collect();
+    Quick::Violated { kept }
+}
+
+/// The time of each call and return, whether it is a return, and the index of its operation. At
+/// equal times, calls come first.
+fn events<A>(operations: &[Timed<A>]) -> Vec<(u64, bool, usize)> {
+    let mut events = Vec::with_capacity(2 * operations.len());
+    for (at, operation) in operations.iter().enumerate() {
+        events.push((operation.call, false, at));
+        events.extend(operation.ret.map(|ret| (ret, true, at)));
+    }
+    events.sort_unstable();
+    events
+}
