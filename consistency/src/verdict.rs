@@ -104,4 +104,10 @@ pub enum Inconclusive {
         "nothing was committed or answered, so the history proves nothing. Check that the test could reach the store"
     )]
     NoAnswers,
+    /// The verdict depends on whether a read saw the initial value or a write of the same value.
+    #[error(
+        "a transaction writes the initial value again, so a read does not show which one it saw. Write other values, or \
+         give no initial value if the history begins by writing it"
+    )]
+    InitialWritten,
 }

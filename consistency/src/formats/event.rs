@@ -28,6 +28,21 @@ pub struct Event {
     pub error: Option<String>,
 }
 
+impl Event {
+    /// Moves the key out of a `[key value]` of Jepsen's `independent` tests, unless the event has a
+    /// `:key`. Returns whether it did.
+    pub(super) fn split_key(&mut self) -> bool {
+        if let (None, Edn::Vector(pair) | Edn::List(pair)) = (&self.key, &mut self.value)
+            && matches!(&pair[..], [key, _] if !key.is_nil() && key.elements().is_none())
+        {
+            self.key = Some(pair.remove(0));
+            self.value = pair.remove(0);
+            return true;
+        }
+        false
+    }
+}
+
 /// The kind of an [`Event`].
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub enum EventKind {

@@ -154,7 +154,7 @@ fn next_in_edn<R: BufRead>(
         let Some(place) = next_map(parser, frame)? else {
             return Ok(None);
         };
-        let map = parser.value()?.unwrap_or(Edn::Nil);
+        let mut map = parser.value()?.unwrap_or(Edn::Nil);
         let kind = map.get("type").ok_or_else(|| meaningless(place, NO_TYPE));
         let kind = kind.and_then(|kind| kind_of(kind, place));
         let is_note = matches!(kind, Ok(EventKind::Info) | Err(_));
@@ -165,6 +165,8 @@ fn next_in_edn<R: BufRead>(
             },
             None => None,
         };
+        let used = || ["process", "f", "key", "value"].map(|field| map.get(field));
+        parser.input.check_text(used)?;
         when.time = map.get("time").cloned();
         when.index = map.get("index").cloned();
         return Ok(Some(Event {
@@ -178,7 +180,7 @@ fn next_in_edn<R: BufRead>(
                 Some(function) => function_of(function, place)?,
             },
             key: map.get("key").filter(|key| !key.is_nil()).cloned(),
-            value: map.get("value").cloned().unwrap_or(Edn::Nil),
+            value: map.take("value").unwrap_or(Edn::Nil),
             error: map
                 .get("error")
                 .filter(|error| !error.is_nil())

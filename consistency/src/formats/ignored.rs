@@ -43,12 +43,14 @@ pub struct Ignored {
     /// The number of answers without a request, in a file that has requests. No transaction
     /// precedes them in real time.
     pub unasked: usize,
+    /// The number of drains with several values, whose order is not checked.
+    pub drains: usize,
 }
 
 impl Ignored {
     /// Whether the history contains all that the file says.
     pub const fn is_empty(&self) -> bool {
-        self.others + self.versions + self.answers + self.unasked == 0
+        self.others + self.versions + self.answers + self.unasked + self.drains == 0
             && self.names.is_empty()
             && !self.order
             && self.time.is_none()
@@ -128,6 +130,7 @@ impl fmt::Display for Ignored {
             others,
             counted(self.versions, "version", "versions"),
             answers,
+            counted(self.drains, "drain", "drains").map(|all| format!("the order within {all}")),
             unasked.map(|unasked| format!("what precedes {unasked} in real time")),
             (!names.is_empty()).then(|| format!("the names of clients ({names})")),
             self.order.then(|| order.into()),

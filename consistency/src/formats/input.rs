@@ -2,6 +2,7 @@
 
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::fmt::Debug;
 use std::io::{self, BufRead, Chain, Cursor, Read};
 
 use super::error::{FormatError, Place};
@@ -68,6 +69,8 @@ pub(super) struct Input<R> {
     /// The number of bytes since the last [`begin`](Self::begin), and their limit.
     used: usize,
     limit: usize,
+    /// The first byte of the current event that is not UTF-8.
+    damage: Option<(Place, u8)>,
 }
 
 impl<R: BufRead> Input<Unmarked<R>> {
@@ -90,6 +93,7 @@ impl<R: BufRead> Input<R> {
             after_return: None,
             used: 0,
             limit,
+            damage: None,
         }
     }
 
@@ -101,6 +105,7 @@ impl<R: BufRead> Input<R> {
     /// Starts a new event, for the limit of its length.
     pub(super) const fn begin(&mut self) {
         self.used = 0;
+        self.damage = None;
     }
 
     /// Returns the next byte without taking it; `None` at the end.
@@ -234,20 +239,30 @@ impl<R: BufRead> Input<R> {
         if self.peek()?.is_some() {
             self.end_line()?;
         }
-        match String::from_utf8(bytes) {
-            Ok(line) => Ok(Some((place, line))),
-            Err(error) => {
-                let valid = error.utf8_error().valid_up_to();
-                let byte = error.as_bytes().get(valid).copied();
-                Err(FormatError::Syntax {
-                    place: Place {
-                        column: place.column + valid as u64,
-                        ..place
-                    },
-                    found: shown(byte.unwrap_or(0)),
-                    expected: "UTF-8",
-                })
-            }
+        Ok(Some((place, self.decode(bytes, place))))
+    }
+
+    /// Replaces bytes that are not UTF-8. [`check_text`](Self::check_text) refuses them if they are
+    /// used.
+    pub(super) fn decode(&mut self, bytes: Vec<u8>, mut place: Place) -> String {
+        String::from_utf8(bytes).unwrap_or_else(|error| {
+            let valid = error.utf8_error().valid_up_to();
+            place.column += valid as u64;
+            self.damage.get_or_insert((place, error.as_bytes()[valid]));
+            String::from_utf8_lossy(error.as_bytes()).into_owned()
+        })
+    }
+
+    /// Fails if a byte was replaced in the parts of the current event that a verdict depends on.
+    pub(super) fn check_text<T: Debug>(&self, used: impl Fn() -> T) -> Result<(), FormatError> {
+        let is_used = || alloc::format!("{:?}", used()).contains(char::REPLACEMENT_CHARACTER);
+        match self.damage {
+            Some((place, byte)) if is_used() => Err(FormatError::Syntax {
+                place,
+                found: shown(byte),
+                expected: "UTF-8",
+            }),
+            _ => Ok(()),
         }
     }
 

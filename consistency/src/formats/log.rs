@@ -107,8 +107,10 @@ pub(super) fn next_in_log<R: BufRead>(
         if let Layout::Alone { may_go_on } = layout {
             *may_go_on = event.as_ref().is_none_or(|event| event.error.is_some());
         }
-        if event.is_some() {
-            return Ok(event);
+        if let Some(event) = event {
+            let process = || words(&line[at..]).0;
+            input.check_text(|| (process(), &event.function, &event.value))?;
+            return Ok(Some(event));
         }
     }
     Ok(None)

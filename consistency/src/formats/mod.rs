@@ -21,6 +21,8 @@
 //! | `:fail` | no effect. The answer says nothing, even if it is a compare-and-set that may have found another value |
 //! | `:ok` of a read with `nil`, or without a value | the store found nothing. Knossos differs: it lets `nil` match any value |
 //! | `:ok` of a `:cas` with `false` | it found another value |
+//! | `:ok` of a queue's `:drain` | a dequeue for each value, and one that found the queue empty. They are concurrent, so the order of the values is not checked |
+//! | `:info` of a `:drain` | a dequeue for each value that it lists. It may take any number of other values |
 //!
 //! # Fields
 //!
@@ -30,7 +32,7 @@
 //! |---|---|
 //! | `:process` | a number or a name. A process does one thing at a time. The nemesis is no client, nor is a process with a name that starts no transaction and no operation of the model |
 //! | `:f` | the operation. If the `:value` is a list such as `[[:r 1 nil] [:w 1 2]]`, the event is a transaction whatever its `:f` |
-//! | `:key` | the key, for the models `kv` and `strings`. The other models and transactions refuse a file with several keys in this field |
+//! | `:key` | the key, for the models `kv` and `strings`. The other models and transactions refuse a file with several keys in this field. `quorate check --model` checks an object for each key |
 //! | `:time`, `:index` | optional. If they agree with the order of the file, or every event has a higher `:index` than the one before, that is the order of the history |
 //!
 //! Otherwise the times decide, so the files of several clients can be concatenated. Then every
@@ -47,9 +49,11 @@
 //! The readers accept untrusted files. They stop at the first error, with its position, because a
 //! verdict on a part of a history says nothing about the whole. [`ReadLimits`] bounds the memory.
 //! Files are UTF-8, with or without a byte order mark, and with the line ends of any system. Lines
-//! that begin with `;`, `//`, or `#` and a space are comments.
+//! that begin with `;`, `//`, or `#` and a space are comments. Comments, errors, events of the
+//! nemesis and other lines of a log may have bytes that are not UTF-8.
 
 mod clients;
+mod drain;
 mod edn;
 mod error;
 mod event;
@@ -75,6 +79,8 @@ pub use ignored::Ignored;
 pub(crate) use input::{is_comment, unmarked};
 pub use limits::ReadLimits;
 pub use operations::{EventModel, read_events, read_events_noting};
+#[doc(hidden)]
+pub use operations::{Origins, read_events_with_origins};
 #[doc(hidden)]
 pub use transactions::read_elle_packing;
 pub use transactions::{

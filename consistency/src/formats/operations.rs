@@ -3,16 +3,22 @@
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 use std::io::BufRead;
 
+use bytes::Bytes;
+
+use super::drain::Drains;
 use super::error::{FormatError, meaningless};
 use super::event::{Event, EventKind, Notation, OnlyKey};
 use super::events::Events;
 use super::ignored::{Ignored, denies};
 use super::limits::ReadLimits;
-use super::models::names_an_operation;
+use super::models::{bytes_of, names_an_operation};
 use super::versions::Unversioned;
 use crate::{History, Model, Operation, Outcome};
+
+const NO_KEY: &str = "this request has no key; give each a :key, or the :value [key value]";
 
 /// A model that can read operations from the events of Jepsen's tests.
 ///
@@ -156,6 +162,32 @@ pub fn read_events_noting<M: EventModel>(
     limits: ReadLimits,
     ignored: &mut Ignored,
 ) -> Result<History<M::Input, M::Output>, FormatError> {
+    let origins = &mut Origins::default();
+    read_events_with_origins(model, reader, notation, limits, ignored, origins)
+}
+
+/// Where each operation of a history comes from. Only the `quorate` command needs this.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct Origins {
+    /// The number of its request. The dequeues of a drain share one.
+    pub numbers: Vec<usize>,
+    /// The line of its answer, or else of its request.
+    pub lines: Vec<u64>,
+    /// The key of each request. Pass `Some` to read a file of independent objects.
+    pub keys: Option<Vec<Bytes>>,
+}
+
+/// Like [`read_events_noting`], and fills the empty `origins`.
+#[doc(hidden)]
+pub fn read_events_with_origins<M: EventModel>(
+    model: &M,
+    reader: impl BufRead,
+    notation: Notation,
+    limits: ReadLimits,
+    ignored: &mut Ignored,
+    origins: &mut Origins,
+) -> Result<History<M::Input, M::Output>, FormatError> {
     // An operation with a wrong value is still one, and is refused below.
     let is_operation = |event: &Event| names_an_operation(event) || model.read_input(event).is_ok();
     let mut events = Unversioned::open(Events::open(reader, notation, limits, &is_operation)?);
@@ -163,6 +195,7 @@ pub fn read_events_noting<M: EventModel>(
     // For each process, the position and the event of its open operation.
     let mut open: BTreeMap<u64, (usize, Event)> = BTreeMap::new();
     let mut time = 0;
+    let (mut drains, mut has_pairs) = (Drains::default(), false);
     let mut only_key = OnlyKey::default();
     while let Some(mut event) = events.next(ignored)? {
         let place = event.place;
@@ -173,11 +206,22 @@ pub fn read_events_noting<M: EventModel>(
             ));
         };
         let name = || events.rest.clients.name(process);
-        if !model.uses_key() {
+        if let Some(keys) = &mut origins.keys {
+            if event.kind == EventKind::Invoke {
+                has_pairs = event.split_key();
+                let key = event.key.as_ref().ok_or_else(|| wrong(NO_KEY.into()))?;
+                keys.push(bytes_of(key));
+            } else if has_pairs && (event.kind == EventKind::Ok || event.function == "drain") {
+                event.split_key();
+            }
+        } else if !model.uses_key() {
             only_key.check(event.key.as_ref(), place)?;
         }
         if event.kind == EventKind::Invoke {
-            let input = model.read_input(&event).map_err(wrong)?;
+            let input = drains.read_input(model, &event, history.len());
+            let input = input.map_err(wrong)?;
+            origins.numbers.push(history.len());
+            origins.lines.push(place.line);
             if open.insert(process, (history.len(), event)).is_some() {
                 return Err(wrong(format!(
                     "process {} starts an operation before its last one has ended; give each client its own :process",
@@ -211,6 +255,8 @@ pub fn read_events_noting<M: EventModel>(
             let Some(operation) = history.operations.get_mut(at) else {
                 continue;
             };
+            origins.lines[at] = place.line;
+            drains.take_values(at, &mut event).map_err(wrong)?;
             if event.kind == EventKind::Ok && !model.uses_answer(&operation.input, &event) {
                 if denies(&asked.value, &event.value) {
                     return Err(wrong(format!(
@@ -238,5 +284,6 @@ pub fn read_events_noting<M: EventModel>(
     } = events.rest;
     timeline.apply(&mut history.operations, ignored)?;
     clients.apply(&mut history.operations, ignored);
+    ignored.drains += drains.expand(model, &mut history, origins, time)?;
     Ok(history)
 }

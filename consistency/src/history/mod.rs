@@ -14,6 +14,8 @@ pub use transaction::{Action, Seen, Transactions};
 
 use alloc::vec::Vec;
 
+use crate::Model;
+
 /// One operation of one client: the request, the answer, and both times.
 ///
 /// Times are nanoseconds of **one** monotonic clock. An operation precedes another if it returned
@@ -159,6 +161,21 @@ impl<I, O> History<I, O> {
     pub fn has_answers(&self) -> bool {
         let mut operations = self.operations.iter();
         operations.any(|operation| matches!(operation.output, Outcome::Ok(_)))
+    }
+
+    /// Whether writes were tried, and none is known to have taken effect: none succeeded, and all
+    /// answers fit the initial state. Such a history is linearizable, but proves nothing.
+    pub fn lacks_writes(&self, model: &impl Model<Input = I, Output = O>) -> bool {
+        let initial = model.initial();
+        let shows_none = |one: &Operation<I, O>| match &one.output {
+            Outcome::Ok(output) => {
+                model.is_observation(&one.input, output)
+                    && model.step(&initial, &one.input, Some(output)).is_some()
+            }
+            Outcome::Failed | Outcome::Unknown => true,
+        };
+        let all = || self.operations.iter();
+        all().any(|one| !model.is_read(&one.input)) && all().all(shows_none)
     }
 }
 

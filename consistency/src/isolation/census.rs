@@ -14,7 +14,7 @@ use super::ids::NONE;
 use super::index::Index;
 use super::kind::kind_of;
 use super::packed::Packed;
-use super::reads::{Reads, Unanswered};
+use super::reads::{Ambiguous, Reads, Unanswered};
 use super::verify::{forbids_all, order_of};
 use super::{
     Anomaly, Because, Diagnosis, Edge, Isolation, Misread, Options, Order, Promise, Proof,
@@ -103,6 +103,7 @@ impl Census {
             &index,
             options.initial.as_ref(),
             Unanswered::CommittedIfRead,
+            Ambiguous::Skipped,
         )
         .ok()?;
         for wrong in &reads.wrong {

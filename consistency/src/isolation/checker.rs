@@ -10,7 +10,7 @@ use super::ids::TransactionId;
 use super::index::Index;
 use super::meter::{Effort, GaveUp, Meter};
 use super::packed::Packed;
-use super::reads::{BadRead, Reads, Unanswered};
+use super::reads::{Ambiguous, BadRead, Reads, Unanswered};
 use super::refutation::{Refutation, proof};
 use super::search::{Search, Searched};
 use super::serial::{by_call, run, sequence, simulate};
@@ -118,17 +118,23 @@ pub(super) fn examine(
     wanted: Wanted,
     go_on: &mut dyn FnMut(Effort) -> bool,
 ) -> Result<Diagnosis, Unusable> {
-    let mut examine = |unanswered, diagnosis| {
-        examine_open(
-            history, packed, options, wanted, go_on, unanswered, diagnosis,
-        )
+    let mut examine = |assumed, diagnosis| {
+        examine_open(history, packed, options, wanted, go_on, assumed, diagnosis)
     };
-    let mut diagnosis = examine(Unanswered::CommittedIfRead, Diagnosis::EMPTY)?;
-    // Read uncommitted allows reads of transactions that were rolled back, so a read does not prove
-    // a commit there.
     let mut outcomes = history.operations.iter().map(|one| &one.output);
-    if outcomes.any(|outcome| *outcome == Outcome::Unknown) && diagnosis.reopen_read_uncommitted() {
-        diagnosis = examine(Unanswered::RolledBack, diagnosis)?;
+    let has_unanswered = outcomes.any(|outcome| *outcome == Outcome::Unknown);
+    let mut examine_with = |ambiguous| {
+        let mut diagnosis = examine((Unanswered::CommittedIfRead, ambiguous), Diagnosis::EMPTY)?;
+        // Read uncommitted allows reads of transactions that were rolled back, so a read does not
+        // prove a commit there.
+        if has_unanswered && diagnosis.reopen_read_uncommitted() {
+            return examine((Unanswered::RolledBack, ambiguous), diagnosis);
+        }
+        Ok(diagnosis)
+    };
+    let mut diagnosis = examine_with(Ambiguous::Guessed)?;
+    if diagnosis.is_ambiguous && !diagnosis.broken().is_empty() {
+        diagnosis.confirm(examine_with(Ambiguous::Skipped)?);
     }
     Ok(diagnosis)
 }
@@ -140,13 +146,16 @@ fn examine_open(
     options: &Options,
     wanted: Wanted,
     go_on: &mut dyn FnMut(Effort) -> bool,
-    unanswered: Unanswered,
+    (unanswered, ambiguous): (Unanswered, Ambiguous),
     mut diagnosis: Diagnosis,
 ) -> Result<Diagnosis, Unusable> {
     // The stages get more expensive. Single reads come first, then one serial order, which a
     // correct database passes in about linear time. Only then are graphs built and orders searched.
     let index = Index::new(history, packed, options.sets)?;
-    let reads = Reads::new(&index, options.initial.as_ref(), unanswered)?;
+    let reads = Reads::new(&index, options.initial.as_ref(), unanswered, ambiguous)?;
+    diagnosis.is_ambiguous = reads.is_ambiguous;
+    let mut writers = index.writes.iter().map(|write| write.operation as usize);
+    diagnosis.lacks_writes = writers.len() > 0 && !writers.any(|at| reads.committed[at]);
     if proves_nothing(history, packed) {
         Promise::all().for_each(|promise| diagnosis.give_up(promise, Inconclusive::NoAnswers));
         return Ok(diagnosis);
@@ -198,6 +207,7 @@ fn examine_open(
     if let Wanted::First(promise) | Wanted::Only(promise) = wanted {
         checker.decide_expected(promise, &mut diagnosis);
         keeps_expected.set(match diagnosis.verdict(promise) {
+            _ if diagnosis.is_ambiguous => None,
             Verdict::Holds(()) => Some(true),
             // `examine` may reopen read uncommitted.
             Verdict::Violated(_) if promise.isolation != Isolation::ReadUncommitted => Some(false),

@@ -18,8 +18,9 @@ pub struct Options {
     /// Default: it appends to a list.
     pub sets: bool,
     /// The value that every register has at first. Default: none. If a transaction that may have
-    /// committed also writes this value to a register, all reads of it count as reads of that
-    /// write.
+    /// committed also writes this value to a register, reads of it are ambiguous. A promise that
+    /// depends on them may stay [undecided](Inconclusive::InitialWritten). Never write this value
+    /// under a [`Monitor`](super::Monitor), which does not know the writes of running transactions.
     pub initial: Option<Bytes>,
     /// The limit for the search for an order of writes that nobody saw. Default: 50 million steps,
     /// and 512 MiB for what the search learns.
@@ -111,6 +112,9 @@ pub struct Diagnosis {
     /// times.
     found: Vec<(Promise, Found)>,
     anomalies: Vec<Anomaly>,
+    pub(super) lacks_writes: bool,
+    /// Whether a read is [`Ambiguous`](super::reads::Ambiguous).
+    pub(super) is_ambiguous: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -125,6 +129,8 @@ impl Diagnosis {
     pub(super) const EMPTY: Self = Self {
         found: Vec::new(),
         anomalies: Vec::new(),
+        lacks_writes: false,
+        is_ambiguous: false,
     };
 
     /// Returns the strongest promises that the history keeps. None of them implies another.
@@ -148,6 +154,25 @@ impl Diagnosis {
             !broken().any(|(other, _)| other != *promise && promise.implies(other))
         };
         broken().filter(is_weakest).collect()
+    }
+
+    /// Whether writes were tried, and none was committed or read. Such a history proves nothing,
+    /// even if it keeps every promise.
+    pub fn lacks_writes(&self) -> bool {
+        self.lacks_writes && self.anomalies.is_empty()
+    }
+
+    /// Replaces the anomalies, which may rest on a guess, by those of `certain`.
+    pub(super) fn confirm(&mut self, certain: Self) {
+        let is_broken = |(_, found): &(Promise, Found)| matches!(found, Found::Broken(_));
+        let doubted = Promise::all().filter(|one| self.verdict(*one).violation().is_some());
+        for promise in doubted.collect::<Vec<_>>() {
+            self.give_up(promise, Inconclusive::InitialWritten);
+        }
+        self.found.retain(|one| !is_broken(one));
+        self.found
+            .extend(certain.found.into_iter().filter(is_broken));
+        self.anomalies = certain.anomalies;
     }
 
     /// Returns the promises that could not be decided, with the reason.

@@ -41,7 +41,18 @@ pub(super) enum Unanswered {
     RolledBack,
 }
 
+/// What to do with a read of the initial value that another transaction also writes.
+#[derive(Clone, Copy, Eq, PartialEq)]
+pub(super) enum Ambiguous {
+    /// It saw the write, unless it came first. A promise that is kept with this guess is kept.
+    Guessed,
+    /// A promise that is broken without the read is broken.
+    Skipped,
+}
+
 pub(super) struct Reads {
+    /// Whether a read is [`Ambiguous`].
+    pub(super) is_ambiguous: bool,
     /// Sorted by transaction.
     pub(super) observations: Vec<Observation>,
     /// Whether a transaction took effect: it was answered, or [`Unanswered`] says so.
@@ -83,6 +94,7 @@ struct Reader<'a, 'b> {
     sets: Vec<(u32, usize, usize)>,
     initial: Option<&'b Bytes>,
     unanswered: Unanswered,
+    ambiguous: Ambiguous,
 }
 
 impl Reads {
@@ -90,12 +102,14 @@ impl Reads {
         index: &Index<'_>,
         initial: Option<&Bytes>,
         unanswered: Unanswered,
+        ambiguous: Ambiguous,
     ) -> Result<Self, Unusable> {
         let operations = &index.history.operations;
         let answered = |output: &Outcome<_>| matches!(output, Outcome::Ok(_));
         let mut reader = Reader {
             index,
             reads: Self {
+                is_ambiguous: false,
                 observations: Vec::new(),
                 committed: operations.iter().map(|one| answered(&one.output)).collect(),
                 chain: Vec::new(),
@@ -110,6 +124,7 @@ impl Reads {
             sets: Vec::new(),
             initial,
             unanswered,
+            ambiguous,
         };
         for (number, key) in index.keys.iter().enumerate() {
             reader.reads.chain_of.push(reader.reads.chain.len() as u32);
@@ -233,7 +248,10 @@ impl Reader<'_, '_> {
         let write = match value {
             None => NONE,
             Some(value) => match self.index.find(key, value)? {
-                Some(write) if self.initial == Some(value) && self.index.has_failed(write) => NONE,
+                Some(write) if self.initial == Some(value) => {
+                    self.see_initial_or(at, key, write);
+                    return Ok(());
+                }
                 Some(write) => write,
                 None if self.initial == Some(value) => NONE,
                 None => {
@@ -244,6 +262,20 @@ impl Reader<'_, '_> {
         };
         self.see(at, key, write);
         Ok(())
+    }
+
+    /// Records a read of the initial value, which `write` also has.
+    fn see_initial_or(&mut self, at: (u32, u32), key: u32, write: u32) {
+        let other = self.index.writes[write as usize].operation;
+        if other == at.0 || self.index.has_failed(write) {
+            return self.see(at, key, NONE);
+        }
+        self.reads.is_ambiguous = true;
+        let [reader, writer] = [at.0, other].map(|at| &self.index.history.operations[at as usize]);
+        let is_first = reader.ret < writer.call || reader.process == writer.process && at.0 < other;
+        if self.ambiguous == Ambiguous::Guessed {
+            self.see(at, key, if is_first { NONE } else { write });
+        }
     }
 
     fn list(&mut self, at: (u32, u32), key: u32, list: &[Bytes]) -> Result<(), Unusable> {

@@ -291,7 +291,11 @@ impl<'a> Verifier<'a> {
                     let may_commit =
                         |at: &usize| self.history.operations[*at].output != Outcome::Failed;
                     let writers = (0..self.history.len()).filter(may_commit);
-                    let wrote = |at: &usize| self.written(*at, key).any(|(_, value)| value == old);
+                    // A transaction cannot have read its own later write.
+                    let wrote = |at: &usize| {
+                        self.written(*at, key)
+                            .any(|(action, value)| value == old && (*at != from || action < read))
+                    };
                     writers
                         .filter(wrote)
                         .all(|writer| self.implied(assumed, key, writer, to))

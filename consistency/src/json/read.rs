@@ -40,8 +40,19 @@ pub fn read_history<M: JsonModel>(
     reader: impl BufRead,
     limits: ReadLimits,
 ) -> Result<Recording<M>, ReadHistoryError> {
+    read_history_with_lines::<M>(reader, limits, &mut Vec::new())
+}
+
+/// Like [`read_history`], and appends the first line of each record to `lines`.
+#[doc(hidden)]
+pub fn read_history_with_lines<M: JsonModel>(
+    reader: impl BufRead,
+    limits: ReadLimits,
+    lines: &mut Vec<u64>,
+) -> Result<Recording<M>, ReadHistoryError> {
     let mut records = Vec::new();
-    read_lines(reader, limits, |_, line: Line<M::Op, serde_json::Value>| {
+    read_lines(reader, limits, |at, line: Line<M::Op, _>| {
+        lines.push(at);
         records.push(line.into_record(M::read_input, |input, answer| {
             M::read_output(input, answer).map_err(|error| without_line(&error))
         })?);

@@ -333,3 +333,35 @@ fn a_cycle_through_a_long_session_has_two_steps() {
     let verdict = diagnosis.verdict(Promise::SEQUENTIAL);
     assert_eq!(verdict.violation().unwrap().transactions().len(), 2);
 }
+
+#[test]
+fn a_read_of_the_initial_value_breaks_a_promise_only_with_each_source() {
+    let options = Options {
+        initial: Some(text(0)),
+        ..Options::default()
+    };
+    for (notation, expected) in [
+        ("A: rx0 wx5 ; rx5 wx0 ; rx0", Some(true)),
+        ("A: rx0 wx0", Some(true)),
+        ("A: wx0 > B: rx0 wx1", Some(true)),
+        ("A: rx0 wx5 / B: rx5 wx0", None),
+        ("A: wx0 > B: rx0 ry0 wy1 / C: rx0 ry0 wy2", Some(false)),
+        ("A: rx0 wx0 wy1 / B: ry0 wx1", Some(false)),
+    ] {
+        let history = transactions(notation);
+        let mut diagnosis = diagnose(&history, &options).unwrap();
+        diagnosis.count_anomalies(&history, &options, || true);
+        let found = match diagnosis.verdict(Promise::SERIALIZABLE) {
+            Verdict::Unknown(Inconclusive::InitialWritten) => None,
+            verdict => Some(verdict.holds()),
+        };
+        assert_eq!(found, expected, "{notation}");
+        for (promise, anomaly) in diagnosis.broken() {
+            assert_eq!(
+                verify_anomaly(&history, &options, promise, anomaly),
+                Ok(()),
+                "{notation}"
+            );
+        }
+    }
+}

@@ -4,7 +4,7 @@
 use std::process::Command;
 
 /// Returns the exit code, and the output with the errors.
-fn check(arguments: &[&str], text: &str) -> (i32, String) {
+pub(super) fn check(arguments: &[&str], text: impl AsRef<[u8]>) -> (i32, String) {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("history");
     std::fs::write(&file, text).unwrap();
@@ -24,6 +24,7 @@ const KEY_IN_A_FIELD: &str = r#"{"process":0,"type":"invoke","f":"write","key":"
 {"process":0,"type":"invoke","f":"read","key":"b","value":null}
 {"process":0,"type":"ok","f":"read","key":"b","value":null}
 "#;
+const ADD: &str = "0 :invoke :add 1\n0 :ok :add 1";
 const NAMED_TRANSACTIONS: &str = "0 :invoke :write [[:w 1 1]]\n0 :ok :write [[:w 1 1]]
 0 :invoke :read [[:r 1 nil]]\n0 :ok :read [[:r 1 1]]\n";
 
@@ -64,20 +65,37 @@ fn a_hint_names_options_that_read_the_file() {
         (
             &[][..],
             KEY_IN_A_FIELD,
-            "name their kind with --model kv",
+            "name their kind with --model register or kv",
             &kv[..],
         ),
-        (&register, KEY_IN_A_FIELD, "use --model kv", &kv),
+        (
+            &["--initial", "x"],
+            ADD,
+            "with --model counter or set, and leave out --initial",
+            &["--model", "set"],
+        ),
+        (
+            &["--initial", "0"],
+            ADD,
+            "with --model counter",
+            &["--model", "counter", "--initial", "0"],
+        ),
+        (
+            &["--expect", "causal"],
+            ADD,
+            "or set, and leave out --expect",
+            &["--model", "set"],
+        ),
         (
             &["--model", "strings"],
             KEY_IN_A_FIELD,
-            "use --model kv",
+            "use --model register or kv",
             &kv,
         ),
         (&kv, append, "use --model strings", &["--model", "strings"]),
         (
             &register,
-            "0 :invoke :add 1\n0 :ok :add 1",
+            ADD,
             "use --model counter or set",
             &["--model", "set"],
         ),

@@ -8,6 +8,7 @@
 mod browser;
 mod check;
 mod check_formats;
+mod check_jepsen;
 #[cfg(unix)]
 mod check_limits;
 mod check_recorded;

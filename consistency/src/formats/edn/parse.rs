@@ -106,6 +106,7 @@ impl<R: BufRead> Parser<R> {
                     if is_text && is_key {
                         elements.extend(self.colon()?);
                     }
+                    self.more_integers(&mut elements)?;
                 }
                 Token::Close(found) if found == close => {
                     self.input.advance(found)?;
@@ -205,6 +206,8 @@ impl<R: BufRead> Parser<R> {
         let place = self.input.place();
         let mut bytes = Vec::new();
         loop {
+            let is_plain = |byte| !matches!(byte, b'"' | b'\\' | b'\n' | b'\r');
+            self.input.take_while(&mut bytes, is_plain)?;
             match self.input.next()? {
                 None => return Err(self.input.unexpected("the closing quote of the string")),
                 Some(b'"') => break,
@@ -232,11 +235,7 @@ impl<R: BufRead> Parser<R> {
                 Some(byte) => bytes.push(byte),
             }
         }
-        String::from_utf8(bytes).map_err(|_| FormatError::Syntax {
-            place,
-            found: "a string that is not UTF-8".into(),
-            expected: "UTF-8",
-        })
+        Ok(self.input.decode(bytes, place))
     }
 
     /// Parses the four hexadecimal digits after `\u`, and a second escape if the character needs
@@ -292,11 +291,7 @@ impl<R: BufRead> Parser<R> {
     fn word_into(&mut self, mut bytes: Vec<u8>) -> Result<String, FormatError> {
         let place = self.input.place();
         self.input.take_while(&mut bytes, |byte| !ends_word(byte))?;
-        String::from_utf8(bytes).map_err(|_| FormatError::Syntax {
-            place,
-            found: "a word that is not UTF-8".into(),
-            expected: "UTF-8",
-        })
+        Ok(self.input.decode(bytes, place))
     }
 
     /// Skips a tag, a value that `#_` discards, or a comment. The next byte is `#` or `/`. Returns
@@ -401,28 +396,24 @@ impl<R: BufRead> Parser<R> {
         }
     }
 
-    /// Parses an integer without building its text, if it is short and was read as a whole.
-    fn integer(&mut self) -> Result<Option<i64>, FormatError> {
+    /// Parses the integers that follow an element, faster than one token at a time.
+    fn more_integers(&mut self, elements: &mut Vec<Edn>) -> Result<(), FormatError> {
         let available = self.input.fill()?;
-        let digits = available
-            .iter()
-            .take_while(|byte| byte.is_ascii_digit())
-            .count();
-        let ends = available.get(digits).is_some_and(|byte| ends_word(*byte));
-        if digits == 0 || digits > 18 || !ends {
-            return Ok(None);
+        let mut rest = available;
+        while let [b',', b' ', next @ ..] | [b' ' | b',', next @ ..] = rest
+            && let Some((number, len)) = integer(next)
+        {
+            elements.push(Edn::Integer(number));
+            rest = &next[len..];
         }
-        let digits_of = available.get(..digits).unwrap_or_default();
-        let number = digits_of
-            .iter()
-            .fold(0, |number, digit| number * 10 + i64::from(digit - b'0'));
-        self.input.advance_by(digits)?;
-        Ok(Some(number))
+        let taken = available.len() - rest.len();
+        self.input.advance_by(taken)
     }
 
     /// Parses a number, a keyword, a symbol, `nil`, `true` or `false`.
     fn atom(&mut self) -> Result<Edn, FormatError> {
-        if let Some(number) = self.integer()? {
+        if let Some((number, len)) = integer(self.input.fill()?) {
+            self.input.advance_by(len)?;
             return Ok(Edn::Integer(number));
         }
         let place = self.input.place();
@@ -461,6 +452,19 @@ impl<R: BufRead> Parser<R> {
             },
         })
     }
+}
+
+/// Parses a short integer whose end is in `text`, and also returns its length.
+#[inline]
+fn integer(text: &[u8]) -> Option<(i64, usize)> {
+    let mut number = 0;
+    for (len, &byte) in text.iter().take(18).enumerate() {
+        if !byte.is_ascii_digit() {
+            return (len > 0 && ends_word(byte)).then_some((number, len));
+        }
+        number = number * 10 + i64::from(byte - b'0');
+    }
+    None
 }
 
 const fn ends_word(byte: u8) -> bool {

@@ -54,6 +54,15 @@ impl Edn {
         entries.iter().find(has_key).map(|(_, value)| value)
     }
 
+    /// Like [`get`](Self::get), but moves the value out of the map.
+    pub(crate) fn take(&mut self, keyword: &str) -> Option<Self> {
+        let Self::Map(entries) = self else {
+            return None;
+        };
+        let has_key = |(key, _): &(Self, Self)| key.keyword() == Some(keyword);
+        Some(entries.remove(entries.iter().position(has_key)?).1)
+    }
+
     /// Returns the elements of a list, vector or set.
     pub(crate) fn elements(&self) -> Option<&[Self]> {
         match self {

@@ -51,7 +51,7 @@ fn function(event: &Event) -> &str {
 
 /// Whether the `:f` is an operation of any model of this crate.
 pub(super) fn names_an_operation(event: &Event) -> bool {
-    let names = "acquire add add_and_get append cas contains count delete delete_min dequeue enqueue get increment insert \
+    let names = "acquire add add_and_get append cas contains count delete delete_min dequeue drain enqueue get increment insert \
                  len min peek pop push put read release remove txn write";
     names.split(' ').any(|name| name == function(event))
 }
@@ -139,7 +139,7 @@ impl Argument for u64 {
     }
 }
 
-fn bytes_of(value: &Edn) -> Bytes {
+pub(super) fn bytes_of(value: &Edn) -> Bytes {
     Bytes::from(value.to_string().into_bytes())
 }
 

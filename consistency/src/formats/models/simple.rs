@@ -3,6 +3,8 @@
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
+use std::sync::LazyLock;
 
 use bytes::Bytes;
 
@@ -116,16 +118,35 @@ impl EventModel for Set {
     }
 }
 
+/// The texts from `00000` to `99999`. Each number of up to five digits is the beginning of one.
+static DIGITS: LazyLock<Vec<[u8; 5]>> = LazyLock::new(|| {
+    let digits = |of: u32| [10_000, 1_000, 100, 10, 1].map(|unit| b'0' + (of / unit % 10) as u8);
+    (0..100_000).map(digits).collect()
+});
+
+/// The reads of a set test repeat small numbers millions of times. These share [`DIGITS`], and are
+/// sorted by their place and length there, which is the order of their texts.
 fn elements(all: &[Edn]) -> Result<BTreeSet<Bytes>, String> {
-    let mut elements = BTreeSet::new();
+    let (mut small, mut others) = (Vec::new(), Vec::new());
     for element in all {
-        if !elements.insert(bytes_of(element)) {
-            return Err(format!(
-                "the answer has {element} twice, but a set holds each value once"
-            ));
+        if let Edn::Integer(number @ 1..100_000) = *element {
+            let len = number.ilog10() + 1;
+            small.push(number as u32 * 10_u32.pow(5 - len) * 8 + len);
+        } else {
+            others.push(bytes_of(element));
         }
     }
-    Ok(elements)
+    small.sort_unstable();
+    let text = |&code: &u32| Bytes::from_static(&DIGITS[code as usize / 8][..code as usize % 8]);
+    let mut set: BTreeSet<_> = others.into_iter().chain(small.iter().map(text)).collect();
+    if set.len() < all.len()
+        && let Some(element) = all.iter().find(|one| !set.remove(&bytes_of(one)))
+    {
+        return Err(format!(
+            "the answer has {element} twice, but a set holds each value once"
+        ));
+    }
+    Ok(set)
 }
 
 /// Implements [`EventModel`] for a container that hands out one value at a time.

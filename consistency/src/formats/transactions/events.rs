@@ -112,6 +112,9 @@ impl<R: BufRead> Transacted<R> {
             if self.dismisses(place, fields.function.is_some())? {
                 continue;
             }
+            let value = || String::from_utf8_lossy(&self.told.text);
+            let used = || (&fields.process, &fields.key, value());
+            self.parser.input.check_text(used)?;
             let function = fields.function.map(|name| function_of(&name, place));
             // The error for a single operation comes first, as it says more.
             if self.told.problem.is_none() {

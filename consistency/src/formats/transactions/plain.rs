@@ -52,6 +52,7 @@ pub fn read_awdit_file(reader: impl BufRead, limits: ReadLimits) -> Result<ElleF
         if line.is_empty() || is_comment(line.as_bytes()) {
             continue;
         }
+        input.check_text(|| line)?;
         let is_rule = |of: char| line.chars().all(|character| character == of);
         if is_rule('-') || is_rule('=') {
             current.end(session, &mut transactions);
@@ -117,6 +118,7 @@ pub fn read_plume_file(reader: impl BufRead, limits: ReadLimits) -> Result<ElleF
         if line.is_empty() || is_comment(line.as_bytes()) {
             continue;
         }
+        input.check_text(|| line)?;
         count(&mut lines, place, limits)?;
         let fields = line.strip_suffix(')').and_then(|line| line.split_once('('));
         let Some((kind, fields)) = fields else {

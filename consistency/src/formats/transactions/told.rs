@@ -17,7 +17,7 @@ use crate::{Action, Seen};
 /// allocations.
 #[derive(Default)]
 pub(super) struct Told {
-    text: Vec<u8>,
+    pub(super) text: Vec<u8>,
     /// Where the keys and values end in the text. Each begins where the one before ends.
     ends: Vec<u32>,
     micros: Vec<Micro>,

@@ -26,6 +26,10 @@ pub(super) enum Undecided {
          or more keys"
     )]
     Memory { mib: u64 },
+    #[error(
+        "no write is known to have taken effect, so the history proves nothing. Check why the writes failed"
+    )]
+    NoWrites,
     #[error("{0}")]
     Inconclusive(Inconclusive),
 }
@@ -83,6 +87,7 @@ impl Limits {
                 mib: self.memory_mib(),
             }),
             Verdict::Unknown(reason) => Err(Undecided::Inconclusive(reason)),
+            Verdict::Holds(_) if history.lacks_writes(model) => Err(Undecided::NoWrites),
             verdict => Ok(verdict),
         }
     }

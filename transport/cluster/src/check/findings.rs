@@ -14,7 +14,7 @@ use super::report::{Report, ignored};
 /// Reports only the verdict on the expected level.
 pub(super) fn short_report(expected: Promise, path: &Path, is_kept: bool) -> Report {
     let (verdict, text) = if is_kept {
-        ("holds", format!("keeps {expected}"))
+        ("holds", format!("keeps at least {expected}"))
     } else {
         ("violated", format!("NOT {expected}"))
     };
@@ -45,6 +45,8 @@ pub(super) fn report(
         promises.iter().map(ToString::to_string).collect()
     };
     let kept = names(&diagnosis.kept());
+    let is_open = |(_, reason): &(Promise, _)| *reason != Inconclusive::NoTimes;
+    let may_keep_more = diagnosis.undecided().iter().any(is_open);
     let keeps = match &kept[..] {
         [] if diagnosis
             .verdict(Promise::READ_UNCOMMITTED)
@@ -54,6 +56,7 @@ pub(super) fn report(
             "keeps no promise".to_owned()
         }
         [] => "no promise is known to be kept".to_owned(),
+        kept if may_keep_more => format!("keeps at least {}", kept.join(" and ")),
         kept => format!("keeps {}", kept.join(" and ")),
     };
     let (verdict, heading) = match diagnosis.verdict(expected) {

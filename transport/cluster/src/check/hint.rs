@@ -4,35 +4,40 @@ use std::path::Path;
 
 use clap::ValueEnum;
 use quorate_consistency::formats::FormatError;
-use quorate_consistency::isolation::Packed;
+use quorate_consistency::isolation::{Packed, Promise};
 use quorate_consistency::{
-    Counter, FencedLease, KeyValue, MultiRegister, Mutex, PriorityQueue, Queue, ReadHistoryError,
-    Register, Set, Stack, Strings,
+    Counter, KeyValue, MultiRegister, Mutex, PriorityQueue, Queue, ReadHistoryError, Register, Set,
+    Stack, Strings,
 };
 
-use super::load::{LoadError, events, read, read_transactions};
-use crate::cli::{AnyFormat, Model};
+use super::load::{LoadError, read, read_lease, read_transactions};
+use crate::cli::{AnyFormat, CheckOptions, Model};
 
 /// Adds a hint to the error of a file, if other options can read all of it.
-pub(super) fn hinted(
-    error: LoadError,
-    path: &Path,
-    named: Option<AnyFormat>,
-    has_model: bool,
-) -> LoadError {
+pub(super) fn hinted(error: LoadError, path: &Path, args: &CheckOptions) -> LoadError {
+    let (named, has_model) = (args.format, args.model.is_some());
     let hint = |format| {
         let may_be_transactions = has_model || format != named;
         let has_transactions =
             may_be_transactions && read_transactions(path, format, &mut Packed::default()).is_ok();
         let models = Model::value_variants().iter();
         let models = models.filter(|model| !has_transactions && reads(**model, path, format));
-        let models: Vec<_> = models.map(name).collect();
+        let (mut models, others): (Vec<_>, Vec<_>) = models.partition(|one| starts(**one, args));
+        let mut unfit = String::new();
+        if models.is_empty() && !others.is_empty() {
+            models = others;
+            unfit += ", and leave out --initial";
+        }
+        if args.expect != Promise::READ_COMMITTED {
+            unfit += ", and leave out --expect";
+        }
+        let models: Vec<_> = models.into_iter().map(name).collect();
         let advice = match &models[..] {
             [] if !has_transactions => return None,
             [] if has_model => "leave out --model to find out which isolation it keeps".to_owned(),
             [] => String::new(),
-            [one] => format!("use --model {one}"),
-            [several @ .., last] => format!("use --model {} or {last}", several.join(", ")),
+            [one] => format!("use --model {one}{unfit}"),
+            [several @ .., last] => format!("use --model {} or {last}{unfit}", several.join(", ")),
         };
         Some(match (format, advice.strip_prefix("use ")) {
             _ if format != named => {
@@ -84,10 +89,18 @@ fn formats_to_try(error: &LoadError, named: Option<AnyFormat>) -> Vec<Option<Any
     }
 }
 
+/// Whether a model can start with the value of `--initial`.
+fn starts(model: Model, args: &CheckOptions) -> bool {
+    args.initial.as_ref().is_none_or(|initial| match model {
+        Model::Counter => initial.parse::<i64>().is_ok(),
+        _ => matches!(model, Model::Register | Model::Kv | Model::MultiRegister),
+    })
+}
+
 fn reads(model: Model, path: &Path, format: Option<AnyFormat>) -> bool {
     macro_rules! with {
         ($model:expr) => {
-            read(&$model, Some(events), path, format).is_ok()
+            read(&$model, path, format).is_ok()
         };
     }
     match model {
@@ -101,7 +114,7 @@ fn reads(model: Model, path: &Path, format: Option<AnyFormat>) -> bool {
         Model::Stack => with!(Stack::new()),
         Model::PriorityQueue => with!(PriorityQueue::new()),
         Model::Mutex => with!(Mutex::new()),
-        Model::Lease => read(&FencedLease::new(), None, path, format).is_ok(),
+        Model::Lease => read_lease(path, format).is_ok(),
     }
 }
 

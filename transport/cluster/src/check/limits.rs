@@ -8,7 +8,8 @@ use crate::cli::CheckOptions;
 
 /// The memory of a search without `--memory`, in MiB.
 const SEARCH_MIB: u64 = 1_024;
-/// The levels that are not expected may take at least this time together.
+/// The levels that are not expected may take at least this time together, and at least a twentieth
+/// of `--seconds`.
 const MIN_SPARE_TIME: Duration = Duration::from_millis(500);
 
 /// The limits for one file.
@@ -84,8 +85,9 @@ impl Schedule {
         if is_expected {
             return !left.is_zero();
         }
+        let least = MIN_SPARE_TIME.max(Duration::from_secs(self.limits.seconds) / 20);
         // A level that stops late must not cost the verdict, so a quarter of the time stays unused.
-        let spare = elapsed.max(MIN_SPARE_TIME).min(left / 4 * 3);
+        let spare = elapsed.max(least).min(left / 4 * 3);
         elapsed < *self.spare_until.get_or_insert(elapsed + spare)
     }
 }
@@ -148,7 +150,8 @@ mod tests {
     #[test]
     fn the_expected_level_gets_all_the_time_and_the_others_what_is_cheap() {
         assert_eq!(stops(60, true, 10), Some(57_000));
-        assert_eq!(stops(60, false, 10), Some(510));
+        assert_eq!(stops(60, false, 10), Some(3_010));
+        assert_eq!(stops(5, false, 10), Some(510));
         assert_eq!(stops(60, false, 4_000), Some(8_000));
         assert_eq!(stops(60, false, 53_000), Some(56_000));
         assert_eq!(stops(60, false, 58_000), Some(58_000));

@@ -3,17 +3,19 @@
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
+use bytes::Bytes;
 use indicatif::{ProgressBar, ProgressBarIter, ProgressFinish};
 use quorate_consistency::formats::{
-    ElleFile, EventModel, Format, FormatError, Ignored, Notation, read_awdit, read_awdit_file,
-    read_elle_packing, read_events_noting, read_plume_file,
+    ElleFile, EventModel, Format, FormatError, Ignored, Notation, Origins, read_awdit,
+    read_awdit_file, read_elle_packing, read_events_with_origins, read_plume_file,
 };
 use quorate_consistency::isolation::Packed;
 use quorate_consistency::{
-    History, JsonModel, ReadHistoryError, ReadLimits, Times, linearizable, read_history,
-    read_transactions_packing,
+    FencedLease, History, JsonModel, Model, Operation, ReadHistoryError, ReadLimits, Times,
+    linearizable, read_history_with_lines, read_transactions_packing,
 };
 
+use super::independent::Keyed;
 use super::length;
 use crate::cli::AnyFormat;
 use crate::terminal::progress_bar;
@@ -22,6 +24,10 @@ pub(super) struct Loaded<I, O> {
     pub(super) history: History<I, O>,
     /// For each operation of the history, its number in the file.
     pub(super) numbers: Vec<usize>,
+    /// For each operation of the history, the line of its answer, or else of its request.
+    pub(super) lines: Vec<u64>,
+    /// For each number in the file, its key. Empty unless the file has independent objects.
+    keys: Vec<Bytes>,
     /// Number of reads at weaker levels than linearizable, which are not in the history.
     pub(super) weaker: usize,
     /// What the file says beyond the history.
@@ -32,6 +38,28 @@ pub(super) struct Loaded<I, O> {
 }
 
 impl<I, O> Loaded<I, O> {
+    /// Moves the keys into the inputs.
+    pub(super) fn keyed(self) -> Loaded<Keyed<I>, O> {
+        let keyed = |(one, number): (Operation<I, O>, &usize)| Operation {
+            process: one.process,
+            input: (self.keys.get(*number).cloned(), one.input),
+            output: one.output,
+            call: one.call,
+            ret: one.ret,
+        };
+        let operations = self.history.operations.into_iter();
+        Loaded {
+            history: operations.zip(&self.numbers).map(keyed).collect(),
+            numbers: self.numbers,
+            lines: self.lines,
+            keys: Vec::new(),
+            weaker: self.weaker,
+            ignored: self.ignored,
+            format: self.format,
+            is_guessed: self.is_guessed,
+        }
+    }
+
     pub(super) const fn times(&self) -> Times {
         match self.format {
             Format::Json => Times::Nanoseconds,
@@ -92,22 +120,7 @@ fn reading_bar(len: u64) -> ProgressBar {
     }
 }
 
-/// Reads a history of Jepsen events.
-pub(super) type ReadEvents<M> =
-    fn(&M, BufReader<Source>, Notation, &mut Ignored) -> Result<HistoryOf<M>, FormatError>;
-
-type HistoryOf<M> =
-    History<<M as quorate_consistency::Model>::Input, <M as quorate_consistency::Model>::Output>;
-
-/// [`ReadEvents`] for every model that supports them.
-pub(super) fn events<M: EventModel>(
-    model: &M,
-    reader: BufReader<Source>,
-    notation: Notation,
-    ignored: &mut Ignored,
-) -> Result<HistoryOf<M>, FormatError> {
-    read_events_noting(model, reader, notation, ReadLimits::default(), ignored)
-}
+pub(super) type Load<M> = Result<Loaded<<M as Model>::Input, <M as Model>::Output>, LoadError>;
 
 /// Opens a file, and detects its format if it is not named.
 pub(super) fn open(
@@ -143,14 +156,46 @@ pub(super) fn open(
 }
 
 /// Reads a history in the named format, or detects the format.
-pub(super) fn read<M>(
-    model: &M,
-    events: Option<ReadEvents<M>>,
-    path: &Path,
-    named: Option<AnyFormat>,
-) -> Result<Loaded<M::Input, M::Output>, LoadError>
+///
+/// Events that do not fit one object are read again as events of independent objects. This order
+/// lets a single object hold pairs.
+pub(super) fn read<M>(model: &M, path: &Path, named: Option<AnyFormat>) -> Load<M>
 where
-    M: JsonModel<Input: Clone, Output: Clone>,
+    M: EventModel + JsonModel<Input: Clone, Output: Clone>,
+{
+    let refused_at = |load: &Load<M>| match load {
+        Err(LoadError::Events {
+            error: FormatError::Meaningless { place, .. },
+            ..
+        }) => Some(*place),
+        _ => None,
+    };
+    let one = read_with(model, path, named, false);
+    let Some(first) = refused_at(&one).filter(|_| !model.uses_key()) else {
+        return one;
+    };
+    match read_with(model, path, named, true) {
+        Err(LoadError::Open(why)) => one.map_err(|error| LoadError::Hinted {
+            error: Box::new(error),
+            hint: format!("If the history has independent keys: {why}"),
+        }),
+        // The attempt that came further has the better error.
+        many if refused_at(&many).is_some_and(|place| place <= first) => one,
+        many => many,
+    }
+}
+
+/// Reads a history of a lease, which has no events of Jepsen.
+pub(super) fn read_lease(path: &Path, named: Option<AnyFormat>) -> Load<FencedLease> {
+    match open(path, named)? {
+        (reader, Format::Json) => load_json(&FencedLease::new(), reader, named.is_none()),
+        (_, format) => Err(LoadError::OnlyJson(format)),
+    }
+}
+
+fn read_with<M>(model: &M, path: &Path, named: Option<AnyFormat>, has_keys: bool) -> Load<M>
+where
+    M: EventModel + JsonModel<Input: Clone, Output: Clone>,
 {
     let (reader, format) = open(path, named)?;
     let notation = match format {
@@ -159,12 +204,12 @@ where
         Format::Edn => Notation::Edn,
         transactions => return Err(LoadError::Transactions(transactions)),
     };
-    let Some(read) = events else {
-        return Err(LoadError::OnlyJson(format));
-    };
+    let (mut origins, limits) = (Origins::default(), ReadLimits::default());
+    origins.keys = has_keys.then(Vec::new);
     let mut ignored = Ignored::default();
     let name = format.describe(reader.buffer());
-    let history = read(model, reader, notation, &mut ignored);
+    let history =
+        read_events_with_origins(model, reader, notation, limits, &mut ignored, &mut origins);
     let history = history.map_err(|error| LoadError::Events {
         format: name,
         error,
@@ -173,7 +218,9 @@ where
         return Err(LoadError::Empty);
     }
     Ok(Loaded {
-        numbers: (0..history.len()).collect(),
+        numbers: origins.numbers,
+        lines: origins.lines,
+        keys: origins.keys.unwrap_or_default(),
         history,
         weaker: 0,
         ignored,
@@ -190,15 +237,13 @@ fn unknown(reader: impl BufRead) -> LoadError {
     }
 }
 
-fn load_json<M>(
-    model: &M,
-    reader: BufReader<Source>,
-    is_guessed: bool,
-) -> Result<Loaded<M::Input, M::Output>, LoadError>
+fn load_json<M>(model: &M, reader: BufReader<Source>, is_guessed: bool) -> Load<M>
 where
     M: JsonModel<Input: Clone, Output: Clone>,
 {
-    let records = read_history::<M>(reader, ReadLimits::default()).map_err(LoadError::Json)?;
+    let mut lines = Vec::new();
+    let records = read_history_with_lines::<M>(reader, ReadLimits::default(), &mut lines);
+    let records = records.map_err(LoadError::Json)?;
     let (history, numbers) = linearizable(model, &records);
     // An empty history would pass every check. It is more likely a wrong file or a broken recorder.
     if records.is_empty() {
@@ -210,7 +255,9 @@ where
     }
     Ok(Loaded {
         history,
+        lines: numbers.iter().map(|number| lines[*number]).collect(),
         numbers,
+        keys: Vec::new(),
         weaker,
         ignored: Ignored::default(),
         format: Format::Json,

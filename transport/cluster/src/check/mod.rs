@@ -10,6 +10,7 @@ pub(crate) mod explain;
 mod findings;
 mod graph;
 mod hint;
+mod independent;
 mod length;
 mod limits;
 mod load;

@@ -38,7 +38,7 @@ impl Checked {
 /// Why a file has no verdict.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CheckError {
-    #[error("--initial is only for the models register, multi-register and counter")]
+    #[error("--initial is only for the models register, kv, multi-register and counter")]
     NoInitial,
     #[error("--initial is not a 64-bit integer, which --model counter needs")]
     NoNumber,

@@ -6,16 +6,17 @@ use std::process::ExitCode;
 
 use bytes::Bytes;
 use quorate_consistency::{
-    Counter, FencedLease, JsonModel, KeyValue, MultiRegister, Mutex, PriorityQueue, Queue,
-    Register, Set, Stack, Strings, Verdict, verify,
+    Counter, FencedLease, KeyValue, KeyValueInput, KeyValueOutput, MultiRegister, Mutex,
+    PriorityQueue, Queue, Register, Set, Stack, Strings, Verdict, verify,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::describe::Describe;
 use super::hint::hinted;
+use super::independent::Independent;
 use super::limits::Limits;
-use super::load::{ReadEvents, events, read};
+use super::load::{Load, Loaded, read, read_lease};
 use super::outcome::{CheckError, Checked, Decided, Found};
 use super::picture;
 use super::report::{Report, report};
@@ -25,7 +26,7 @@ use crate::cli::{CheckArgs, CheckOptions, Model};
 
 /// Checks every file and prints the result of each. Returns exit code 0 if all are linearizable or
 /// keep what is expected, 1 if one does not, 2 if one cannot be read or holds nothing to check, 3
-/// if one cannot be decided within its time and memory.
+/// if one cannot be decided within its time and memory, or proves nothing.
 ///
 /// The check runs on the calling thread, and the limits apply to the search. Only the `quorate`
 /// command also gives up a file that exceeds them while it is read.
@@ -148,13 +149,31 @@ fn with_verdict(args: &CheckOptions, path: &Path, decided: &Decided) -> Answer {
 }
 
 fn check_path(args: &CheckOptions, path: &Path, found: Found<'_>) -> Result<Decided, CheckError> {
-    /// Checks a file with a model that has a single object.
-    macro_rules! one {
-        ($model:expr, $name:literal) => {
-            check_file(args, &$model, Some(events), path, found, |()| {
-                $name.to_owned()
-            })
+    let limits = Limits::start(args);
+    /// Checks a file with a model. With a name, the model has a single object for each key.
+    macro_rules! with {
+        ($model:expr) => {
+            check_file(
+                args,
+                limits,
+                &$model,
+                read(&$model, path, args.format),
+                path,
+                found,
+                of_key,
+            )
         };
+        ($model:expr, $name:literal) => {
+            with!($model, None, |(key, ())| key
+                .as_ref()
+                .map_or_else(|| $name.to_owned(), of_key))
+        };
+        ($model:expr, $setup:expr, $name:expr) => {{
+            let (model, setup) = ($model, $setup);
+            let loaded = read(&model, path, args.format).map(Loaded::keyed);
+            let model = Independent { model, setup };
+            check_file(args, limits, &model, loaded, path, found, $name)
+        }};
     }
     let initial = args.initial.as_deref();
     let bytes = |text: &str| Bytes::from(text.to_owned());
@@ -162,15 +181,15 @@ fn check_path(args: &CheckOptions, path: &Path, found: Found<'_>) -> Result<Deci
         return transactions::check(args, path, found);
     };
     match model {
-        Model::Register => one!(
+        Model::Register => with!(
             initial.map_or_else(Register::new, |all| Register::starting_at(bytes(all))),
             "the register"
         ),
-        Model::MultiRegister => one!(
+        Model::MultiRegister => with!(
             initial.map_or_else(MultiRegister::new, |all| MultiRegister::all_at(bytes(all))),
             "the registers"
         ),
-        Model::Counter => one!(
+        Model::Counter => with!(
             match initial.map(str::parse) {
                 None => Counter::new(),
                 Some(Ok(sum)) => Counter::starting_at(sum),
@@ -178,17 +197,26 @@ fn check_path(args: &CheckOptions, path: &Path, found: Found<'_>) -> Result<Deci
             },
             "the counter"
         ),
+        Model::Kv if initial.is_some() => {
+            let key = Bytes::new();
+            let put = initial
+                .map(bytes)
+                .map(|value| KeyValueInput::Put { key, value });
+            let setup = put.zip(Some(KeyValueOutput::Written { revision: None }));
+            with!(KeyValue, setup, |(_, key)| of_key(key))
+        }
         _ if initial.is_some() => Err(CheckError::NoInitial),
-        Model::Kv => check_file(args, &KeyValue, Some(events), path, found, of_key),
-        Model::Strings => check_file(args, &Strings, Some(events), path, found, of_key),
-        Model::Set => one!(Set::new(), "the set"),
-        Model::Queue => one!(Queue::new(), "the queue"),
-        Model::Stack => one!(Stack::new(), "the stack"),
-        Model::PriorityQueue => one!(PriorityQueue::new(), "the queue"),
-        Model::Mutex => one!(Mutex::new(), "the lock"),
-        Model::Lease => check_file(args, &FencedLease::new(), None, path, found, |()| {
-            "the lease".to_owned()
-        }),
+        Model::Kv => with!(KeyValue),
+        Model::Strings => with!(Strings),
+        Model::Set => with!(Set::new(), "the set"),
+        Model::Queue => with!(Queue::new(), "the queue"),
+        Model::Stack => with!(Stack::new(), "the stack"),
+        Model::PriorityQueue => with!(PriorityQueue::new(), "the queue"),
+        Model::Mutex => with!(Mutex::new(), "the lock"),
+        Model::Lease => {
+            let (loaded, name) = (read_lease(path, args.format), |_: &()| "the lease".into());
+            check_file(args, limits, &FencedLease::new(), loaded, path, found, name)
+        }
     }
 }
 
@@ -198,18 +226,17 @@ fn of_key(key: &Bytes) -> String {
 
 fn check_file<M>(
     args: &CheckOptions,
+    limits: Limits,
     model: &M,
-    events: Option<ReadEvents<M>>,
+    loaded: Load<M>,
     path: &Path,
     found: Found<'_>,
     name: impl Fn(&M::Key) -> String,
 ) -> Result<Decided, CheckError>
 where
-    M: JsonModel<Input: Clone + Describe, Output: Clone + Describe>,
+    M: quorate_consistency::Model<Input: Describe, Output: Describe>,
 {
-    let limits = Limits::start(args);
-    let loaded = read(model, events, path, args.format)
-        .map_err(|error| hinted(error, path, args.format, true))?;
+    let loaded = loaded.map_err(|error| hinted(error, path, args))?;
     let decided = limits.decide(model, &loaded.history, |verdict| {
         found(
             Checked::Violated,

@@ -8,6 +8,7 @@ use quorate_consistency::isolation::{Effort, Options, Packed, Unusable};
 use quorate_consistency::{Budget, Verdict};
 
 use super::bar::Bar;
+use super::decide::Undecided;
 use super::examples::examples;
 use super::findings::{report, short_report};
 use super::graph;
@@ -26,7 +27,7 @@ pub(super) fn check(
     let limits = Limits::start(args);
     let mut packed = Packed::default();
     let (mut file, format) = read_transactions(path, args.format, &mut packed)
-        .map_err(|error| hinted(error, path, args.format, false))?;
+        .map_err(|error| hinted(error, path, args))?;
     let history = &file.transactions;
     let options = Options {
         sets: file.sets,
@@ -63,6 +64,7 @@ pub(super) fn check(
     drop(bar);
     let mut diagnosis = diagnosis.map_err(|error| located(error, &file))?;
     let checked = match diagnosis.verdict(args.expect) {
+        Verdict::Holds(()) if diagnosis.lacks_writes() => return Err(Undecided::NoWrites.into()),
         Verdict::Holds(()) => Checked::Holds,
         Verdict::Violated(_) => Checked::Violated,
         Verdict::Unknown(_) => Checked::Undecided,

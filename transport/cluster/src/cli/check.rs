@@ -10,7 +10,8 @@ use quorate_consistency::isolation::Promise;
 #[allow(missing_docs)]
 pub struct CheckOptions {
     /// The kind of the recorded object, to check whether it is linearizable. Without it, the files
-    /// hold transactions, and the command says which isolation the database kept.
+    /// hold transactions, and the command says which isolation the database kept. Jepsen's events
+    /// with a :key, or with the :value [key value], have an independent object for each key.
     #[arg(long, value_enum)]
     pub model: Option<Model>,
     /// What the transactions must keep, such as snapshot-isolation, serializable, causal or
@@ -28,8 +29,9 @@ pub struct CheckOptions {
     /// The format of the files. Detected for each file by default.
     #[arg(long, value_enum)]
     pub format: Option<AnyFormat>,
-    /// The initial value of a register, a counter, or each register of a multi-register, as the
-    /// file writes it. By default there is none. A read of nil found no value.
+    /// The initial value of each register, counter or key, as the file writes it. By default there
+    /// is none. A read of nil found no value. If a transaction writes this value again, some levels
+    /// may stay undecided.
     #[arg(long, value_name = "VALUE")]
     pub initial: Option<String>,
     /// The time limit for each history, in seconds, from opening its file to the report.
@@ -62,8 +64,8 @@ pub struct CheckArgs {
     /// The format of the files. Detected for each file by default.
     #[arg(long, value_enum)]
     pub format: Option<HistoryFormat>,
-    /// The initial value of a register, a counter, or each register of a multi-register, as the
-    /// file writes it. By default there is none. A read of nil found no value.
+    /// The initial value of each register, counter or key, as the file writes it. By default there
+    /// is none. A read of nil found no value.
     #[arg(long, value_name = "VALUE")]
     pub initial: Option<String>,
     /// The time limit for each history, in seconds.
@@ -148,7 +150,7 @@ pub enum Model {
     Counter,
     /// A set: add, remove, contains, read all.
     Set,
-    /// A queue, first in first out: enqueue, dequeue, peek, length.
+    /// A queue, first in first out: enqueue, dequeue, peek, length, and Jepsen's drain.
     Queue,
     /// A stack, last in first out: push, pop, peek, length.
     Stack,
