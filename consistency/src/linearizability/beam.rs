@@ -2,7 +2,7 @@
 //!
 //! With many clients, the depth-first search can spend all its time behind one bad choice. This
 //! search sorts configurations into layers by their progress, and continues only from the best few
-//! of each layer: those that have spent the fewest operations of unknown outcome, and have the most
+//! of each layer: those that have spent few operations of unknown outcome, and have the most
 //! freedom left. At a dead end it goes back some layers, and takes more of each.
 
 use alloc::collections::BTreeMap;
@@ -19,12 +19,15 @@ const MAX_ATTEMPTS: usize = 8;
 /// Each start doubles the usual width. Beyond this one, the search ends.
 const MAX_WIDTH: usize = 64;
 /// Layers further back are forgotten.
-const MAX_LAYERS: usize = 4 * MAX_ATTEMPTS * MAX_ATTEMPTS;
+const MAX_LAYERS: usize = 32 * MAX_ATTEMPTS;
 /// From this attempt on, operations of unknown outcome are tried even if nothing needs them yet.
-const BLIND_ATTEMPT: usize = 3;
+const BLIND_ATTEMPT: usize = 6;
 /// The weights of waiting operations in a rank.
 const DUTY: i64 = 30;
 const MEANS: i64 = 30;
+/// The weights of a placed addition, and of a placed operation of unknown outcome.
+const PLACED: i64 = 4;
+const SPENT: i64 = 25;
 
 pub(super) struct Beam<'a, M: Model> {
     model: &'a M,
@@ -56,7 +59,7 @@ pub(super) struct Beam<'a, M: Model> {
 
 struct Layer<S> {
     /// By rank and hash.
-    open: BTreeMap<((u32, i64), u64), Configuration<S>>,
+    open: BTreeMap<(i64, u64), Configuration<S>>,
     /// For the hash of each configuration, the fewest operations of unknown outcome that led to it.
     seen: BTreeMap<u64, u32>,
     bytes: usize,
@@ -152,7 +155,11 @@ impl<'a, M: Model> Beam<'a, M> {
             }
         } else if *attempts < MAX_ATTEMPTS {
             (*dead_end, *attempts) = (self.layer, *attempts + 1);
-            let back = self.layers.keys().rev().take(4 * *attempts * *attempts);
+            let back = self
+                .layers
+                .keys()
+                .rev()
+                .take((4 * self.width).min(32) * *attempts);
             self.layer = back.min().map_or(0, |first| *first);
         } else {
             return self.start(fuel);
@@ -281,7 +288,9 @@ impl<'a, M: Model> Beam<'a, M> {
             let bytes = 2 * size_of_val(&new) + lists + self.model.owned_bytes(&new.state);
             layer.bytes += bytes;
             self.held_bytes += bytes;
-            layer.open.insert(((new.unknown, rank), hash), new);
+            layer
+                .open
+                .insert((rank + SPENT * i64::from(new.unknown), hash), new);
         }
         Ok(())
     }
@@ -297,7 +306,9 @@ impl<'a, M: Model> Beam<'a, M> {
     /// The layer of a configuration, and its rank there. A lower rank is better.
     fn rank(&self, of: &Configuration<M::State>, first: usize) -> (i128, i64) {
         if !self.growth.is_empty() {
-            return (of.sum, -(first as i64));
+            // Fewer additions for the same sum leave the small ones, which fill any gap.
+            let placed = of.called - of.waiting.len();
+            return (of.sum, PLACED * placed as i64 - first as i64);
         }
         // Any other operation is a means to reach a state, the more so the later it is due.
         let weights = of.waiting.iter().map(|&at| {
