@@ -1,8 +1,11 @@
 //! The evidence of a verdict.
 
+use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
+use super::sorted;
 use crate::{History, Outcome, Verdict};
 
 /// The result of a check: an order for each object, or a violation. Operations are named by their
@@ -26,7 +29,8 @@ pub struct Violation<K, O> {
     /// The operations that contradict each other.
     pub core: Core,
     /// A longest valid order of the [kept](Core::kept) operations, with the operations of unknown
-    /// outcome that it needs.
+    /// outcome that it needs. It ignores the answers outside the core, so it need not be valid for
+    /// the whole history. Empty if no order was found in time.
     pub prefix: Vec<usize>,
     /// The kept operations that could come next in time, ordered by call. The model gives another
     /// answer to each.
@@ -59,11 +63,43 @@ pub struct Core {
 #[allow(missing_docs)]
 pub struct Blocked<O> {
     pub operation: usize,
-    /// The answer of the model after the prefix; `None` if the model cannot say.
+    /// One answer that agrees with all answers that the object gave until this operation returned.
+    /// Other answers may be possible too. `None` if no such answer was found.
     pub allowed: Option<O>,
 }
 
+/// The maximum number of operations that are shown of a violation.
+const SHOWN: usize = 14;
+/// If the prefix needs more operations beside the kept ones, no single one explains much.
+const FEW: usize = 3;
+
 impl<K, O> Violation<K, O> {
+    /// The operations to show, ordered by call: the kept ones, and a few that their order needs.
+    #[doc(hidden)]
+    pub fn shown<I>(&self, history: &History<I, O>) -> Vec<usize> {
+        let mut shown = self.prefix.clone();
+        shown.retain(|at| self.core.kept.binary_search(at).is_err());
+        if shown.len() > FEW {
+            shown.clear();
+        }
+        shown.extend(&self.core.kept);
+        shown.retain(|at| *at < history.len());
+        // The most useful ones are at the end.
+        shown.sort_by_key(|at| self.blocked.iter().any(|it| it.operation == *at));
+        let shown = &shown[shown.len().saturating_sub(SHOWN)..];
+        sorted::by_time(shown, |at| history.operations[at].call)
+    }
+
+    /// Says how many answers are wrong.
+    #[doc(hidden)]
+    pub fn summary(&self) -> String {
+        match self.core.kept.len() {
+            1 => "1 answer is impossible".into(),
+            kept @ ..=SHOWN => format!("{kept} answers contradict each other"),
+            kept => format!("{kept} answers contradict each other; {SHOWN} of them are shown"),
+        }
+    }
+
     /// Describes the violation as text. `history` must be the history that was checked.
     ///
     /// ```
@@ -77,7 +113,7 @@ impl<K, O> Violation<K, O> {
     /// ]);
     /// let verdict = check(&Register::new(), &history, Budget::default());
     /// let text = verdict.violation().unwrap().explain(&history).to_string();
-    /// assert!(text.contains("would have answered Value(Some(1))"), "{text}");
+    /// assert!(text.contains("could have answered Value(Some(1))"), "{text}");
     /// ```
     pub const fn explain<'a, I>(&'a self, history: &'a History<I, O>) -> Explanation<'a, K, I, O> {
         Explanation {
@@ -94,43 +130,32 @@ pub struct Explanation<'a, K, I, O> {
     history: &'a History<I, O>,
 }
 
-/// The number of operations that are shown of the prefix. The last ones explain most.
-const SHOWN: usize = 10;
-
 impl<K: fmt::Debug, I: fmt::Debug, O: fmt::Debug> fmt::Display for Explanation<'_, K, I, O> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let violation = self.violation;
-        let (kept, all) = (violation.core.kept.len(), self.history.len());
         writeln!(f, "object {:?} is not linearizable", violation.key)?;
-        writeln!(f, "{kept} of {all} operations contradict each other")?;
-        let placed = violation.prefix.len();
-        write!(f, "their longest valid order has {placed} operations")?;
-        let hidden = placed.saturating_sub(SHOWN);
-        if hidden > 0 {
-            write!(f, ", and ends with")?;
-        }
-        writeln!(f)?;
-        for &operation in violation.prefix.iter().skip(hidden) {
-            self.line(f, operation)?;
-            writeln!(f)?;
-        }
-        writeln!(f, "none of these operations can come next")?;
-        for blocked in &violation.blocked {
-            self.line(f, blocked.operation)?;
-            match &blocked.allowed {
-                Some(allowed) => writeln!(f, ", would have answered {allowed:?}")?,
-                None => writeln!(f)?,
+        writeln!(f, "{}", violation.summary())?;
+        let shown = violation.shown(self.history);
+        for &at in &shown {
+            self.line(f, at)?;
+            let blocked = violation.blocked.iter().find(|it| it.operation == at);
+            match blocked.map(|it| &it.allowed) {
+                Some(Some(allowed)) => {
+                    writeln!(f, ", does not fit; could have answered {allowed:?}")?
+                }
+                Some(None) => writeln!(f, ", does not fit")?,
+                None if violation.core.kept.contains(&at) => writeln!(f)?,
+                None => writeln!(f, ", only for context")?,
             }
         }
-        Ok(())
+        let all = self.history.len();
+        writeln!(f, "left out: {} of {all} operations", all - shown.len())
     }
 }
 
 impl<K, I: fmt::Debug, O: fmt::Debug> Explanation<'_, K, I, O> {
     fn line(&self, f: &mut fmt::Formatter<'_>, index: usize) -> fmt::Result {
-        let Some(operation) = self.history.operations.get(index) else {
-            return write!(f, "  #{index} is not in this history");
-        };
+        let operation = &self.history.operations[index];
         write!(
             f,
             "  #{index} process {} [{} ns, ",

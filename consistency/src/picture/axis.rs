@@ -1,4 +1,5 @@
-//! Maps times to positions on the page: to scale, with long idle times cut out.
+//! Maps times to positions on the page. Long idle times are cut out, and short operations are
+//! stretched to hold their labels.
 
 use alloc::format;
 use alloc::string::String;
@@ -6,7 +7,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::Times;
-use super::bars::{Bars, End};
+use super::bars::{Bars, End, MAX_COLUMNS};
 
 /// Tenths of a pixel.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -24,9 +25,9 @@ impl fmt::Display for Px {
 // All widths are in tenths of a pixel.
 
 /// The space before the first call.
-const PAD: u64 = 160;
+const PAD: u64 = 240;
 /// The space after the last event, for operations without an end.
-const AFTER: u64 = 900;
+const AFTER: u64 = 400;
 /// The width of a cut.
 const CUT: u64 = 640;
 /// The mean distance between events. It grows to `MAX_MEAN` if there are few of them.
@@ -37,6 +38,8 @@ const MAX_MEAN: u64 = 1_500;
 const MIN_DISTANCE: u64 = 40;
 /// Short histories are stretched to this width.
 const WIDTH: u64 = 8_500;
+/// The widest drawing that a window of 1,400 pixels shows beside the names of the processes.
+const VIEW: u64 = 12_300;
 const MIN_TICK_DISTANCE: u64 = 1_100;
 
 /// A place on the axis: an event, and the way to the next one in units of 1/10,000.
@@ -87,10 +90,21 @@ pub(super) struct Axis {
     pub(super) cuts: Vec<Cut>,
     /// A width, and the time that it stands for.
     pub(super) scale: (u64, u64),
+    /// Whether the axis shows only the order of the events, without a scale.
+    is_proof: bool,
 }
 
 impl Axis {
     pub(super) fn new(bars: &Bars) -> Self {
+        let mut axes = (1..=MAX_COLUMNS)
+            .rev()
+            .map(|it| Self::with_labels(bars, it));
+        let fitting = axes.find(|axis| !bars.is_proof || axis.xs.last() <= Some(&VIEW));
+        fitting.unwrap_or_else(|| Self::with_labels(bars, 0))
+    }
+
+    /// An axis with room for labels of this many columns.
+    fn with_labels(bars: &Bars, columns: u64) -> Self {
         let mut events: Vec<u64> = bars.bars.iter().flat_map(|b| [b.call, b.ret]).collect();
         events.sort_unstable();
         events.dedup();
@@ -106,18 +120,30 @@ impl Axis {
             xs: Vec::with_capacity(events.len() + 1),
             cuts: Vec::new(),
             scale: (width, mean),
+            is_proof: bars.is_proof,
             events,
         };
-        let (mut x, mut piece, mut piece_time) = (PAD, PAD, 0);
+        // For each event and for the end of the drawing, the bars that end there.
+        let mut ending = alloc::vec![Vec::new(); axis.len() + 1];
+        for bar in &bars.bars {
+            let end = (bar.ret > bar.call).then(|| axis.event(bar.ret));
+            ending[end.unwrap_or_else(|| axis.len())]
+                .push((axis.event(bar.call), bar.width(columns)));
+        }
+        let stretched = |xs: &[u64], x| {
+            let ends = ending[xs.len()].iter().map(|&(at, width)| xs[at] + width);
+            ends.fold(x, u64::max)
+        };
+        let mut x = PAD;
         for (at, &time) in axis.events.iter().enumerate() {
             match at
                 .checked_sub(1)
                 .and_then(|gap| Some((gap, gaps.get(gap)?)))
             {
-                None => piece_time = time,
+                None => {}
+                Some(_) if bars.is_proof => x += 2 * MIN_DISTANCE,
                 Some((after, gap)) if is_cut(gap) => {
                     x += CUT;
-                    (piece, piece_time) = (x, time);
                     let first = time - gap.length;
                     let until = |t| bars.left_out.partition_point(|call| *call <= t);
                     axis.cuts.push(Cut {
@@ -126,13 +152,12 @@ impl Axis {
                         left_out: until(time).saturating_sub(until(first)),
                     });
                 }
-                Some(_) => {
-                    x = (piece + scaled(time - piece_time, axis.scale)).max(x + MIN_DISTANCE)
-                }
+                Some((_, gap)) => x += scaled(gap.length, axis.scale).max(MIN_DISTANCE),
             }
+            x = stretched(&axis.xs, x);
             axis.xs.push(x);
         }
-        axis.xs.push(x + AFTER);
+        axis.xs.push(stretched(&axis.xs, x + AFTER));
         axis
     }
 
@@ -164,6 +189,7 @@ impl Axis {
         let since = |time: u64| time.saturating_sub(origin);
         let (width, mean) = self.scale;
         let apart = u128::from(MIN_TICK_DISTANCE) * u128::from(mean) / u128::from(width.max(1));
+        let apart = if self.is_proof { apart / 100 } else { apart };
         let step = round(u64::try_from(apart).unwrap_or(u64::MAX));
         let latest = since(self.events.last().copied().unwrap_or(0));
         let mut ticks: Vec<Tick> = Vec::new();
@@ -185,7 +211,7 @@ impl Axis {
             let Some(&next) = self.events.get(at + 1) else {
                 continue;
             };
-            if self.cuts.iter().any(|cut| cut.after == at) {
+            if self.is_proof || self.cuts.iter().any(|cut| cut.after == at) {
                 is_first = true;
                 continue;
             }

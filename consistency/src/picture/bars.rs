@@ -3,9 +3,12 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::text::label;
+use super::text::{COLUMN, columns, label};
 use super::{Labels, Picture};
 use crate::{Model, Operation, Outcome};
+
+/// A bar is not stretched for more of its label than this.
+pub(super) const MAX_COLUMNS: u64 = 48;
 
 /// How an operation relates to the verdict.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -16,7 +19,7 @@ pub(super) enum Role {
     Perhaps,
     /// Its answer contradicts those of other operations.
     Kept,
-    /// Also contradicts others, and cannot come next in the longest possible order.
+    /// Also contradicts others, and cannot come next in their order.
     Blocked,
 }
 
@@ -42,7 +45,7 @@ pub(super) struct Bar {
     pub(super) place: Option<usize>,
     pub(super) input: String,
     pub(super) output: String,
-    /// The answer that a blocked operation should have returned.
+    /// One answer that a blocked operation could have returned.
     pub(super) allowed: Option<String>,
 }
 
@@ -76,6 +79,24 @@ impl Bar {
         }
     }
 
+    pub(super) fn label(&self) -> String {
+        alloc::format!("{} → {}", self.input, self.output)
+    }
+
+    /// The space before the label, in tenths of a pixel. A blocked operation has its cross there.
+    pub(super) fn indent(&self) -> u64 {
+        if self.role == Role::Blocked { 200 } else { 60 }
+    }
+
+    /// The width that the label needs, in tenths of a pixel. Only a blocked operation gets more
+    /// than `limit` columns.
+    pub(super) fn width(&self, limit: u64) -> u64 {
+        let is_blocked = self.role == Role::Blocked;
+        let limit = if is_blocked { MAX_COLUMNS } else { limit };
+        let columns: u64 = self.label().chars().map(columns).sum();
+        self.indent() + (columns.min(limit) + 1) * COLUMN
+    }
+
     /// Whether the operation can take effect after its return, because its answer does not matter.
     pub(super) const fn may_be_late(&self) -> bool {
         matches!(self.end, End::Open) || matches!(self.role, Role::Perhaps)
@@ -88,4 +109,6 @@ pub(super) struct Bars {
     pub(super) bars: Vec<Bar>,
     /// The call times of the operations that are not drawn, ascending.
     pub(super) left_out: Vec<u64>,
+    /// Whether these are only the operations of a violation, which must be in view at once.
+    pub(super) is_proof: bool,
 }

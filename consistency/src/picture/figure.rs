@@ -7,15 +7,14 @@ use super::axis::{Axis, Px, length};
 use super::bars::{Bar, Bars, End, Role};
 use super::lanes::{Lane, Spot, lanes};
 use super::points::points;
-use super::text::{Escaped, Fitted};
+use super::text::{COLUMN, Escaped, Fitted};
 use super::{Place, Times};
 
 // Heights in pixels: the axis, a row, and the bar in it.
 const TOP: u64 = 34;
-const ROW: u64 = 30;
+const ROW: u64 = 32;
 const BAR: u64 = 18;
-/// Half the width of a character, in tenths of a pixel.
-const HALF_CHARACTER: u64 = 33;
+
 pub(super) struct Figure<'a> {
     bars: &'a Bars,
     axis: Axis,
@@ -54,11 +53,8 @@ impl<'a> Figure<'a> {
             "<div class=\"scroll\"><svg width=\"{width}\" height=\"{height}\" role=\"img\" aria-label=\"Operations over time\">"
         )?;
         self.write_axis(height, out)?;
-        // The link in the verdict leads to the first blocked operation.
-        let bars = &self.bars.bars;
-        let first_blocked = bars.iter().position(|bar| bar.role == Role::Blocked);
-        for (at, (bar, spot)) in bars.iter().zip(&self.spots).enumerate() {
-            self.write_bar(bar, spot, first_blocked == Some(at), out)?;
+        for (bar, spot) in self.bars.bars.iter().zip(&self.spots) {
+            self.write_bar(bar, spot, out)?;
         }
         self.write_order(out)?;
         out.write_str("</svg></div>\n</div>\n")
@@ -116,23 +112,16 @@ impl<'a> Figure<'a> {
         Ok(())
     }
 
-    fn write_bar(
-        &self,
-        bar: &Bar,
-        spot: &Spot,
-        is_break: bool,
-        out: &mut impl Write,
-    ) -> fmt::Result {
+    fn write_bar(&self, bar: &Bar, spot: &Spot, out: &mut impl Write) -> fmt::Result {
         let from = self.axis.x(Place::at(spot.from));
         let to = self.axis.x(spot.to);
         // Keep operations without a duration visible.
         let width = Px((to.0.saturating_sub(from.0)).max(30));
         let y = TOP + spot.row as u64 * ROW + 4;
         let class = class(bar);
-        let id = if is_break { " id=\"break\"" } else { "" };
         write!(
             out,
-            "<g class=\"{class}\"{id} tabindex=\"0\" data-from=\"{}\" data-to=\"{}\"><title>",
+            "<g class=\"{class}\" tabindex=\"0\" data-from=\"{}\" data-to=\"{}\"><title>",
             spot.from, spot.to
         )?;
         self.write_words(bar, out)?;
@@ -158,10 +147,11 @@ impl<'a> Figure<'a> {
                 "<path class=\"cross\" d=\"M{x} {top}l10 10m-10 0l10 -10\"/>"
             )?;
         }
-        let indent = if bar.role == Role::Blocked { 200 } else { 60 };
-        let room = self.axis.x(Place::at(spot.room)).0;
-        let room = room.saturating_sub(from.0 + indent) / (2 * HALF_CHARACTER);
-        let text = alloc::format!("{} → {}", bar.input, bar.output);
+        // An operation without a duration has its label beside it.
+        let next = self.axis.x(Place::at(spot.room));
+        let end = if to == from { next } else { to };
+        let (text, indent) = (bar.label(), bar.indent());
+        let room = end.0.saturating_sub(from.0 + indent) / COLUMN;
         writeln!(
             out,
             "<text x=\"{}\" y=\"{}\">{}</text></g>",
@@ -178,7 +168,7 @@ impl<'a> Figure<'a> {
             bars.filter_map(|((bar, spot), point)| Some((bar.place?, spot.row, (*point)?)));
         let mut placed: Vec<_> = placed.collect();
         placed.sort_unstable_by_key(|(place, ..)| *place);
-        let center = |row: usize| TOP + row as u64 * ROW + 4 + BAR;
+        let center = |row: usize| TOP + row as u64 * ROW + 8 + BAR;
         if placed.len() > 1 {
             out.write_str("<polyline class=\"order\" points=\"")?;
             for (_, row, point) in &placed {
@@ -218,18 +208,7 @@ impl<'a> Figure<'a> {
         if let Some(place) = bar.place {
             write!(out, "; number {} in the order", place + 1)?;
         }
-        match bar.role {
-            Role::Blocked => out.write_str("; cannot come next")?,
-            Role::Kept => out.write_str("; part of the contradiction")?,
-            Role::Perhaps => {
-                out.write_str("; the contradiction remains whether or not it took effect")?
-            }
-            Role::Around => {}
-        }
-        if let Some(allowed) = &bar.allowed {
-            write!(out, ": it would have answered {}", Escaped(allowed))?;
-        }
-        Ok(())
+        write_role(bar, "; ", out)
     }
 
     /// Writes the operations as a table, for screen readers.
@@ -258,23 +237,25 @@ impl<'a> Figure<'a> {
                 write!(out, "{}", place + 1)?;
             }
             out.write_str("</td><td>")?;
-            match (bar.role, &bar.allowed) {
-                (Role::Blocked, Some(allowed)) => {
-                    write!(
-                        out,
-                        "cannot come next: it would have answered {}",
-                        Escaped(allowed)
-                    )?;
-                }
-                (Role::Blocked, None) => out.write_str("cannot come next")?,
-                (Role::Kept, _) => out.write_str("contradicts others")?,
-                (Role::Perhaps, _) => out.write_str("may have taken effect")?,
-                (Role::Around, _) => {}
-            }
+            write_role(bar, "", out)?;
             out.write_str("</td></tr>\n")?;
         }
         out.write_str("</table></details>\n")
     }
+}
+
+fn write_role(bar: &Bar, separator: &str, out: &mut impl Write) -> fmt::Result {
+    let role = match bar.role {
+        Role::Blocked => "cannot come next",
+        Role::Kept => "part of the contradiction",
+        Role::Perhaps => "the contradiction remains with or without it",
+        Role::Around => return Ok(()),
+    };
+    write!(out, "{separator}{role}")?;
+    if let Some(allowed) = &bar.allowed {
+        write!(out, ": it could have answered {}", Escaped(allowed))?;
+    }
+    Ok(())
 }
 
 const fn class(bar: &Bar) -> &'static str {

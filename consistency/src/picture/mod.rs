@@ -21,16 +21,17 @@ use axis::Place;
 /// operation.
 ///
 /// A verdict in words is short. To fix the store, you also need to see what else happened at that
-/// time. The page shows it to scale:
+/// time. The page shows it:
 ///
 /// - A bar lasts from the call of an operation to its return. It has no end if the outcome is
 ///   unknown, and is hatched if the operation failed.
-/// - If the history is [violated](crate::Violation), the contradicting operations are highlighted.
-///   Numbers and a line show the longest possible order. Operations that cannot come next have a
-///   cross, and the answer that they should have returned.
+/// - If the history is [violated](crate::Violation), the first drawing has only the contradicting
+///   operations. Numbers and a line put them in order, up to one with a cross, which cannot come
+///   next. The second drawing adds the operations around them.
 /// - If the history is linearizable, the numbers show the order of the
 ///   [witness](crate::Linearization).
-/// - Long idle times are cut out, and the cut shows how long they were.
+/// - Long idle times are cut out, and the cut shows how long they were. Time is stretched where a
+///   bar is too short for its label.
 /// - Each object has its own drawing. The violated one comes first.
 ///
 /// The page is a single file without external resources. Keys and values are escaped, so they
@@ -66,6 +67,8 @@ pub struct Picture<'a, M: Model> {
     times: Times,
     numbers: Option<&'a [usize]>,
     operations: usize,
+    report: &'a str,
+    writers: &'a [usize],
 }
 
 enum Status<'a, M: Model> {
@@ -123,6 +126,8 @@ impl<'a, M: Model> Picture<'a, M> {
             times: Times::Nanoseconds,
             numbers: None,
             operations: 150,
+            report: "",
+            writers: &[],
         }
     }
 
@@ -153,6 +158,14 @@ impl<'a, M: Model> Picture<'a, M> {
     #[must_use]
     pub const fn operations(mut self, limit: usize) -> Self {
         self.operations = limit;
+        self
+    }
+
+    /// A text about the violation, and further operations that it names.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn report(mut self, text: &'a str, writers: &'a [usize]) -> Self {
+        (self.report, self.writers) = (text, writers);
         self
     }
 

@@ -68,12 +68,26 @@ pub(super) fn objects<'a, M: Model>(picture: &Picture<'a, M>) -> Vec<Object<'a, 
 }
 
 impl<M: Model> Object<'_, M> {
-    pub(super) fn bars(&self, picture: &Picture<'_, M>, labels: &impl Labels<M>) -> Bars {
+    /// The bars of the proof alone, or with the operations around it.
+    pub(super) fn bars(
+        &self,
+        picture: &Picture<'_, M>,
+        labels: &impl Labels<M>,
+        with_others: bool,
+    ) -> Bars {
         let operations = &picture.history.operations;
-        let chosen = self.choose(picture);
+        let proof = self.proof(picture);
+        let mut chosen = proof.clone();
+        if with_others {
+            chosen.extend(self.nearest(picture, &proof));
+        }
         let mut drawn = Bars::default();
         let places: BTreeMap<usize, usize> = match &self.finding {
-            Finding::Violated(violation) => placed(&violation.prefix, &chosen),
+            Finding::Violated(violation) => {
+                drawn.is_proof = chosen == proof;
+                let order = violation.prefix.iter().filter(|at| proof.contains(at));
+                order.copied().zip(0..).collect()
+            }
             Finding::Ordered(order) => placed(order, &chosen),
             Finding::Undecided => BTreeMap::new(),
         };
@@ -105,49 +119,28 @@ impl<M: Model> Object<'_, M> {
         drawn
     }
 
-    /// The operations to draw, at most the limit.
-    fn choose(&self, picture: &Picture<'_, M>) -> BTreeSet<usize> {
-        let limit = picture.operations;
-        if self.operations.len() <= limit {
-            return self.operations.iter().copied().collect();
-        }
+    /// The operations that show the violation, if there is one.
+    fn proof(&self, picture: &Picture<'_, M>) -> BTreeSet<usize> {
         let Finding::Violated(violation) = &self.finding else {
-            return self.operations.iter().take(limit).copied().collect();
+            return BTreeSet::new();
         };
-        // The most useful ones first: those that cannot come next, then the end of the longest
-        // possible order.
-        let core = &violation.core;
-        let blocked = violation.blocked.iter().map(|blocked| blocked.operation);
-        let important = blocked
-            .chain(violation.prefix.iter().rev().copied())
-            .chain(core.kept.iter().copied())
-            .chain(core.perhaps.iter().copied());
-        let own: BTreeSet<usize> = self.operations.iter().copied().collect();
-        let mut chosen = BTreeSet::new();
-        for at in important.filter(|at| own.contains(at)) {
-            if chosen.len() >= limit {
-                return chosen;
-            }
-            chosen.insert(at);
-        }
+        let all = [picture.writers, &violation.shown(picture.history)].concat();
+        all.into_iter().rev().take(picture.operations).collect()
+    }
+
+    /// The operations that fill up the limit: those closest to the chosen ones, or else the first.
+    fn nearest(&self, picture: &Picture<'_, M>, chosen: &BTreeSet<usize>) -> Vec<usize> {
         let operation = |at: &usize| picture.history.operations.get(*at);
-        let spans: Vec<_> = core
-            .kept
-            .iter()
-            .filter(|at| chosen.contains(at))
-            .filter_map(operation)
-            .map(span)
-            .collect();
+        let spans: Vec<_> = chosen.iter().filter_map(operation).map(span).collect();
         let mut others: Vec<_> = self
             .operations
             .iter()
             .filter(|at| !chosen.contains(at))
             .filter_map(|at| Some((distance(span(operation(at)?), &spans), *at)))
             .collect();
-        others.sort_unstable();
-        let room = limit - chosen.len();
-        chosen.extend(others.into_iter().take(room).map(|(_, at)| at));
-        chosen
+        others.sort_by_key(|(distance, _)| *distance);
+        others.truncate(picture.operations - chosen.len());
+        others.into_iter().map(|(_, at)| at).collect()
     }
 }
 

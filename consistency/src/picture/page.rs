@@ -6,7 +6,7 @@ use core::fmt::{self, Write};
 use super::figure::Figure;
 use super::objects::{Finding, Object, objects};
 use super::text::{Escaped, label};
-use super::{Labels, Picture, Status};
+use super::{Labels, Picture, Status, Times};
 use crate::{Model, Verdict};
 
 /// The maximum number of objects that are drawn.
@@ -26,7 +26,8 @@ svg{flex:none;font:11px ui-monospace,monospace}svg text{fill:var(--ink)}.names t
 .failed .body{fill:url(#hatch)}.kept .body{fill:var(--bad);stroke:var(--badline);stroke-width:1.5}\
 .blocked .body{fill:var(--bad);stroke:var(--badline);stroke-width:2.5}\
 .perhaps .body{fill:var(--maybe);stroke:var(--maybeline);stroke-dasharray:4 2}\
-.cross{stroke:var(--badline);stroke-width:2.5;fill:none}\
+.failed text{paint-order:stroke;stroke:var(--paper);stroke-width:4px;stroke-linejoin:round}\
+pre{white-space:pre-wrap;overflow-wrap:anywhere;margin:0}.cross{stroke:var(--badline);stroke-width:2.5;fill:none}\
 .bar:hover .body,.bar:focus .body,.over .body{stroke:var(--ink);stroke-width:2.5}\
 polyline.order{fill:none;stroke:var(--order);stroke-width:1.2;stroke-dasharray:2 3}\
 circle.order{fill:var(--order)}svg text.order{fill:var(--paper);font-size:9px}\
@@ -36,8 +37,8 @@ tr.kept,tr.blocked{background:var(--bad)}.key svg{vertical-align:middle;margin:0
 /// Scrolls to the first blocked operation, and highlights what overlaps the operation under the
 /// pointer.
 const SCRIPT: &str = "\
-const k=document.getElementById('break');if(k&&!location.hash){const s=k.closest('.scroll');\
-s.scrollLeft+=k.getBoundingClientRect().left-s.getBoundingClientRect().left-s.clientWidth/2}\
+document.querySelectorAll('.scroll').forEach(s=>{const k=s.querySelector('.blocked');\
+if(k)s.scrollLeft+=k.getBoundingClientRect().right-s.getBoundingClientRect().right+80});\
 document.querySelectorAll('svg').forEach(s=>{const b=[...s.querySelectorAll('g.bar')];\
 const t=(g,k)=>+g.dataset[k];b.forEach(g=>{const m=on=>b.forEach(o=>o!==g&&o.classList.toggle('over',\
 on&&t(o,'from')<=t(g,'to')&&t(g,'from')<=t(o,'to')));\
@@ -59,8 +60,8 @@ pub(super) fn write<M: Model>(
     let objects = objects(picture);
     write_verdict(picture, labels, objects.len(), out)?;
     out.write_str(
-        "<svg width=\"0\" height=\"0\" aria-hidden=\"true\"><defs><pattern id=\"hatch\" width=\"6\" height=\"6\" \
-         patternUnits=\"userSpaceOnUse\"><path d=\"M0 6L6 0\" stroke=\"gray\"/></pattern></defs></svg>\n",
+        "<svg display=\"block\" width=\"0\" height=\"0\" aria-hidden=\"true\"><defs><pattern id=\"hatch\" width=\"6\" height=\"6\" \
+         patternUnits=\"userSpaceOnUse\"><path d=\"M0 6L6 0\" stroke=\"#8888\"/></pattern></defs></svg>\n",
     )?;
     for object in objects.iter().take(MAX_OBJECTS) {
         write_object(picture, labels, object, out)?;
@@ -88,11 +89,9 @@ fn write_verdict<M: Model>(
             let key = label(|to| labels.object(&violation.key, to));
             write!(
                 out,
-                "The history is not linearizable: {} on {} <a href=\"#break\">contradict</a> each other. The \
-                 numbers show the longest possible order, {}. Those with a cross cannot come next.",
-                counted(violation.core.kept.len(), "operation"),
+                "The history is not linearizable on {}: {}.",
                 Escaped(&key),
-                counted(violation.prefix.len(), "operation")
+                violation.summary()
             )?;
         }
         Status::Verdict(Verdict::Unknown(reason)) => write_reason(reason, out)?,
@@ -104,17 +103,26 @@ fn write_verdict<M: Model>(
         counted(operations, "operation"),
         counted(objects, "object")
     )?;
-    if let Status::Verdict(Verdict::Violated(_)) = picture.status {
-        out.write_str(LEGEND)?;
+    let is_violated = matches!(picture.status, Status::Verdict(Verdict::Violated(_)));
+    out.write_str("<p class=\"key\">")?;
+    for (class, meaning) in LEGEND.iter().skip(if is_violated { 0 } else { 2 }) {
+        let end = if *class == "open" { "" } else { "z" };
+        write!(
+            out,
+            "<svg width=\"22\" height=\"14\" class=\"{class}\"><path class=\"body\" d=\"M21 1H1V13H21{end}\"/></svg>{meaning}"
+        )?;
     }
-    Ok(())
+    out.write_str("</p>\n")
 }
 
-/// The legend.
-const LEGEND: &str = "<p class=\"key\">\
-<svg width=\"22\" height=\"14\"><g class=\"kept\"><path class=\"body\" d=\"M1 1h20v12h-20z\"/></g></svg>contradicts others\
-<svg width=\"22\" height=\"14\"><g class=\"perhaps\"><path class=\"body\" d=\"M1 1h20v12h-20z\"/></g></svg>contradiction remains with or without it\
-<svg width=\"22\" height=\"14\"><path class=\"body\" d=\"M1 1h20v12h-20z\"/></svg>other operations nearby</p>\n";
+/// The classes of bars and their meanings. Only a violation has the first two.
+const LEGEND: [(&str, &str); 5] = [
+    ("kept", "part of the contradiction"),
+    ("perhaps", "the contradiction remains with or without it"),
+    ("answered", "answered"),
+    ("failed", "hatched: failed, had no effect"),
+    ("open", "open end: no answer"),
+];
 
 fn counted(number: usize, what: &str) -> String {
     let plural = if number == 1 { "" } else { "s" };
@@ -139,25 +147,43 @@ fn write_object<M: Model>(
     out: &mut impl Write,
 ) -> fmt::Result {
     let key = label(|to| labels.object(&object.key, to));
-    let bars = object.bars(picture, labels);
+    let bars = object.bars(picture, labels, true);
     let verdict = match object.finding {
         Finding::Violated(_) => "not linearizable",
         Finding::Ordered(_) => "linearizable",
         Finding::Undecided => "not decided",
     };
     writeln!(out, "<h2>{}: {verdict}</h2>", Escaped(&key))?;
-    let left_out = bars.left_out.len();
+    let origin = match (picture.times, bars.bars.first()) {
+        (Times::Nanoseconds, Some(first)) => first.call,
+        _ => 0,
+    };
+    let figure = Figure::new(&bars, origin, picture.times);
+    let all = object.operations.len();
+    if let Finding::Violated(_) = object.finding {
+        let proof = object.bars(picture, labels, false);
+        writeln!(
+            out,
+            "<p>The proof shows {} of {}, not to scale. The numbers order only these; one with a cross cannot come next.</p>",
+            proof.bars.len(),
+            counted(all, "operation")
+        )?;
+        Figure::new(&proof, origin, picture.times).write(out)?;
+        for line in picture.report.lines() {
+            writeln!(out, "<pre>{}</pre>", Escaped(line))?;
+        }
+        if bars.is_proof {
+            return figure.write_table(out);
+        }
+        out.write_str("<h3>With the operations around it</h3>\n")?;
+    }
+    let (drawn, left_out) = (bars.bars.len(), bars.left_out.len());
     if left_out > 0 {
         writeln!(
             out,
-            "<p>{} of {} operations are drawn; {left_out} are left out.</p>",
-            bars.bars.len(),
-            object.operations.len()
+            "<p>{drawn} of {all} operations are drawn; {left_out} are left out.</p>"
         )?;
     }
-    let calls = bars.bars.iter().map(|bar| bar.call);
-    let origin = calls.min().unwrap_or(0);
-    let figure = Figure::new(&bars, origin, picture.times);
     figure.write(out)?;
     figure.write_table(out)
 }

@@ -56,6 +56,20 @@ fn tags(page: &str) -> Vec<String> {
     tags
 }
 
+fn last_drawing(page: &str) -> Vec<String> {
+    let tags = tags(page);
+    tags.rsplit(|tag| tag == "div class=\"scroll\"")
+        .next()
+        .unwrap()
+        .into()
+}
+
+/// The first attribute with this name.
+fn number(text: &str, name: &str) -> f64 {
+    let (_, rest) = text.split_once(&format!(" {name}=\"")).unwrap();
+    rest.split('"').next().unwrap().parse().unwrap()
+}
+
 fn is_raw(open: &[String]) -> bool {
     open.last()
         .is_some_and(|name| name == "style" || name == "script")
@@ -101,7 +115,7 @@ fn a_stale_read_stands_out() {
         read(2, None, 40, 50),
     ]));
     let page = page(&history);
-    let tags = tags(&page);
+    let tags = last_drawing(&page);
     let classes = |class: &str| {
         let wanted = format!("g class=\"{class}\"");
         tags.iter().filter(|tag| tag.starts_with(&wanted)).count()
@@ -109,18 +123,11 @@ fn a_stale_read_stands_out() {
     assert_eq!((classes("bar blocked"), classes("bar kept")), (1, 1));
     assert_eq!(classes("bar failed"), 1);
     assert_eq!(classes("bar") + classes("bar perhaps"), 2);
-    assert!(page.contains("not linearizable: 2 operations on ()"));
+    assert!(page.contains("on (): 2 answers contradict each other"));
     assert!(page.contains("<p>5 operations, 1 object.</p>"));
-    // The link in the verdict has exactly one target.
-    assert_eq!(
-        tags.iter()
-            .filter(|tag| tag.contains("id=\"break\""))
-            .count(),
-        1
-    );
-    assert!(page.contains("<a href=\"#break\">"));
+    assert!(page.contains("hatched: failed"));
     assert!(
-        page.contains("it would have answered Value(Some(1))"),
+        page.contains("it could have answered Value(Some(1))"),
         "{page}"
     );
     // Once in the drawing, once in the table.
@@ -206,6 +213,54 @@ fn a_long_history_is_drawn_around_the_violation() {
 }
 
 #[test]
+fn the_proof_is_in_view_and_labels_fit_their_bars() {
+    let writes = (0..1_000).map(|at| write(at % 7, at as u32, at * 10, at * 10 + 1 + at % 9));
+    let history: Registers = writes
+        .chain([read(9, Some(3), 1 << 40, (1 << 40) + 1)])
+        .collect();
+    let page = page(&history);
+    assert!(page.contains("The proof shows 3 of 1001 operations"));
+    let proof = page.split("<div class=\"scroll\">").nth(1).unwrap();
+    assert_eq!(proof.matches("<g class=\"bar").count(), 3);
+    assert!(number(proof, "width") <= 1_230.0);
+    let bars: Vec<_> = page
+        .lines()
+        .filter(|it| it.starts_with("<g class=\"bar"))
+        .collect();
+    assert_eq!(bars.len(), 153);
+    for bar in bars {
+        let (body, text) = bar.split_once("<text").unwrap();
+        let label = text.split(['>', '<']).nth(1).unwrap();
+        assert!(label.contains('→') && !label.contains('…'), "{bar}");
+        let end = number(text, "x") + label.chars().count() as f64 * 6.7;
+        assert!(end <= number(body, "x") + number(body, "width"), "{bar}");
+    }
+    assert!(page.len() < 100_000, "{} bytes", page.len());
+}
+
+#[test]
+fn all_kept_operations_are_shown_whatever_the_prefix_is() {
+    let writes = (0..100).map(|at| write(1, at as u32, at * 10, at * 10 + 5));
+    let history: Registers = writes.chain([read(2, Some(3), 2_000, 2_001)]).collect();
+    let verdict = check(&Register::new(), &history, Budget::default());
+    let mut violation = verdict.violation().unwrap().clone();
+    for prefix in [0..0, 0..100] {
+        violation.prefix = prefix.collect();
+        assert_eq!(violation.shown(&history), violation.core.kept);
+        let text = format!("{}", violation.explain(&history));
+        assert!(text.contains("#3 process 1"), "{text}");
+        assert!(text.ends_with("left out: 98 of 101 operations\n"), "{text}");
+    }
+    violation.core.kept = (0..=100).collect();
+    assert_eq!(violation.shown(&history), Vec::from_iter(87..=100));
+    let verdict = crate::Verdict::Violated(violation);
+    let page = Picture::new(&Register::new(), &history, &verdict).to_html(&DebugLabels);
+    let proof = page.split("<div class=\"scroll\">").nth(1).unwrap();
+    assert!(number(proof, "width") <= 1_230.0);
+    assert!(proof.contains(">Read → Value(Some(3))</text>"));
+}
+
+#[test]
 fn numbers_and_times_can_come_from_a_file() {
     let history = Registers::from(Vec::from([write(1, 1, 0, 3)]));
     let register = Register::new();
@@ -266,15 +321,12 @@ proptest! {
     fn any_history_can_be_drawn(operations in prop::collection::vec(operation(), 0..14)) {
         let history = Registers::from(operations);
         let page = page(&history);
-        let tags = tags(&page);
+        let tags = last_drawing(&page);
         let drawn = tags.iter().filter(|tag| tag.starts_with("g class=\"bar")).count();
         prop_assert_eq!(drawn, history.len());
         let mut corners = BTreeSet::new();
         for tag in tags.iter().filter(|tag| tag.starts_with("rect class=\"body\"")) {
-            let value = |name: &str| {
-                let from = tag.find(&format!(" {name}=\"")).unwrap() + name.len() + 3;
-                String::from(tag[from..].split('"').next().unwrap())
-            };
+            let value = |name| number(tag, name).to_bits();
             prop_assert!(corners.insert((value("x"), value("y"))), "{}", tag);
         }
     }

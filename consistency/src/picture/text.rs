@@ -6,6 +6,14 @@ use core::fmt::{self, Write};
 /// The maximum length of a label, in characters.
 pub(super) const LABEL: usize = 80;
 
+/// The width of a character, in tenths of a pixel.
+pub(super) const COLUMN: u64 = 67;
+
+/// Wide scripts take the room of two characters.
+pub(super) const fn columns(character: char) -> u64 {
+    if character < '\u{1100}' { 1 } else { 2 }
+}
+
 /// The first [`LABEL`] characters that a closure writes.
 pub(super) fn label(write: impl FnOnce(&mut dyn Write) -> fmt::Result) -> String {
     let mut clipped = Clipped {
@@ -86,8 +94,7 @@ impl fmt::Display for Fitted<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut room = self.room;
         for (at, character) in self.text.char_indices() {
-            // Wide scripts take the room of two characters.
-            let width = if character < '\u{1100}' { 1 } else { 2 };
+            let width = columns(character);
             let rest = self.text.get(at..).unwrap_or_default();
             // The last character fits where the ellipsis would be.
             let is_last = rest.chars().nth(1).is_none();

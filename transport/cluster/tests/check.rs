@@ -3,10 +3,12 @@
 use std::path::Path;
 use std::process::Command;
 
-struct Said {
-    code: Option<i32>,
-    out: String,
-    err: String,
+use crate::check_evidence::{found, op};
+
+pub(super) struct Said {
+    pub(super) code: Option<i32>,
+    pub(super) out: String,
+    pub(super) err: String,
 }
 
 fn check(model: &str, files: &[&Path]) -> Said {
@@ -61,9 +63,9 @@ fn a_stale_read_is_shown_with_what_it_missed() {
     assert_eq!(said.code, Some(1));
     for expected in [
         "NOT linearizable (3 operations)",
-        "colour: these operations are correct in this order",
+        "colour: 3 answers contradict each other",
         "client 1, 20 to 30 ns: put \"blue\": written",
-        "> client 2, 40 to 50 ns: get: \"red\" (expected: \"blue\"",
+        "> line 3, client 2, 40 to 50 ns: get: \"red\" (expected: \"blue\"",
     ] {
         assert!(said.out.contains(expected), "{expected}\n{}", said.out);
     }
@@ -81,12 +83,7 @@ fn registers_are_checked_too() {
     );
     let said = check_text("register", &bad);
     assert_eq!(said.code, Some(1));
-    assert!(
-        said.out
-            .contains("the register: these operations are correct in this order"),
-        "{}",
-        said.out
-    );
+    assert!(said.out.contains("> line 3, client 3"), "{}", said.out);
 }
 
 #[test]
@@ -197,7 +194,7 @@ fn every_model_explains_a_violation() {
             r#"{"read":{}}"#,
             r#"{"value":"v"}"#,
             r#"{"value":null}"#,
-            r#"read: nothing (expected: "v")"#,
+            r#"read: nothing (expected: "v", for example)"#,
         ),
         (
             "multi-register",
@@ -208,7 +205,7 @@ fn every_model_explains_a_violation() {
             r#"{"txn":[{"read":{"key":"x"}},{"read":{"key":"y"}}]}"#,
             r#"{"results":[{"value":"v"},{}]}"#,
             r#"{"results":[{"value":null},{}]}"#,
-            r#"read "x", read "y": nothing, not recorded (expected: "v", nothing)"#,
+            r#"read "x", read "y": nothing, not recorded (expected: "v", nothing, for example)"#,
         ),
         (
             "strings",
@@ -216,7 +213,7 @@ fn every_model_explains_a_violation() {
             r#"{"append":{"key":"k","value":"w"}}"#,
             r#"{"value":"vw"}"#,
             r#"{"value":"w"}"#,
-            r#"append "w": now "w" (expected: now "vw")"#,
+            r#"append "w": now "w" (expected: now "vw", for example)"#,
         ),
         (
             "counter",
@@ -224,7 +221,7 @@ fn every_model_explains_a_violation() {
             r#"{"add_and_get":{"by":3}}"#,
             r#"{"value":5}"#,
             r#"{"value":3}"#,
-            "add 3 and return the sum: 3 (expected: 5)",
+            "add 3 and return the sum: 3 (expected: 5, for example)",
         ),
         (
             "set",
@@ -232,7 +229,7 @@ fn every_model_explains_a_violation() {
             r#"{"read":{}}"#,
             r#"{"values":["v"]}"#,
             r#"{"values":[]}"#,
-            r#"read all: nothing (expected: "v")"#,
+            r#"read all: nothing (expected: "v", for example)"#,
         ),
         (
             "queue",
@@ -240,7 +237,7 @@ fn every_model_explains_a_violation() {
             r#"{"dequeue":{}}"#,
             r#"{"value":"v"}"#,
             r#"{"value":null}"#,
-            r#"dequeue: nothing (expected: "v")"#,
+            r#"dequeue: nothing (expected: "v", for example)"#,
         ),
         (
             "stack",
@@ -248,7 +245,7 @@ fn every_model_explains_a_violation() {
             r#"{"len":{}}"#,
             r#"{"len":1}"#,
             r#"{"len":0}"#,
-            "length: 0 (expected: 1)",
+            "length: 0 (expected: 1, for example)",
         ),
         (
             "priority-queue",
@@ -256,7 +253,7 @@ fn every_model_explains_a_violation() {
             r#"{"delete_min":{}}"#,
             r#"{"value":7}"#,
             r#"{"value":null}"#,
-            "delete the smallest: nothing (expected: 7)",
+            "delete the smallest: nothing (expected: 7, for example)",
         ),
         (
             "mutex",
@@ -264,7 +261,7 @@ fn every_model_explains_a_violation() {
             r#"{"release":{"owner":2}}"#,
             r#"{"granted":false}"#,
             r#"{"granted":true}"#,
-            "release by owner 2: granted (expected: refused)",
+            "release by owner 2: granted (expected: refused, for example)",
         ),
         (
             "lease",
@@ -284,7 +281,7 @@ fn every_model_explains_a_violation() {
 }
 
 /// Runs `quorate check` on a file with this text, with more arguments.
-fn check_with(model: &str, more: &[&str], text: &str) -> Said {
+pub(super) fn check_with(model: &str, more: &[&str], text: &str) -> Said {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("history");
     std::fs::write(&file, text).unwrap();
@@ -357,7 +354,7 @@ fn logs_without_times_use_event_numbers() {
     for expected in [
         "format: jepsen-log",
         "client 0, events 0 to 1: write \"1\": written",
-        "> client 1, events 2 to 3: read: nothing (expected: \"1\")",
+        "> line 4, client 1, events 2 to 3: read: nothing (expected: \"1\", for example)",
     ] {
         assert!(said.out.contains(expected), "{expected}\n{}", said.out);
     }
@@ -448,6 +445,11 @@ fn the_json_report_has_the_evidence() {
     assert_eq!(violation["kept"], serde_json::json!([0, 1, 3]));
     assert_eq!(violation["is_minimal"], true);
     assert_eq!(violation["blocked"][0]["operation"], 3);
+    assert_eq!(violation["blocked"][0]["line"], 4);
+    assert_eq!(violation["lines"], serde_json::json!([1, 2, 4]));
+    assert_eq!(violation["causes"][0]["writer"], 0);
+    assert_eq!(violation["causes"][0]["line"], 1);
+    assert_eq!(violation["left_out"], 0);
 
     let said = check_with("register", &["--json"], "what is this?");
     assert_eq!(
@@ -458,27 +460,10 @@ fn the_json_report_has_the_evidence() {
 
 #[test]
 fn what_takes_too_long_is_undecided() {
-    // 60 concurrent clients write and read each value twice. Afterwards, a client reads an old
-    // value.
-    let mut text = String::new();
-    for client in 0..60 {
-        let value = client % 15;
-        let (function, asked) = match client / 30 {
-            0 => ("write", value.to_string()),
-            _ => ("read", "nil".to_owned()),
-        };
-        text += &format!("{{:process {client}, :type :invoke, :f :{function}, :value {asked}}}\n");
-    }
-    for client in 0..60 {
-        let (value, function) = (client % 15, ["write", "read"][client / 30]);
-        text += &format!("{{:process {client}, :type :ok, :f :{function}, :value {value}}}\n");
-    }
-    for (function, value) in [("write", 99), ("read", 3)] {
-        for kind in ["invoke", "ok"] {
-            text += &format!("{{:process 60, :type :{kind}, :f :{function}, :value {value}}}\n");
-        }
-    }
-    let said = check_with("register", &["--memory", "1"], &text);
+    // No subset of these even amounts has an odd sum, but the search tries them all.
+    let add = |client: i64| op(client, "add", (-2_i64).pow(client as u32), "info");
+    let text = (1..50).map(add).collect::<String>() + &op(0, "add", 2, "ok") + &found(0, "read", 1);
+    let said = check_with("counter", &["--memory", "1"], &text);
     assert_eq!(said.code, Some(3), "{}{}", said.out, said.err);
     assert!(
         said.err

@@ -35,7 +35,7 @@ fn a_violation_is_explained_and_drawn() {
         &message,
         &[
             "linearizability: object \"k",
-            "none of these operations can come next",
+            "does not fit",
             "Run it alone with `.seeds([3])`",
             "Nodes: 1. Faults: none.",
             "LEADER t1",

@@ -8,6 +8,8 @@ use quorate_consistency::{
     SetOutput, StackInput, StackOutput, StringsInput, StringsOutput,
 };
 
+use super::values::Values;
+
 /// Maximum number of bytes shown of a value.
 const SHOWN_BYTES: usize = 40;
 /// Maximum number of bytes shown of an appended string. These are its last bytes.
@@ -16,7 +18,7 @@ const SHOWN_ENDING_BYTES: usize = 32;
 const SHOWN_MEMBERS: usize = 8;
 
 /// The input or output of an operation that can be shown to people.
-pub(crate) trait Describe {
+pub(crate) trait Describe: Values {
     /// Describes it in a few words.
     fn describe(&self) -> String;
 }
@@ -281,7 +283,7 @@ impl Describe for FencedLeaseOutput {
     }
 }
 
-fn value(bytes: &Bytes) -> String {
+pub(super) fn value(bytes: &Bytes) -> String {
     let shown = bytes.get(..SHOWN_BYTES);
     let text = String::from_utf8_lossy(shown.unwrap_or(bytes));
     let more = if shown.is_some() { "..." } else { "" };

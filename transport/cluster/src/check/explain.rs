@@ -1,60 +1,62 @@
 //! Explains why a history is not linearizable.
 
-use quorate_consistency::{History, Operation, Outcome, Times, Violation};
+use std::collections::BTreeSet;
 
+use quorate_consistency::{History, Model, Operation, Outcome, Times, Violation};
+
+use super::cause::{Cause, causes};
 use super::describe::Describe;
 
-/// Maximum number of operations shown before the first impossible one.
-const SHOWN_BEFORE: usize = 6;
-/// Maximum number of impossible operations shown.
-const SHOWN_BLOCKED: usize = 4;
+pub(crate) struct Explained {
+    pub(crate) text: Vec<String>,
+    pub(super) causes: Vec<Cause>,
+    /// The number of operations of the history that the text does not show.
+    pub(super) left_out: usize,
+}
 
-/// Shows a valid order of the first operations, and the operations that cannot follow it.
-pub(crate) fn explain<K, I: Describe, O: Describe>(
+/// Shows the operations that contradict each other, and the writers of the values in question.
+/// `lines` has the line of each operation, or is empty if there is no file.
+pub(crate) fn explain<M: Model<Input: Describe, Output: Describe>>(
+    model: &M,
     object: &str,
-    history: &History<I, O>,
+    history: &History<M::Input, M::Output>,
     times: Times,
-    violation: &Violation<K, O>,
-) -> Vec<String> {
-    let mut lines = Vec::new();
-    let placed = violation.prefix.len();
-    let hidden = placed.saturating_sub(SHOWN_BEFORE);
-    lines.push(match (placed, hidden) {
-        (0, _) => format!("{object}: no operation can come first"),
-        (_, 0) => format!("{object}: these operations are correct in this order"),
-        _ => format!("{object}: {placed} operations are correct in some order, which ends with"),
-    });
-    let operation = |at: &usize| history.operations.get(*at);
-    let before = violation.prefix.iter().skip(hidden);
-    let blocked = violation.blocked.iter().take(SHOWN_BLOCKED);
-    let shown = before
-        .clone()
-        .chain(blocked.map(|blocked| &blocked.operation));
-    let clock = Clock::new(times, shown.filter_map(operation));
-    for operation in before.filter_map(operation) {
-        lines.push(format!("  {}", line(operation, clock)));
-    }
-    let heading = if violation.blocked.len() == 1 {
-        "  but then this operation cannot come next"
-    } else {
-        "  but then none of these operations can come next"
+    lines: &[u64],
+    violation: &Violation<M::Key, M::Output>,
+) -> Explained {
+    let shown = violation.shown(history);
+    let causes = causes(model, history, violation, &shown).unwrap_or_default();
+    let writers = causes.iter().filter_map(|cause| cause.writer);
+    let all: BTreeSet<_> = writers.chain(shown.iter().copied()).collect();
+    let clock = Clock::new(times, all.iter().map(|at| &history.operations[*at]));
+    let line = |at: usize| {
+        let place = lines.get(at).map(|line| format!("line {line}, "));
+        place.unwrap_or_default() + &line(&history.operations[at], clock)
     };
-    lines.push(heading.to_owned());
-    for blocked in violation.blocked.iter().take(SHOWN_BLOCKED) {
-        let Some(operation) = operation(&blocked.operation) else {
-            continue;
+    let mut text = vec![format!("{object}: {}", violation.summary())];
+    for at in shown {
+        let blocked = violation.blocked.iter().find(|it| it.operation == at);
+        let mark = if blocked.is_some() { '>' } else { ' ' };
+        let remark = match blocked.and_then(|it| it.allowed.as_ref()) {
+            Some(allowed) => format!(" (expected: {}, for example)", allowed.describe()),
+            None if violation.core.kept.contains(&at) => String::new(),
+            None => " (only for context)".to_owned(),
         };
-        let allowed = blocked.allowed.as_ref();
-        let allowed = allowed.map_or_else(String::new, |allowed| {
-            format!(" (expected: {})", allowed.describe())
-        });
-        lines.push(format!("  > {}{allowed}", line(operation, clock)));
+        text.push(format!("  {mark} {}{remark}", line(at)));
     }
-    let more = violation.blocked.len().saturating_sub(SHOWN_BLOCKED);
-    if more > 0 {
-        lines.push(format!("  > and {more} more"));
+    for cause in &causes {
+        text.push(cause.text.clone());
+        text.extend(cause.writer.map(|at| format!("    {}", line(at))));
     }
-    lines
+    let (total, left_out) = (history.len(), history.len() - all.len());
+    if left_out > 0 {
+        text.push(format!("left out: {left_out} of {total} operations"));
+    }
+    Explained {
+        text,
+        causes,
+        left_out,
+    }
 }
 
 fn line<I: Describe, O: Describe>(operation: &Operation<I, O>, clock: Clock) -> String {
@@ -169,14 +171,23 @@ mod tests {
         ]);
         let verdict = check(&Register::new(), &history, Budget::default());
         let violation = verdict.violation().unwrap();
-        let explained = |times| explain("the register", &history, times, violation);
+        let explained = |times| {
+            explain(
+                &Register::new(),
+                "the register",
+                &history,
+                times,
+                &[],
+                violation,
+            )
+            .text
+        };
         assert_eq!(
             explained(Times::Nanoseconds),
             [
-                "the register: these operations are correct in this order",
-                "  client 1, 0.000000 to 0.000010 s: write \"a\": written",
-                "  but then this operation cannot come next",
-                "  > client 2, 1.500000 to 1.500001 s: read: nothing (expected: \"a\")",
+                "the register: 2 answers contradict each other",
+                "    client 1, 0.000000 to 0.000010 s: write \"a\": written",
+                "  > client 2, 1.500000 to 1.500001 s: read: nothing (expected: \"a\", for example)",
             ]
         );
         let events = explained(Times::Events).join("");

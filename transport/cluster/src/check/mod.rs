@@ -3,6 +3,7 @@
 
 mod advice;
 mod bar;
+mod cause;
 mod decide;
 mod describe;
 mod examples;
@@ -20,6 +21,7 @@ mod report;
 mod run;
 mod source;
 mod transactions;
+mod values;
 mod worker;
 
 pub use run::run;

@@ -8,6 +8,7 @@ use quorate_consistency::{Labels, Linearizability, Model, Picture};
 
 use super::decide::Undecided;
 use super::describe::Describe;
+use super::explain::explain;
 use super::load::Loaded;
 
 #[derive(Debug, thiserror::Error)]
@@ -56,8 +57,15 @@ where
     };
     let title = of.display().to_string();
     let times = loaded.times();
+    let (mut text, mut writers) = (String::new(), Vec::new());
+    if let Some(violation) = decided.ok().and_then(Linearizability::violation) {
+        let object = name(&violation.key);
+        let explained = explain(model, &object, history, times, &loaded.lines, violation);
+        text = explained.text.join("\n");
+        writers.extend(explained.causes.iter().filter_map(|cause| cause.writer));
+    }
     let picture = picture.title(&title).times(times).numbers(&loaded.numbers);
-    replace(to, &picture.to_html(&Names(name)))
+    replace(to, &picture.report(&text, &writers).to_html(&Names(name)))
 }
 
 /// Replaces a file atomically, so that no reader sees a part of it.

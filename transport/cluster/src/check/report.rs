@@ -71,24 +71,37 @@ where
             format!("linearizable ({counted})")
         }
         Verdict::Violated(violation) => {
-            let core = &violation.core;
+            let (core, object) = (&violation.core, name(&violation.key));
+            let lines = &loaded.lines;
+            let explained = explain(model, &object, history, loaded.times(), lines, violation);
+            let causes = explained.causes.iter().map(|cause| {
+                json!({
+                    "text": cause.text,
+                    "writer": cause.writer.as_ref().and_then(number),
+                    "line": cause.writer.map(|at| lines[at]),
+                })
+            });
             let blocked = violation.blocked.iter().map(|blocked| {
                 json!({
                     "operation": number(&blocked.operation),
+                    "line": lines[blocked.operation],
                     "allowed": blocked.allowed.as_ref().map(Describe::describe),
                 })
             });
             json["verdict"] = "violated".into();
             json["violation"] = json!({
-                "object": name(&violation.key),
+                "object": object,
                 "kept": numbers(&core.kept),
+                "lines": core.kept.iter().map(|at| lines[*at]).collect::<Vec<_>>(),
                 "perhaps": numbers(&core.perhaps),
                 "is_minimal": core.is_minimal,
                 "prefix": numbers(&violation.prefix),
                 "blocked": blocked.collect::<Vec<_>>(),
+                "causes": causes.collect::<Vec<_>>(),
+                "left_out": explained.left_out,
             });
-            let lines = explain(&name(&violation.key), history, loaded.times(), violation);
-            format!("NOT linearizable ({counted})\n  {}", lines.join("\n  "))
+            let text = explained.text.join("\n  ");
+            format!("NOT linearizable ({counted})\n  {text}")
         }
         Verdict::Unknown(reason) => {
             json["verdict"] = "unknown".into();

@@ -44,7 +44,9 @@ pub(super) fn judge(ops: &[Op], records: &[Record], writes: &Writes) -> Verdict 
         }
         Checked::Violated(violation) => {
             let key = String::from_utf8_lossy(&violation.key);
-            wrong.push(explain(&key, &history, Times::Nanoseconds, &violation).join("\n"));
+            let times = Times::Nanoseconds;
+            let explained = explain(&KeyValue, &key, &history, times, &[], &violation);
+            wrong.push(explained.text.join("\n"));
         }
         Checked::Unknown(reason) => undecided = Some(reason.to_string()),
     }
@@ -157,7 +159,7 @@ mod tests {
             "{verdict:?}"
         );
         assert!(
-            verdict.details[1].contains("cannot come next"),
+            verdict.details[1].contains("answers contradict each other"),
             "{verdict:?}"
         );
     }

@@ -1,0 +1,232 @@
+//! Names the values that a violation is about, and finds their writers.
+//!
+//! The choice of values is a guess. Each sentence about them is true of the whole history.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use quorate_consistency::{History, Model, Operation, Outcome, Violation};
+
+use super::describe::value;
+use super::values::{Value, Values};
+
+/// Maximum number of values that are named.
+const NAMED: usize = 3;
+
+pub(super) struct Cause {
+    pub(super) text: String,
+    /// The operation that the text leads to, as a position in the history.
+    pub(super) writer: Option<usize>,
+}
+
+/// How a write relates to the wrong answer. The greatest one explains it best.
+#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+enum Write {
+    Later,
+    WithoutEffect,
+    Possible,
+}
+
+/// The writes of each value, with their positions in the history. The closest call is the last.
+#[derive(Default)]
+struct Writers(BTreeMap<Bytes, Vec<(Write, usize)>>);
+
+/// Explains the last blocked operation by the others that are `shown`.
+pub(super) fn causes<M: Model<Input: Values, Output: Values>>(
+    model: &M,
+    history: &History<M::Input, M::Output>,
+    violation: &Violation<M::Key, M::Output>,
+    shown: &[usize],
+) -> Option<Vec<Cause>> {
+    let operations = &history.operations;
+    let blocked = violation.blocked.iter();
+    let blocked = blocked.max_by_key(|it| operations[it.operation].ret)?;
+    let reader = &operations[blocked.operation];
+    let mut registers = writers(model, operations, reader)?;
+    let is_other = |at: &&usize| **at != blocked.operation && violation.core.kept.contains(at);
+    let others = shown.iter().filter(is_other);
+    let others: Vec<_> = others.flat_map(|at| values(&operations[*at])).collect();
+    let mut causes = Vec::new();
+    for (index, found) in values(reader).into_iter().enumerate() {
+        let register = reader.input.register(index);
+        let writers = registers.entry(register).or_default();
+        let suspects = match found {
+            Value::Written(_) | Value::Sum | Value::Nothing => continue,
+            Value::Asked(asked) => vec![("asked for", asked)],
+            Value::Found(found) => vec![("found", found)],
+            Value::Elements(_) | Value::Text(_) => writers.suspects(&found, &others),
+        };
+        let place = register.map_or_else(String::new, |key| format!(" in {}", value(key)));
+        for (verb, suspect) in suspects.into_iter().take(NAMED) {
+            let (origin, writer) = writers.origin(&suspect);
+            let (client, named) = (reader.process, value(&suspect));
+            let text = format!("client {client} {verb} {named}{place}. {origin}");
+            // A transaction reads many values. Those without a part in the violation come last.
+            let is_apart = writer.is_some_and(|at| !shown.contains(&at));
+            let is_harmless = is_apart && writers.possible(&suspect) > 0;
+            causes.push((is_harmless, Cause { text, writer }));
+            let mut writes = writers.0.get(&suspect).into_iter().flatten();
+            let last = writes.rfind(|it| it.0 != Write::Later).map(|it| it.1);
+            if last.is_some() && last != writer {
+                let text = format!("a more recent write of {named} had no effect:");
+                causes.push((is_harmless, Cause { text, writer: last }));
+            }
+        }
+    }
+    causes.sort_by_key(|(is_harmless, _)| *is_harmless);
+    Some(causes.into_iter().take(NAMED).map(|it| it.1).collect())
+}
+
+/// The values of the answer, and then those of the request.
+fn values<I: Values, O: Values>(operation: &Operation<I, O>) -> Vec<Value> {
+    let mut values = match &operation.output {
+        Outcome::Ok(output) => output.values(),
+        _ => Vec::new(),
+    };
+    values.extend(operation.input.values());
+    values
+}
+
+/// The writers of each register of the reader's object. `None` if some values are sums.
+fn writers<'a, M: Model<Input: Values>>(
+    model: &M,
+    operations: &'a [Operation<M::Input, M::Output>],
+    reader: &Operation<M::Input, M::Output>,
+) -> Option<BTreeMap<Option<&'a Bytes>, Writers>> {
+    let (key, mut registers) = (model.key(&reader.input), BTreeMap::<_, Writers>::new());
+    let all = operations.iter().enumerate();
+    let mut own: Vec<_> = all.filter(|it| model.key(&it.1.input) == key).collect();
+    own.sort_by_key(|(_, operation)| operation.call.abs_diff(reader.ret));
+    for (at, operation) in own.into_iter().rev() {
+        let input = &operation.input;
+        // A compare-and-set cannot find its own value, but an append can.
+        if std::ptr::eq(operation, reader) && matches!(input.values()[..], [Value::Asked(_), ..]) {
+            continue;
+        }
+        let write = match &operation.output {
+            _ if operation.call > reader.ret => Write::Later,
+            Outcome::Failed => Write::WithoutEffect,
+            Outcome::Ok(output) if model.is_observation(input, output) => Write::WithoutEffect,
+            _ => Write::Possible,
+        };
+        for (index, written) in input.values().into_iter().enumerate() {
+            if let Value::Written(written) = written {
+                let writers = registers.entry(input.register(index)).or_default();
+                writers.0.entry(written).or_default().push((write, at));
+            } else if matches!(written, Value::Sum) {
+                return None;
+            }
+        }
+    }
+    Some(registers)
+}
+
+impl Writers {
+    /// The number of writes of a value that the reader may have seen.
+    fn possible(&self, value: &[u8]) -> usize {
+        let writes = self.0.get(value).into_iter().flatten();
+        writes.filter(|it| it.0 == Write::Possible).count()
+    }
+
+    /// Says where a value comes from.
+    fn origin(&self, value: &Bytes) -> (&'static str, Option<usize>) {
+        let bare = |value: &[u8]| {
+            let text = String::from_utf8_lossy(value).to_lowercase();
+            let text = text.trim_matches(['"', ':', '[', ']', ' ', '\n']);
+            text.trim_end_matches(".0").to_owned()
+        };
+        let (exact, wanted) = (self.0.get_key_value(value), bare(value));
+        let writes = exact.or_else(|| self.0.iter().find(|it| bare(it.0) == wanted));
+        let best = writes.and_then(|(_, writes)| writes.iter().max_by_key(|it| it.0));
+        let origin = match best.map(|it| it.0) {
+            None => "No other operation wrote it",
+            _ if exact.is_none() => "No other operation wrote it, but this value looks similar:",
+            Some(Write::Later) => "Its writer was called only later:",
+            Some(Write::WithoutEffect) => "Its writer had no effect:",
+            _ if self.possible(value) > 1 => "Its last possible writer is:",
+            _ => "Its writer is:",
+        };
+        (origin, best.map(|it| it.1))
+    }
+
+    /// The parts of a set or string that are too many, missing or misplaced, each after a verb.
+    /// `others` are the values of the operations that it contradicts.
+    fn suspects(&self, whole: &Value, others: &[Value]) -> Vec<(&'static str, Bytes)> {
+        let parts = self.parts(whole);
+        let mut counts = BTreeMap::new();
+        for part in &parts {
+            *counts.entry(part).or_insert(0) += 1;
+        }
+        let surplus = counts.iter().filter(|it| *it.1 > self.possible(it.0));
+        let verb = |count| {
+            if count > 1 {
+                "found repeats of"
+            } else {
+                "found"
+            }
+        };
+        let mut suspects: Vec<_> = surplus
+            .map(|(&part, count)| (verb(*count), part.clone()))
+            .collect();
+        let lacks = |part: &&Bytes| match whole {
+            _ if part.is_empty() || counts.contains_key(part) => false,
+            // A string may have several splits.
+            Value::Text(text) => !text.windows(part.len()).any(|it| it == *part),
+            _ => true,
+        };
+        for other in others {
+            let theirs = self.parts(other);
+            let missed = theirs.iter().filter(lacks).take(NAMED);
+            suspects.extend(missed.map(|part| ("missed", part.clone())));
+            let misplaced = match other {
+                Value::Elements(_) => None,
+                Value::Text(_) => parts
+                    .iter()
+                    .zip(&theirs)
+                    .find(|it| it.0 != it.1)
+                    .map(|it| it.0),
+                _ => parts.iter().find(|part| theirs.contains(part)),
+            };
+            suspects.extend(misplaced.map(|part| ("found", part.clone())));
+        }
+        let mut named = BTreeSet::new();
+        suspects.retain(|(_, part)| named.insert(part.clone()));
+        suspects
+    }
+
+    fn parts(&self, whole: &Value) -> Vec<Bytes> {
+        match whole {
+            Value::Written(one) | Value::Asked(one) | Value::Found(one) => vec![one.clone()],
+            Value::Elements(all) => all.clone(),
+            Value::Text(text) => self.pieces(text),
+            Value::Sum | Value::Nothing => Vec::new(),
+        }
+    }
+
+    /// Splits a string into pieces with possible writers. If that fails, the last piece is the
+    /// first one without such a writer.
+    fn pieces(&self, text: &Bytes) -> Vec<Bytes> {
+        let lengths: BTreeSet<_> = self.0.keys().map(Bytes::len).filter(|it| *it > 0).collect();
+        let from = |at: usize| lengths.iter().filter_map(move |len| text.get(at..at + len));
+        // For each place where a piece can end, the start of that piece.
+        let (mut starts, mut end) = (BTreeMap::new(), 0);
+        loop {
+            for piece in from(end).filter(|piece| self.possible(piece) > 0) {
+                starts.entry(end + piece.len()).or_insert(end);
+            }
+            match starts.range(end + 1..).next() {
+                Some((next, _)) => end = *next,
+                None => break,
+            }
+        }
+        let known = from(end).rfind(|piece| self.0.contains_key(*piece));
+        let rest = known.map_or_else(|| text.slice(end..), Bytes::copy_from_slice);
+        let mut pieces = Vec::from_iter((end < text.len()).then_some(rest));
+        while let Some(&start) = starts.get(&end) {
+            pieces.push(text.slice(start..end));
+            end = start;
+        }
+        pieces.reverse();
+        pieces
+    }
+}
