@@ -138,28 +138,16 @@ crate::saved::saved!(struct Counters {
 impl Raft {
     /// The state of this member, and what it knows of its cluster.
     pub fn status(&self) -> Status {
-        self.status_with(Vec::new(), self.unaware_founders())
+        self.status_with(Vec::new())
     }
 
     /// Like [`status`](Self::status), but uses the memory of an older one.
     #[doc(hidden)]
     pub fn update_status(&self, status: &mut Status) {
-        // Once a membership has seats for all founders, only another membership can change that.
-        let is_settled = status.is_admitted
-            && status.unaware_founders.is_empty()
-            && status.membership == *self.membership()
-            && status.membership.cluster().is_some();
-        let unaware = if is_settled {
-            Vec::new()
-        } else {
-            self.unaware_founders()
-        };
-        debug_assert_eq!(unaware, self.unaware_founders());
-        *status = self.status_with(core::mem::take(&mut status.peers), unaware);
+        *status = self.status_with(core::mem::take(&mut status.peers));
     }
 
-    #[inline(always)]
-    fn status_with(&self, mut peers: Vec<PeerStatus>, unaware_founders: Vec<NodeId>) -> Status {
+    fn status_with(&self, mut peers: Vec<PeerStatus>) -> Status {
         peers.clear();
         peers.reserve_exact(self.peers.len());
         peers.extend(self.peers.iter().map(|peer| PeerStatus {
@@ -183,7 +171,7 @@ impl Raft {
             transferring: self.transferring(),
             peers,
             is_admitted: self.is_admitted(),
-            unaware_founders,
+            unaware_founders: self.unaware_founders(),
             rejected: self.rejection().cloned(),
             conflicts: self.conflicts(),
             dropped_messages: self.counters().dropped_messages,
