@@ -112,6 +112,10 @@
 //! | snapshot of a [`SharedLog`] | 1 | no group has metadata |
 //! | snapshot of a [`SharedLog`] | 2 | a group has metadata, such as the record of `Groups` in `quorate-raft`; the entries can have it too |
 //!
+//! In both versions, a group's part of that snapshot can end with the oldest entry that the group
+//! needs. 0.1.0 skips it. So a shared log notices the loss of its oldest segment, unless 0.1.0 has
+//! made its last compaction.
+//!
 //! A [`SharedLog`] has the same files, except `disk`. Each of its entries contains a write of one
 //! group, and its snapshot what the groups need besides. It belongs to the highest id, so no single
 //! member starts on it.

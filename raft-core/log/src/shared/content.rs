@@ -190,12 +190,17 @@ impl Content {
         put_hard_state(self.hard_state, out);
         out.put_u64_le(self.purged.0);
         put_bytes(&self.identity, out);
-        if !self.metadata.is_empty() {
+        let oldest = self.oldest();
+        if !self.metadata.is_empty() || oldest.is_some() {
             put_bytes(&self.metadata, out);
+        }
+        if let Some(oldest) = oldest {
+            out.put_u64_le(oldest.0);
         }
     }
 
-    pub(super) fn decode_head(bytes: &mut Bytes) -> Result<Self, Malformed> {
+    /// Also returns the oldest frame that the group needed. 0.1.0 neither writes nor reads that.
+    pub(super) fn decode_head(bytes: &mut Bytes) -> Result<(Self, Option<Place>), Malformed> {
         let mut content = Self {
             hard_state: take_hard_state(bytes)?,
             purged: Index(bytes.try_get_u64_le()?),
@@ -205,7 +210,7 @@ impl Content {
         if !bytes.is_empty() {
             content.metadata = Bytes::copy_from_slice(&take_bytes(bytes)?);
         }
-        Ok(content)
+        Ok((content, bytes.try_get_u64_le().ok().map(Index)))
     }
 }
 

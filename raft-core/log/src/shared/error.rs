@@ -22,6 +22,8 @@ pub(super) enum Malformed {
     NoFrame(Index),
     #[error("the shared log lacks entry {0}")]
     MissingEntry(Index),
+    #[error("the oldest segment is missing, and {0} needs it")]
+    MissingStart(GroupId),
     #[error(
         "the shared log has version {0}, and this program reads up to version {HEADS_VERSION}. Start the program that wrote it"
     )]
@@ -67,6 +69,12 @@ impl LoadError {
             Self::Claim(ClaimError::OtherMember { found, .. }) => {
                 Self::from(Malformed::SingleMember(found)).in_directory(directory)
             }
+            Self::Malformed(Malformed::MissingStart(_)) => OpenError::Corrupt {
+                path: directory,
+                offset: 0,
+                what: self.to_string(),
+                intact: Index::ZERO,
+            },
             Self::Malformed(_) | Self::Read(_) | Self::Claim(_) => OpenError::NotShared {
                 path: directory,
                 what: self.to_string(),

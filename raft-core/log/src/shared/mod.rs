@@ -159,7 +159,7 @@ impl SharedLog {
         // Start from the heads, and replay all remaining frames, also those older than the heads.
         // An old frame can set an old hard state, but every later frame follows and corrects it.
         let mut groups = match log.latest_snapshot()? {
-            Some(heads) => decode_heads(heads.data)?,
+            Some(heads) => decode_heads(heads.data, log.start().index)?,
             None => Slots::default(),
         };
         let last = log.last().index;
@@ -458,7 +458,7 @@ fn frame_of(entry: Entry) -> Result<Bytes, Malformed> {
     }
 }
 
-/// In version 2, a head can end with metadata. A log without any is written as version 1.
+/// In version 2, a head can have metadata. A log without any is written as version 1.
 const HEADS_VERSION: u8 = 2;
 
 /// Encodes the heads of all groups, for the snapshot of the underlying log.
@@ -475,7 +475,8 @@ fn encode_heads(groups: &Slots) -> Bytes {
     out.freeze()
 }
 
-fn decode_heads(mut bytes: Bytes) -> Result<Slots, Malformed> {
+/// Fails if a group needs one of the frames up to `removed`.
+fn decode_heads(mut bytes: Bytes, removed: Place) -> Result<Slots, Malformed> {
     let version = bytes.try_get_u8()?;
     if !(1..=HEADS_VERSION).contains(&version) {
         return Err(Malformed::UnknownVersion(version));
@@ -483,7 +484,10 @@ fn decode_heads(mut bytes: Bytes) -> Result<Slots, Malformed> {
     let mut groups = Slots::default();
     while !bytes.is_empty() {
         let group = GroupId(bytes.try_get_u64_le()?);
-        let content = Content::decode_head(&mut take_bytes(&mut bytes)?)?;
+        let (content, oldest) = Content::decode_head(&mut take_bytes(&mut bytes)?)?;
+        if oldest.is_some_and(|oldest| oldest <= removed) {
+            return Err(Malformed::MissingStart(group));
+        }
         let key = groups.find_or_add(group);
         groups[key].content = content;
     }
@@ -492,6 +496,8 @@ fn decode_heads(mut bytes: Bytes) -> Result<Slots, Malformed> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_raft_core::Index;
+
     use super::*;
 
     #[test]
@@ -508,11 +514,14 @@ mod tests {
             Bytes::from(parts.concat())
         };
         for (bytes, metadata) in [(heads(1, b""), ""), (heads(2, b"\x02\0\0\0md"), "md")] {
-            let groups = decode_heads(bytes.clone()).unwrap();
+            let groups = decode_heads(bytes.clone(), Index(9)).unwrap();
             assert_eq!(groups.get(GroupId(7)).unwrap().content.metadata, metadata);
             assert_eq!(encode_heads(&groups), bytes);
         }
-        let newer = decode_heads(heads(3, b""));
+        let needs_nine = heads(1, b"\0\0\0\0\x09\0\0\0\0\0\0\0");
+        assert!(decode_heads(needs_nine.clone(), Index(8)).is_ok());
+        assert!(decode_heads(needs_nine, Index(9)).is_err());
+        let newer = decode_heads(heads(3, b""), Index(9));
         assert!(matches!(newer, Err(Malformed::UnknownVersion(3))));
     }
 }

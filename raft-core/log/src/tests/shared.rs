@@ -297,3 +297,22 @@ fn threads_write_at_the_same_time() {
         assert_eq!(group.snapshot().unwrap(), Some(snapshot(at(1, 195), 50)));
     }
 }
+
+#[test]
+fn a_missing_oldest_segment_is_damage_if_a_group_needs_it() {
+    let disk = TestDisk::default();
+    let log = open_shared(&disk).unwrap();
+    write(&log, 1, 1, 1);
+    (0..40).for_each(|round| write(&log, 2, 12 * round + 1, 12 * round + 12));
+    let mut busy = log.group(GroupId(2)).unwrap();
+    busy.save_snapshot(&snapshot(at(1, 2), 50)).unwrap();
+    busy.purge(Index(1)).unwrap();
+    while busy.free_space().unwrap() {}
+    let disk = disk.crash(1);
+    disk.remove(&crate::format::segment_name(1)).unwrap();
+    let error = open_shared(&disk).unwrap_err();
+    assert!(
+        error.is_damage() && error.to_string().contains("g1 needs it"),
+        "{error}"
+    );
+}
