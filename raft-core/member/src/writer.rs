@@ -231,8 +231,10 @@ impl Writer {
                         let why = "an answer was lost, and the session has ended since";
                         return Err(Error::Unknown(why.to_owned()));
                     }
+                    // Pause first. Meanwhile, other writers would push a new session out again.
+                    retries.pause("the session had ended".to_owned()).await?;
                     session = Box::pin(self.open(route, retries)).await?;
-                    "the session had ended".to_owned()
+                    continue;
                 }
                 Ok(Answer::Busy | Answer::Number(_)) => "the sessions had no room".to_owned(),
                 Err(Missed::NotDone(why)) => why,

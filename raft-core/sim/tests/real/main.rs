@@ -331,6 +331,12 @@ fn three_nodes_work_for_a_minute_without_faults() {
     assert!(!report.paths.contains_key("a command is lost"), "{report}");
 }
 
+/// With this seed, the writers push each other's sessions out.
+#[test]
+fn a_new_session_is_used_at_once() {
+    ledgers(1_100_317, &plan_of(1_100_317), None).unwrap();
+}
+
 #[test]
 fn a_seed_repeats_each_message_and_file_operation() {
     for (run, seed) in [
