@@ -8,7 +8,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::error::meaningless;
-use super::{Edn, Event, EventKind, EventModel, FormatError, Origins};
+use super::{Edn, Event, EventKind, EventModel, FormatError, Ignored, Origins};
 use crate::{History, Operation, Outcome};
 
 /// By the position of each drain, a request to dequeue and the values that the drain returned.
@@ -48,15 +48,15 @@ impl Drains {
         Ok(())
     }
 
-    /// Appends the dequeues to a history that ends before `end`. Returns the number of drains with
-    /// several values.
+    /// Appends the dequeues to a history that ends before `end`.
     pub(super) fn expand<M: EventModel>(
         self,
         model: &M,
         history: &mut History<M::Input, M::Output>,
         origins: &mut Origins,
+        ignored: &mut Ignored,
         end: u64,
-    ) -> Result<usize, FormatError> {
+    ) -> Result<(), FormatError> {
         let key = |at: usize| origins.keys.as_ref().map(|keys| &keys[at]);
         // For each queue, an upper bound for the number of values that nobody received.
         let mut left = BTreeMap::new();
@@ -79,6 +79,9 @@ impl Drains {
                 Outcome::Unknown => left.remove(&key(*at)).unwrap_or(0),
                 _ => 0,
             };
+            origins.drains.push(*at);
+            ignored.drains += usize::from(values.len() > 1);
+            ignored.open_drains += usize::from(unknown > 0);
             let wrong = |reason| meaningless(request.place, reason);
             let mut answer = request.clone();
             for value in values.iter().map(Some).chain((0..unknown).map(|_| None)) {
@@ -94,6 +97,6 @@ impl Drains {
                 origins.lines.push(origins.lines[*at]);
             }
         }
-        Ok(drains.iter().filter(|(_, (_, all))| all.len() > 1).count())
+        Ok(())
     }
 }

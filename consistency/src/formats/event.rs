@@ -29,17 +29,25 @@ pub struct Event {
 }
 
 impl Event {
-    /// Moves the key out of a `[key value]` of Jepsen's `independent` tests, unless the event has a
-    /// `:key`. Returns whether it did.
+    /// The parts of a value that can be a `[key value]` of Jepsen's `independent` tests.
+    pub(super) fn pair(&self) -> Option<&[Edn; 2]> {
+        let (None, Edn::Vector(pair) | Edn::List(pair)) = (&self.key, &self.value) else {
+            return None;
+        };
+        let is_action =
+            |it: &Edn| matches!(it.elements(), Some([f, _, _]) if f.keyword().is_some());
+        let pair: &[Edn; 2] = pair[..].try_into().ok()?;
+        (!pair[0].is_nil() && !pair.iter().all(is_action)).then_some(pair)
+    }
+
+    /// Moves the key out of such a value. Returns whether it did.
     pub(super) fn split_key(&mut self) -> bool {
-        if let (None, Edn::Vector(pair) | Edn::List(pair)) = (&self.key, &mut self.value)
-            && matches!(&pair[..], [key, _] if !key.is_nil() && key.elements().is_none())
-        {
+        let is_pair = self.pair().is_some();
+        if is_pair && let Edn::Vector(pair) | Edn::List(pair) = &mut self.value {
             self.key = Some(pair.remove(0));
             self.value = pair.remove(0);
-            return true;
         }
-        false
+        is_pair
     }
 }
 

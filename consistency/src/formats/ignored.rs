@@ -45,12 +45,15 @@ pub struct Ignored {
     pub unasked: usize,
     /// The number of drains with several values, whose order is not checked.
     pub drains: usize,
+    /// The number of drains without an answer that may have taken values, which hides a loss.
+    pub open_drains: usize,
 }
 
 impl Ignored {
     /// Whether the history contains all that the file says.
     pub const fn is_empty(&self) -> bool {
-        self.others + self.versions + self.answers + self.unasked + self.drains == 0
+        self.others + self.versions + self.answers + self.unasked + self.drains + self.open_drains
+            == 0
             && self.names.is_empty()
             && !self.order
             && self.time.is_none()
@@ -131,6 +134,8 @@ impl fmt::Display for Ignored {
             counted(self.versions, "version", "versions"),
             answers,
             counted(self.drains, "drain", "drains").map(|all| format!("the order within {all}")),
+            counted(self.open_drains, "drain", "drains")
+                .map(|all| format!("missing values, which {all} without an answer may have taken")),
             unasked.map(|unasked| format!("what precedes {unasked} in real time")),
             (!names.is_empty()).then(|| format!("the names of clients ({names})")),
             self.order.then(|| order.into()),

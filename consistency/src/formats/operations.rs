@@ -176,6 +176,12 @@ pub struct Origins {
     pub lines: Vec<u64>,
     /// The key of each request. Pass `Some` to read a file of independent objects.
     pub keys: Option<Vec<Bytes>>,
+    /// The numbers of the drains.
+    pub drains: Vec<usize>,
+    /// Whether the file was read as one object, but each answer looks like `[key value]`.
+    pub has_only_pairs: bool,
+    /// Whether the file was read as one object, but a `:cas` looks like `[key [old new]]`.
+    pub has_keyed_cas: bool,
 }
 
 /// Like [`read_events_noting`], and fills the empty `origins`.
@@ -196,6 +202,7 @@ pub fn read_events_with_origins<M: EventModel>(
     let mut open: BTreeMap<u64, (usize, Event)> = BTreeMap::new();
     let mut time = 0;
     let (mut drains, mut has_pairs) = (Drains::default(), false);
+    origins.has_only_pairs = origins.keys.is_none() && !model.uses_key();
     let mut only_key = OnlyKey::default();
     while let Some(mut event) = events.next(ignored)? {
         let place = event.place;
@@ -216,6 +223,12 @@ pub fn read_events_with_origins<M: EventModel>(
             }
         } else if !model.uses_key() {
             only_key.check(event.key.as_ref(), place)?;
+            let parts = event
+                .pair()
+                .map(|[key, value]| (key.elements(), value.elements()));
+            origins.has_only_pairs &= parts.is_some() || event.kind != EventKind::Ok;
+            origins.has_keyed_cas |=
+                event.function == "cas" && matches!(parts, Some((None, Some([_, _]))));
         }
         if event.kind == EventKind::Invoke {
             let input = drains.read_input(model, &event, history.len());
@@ -284,6 +297,6 @@ pub fn read_events_with_origins<M: EventModel>(
     } = events.rest;
     timeline.apply(&mut history.operations, ignored)?;
     clients.apply(&mut history.operations, ignored);
-    ignored.drains += drains.expand(model, &mut history, origins, time)?;
+    drains.expand(model, &mut history, origins, ignored, time)?;
     Ok(history)
 }

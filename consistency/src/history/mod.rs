@@ -159,23 +159,48 @@ impl<I, O> History<I, O> {
 
     /// Whether any operation was [answered](Outcome::Ok). Otherwise the history proves nothing.
     pub fn has_answers(&self) -> bool {
-        let mut operations = self.operations.iter();
-        operations.any(|operation| matches!(operation.output, Outcome::Ok(_)))
+        self.answers().next().is_some()
     }
 
-    /// Whether writes were tried, and none is known to have taken effect: none succeeded, and all
-    /// answers fit the initial state. Such a history is linearizable, but proves nothing.
+    /// Whether writes were tried, and none had a visible effect: all answers fit the initial state,
+    /// and no successful write changes what was read. Such a history proves nothing.
     pub fn lacks_writes(&self, model: &impl Model<Input = I, Output = O>) -> bool {
         let initial = model.initial();
-        let shows_none = |one: &Operation<I, O>| match &one.output {
-            Outcome::Ok(output) => {
-                model.is_observation(&one.input, output)
-                    && model.step(&initial, &one.input, Some(output)).is_some()
-            }
-            Outcome::Failed | Outcome::Unknown => true,
+        let step = |state: &_, (input, output)| model.step(state, input, Some(output));
+        let reads = || self.answers().filter(|it| model.is_read(it.0));
+        // The last state that no read tells from the initial one.
+        let mut alike = initial.clone();
+        let is_idle = |it| {
+            step(&initial, it).is_some_and(|next| {
+                let mut probes = reads().chain([it]);
+                next == initial
+                    || model.is_observation(it.0, it.1)
+                    || core::mem::replace(&mut alike, next) == alike
+                    || reads().next().is_some() && probes.all(|probe| step(&alike, probe).is_some())
+            })
         };
-        let all = || self.operations.iter();
-        all().any(|one| !model.is_read(&one.input)) && all().all(shows_none)
+        self.operations.iter().any(|one| !model.is_read(&one.input))
+            && reads().all(|read| step(&initial, read).is_some())
+            && self.answers().all(is_idle)
+    }
+
+    /// Whether reads were tried, and all answers only confirm writes: each fits the initial state,
+    /// even twice in a row. Such a history proves nothing.
+    pub fn lacks_reads(&self, model: &impl Model<Input = I, Output = O>) -> bool {
+        let is_blind = |(input, output)| {
+            let step = |state| model.step(&state, input, Some(output));
+            !model.is_observation(input, output) && step(model.initial()).and_then(step).is_some()
+        };
+        let reads =
+            |one: &Operation<I, O>| model.is_read(&one.input) || model.takes_one(&one.input);
+        self.operations.iter().any(reads) && self.answers().all(is_blind)
+    }
+
+    fn answers(&self) -> impl Iterator<Item = (&I, &O)> {
+        self.operations.iter().filter_map(|one| match &one.output {
+            Outcome::Ok(output) => Some((&one.input, output)),
+            Outcome::Failed | Outcome::Unknown => None,
+        })
     }
 }
 

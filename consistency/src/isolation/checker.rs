@@ -37,6 +37,11 @@ const GUESS_STEPS: u64 = 1_000;
 /// The number of edges that [`decide_by_cycles`] may spend on finding shorter cycles.
 const PATIENCE: u64 = 2_000_000;
 
+/// The maximum number of ambiguous reads for which all combinations of sources are examined.
+const TRIED_READS: usize = 6;
+/// The maximum number of transactions in all these combinations together.
+const TRIED_TRANSACTIONS: usize = 100_000;
+
 /// Finds out which promises a history keeps. All are [undecided](Inconclusive::NoAnswers) if it has
 /// transactions, and none committed.
 ///
@@ -118,12 +123,14 @@ pub(super) fn examine(
     wanted: Wanted,
     go_on: &mut dyn FnMut(Effort) -> bool,
 ) -> Result<Diagnosis, Unusable> {
-    let mut examine = |assumed, diagnosis| {
-        examine_open(history, packed, options, wanted, go_on, assumed, diagnosis)
-    };
     let mut outcomes = history.operations.iter().map(|one| &one.output);
     let has_unanswered = outcomes.any(|outcome| *outcome == Outcome::Unknown);
-    let mut examine_with = |ambiguous| {
+    let mut examine_with = |ambiguous, shares: u32| {
+        let options = &mut options.clone();
+        options.budget.steps /= u64::from(shares);
+        let mut examine = |assumed, diagnosis| {
+            examine_open(history, packed, options, wanted, go_on, assumed, diagnosis)
+        };
         let mut diagnosis = examine((Unanswered::CommittedIfRead, ambiguous), Diagnosis::EMPTY)?;
         // Read uncommitted allows reads of transactions that were rolled back, so a read does not
         // prove a commit there.
@@ -132,9 +139,20 @@ pub(super) fn examine(
         }
         Ok(diagnosis)
     };
-    let mut diagnosis = examine_with(Ambiguous::Guessed)?;
-    if diagnosis.is_ambiguous && !diagnosis.broken().is_empty() {
-        diagnosis.confirm(examine_with(Ambiguous::Skipped)?);
+    let mut diagnosis = examine_with(Ambiguous::Guessed, 1)?;
+    let reads = diagnosis.ambiguous.len();
+    if reads > 0 && !diagnosis.broken().is_empty() {
+        let guessed = diagnosis.clone();
+        diagnosis.confirm(examine_with(Ambiguous::Skipped, 1)?);
+        if reads <= TRIED_READS && history.len() <= TRIED_TRANSACTIONS >> reads {
+            let case = |bits| examine_with(Ambiguous::Chosen(bits), 1 << reads);
+            let cases: Result<Vec<_>, _> = (0..1 << reads).map(case).collect();
+            diagnosis.settle(Promise::READ_UNCOMMITTED, &cases?);
+        } else if !diagnosis.ambiguous.contains(&false) {
+            // A snapshot in real time contains the write, so only the guess is possible.
+            let least = Promise::new(Isolation::Snapshot, Order::RealTime);
+            diagnosis.settle(least, &[guessed]);
+        }
     }
     Ok(diagnosis)
 }
@@ -153,9 +171,10 @@ fn examine_open(
     // correct database passes in about linear time. Only then are graphs built and orders searched.
     let index = Index::new(history, packed, options.sets)?;
     let reads = Reads::new(&index, options.initial.as_ref(), unanswered, ambiguous)?;
-    diagnosis.is_ambiguous = reads.is_ambiguous;
+    diagnosis.ambiguous.clone_from(&reads.ambiguous);
     let mut writers = index.writes.iter().map(|write| write.operation as usize);
-    diagnosis.lacks_writes = writers.len() > 0 && !writers.any(|at| reads.committed[at]);
+    let is_answered = |at: usize| matches!(history.operations[at].output, Outcome::Ok(_));
+    diagnosis.lacks_writes = writers.len() > 0 && !reads.shows_write && !writers.any(is_answered);
     if proves_nothing(history, packed) {
         Promise::all().for_each(|promise| diagnosis.give_up(promise, Inconclusive::NoAnswers));
         return Ok(diagnosis);
@@ -207,7 +226,7 @@ fn examine_open(
     if let Wanted::First(promise) | Wanted::Only(promise) = wanted {
         checker.decide_expected(promise, &mut diagnosis);
         keeps_expected.set(match diagnosis.verdict(promise) {
-            _ if diagnosis.is_ambiguous => None,
+            _ if !diagnosis.ambiguous.is_empty() => None,
             Verdict::Holds(()) => Some(true),
             // `examine` may reopen read uncommitted.
             Verdict::Violated(_) if promise.isolation != Isolation::ReadUncommitted => Some(false),

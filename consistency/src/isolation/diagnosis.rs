@@ -21,6 +21,7 @@ pub struct Options {
     /// committed also writes this value to a register, reads of it are ambiguous. A promise that
     /// depends on them may stay [undecided](Inconclusive::InitialWritten). Never write this value
     /// under a [`Monitor`](super::Monitor), which does not know the writes of running transactions.
+    /// If each source of such reads breaks a promise, the proof assumes that they saw the write.
     pub initial: Option<Bytes>,
     /// The limit for the search for an order of writes that nobody saw. Default: 50 million steps,
     /// and 512 MiB for what the search learns.
@@ -113,8 +114,8 @@ pub struct Diagnosis {
     found: Vec<(Promise, Found)>,
     anomalies: Vec<Anomaly>,
     pub(super) lacks_writes: bool,
-    /// Whether a read is [`Ambiguous`](super::reads::Ambiguous).
-    pub(super) is_ambiguous: bool,
+    /// See [`Reads::ambiguous`](super::reads::Reads::ambiguous).
+    pub(super) ambiguous: Vec<bool>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -130,7 +131,7 @@ impl Diagnosis {
         found: Vec::new(),
         anomalies: Vec::new(),
         lacks_writes: false,
-        is_ambiguous: false,
+        ambiguous: Vec::new(),
     };
 
     /// Returns the strongest promises that the history keeps. None of them implies another.
@@ -173,6 +174,23 @@ impl Diagnosis {
         self.found
             .extend(certain.found.into_iter().filter(is_broken));
         self.anomalies = certain.anomalies;
+    }
+
+    /// Decides the promises that imply `least`, by `cases` that cover all sources of the ambiguous
+    /// reads that `least` allows. The proofs are those of the first case.
+    pub(super) fn settle(&mut self, least: Promise, cases: &[Self]) {
+        for promise in Promise::all().filter(|promise| promise.implies(least)) {
+            let breaks = |case: &Self| case.verdict(promise).violation().is_some();
+            if cases.iter().any(|case| case.verdict(promise).holds()) {
+                self.keep(promise);
+            } else if !breaks(self)
+                && cases.iter().all(breaks)
+                && let Verdict::Violated(anomaly) = cases[0].verdict(promise)
+                && !matches!(anomaly.proof, Proof::Misread { .. })
+            {
+                self.break_with(promise, anomaly.proof.clone());
+            }
+        }
     }
 
     /// Returns the promises that could not be decided, with the reason.

@@ -48,11 +48,15 @@ pub(super) enum Ambiguous {
     Guessed,
     /// A promise that is broken without the read is broken.
     Skipped,
+    /// The nth such read saw the initial state if bit n is set, and otherwise the write.
+    Chosen(u32),
 }
 
 pub(super) struct Reads {
-    /// Whether a read is [`Ambiguous`].
-    pub(super) is_ambiguous: bool,
+    /// For each [`Ambiguous`] read, whether it began after the write had committed.
+    pub(super) ambiguous: Vec<bool>,
+    /// Whether another read returned a write.
+    pub(super) shows_write: bool,
     /// Sorted by transaction.
     pub(super) observations: Vec<Observation>,
     /// Whether a transaction took effect: it was answered, or [`Unanswered`] says so.
@@ -109,7 +113,8 @@ impl Reads {
         let mut reader = Reader {
             index,
             reads: Self {
-                is_ambiguous: false,
+                ambiguous: Vec::new(),
+                shows_write: false,
                 observations: Vec::new(),
                 committed: operations.iter().map(|one| answered(&one.output)).collect(),
                 chain: Vec::new(),
@@ -270,12 +275,18 @@ impl Reader<'_, '_> {
         if other == at.0 || self.index.has_failed(write) {
             return self.see(at, key, NONE);
         }
-        self.reads.is_ambiguous = true;
         let [reader, writer] = [at.0, other].map(|at| &self.index.history.operations[at as usize]);
         let is_first = reader.ret < writer.call || reader.process == writer.process && at.0 < other;
-        if self.ambiguous == Ambiguous::Guessed {
-            self.see(at, key, if is_first { NONE } else { write });
-        }
+        let (nth, shows_write) = (self.reads.ambiguous.len() as u32, self.reads.shows_write);
+        let is_after = matches!(writer.output, Outcome::Ok(_)) && writer.ret < reader.call;
+        self.reads.ambiguous.push(is_after);
+        let is_initial = match self.ambiguous {
+            Ambiguous::Guessed => is_first,
+            Ambiguous::Skipped => return,
+            Ambiguous::Chosen(bits) => bits.unbounded_shr(nth) & 1 == 1,
+        };
+        self.see(at, key, if is_initial { NONE } else { write });
+        self.reads.shows_write = shows_write;
     }
 
     fn list(&mut self, at: (u32, u32), key: u32, list: &[Bytes]) -> Result<(), Unusable> {
@@ -406,6 +417,7 @@ impl Reader<'_, '_> {
     /// Notes that a transaction took effect, unless it was rolled back.
     fn saw(&mut self, at: (u32, u32), write: u32) {
         let writer = self.index.writes[write as usize].operation as usize;
+        self.reads.shows_write = true;
         if self.index.has_failed(write) {
             self.uncommitted(at, Misread::Aborted { writer });
         } else if self.unanswered == Unanswered::CommittedIfRead {

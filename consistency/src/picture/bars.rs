@@ -61,9 +61,8 @@ impl Bar {
             Outcome::Failed => (End::Failed, "failed".into()),
             Outcome::Unknown => (End::Open, "no answer".into()),
         };
-        let numbered = picture.numbers.and_then(|numbers| numbers.get(at));
         Self {
-            number: numbered.copied().unwrap_or(at),
+            number: picture.number(at),
             process: operation.process,
             call: operation.call,
             ret: match end {

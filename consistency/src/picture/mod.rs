@@ -145,8 +145,12 @@ impl<'a, M: Model> Picture<'a, M> {
         self
     }
 
+    fn number(&self, at: usize) -> usize {
+        *self.numbers.and_then(|all| all.get(at)).unwrap_or(&at)
+    }
+
     /// The number to show for each operation, such as its line in a file. The default is its index
-    /// in the history.
+    /// in the history. Operations with the same number are counted as one.
     #[must_use]
     pub const fn numbers(mut self, numbers: &'a [usize]) -> Self {
         self.numbers = Some(numbers);

@@ -79,7 +79,7 @@ fn write_verdict<M: Model>(
     objects: usize,
     out: &mut impl Write,
 ) -> fmt::Result {
-    let operations = picture.history.len();
+    let operations = distinct((0..picture.history.len()).map(|at| picture.number(at)));
     out.write_str("<p class=\"verdict\">")?;
     match picture.status {
         Status::Verdict(Verdict::Holds(_)) => out.write_str(
@@ -159,13 +159,13 @@ fn write_object<M: Model>(
         _ => 0,
     };
     let figure = Figure::new(&bars, origin, picture.times);
-    let all = object.operations.len();
+    let all = distinct(object.operations.iter().map(|at| picture.number(*at)));
     if let Finding::Violated(_) = object.finding {
         let proof = object.bars(picture, labels, false);
         writeln!(
             out,
             "<p>The proof shows {} of {}, not to scale. The numbers order only these; one with a cross cannot come next.</p>",
-            proof.bars.len(),
+            distinct(proof.bars.iter().map(|bar| bar.number)),
             counted(all, "operation")
         )?;
         Figure::new(&proof, origin, picture.times).write(out)?;
@@ -177,7 +177,8 @@ fn write_object<M: Model>(
         }
         out.write_str("<h3>With the operations around it</h3>\n")?;
     }
-    let (drawn, left_out) = (bars.bars.len(), bars.left_out.len());
+    let drawn = distinct(bars.bars.iter().map(|bar| bar.number));
+    let left_out = all - drawn;
     if left_out > 0 {
         writeln!(
             out,
@@ -186,4 +187,8 @@ fn write_object<M: Model>(
     }
     figure.write(out)?;
     figure.write_table(out)
+}
+
+fn distinct(numbers: impl Iterator<Item = usize>) -> usize {
+    alloc::collections::BTreeSet::from_iter(numbers).len()
 }

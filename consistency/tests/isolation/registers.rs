@@ -344,7 +344,14 @@ fn a_read_of_the_initial_value_breaks_a_promise_only_with_each_source() {
         ("A: rx0 wx5 ; rx5 wx0 ; rx0", Some(true)),
         ("A: rx0 wx0", Some(true)),
         ("A: wx0 > B: rx0 wx1", Some(true)),
-        ("A: rx0 wx5 / B: rx5 wx0", None),
+        ("A: rx0 wx5 / B: rx5 wx0", Some(true)),
+        ("A: wx0 > B: rx0 wx1 / C: rx0 wx2", Some(true)),
+        ("A: wx0 > B: rx0 wx1 / C: rx0 wx2 / D: rx0 wx3", Some(false)),
+        ("B: rx0 wx1 / C: rx0 wx2 / D: rx0 wx3 > A: wx0", Some(false)),
+        (
+            "A: wx0 > B: rx0 ; rx0 ; rx0 ; rx0 ; rx0 ; rx0 wx1 / C: rx0 wx2",
+            None,
+        ),
         ("A: wx0 > B: rx0 ry0 wy1 / C: rx0 ry0 wy2", Some(false)),
         ("A: rx0 wx0 wy1 / B: ry0 wx1", Some(false)),
     ] {

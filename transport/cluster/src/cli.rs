@@ -131,7 +131,7 @@ pub enum Command {
         The docs of the crate quorate-consistency describe the format.\n\n\
         EXIT CODES: 0 all histories keep the level of --expect, or with --model are linearizable; 1 one does\n\
         not; 2 one cannot be read or used, or an option is wrong; 3 one was not decided, for example within\n\
-        --seconds and --memory, or none of its writes is known to have taken effect.\n\
+        --seconds and --memory, or no write had a visible effect, or with --model no read was answered.\n\
         Anomalies that the expected level allows are shown, but exit with 0.")]
     Check(CheckArgs),
     /// Simulate clusters on faulty networks, disks and clocks, and check every promise after every

@@ -158,6 +158,19 @@ fn the_initial_value_may_be_written_again() {
     // The second transaction may have seen the initial state, and the third one the write.
     let unclear =
         plain("txn [[:w 1 0]] ok; txn [[:r 1 0] [:w 1 5]] ok; txn [[:r 1 0] [:w 1 6]] ok");
+    exits(0, "--initial 0 --expect serializable", &unclear);
+    let third = plain("txn [[:r 1 0] [:w 1 7]] ok");
+    exits(
+        1,
+        "--initial 0 --expect serializable",
+        &(unclear.clone() + &third),
+    );
+    let stale = plain("txn [[:r 1 0]] ok");
+    for reads in [1, 50] {
+        let file = plain("txn [[:w 1 0]] ok; txn [[:w 1 5]] ok") + &stale.repeat(reads);
+        exits(1, "--initial 0 --expect strict-serializable", &file);
+    }
+    let unclear = unclear + &stale.repeat(5);
     let said = exits(3, "--initial 0 --expect serializable", &unclear);
     assert!(
         said.contains("initial value again") && said.contains("keeps at least"),
@@ -209,4 +222,115 @@ fn the_numbers_in_a_set_keep_their_value() {
     }
     let said = exits(2, "--model set", &plain("read nil ok [1 10 2 10]"));
     assert!(said.contains("has 10 twice"), "{said}");
+}
+
+#[track_caller]
+fn says(code: i32, options: &str, work: &str, part: &str) {
+    let said = exits(code, options, &plain(work));
+    assert!(said.contains(part), "{part}: {said}");
+}
+
+#[test]
+fn no_writer_is_blamed_for_a_value_that_it_cannot_explain() {
+    for work in [
+        "write 1 ok; read nil ok 0; write 0 ok",
+        "write 0 fail; write 1 ok; read nil ok 0",
+        "write 1 ok; cas [0 2] ok",
+    ] {
+        let said = exits(1, "--model register --initial 0", &plain(work));
+        assert!(
+            said.contains("It is the initial value\n") && !said.contains("no effect"),
+            "{said}"
+        );
+    }
+    says(
+        1,
+        "--model multi-register",
+        "txn [[:r 1 5] [:w 1 5]] ok",
+        "No other operation wrote it",
+    );
+}
+
+#[test]
+fn idle_writes_and_unanswered_reads_prove_nothing() {
+    for (model, work, part) in [
+        ("set", "add 1 ok; read nil info", "no read"),
+        ("register", "write 1 ok; read nil fail", "no read"),
+        ("queue", "enqueue 1 ok; drain nil info", "no read"),
+        ("set", "add 1 fail; remove 1 ok; read nil ok []", "no write"),
+        (
+            "kv",
+            "delete [1 nil] ok; write [1 1] fail; read [1 nil] ok",
+            "no write",
+        ),
+    ] {
+        says(3, &format!("--model {model}"), work, part);
+    }
+    exits(
+        0,
+        "--model register",
+        &plain("write 1 ok; cas [1 2] ok; read nil info"),
+    );
+    exits(
+        0,
+        "--model set",
+        &plain("add 1 ok; remove 1 ok; read nil ok []"),
+    );
+    let directory = tempfile::tempdir().unwrap();
+    let page = directory.path().join("page.html");
+    let options = format!("--initial 0 --html {}", page.display());
+    says(
+        3,
+        &options,
+        "txn [[:w 1 0]] info; txn [[:r 1 0]] ok",
+        "2 transactions",
+    );
+    assert!(std::fs::read_to_string(page).unwrap().contains("no write"));
+}
+
+#[test]
+fn keys_are_recognised_or_suggested() {
+    let register = "--model register";
+    exits(0, register, &plain("write [1 5] ok; cas [1 [5 6]] ok"));
+    exits(0, register, &plain("write 1 ok; cas [1 [5 6]] ok"));
+    says(
+        0,
+        register,
+        "write [[1 1] 5] ok; read [[1 2] nil] ok",
+        "on 2 keys",
+    );
+    says(
+        1,
+        register,
+        "write [1 5] ok; write [2 6] ok; read nil ok [1 5]",
+        "[key nil]",
+    );
+    says(
+        1,
+        "--model set",
+        "add [1 5] ok; read nil ok [1 #{5}]",
+        "[key nil]",
+    );
+    assert!(!exits(1, "--model set", &plain("add 1 ok; read nil ok [1 2]")).contains("hint"));
+}
+
+#[test]
+fn a_drain_counts_as_one_operation() {
+    let lost = "enqueue 1 ok; enqueue 2 ok; enqueue 3 ok; drain nil ok [1 2]";
+    for part in ["(4 operations", "of 4 operations", "end of a drain"] {
+        says(1, "--model queue", lost, part);
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let page = directory.path().join("page.html");
+    exits(
+        1,
+        &format!("--model queue --html {}", page.display()),
+        &plain(lost),
+    );
+    let page = std::fs::read_to_string(page).unwrap();
+    assert!(page.contains("<p>4 operations") && !page.contains("6 operations"));
+    let hidden = "enqueue 1 ok; drain nil info; drain nil ok []";
+    for part in [r#""operations":3"#, "missing values, which 1 drain"] {
+        says(0, "--model queue --json", hidden, part);
+    }
 }

@@ -47,10 +47,23 @@ pub(super) fn causes<M: Model<Input: Values, Output: Values>>(
     let others = shown.iter().filter(is_other);
     let others: Vec<_> = others.flat_map(|at| values(&operations[*at])).collect();
     let mut causes = Vec::new();
+    let (asked, first) = (
+        reader.input.values(),
+        model.answer(&model.initial(), &reader.input),
+    );
     for (index, found) in values(reader).into_iter().enumerate() {
         let register = reader.input.register(index);
         let writers = registers.entry(register).or_default();
+        let is_initial = first
+            .as_ref()
+            .is_some_and(|first| match (&found, &asked[..]) {
+                (Value::Asked(_), [_, _]) => !model.is_observation(&reader.input, first),
+                _ => matches!(found, Value::Found(_)) && first.values().get(index) == Some(&found),
+            });
+        let wrote = |at| reader.input.register(at) == register && asked[at] != Value::Nothing;
         let suspects = match found {
+            // The transaction found its own earlier write.
+            Value::Found(_) if is_initial && (0..index).any(wrote) => continue,
             Value::Written(_) | Value::Sum | Value::Nothing => continue,
             Value::Asked(asked) => vec![("asked for", asked)],
             Value::Found(found) => vec![("found", found)],
@@ -58,16 +71,17 @@ pub(super) fn causes<M: Model<Input: Values, Output: Values>>(
         };
         let place = register.map_or_else(String::new, |key| format!(" in {}", value(key)));
         for (verb, suspect) in suspects.into_iter().take(NAMED) {
-            let (origin, writer) = writers.origin(&suspect);
+            let (origin, writer) = writers.origin(&suspect, is_initial);
             let (client, named) = (reader.process, value(&suspect));
             let text = format!("client {client} {verb} {named}{place}. {origin}");
             // A transaction reads many values. Those without a part in the violation come last.
             let is_apart = writer.is_some_and(|at| !shown.contains(&at));
-            let is_harmless = is_apart && writers.possible(&suspect) > 0;
+            let is_harmless =
+                is_apart && writers.possible(&suspect) > 0 || is_initial && writer.is_none();
             causes.push((is_harmless, Cause { text, writer }));
             let mut writes = writers.0.get(&suspect).into_iter().flatten();
             let last = writes.rfind(|it| it.0 != Write::Later).map(|it| it.1);
-            if last.is_some() && last != writer {
+            if !is_initial && last.is_some() && last != writer {
                 let text = format!("a more recent write of {named} had no effect:");
                 causes.push((is_harmless, Cause { text, writer: last }));
             }
@@ -99,8 +113,8 @@ fn writers<'a, M: Model<Input: Values>>(
     own.sort_by_key(|(_, operation)| operation.call.abs_diff(reader.ret));
     for (at, operation) in own.into_iter().rev() {
         let input = &operation.input;
-        // A compare-and-set cannot find its own value, but an append can.
-        if std::ptr::eq(operation, reader) && matches!(input.values()[..], [Value::Asked(_), ..]) {
+        // Neither a compare-and-set nor a transaction explains its own answer, but an append can.
+        if std::ptr::eq(operation, reader) && input.values().len() > 1 {
             continue;
         }
         let write = match &operation.output {
@@ -129,7 +143,7 @@ impl Writers {
     }
 
     /// Says where a value comes from.
-    fn origin(&self, value: &Bytes) -> (&'static str, Option<usize>) {
+    fn origin(&self, value: &Bytes, is_initial: bool) -> (&'static str, Option<usize>) {
         let bare = |value: &[u8]| {
             let text = String::from_utf8_lossy(value).to_lowercase();
             let text = text.trim_matches(['"', ':', '[', ']', ' ', '\n']);
@@ -139,6 +153,10 @@ impl Writers {
         let writes = exact.or_else(|| self.0.iter().find(|it| bare(it.0) == wanted));
         let best = writes.and_then(|(_, writes)| writes.iter().max_by_key(|it| it.0));
         let origin = match best.map(|it| it.0) {
+            Some(Write::Possible) if is_initial && exact.is_some() => {
+                "It is the initial value, or from:"
+            }
+            _ if is_initial => return ("It is the initial value", None),
             None => "No other operation wrote it",
             _ if exact.is_none() => "No other operation wrote it, but this value looks similar:",
             Some(Write::Later) => "Its writer was called only later:",

@@ -27,9 +27,11 @@ pub(super) enum Undecided {
     )]
     Memory { mib: u64 },
     #[error(
-        "no write is known to have taken effect, so the history proves nothing. Check why the writes failed"
+        "no write is known to have had a visible effect, so the history proves nothing. Check why the writes failed"
     )]
     NoWrites,
+    #[error("no read was answered, so the history proves nothing. Check why the reads failed")]
+    NoReads,
     #[error("{0}")]
     Inconclusive(Inconclusive),
 }
@@ -88,6 +90,7 @@ impl Limits {
             }),
             Verdict::Unknown(reason) => Err(Undecided::Inconclusive(reason)),
             Verdict::Holds(_) if history.lacks_writes(model) => Err(Undecided::NoWrites),
+            Verdict::Holds(_) if history.lacks_reads(model) => Err(Undecided::NoReads),
             verdict => Ok(verdict),
         }
     }

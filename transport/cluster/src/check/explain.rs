@@ -2,10 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use quorate_consistency::formats::Origins;
 use quorate_consistency::{History, Model, Operation, Outcome, Times, Violation};
 
 use super::cause::{Cause, causes};
 use super::describe::Describe;
+
+const PAIRS: &str = "hint: the pairs were read as values of one object. If they are [key value], name the key in each request, as in [key nil], or add a :key";
 
 pub(crate) struct Explained {
     pub(crate) text: Vec<String>,
@@ -15,13 +18,13 @@ pub(crate) struct Explained {
 }
 
 /// Shows the operations that contradict each other, and the writers of the values in question.
-/// `lines` has the line of each operation, or is empty if there is no file.
+/// `origins` is empty if there is no file.
 pub(crate) fn explain<M: Model<Input: Describe, Output: Describe>>(
     model: &M,
     object: &str,
     history: &History<M::Input, M::Output>,
     times: Times,
-    lines: &[u64],
+    origins: &Origins,
     violation: &Violation<M::Key, M::Output>,
 ) -> Explained {
     let shown = violation.shown(history);
@@ -30,8 +33,13 @@ pub(crate) fn explain<M: Model<Input: Describe, Output: Describe>>(
     let all: BTreeSet<_> = writers.chain(shown.iter().copied()).collect();
     let clock = Clock::new(times, all.iter().map(|at| &history.operations[*at]));
     let line = |at: usize| {
-        let place = lines.get(at).map(|line| format!("line {line}, "));
-        place.unwrap_or_default() + &line(&history.operations[at], clock)
+        let place = origins.lines.get(at).map(|line| format!("line {line}, "));
+        let part = match origins.numbers.get(at) {
+            _ if origins.drains.contains(&at) => "end of a drain, ",
+            Some(number) if origins.drains.contains(number) => "part of a drain, ",
+            _ => "",
+        };
+        place.unwrap_or_default() + part + &line(&history.operations[at], clock)
     };
     let mut text = vec![format!("{object}: {}", violation.summary())];
     for at in shown {
@@ -48,7 +56,11 @@ pub(crate) fn explain<M: Model<Input: Describe, Output: Describe>>(
         text.push(cause.text.clone());
         text.extend(cause.writer.map(|at| format!("    {}", line(at))));
     }
-    let (total, left_out) = (history.len(), history.len() - all.len());
+    if origins.has_only_pairs {
+        text.push(PAIRS.to_owned());
+    }
+    let total = count(origins, 0..history.len());
+    let left_out = total - count(origins, all.into_iter());
     if left_out > 0 {
         text.push(format!("left out: {left_out} of {total} operations"));
     }
@@ -57,6 +69,12 @@ pub(crate) fn explain<M: Model<Input: Describe, Output: Describe>>(
         causes,
         left_out,
     }
+}
+
+/// Counts the operations of the file at these positions. A drain has several positions.
+pub(super) fn count(origins: &Origins, positions: impl Iterator<Item = usize>) -> usize {
+    let number = |at| origins.numbers.get(at).copied().unwrap_or(at);
+    positions.map(number).collect::<BTreeSet<_>>().len()
 }
 
 fn line<I: Describe, O: Describe>(operation: &Operation<I, O>, clock: Clock) -> String {
@@ -177,7 +195,7 @@ mod tests {
                 "the register",
                 &history,
                 times,
-                &[],
+                &Origins::default(),
                 violation,
             )
             .text

@@ -8,6 +8,7 @@ use quorate_consistency::isolation::{Diagnosis, Isolation, Order, Promise};
 use quorate_consistency::{Inconclusive, Outcome, Seen, Verdict};
 use serde_json::{Value, json};
 
+use super::decide::Undecided::NoWrites;
 use super::examples::Example;
 use super::report::{Report, ignored};
 
@@ -60,6 +61,9 @@ pub(super) fn report(
         kept => format!("keeps {}", kept.join(" and ")),
     };
     let (verdict, heading) = match diagnosis.verdict(expected) {
+        Verdict::Holds(()) if diagnosis.lacks_writes() => {
+            ("unknown", format!("undecided: {NoWrites}"))
+        }
         Verdict::Holds(()) => ("holds", keeps),
         Verdict::Violated(_) => ("violated", format!("NOT {expected}; {keeps}")),
         Verdict::Unknown(reason) => (
@@ -97,6 +101,7 @@ pub(super) fn report(
         "ignored": ignored,
         "expected": expected.to_string(),
         "verdict": verdict,
+        "reason": (verdict == "unknown").then_some(heading),
         "kept": kept,
         "broken": diagnosis.broken().iter().filter_map(|(promise, anomaly)| {
             let example = examples.iter().find(|one| std::ptr::eq(one.anomaly, *anomaly))?;

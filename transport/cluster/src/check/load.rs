@@ -3,7 +3,6 @@
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
-use bytes::Bytes;
 use indicatif::{ProgressBar, ProgressBarIter, ProgressFinish};
 use quorate_consistency::formats::{
     ElleFile, EventModel, Format, FormatError, Ignored, Notation, Origins, read_awdit,
@@ -22,12 +21,7 @@ use crate::terminal::progress_bar;
 
 pub(super) struct Loaded<I, O> {
     pub(super) history: History<I, O>,
-    /// For each operation of the history, its number in the file.
-    pub(super) numbers: Vec<usize>,
-    /// For each operation of the history, the line of its answer, or else of its request.
-    pub(super) lines: Vec<u64>,
-    /// For each number in the file, its key. Empty unless the file has independent objects.
-    keys: Vec<Bytes>,
+    pub(super) origins: Origins,
     /// Number of reads at weaker levels than linearizable, which are not in the history.
     pub(super) weaker: usize,
     /// What the file says beyond the history.
@@ -39,20 +33,19 @@ pub(super) struct Loaded<I, O> {
 
 impl<I, O> Loaded<I, O> {
     /// Moves the keys into the inputs.
-    pub(super) fn keyed(self) -> Loaded<Keyed<I>, O> {
+    pub(super) fn keyed(mut self) -> Loaded<Keyed<I>, O> {
+        let keys = self.origins.keys.take().unwrap_or_default();
         let keyed = |(one, number): (Operation<I, O>, &usize)| Operation {
             process: one.process,
-            input: (self.keys.get(*number).cloned(), one.input),
+            input: (keys.get(*number).cloned(), one.input),
             output: one.output,
             call: one.call,
             ret: one.ret,
         };
         let operations = self.history.operations.into_iter();
         Loaded {
-            history: operations.zip(&self.numbers).map(keyed).collect(),
-            numbers: self.numbers,
-            lines: self.lines,
-            keys: Vec::new(),
+            history: operations.zip(&self.origins.numbers).map(keyed).collect(),
+            origins: self.origins,
             weaker: self.weaker,
             ignored: self.ignored,
             format: self.format,
@@ -171,6 +164,9 @@ where
         _ => None,
     };
     let one = read_with(model, path, named, false);
+    if one.as_ref().is_ok_and(|one| one.origins.has_keyed_cas) {
+        return read_with(model, path, named, true).or(one);
+    }
     let Some(first) = refused_at(&one).filter(|_| !model.uses_key()) else {
         return one;
     };
@@ -218,9 +214,7 @@ where
         return Err(LoadError::Empty);
     }
     Ok(Loaded {
-        numbers: origins.numbers,
-        lines: origins.lines,
-        keys: origins.keys.unwrap_or_default(),
+        origins,
         history,
         weaker: 0,
         ignored,
@@ -255,9 +249,11 @@ where
     }
     Ok(Loaded {
         history,
-        lines: numbers.iter().map(|number| lines[*number]).collect(),
-        numbers,
-        keys: Vec::new(),
+        origins: Origins {
+            lines: numbers.iter().map(|number| lines[*number]).collect(),
+            numbers,
+            ..Origins::default()
+        },
         weaker,
         ignored: Ignored::default(),
         format: Format::Json,

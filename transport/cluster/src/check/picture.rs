@@ -60,11 +60,14 @@ where
     let (mut text, mut writers) = (String::new(), Vec::new());
     if let Some(violation) = decided.ok().and_then(Linearizability::violation) {
         let object = name(&violation.key);
-        let explained = explain(model, &object, history, times, &loaded.lines, violation);
+        let explained = explain(model, &object, history, times, &loaded.origins, violation);
         text = explained.text.join("\n");
         writers.extend(explained.causes.iter().filter_map(|cause| cause.writer));
     }
-    let picture = picture.title(&title).times(times).numbers(&loaded.numbers);
+    let picture = picture
+        .title(&title)
+        .times(times)
+        .numbers(&loaded.origins.numbers);
     replace(to, &picture.report(&text, &writers).to_html(&Names(name)))
 }
 

@@ -9,7 +9,7 @@ use quorate_consistency::{Linearizability, Model, Outcome, Verdict};
 use serde_json::{Value, json};
 
 use super::describe::Describe;
-use super::explain::explain;
+use super::explain::{count, explain};
 use super::load::Loaded;
 
 pub(super) struct Report {
@@ -30,7 +30,8 @@ where
     let history = &loaded.history;
     let objects = history.operations.iter().map(|o| model.key(&o.input));
     let objects = objects.collect::<BTreeSet<_>>().len();
-    let mut counted = match history.len() {
+    let operations = count(&loaded.origins, 0..history.len());
+    let mut counted = match operations {
         1 => "1 operation".to_owned(),
         number => format!("{number} operations"),
     };
@@ -53,13 +54,13 @@ where
     let mut json = json!({
         "file": path.display().to_string(),
         "format": loaded.format.to_string(),
-        "operations": history.len(),
+        "operations": operations,
         "weaker": loaded.weaker,
         "objects": objects,
         "ignored": ignored,
     });
     // JSON numbers the operations as they stand in the file, from 0.
-    let number = |at: &usize| loaded.numbers.get(*at).copied();
+    let number = |at: &usize| loaded.origins.numbers.get(*at).copied();
     let numbers = |all: &[usize]| all.iter().filter_map(number).collect::<Vec<_>>();
     let text = match verdict {
         Verdict::Holds(order) => {
@@ -72,8 +73,8 @@ where
         }
         Verdict::Violated(violation) => {
             let (core, object) = (&violation.core, name(&violation.key));
-            let lines = &loaded.lines;
-            let explained = explain(model, &object, history, loaded.times(), lines, violation);
+            let (origins, lines) = (&loaded.origins, &loaded.origins.lines);
+            let explained = explain(model, &object, history, loaded.times(), origins, violation);
             let causes = explained.causes.iter().map(|cause| {
                 json!({
                     "text": cause.text,

@@ -8,7 +8,6 @@ use quorate_consistency::isolation::{Effort, Options, Packed, Unusable};
 use quorate_consistency::{Budget, Verdict};
 
 use super::bar::Bar;
-use super::decide::Undecided;
 use super::examples::examples;
 use super::findings::{report, short_report};
 use super::graph;
@@ -64,7 +63,7 @@ pub(super) fn check(
     drop(bar);
     let mut diagnosis = diagnosis.map_err(|error| located(error, &file))?;
     let checked = match diagnosis.verdict(args.expect) {
-        Verdict::Holds(()) if diagnosis.lacks_writes() => return Err(Undecided::NoWrites.into()),
+        Verdict::Holds(()) if diagnosis.lacks_writes() => Checked::Undecided,
         Verdict::Holds(()) => Checked::Holds,
         Verdict::Violated(_) => Checked::Violated,
         Verdict::Unknown(_) => Checked::Undecided,

@@ -6,6 +6,7 @@ use quorate_consistency::{self as model, Expected, MicroInput, MicroOutput};
 use super::independent::Keyed;
 use Value::{Asked, Elements, Found, Nothing, Sum, Text, Written};
 
+#[derive(PartialEq)]
 pub(crate) enum Value {
     Written(Bytes),
     /// A value that a request compares, looks up or removes.

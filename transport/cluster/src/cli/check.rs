@@ -12,6 +12,7 @@ pub struct CheckOptions {
     /// The kind of the recorded object, to check whether it is linearizable. Without it, the files
     /// hold transactions, and the command says which isolation the database kept. Jepsen's events
     /// with a :key, or with the :value [key value], have an independent object for each key.
+    /// Each request must name its key: a read has [key nil].
     #[arg(long, value_enum)]
     pub model: Option<Model>,
     /// What the transactions must keep, such as snapshot-isolation, serializable, causal or
@@ -44,7 +45,7 @@ pub struct CheckOptions {
     pub memory_mib: Option<u64>,
     /// Print a JSON object for each history, with the evidence: a valid order of the operations, or
     /// the operations that contradict each other. Operations are numbered from 0 in the order of
-    /// the file.
+    /// the file. A drain appears once for each value that it took, and once for its end.
     #[arg(long)]
     pub json: bool,
     /// Draw the history and the evidence on an HTML page. Takes one history.

@@ -45,7 +45,14 @@ pub(super) fn judge(ops: &[Op], records: &[Record], writes: &Writes) -> Verdict 
         Checked::Violated(violation) => {
             let key = String::from_utf8_lossy(&violation.key);
             let times = Times::Nanoseconds;
-            let explained = explain(&KeyValue, &key, &history, times, &[], &violation);
+            let explained = explain(
+                &KeyValue,
+                &key,
+                &history,
+                times,
+                &Default::default(),
+                &violation,
+            );
             wrong.push(explained.text.join("\n"));
         }
         Checked::Unknown(reason) => undecided = Some(reason.to_string()),
