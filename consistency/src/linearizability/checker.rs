@@ -19,7 +19,8 @@ use crate::{History, Inconclusive, Model, Operation, Outcome, Verdict};
 /// has one. The violation is the earliest one, unless the history before it is too hard to decide.
 ///
 /// A history without answers is linearizable. If your test must fail when the store is down, also
-/// assert [`History::has_answers`], and that it does not [lack writes](History::lacks_writes).
+/// assert [`History::has_answers`], and that it lacks neither [writes](History::lacks_writes) nor
+/// [reads](History::lacks_reads).
 ///
 /// The stack does not grow with the history, and the result depends only on the arguments. To check
 /// in slices, use a [`Checker`].

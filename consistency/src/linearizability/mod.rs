@@ -9,9 +9,9 @@
 //! | model | easy | can stay undecided |
 //! |---|---|---|
 //! | set | additions, and reads of the whole set | removals beside such reads |
-//! | counter | equal or small additions | large or negative additions; with unequal ones, a wrong sum within the bounds |
+//! | counter | equal or small additions | large or negative additions; with unequal ones, a wrong sum within the bounds, or many timeouts of which none took effect |
 //! | queue | unique values | repeated values, `Peek` and `Len` |
-//! | register | unique values, or five that repeat | many values that repeat; a fault that no single value shows |
+//! | register | unique values, or five that repeat | many values that repeat; a fault that no single value shows; unique values with compare-and-sets that answer `false` |
 //! | strings | appends that a read tells apart | reads that can be split into appends in many ways |
 //!
 //! For a hard history, write unique values, or spread the clients over more keys.
