@@ -25,7 +25,10 @@ impl Drains {
     ) -> Result<M::Input, String> {
         match model.read_input(event) {
             Err(error) if event.function == "drain" => {
-                let (dequeue, _) = self.0.entry(at).or_insert((event.clone(), Vec::new()));
+                let (dequeue, _) = self
+                    .0
+                    .entry(at)
+                    .or_insert_with(|| (event.clone(), Vec::new()));
                 dequeue.function = "dequeue".into();
                 model.read_input(dequeue).or(Err(error))
             }
