@@ -164,24 +164,32 @@ impl<I, O> History<I, O> {
 
     /// Whether writes were tried, and none had a visible effect: all answers fit the initial state,
     /// and no successful write changes what was read. Such a history proves nothing.
-    pub fn lacks_writes(&self, model: &impl Model<Input = I, Output = O>) -> bool {
+    ///
+    /// After 32 comparisons of a write with a read per operation, a write counts as visible.
+    pub fn lacks_writes(&self, model: &impl Model<Input = I, Output = O>) -> bool
+    where
+        I: PartialEq,
+    {
         let initial = model.initial();
         let step = |state: &_, (input, output)| model.step(state, input, Some(output));
-        let reads = || self.answers().filter(|it| model.is_read(it.0));
+        let mut reads = Vec::from_iter(self.answers().filter(|it| model.is_read(it.0)));
+        let reads_fit = reads.iter().all(|read| step(&initial, *read).is_some());
+        reads.dedup_by_key(|read| read.0);
+        let mut fuel = 0..self.len().saturating_mul(32);
         // The last state that no read tells from the initial one.
         let mut alike = initial.clone();
         let is_idle = |it| {
             step(&initial, it).is_some_and(|next| {
-                let mut probes = reads().chain([it]);
+                let mut probes = reads.iter().copied().chain([it]);
                 next == initial
                     || model.is_observation(it.0, it.1)
                     || core::mem::replace(&mut alike, next) == alike
-                    || reads().next().is_some() && probes.all(|probe| step(&alike, probe).is_some())
+                    || !reads.is_empty()
+                        && probes.all(|it| fuel.next().is_some() && step(&alike, it).is_some())
             })
         };
-        self.operations.iter().any(|one| !model.is_read(&one.input))
-            && reads().all(|read| step(&initial, read).is_some())
-            && self.answers().all(is_idle)
+        let has_writes = self.operations.iter().any(|one| !model.is_read(&one.input));
+        has_writes && reads_fit && self.answers().all(is_idle)
     }
 
     /// Whether reads were tried, and all answers only confirm writes: each fits the initial state,
@@ -189,10 +197,9 @@ impl<I, O> History<I, O> {
     pub fn lacks_reads(&self, model: &impl Model<Input = I, Output = O>) -> bool {
         let is_blind = |(input, output)| {
             let step = |state| model.step(&state, input, Some(output));
-            !model.is_observation(input, output) && step(model.initial()).and_then(step).is_some()
+            !model.looks(input, Some(output)) && step(model.initial()).and_then(step).is_some()
         };
-        let reads =
-            |one: &Operation<I, O>| model.is_read(&one.input) || model.takes_one(&one.input);
+        let reads = |one: &Operation<I, O>| model.looks(&one.input, None);
         self.operations.iter().any(reads) && self.answers().all(is_blind)
     }
 

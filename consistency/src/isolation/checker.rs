@@ -9,7 +9,7 @@ use super::graph::{Returns, Step};
 use super::ids::TransactionId;
 use super::index::Index;
 use super::meter::{Effort, GaveUp, Meter};
-use super::packed::Packed;
+use super::packed::{Access, Packed};
 use super::reads::{Ambiguous, BadRead, Reads, Unanswered};
 use super::refutation::{Refutation, proof};
 use super::search::{Search, Searched};
@@ -39,8 +39,8 @@ const PATIENCE: u64 = 2_000_000;
 
 /// The maximum number of ambiguous reads for which all combinations of sources are examined.
 const TRIED_READS: usize = 6;
-/// The maximum number of transactions in all these combinations together.
-const TRIED_TRANSACTIONS: usize = 100_000;
+/// The maximum number of transactions, actions and list elements in all these combinations.
+const TRIED_SIZE: usize = 500_000;
 
 /// Finds out which promises a history keeps. All are [undecided](Inconclusive::NoAnswers) if it has
 /// transactions, and none committed.
@@ -123,9 +123,17 @@ pub(super) fn examine(
     wanted: Wanted,
     go_on: &mut dyn FnMut(Effort) -> bool,
 ) -> Result<Diagnosis, Unusable> {
+    // A verdict of one pass also stands during the later ones.
+    let mut keeps_expected = None;
+    let go_on = &mut |mut effort: Effort| {
+        keeps_expected = keeps_expected.or(effort.keeps_expected);
+        effort.keeps_expected = keeps_expected;
+        effort.is_expected &= keeps_expected.is_none();
+        go_on(effort)
+    };
     let mut outcomes = history.operations.iter().map(|one| &one.output);
     let has_unanswered = outcomes.any(|outcome| *outcome == Outcome::Unknown);
-    let mut examine_with = |ambiguous, shares: u32| {
+    let examine_with = |ambiguous, shares: u32, go_on: &mut dyn FnMut(Effort) -> bool| {
         let options = &mut options.clone();
         options.budget.steps /= u64::from(shares);
         let mut examine = |assumed, diagnosis| {
@@ -139,22 +147,50 @@ pub(super) fn examine(
         }
         Ok(diagnosis)
     };
-    let mut diagnosis = examine_with(Ambiguous::Guessed, 1)?;
+    let mut diagnosis = examine_with(Ambiguous::Guessed, 1, go_on)?;
     let reads = diagnosis.ambiguous.len();
-    if reads > 0 && !diagnosis.broken().is_empty() {
-        let guessed = diagnosis.clone();
-        diagnosis.confirm(examine_with(Ambiguous::Skipped, 1)?);
-        if reads <= TRIED_READS && history.len() <= TRIED_TRANSACTIONS >> reads {
-            let case = |bits| examine_with(Ambiguous::Chosen(bits), 1 << reads);
-            let cases: Result<Vec<_>, _> = (0..1 << reads).map(case).collect();
-            diagnosis.settle(Promise::READ_UNCOMMITTED, &cases?);
-        } else if !diagnosis.ambiguous.contains(&false) {
-            // A snapshot in real time contains the write, so only the guess is possible.
-            let least = Promise::new(Isolation::Snapshot, Order::RealTime);
-            diagnosis.settle(least, &[guessed]);
+    if reads == 0 || diagnosis.broken().is_empty() {
+        return Ok(diagnosis);
+    }
+    let mut cases = alloc::vec![diagnosis.clone()];
+    diagnosis.confirm(examine_with(Ambiguous::Skipped, 1, go_on)?);
+    if !diagnosis.ambiguous.contains(&false) {
+        // A snapshot in real time contains the write, so only the guess is possible.
+        diagnosis.settle(Promise::new(Isolation::Snapshot, Order::RealTime), &cases);
+    }
+    if reads <= TRIED_READS && size(history, packed) <= TRIED_SIZE >> reads {
+        for bits in 0..1 << reads {
+            if !next_effort(wanted, &diagnosis, history.len()).is_some_and(&mut *go_on) {
+                return Ok(diagnosis);
+            }
+            let case = examine_with(Ambiguous::Chosen(bits), 1 << reads, go_on)?;
+            case.kept().into_iter().for_each(|it| diagnosis.keep(it));
+            cases.push(case);
         }
+        diagnosis.settle(Promise::READ_UNCOMMITTED, &cases);
     }
     Ok(diagnosis)
+}
+
+/// Counts the transactions, their actions, and the elements of the lists that they read.
+fn size(history: &Transactions, packed: &Packed) -> usize {
+    let accesses = (0..history.len()).flat_map(|at| packed.accesses(at, &history.operations[at]));
+    accesses.fold(history.len(), |size, (_, access)| match access {
+        Access::List(list) => size + 1 + list.len(),
+        _ => size + 1,
+    })
+}
+
+/// Describes the work on a wanted promise that is undecided, if there is one.
+fn next_effort(wanted: Wanted, diagnosis: &Diagnosis, transactions: usize) -> Option<Effort> {
+    let mut open = diagnosis.undecided();
+    open.retain(|(_, reason)| *reason != Inconclusive::NoTimes);
+    let (promise, is_expected) = match wanted {
+        Wanted::First(one) | Wanted::Only(one) if open.iter().any(|it| it.0 == one) => (one, true),
+        Wanted::Only(_) => return None,
+        Wanted::All | Wanted::First(_) => (open.first()?.0, false),
+    };
+    Some(Effort::new(promise, is_expected, transactions))
 }
 
 /// Decides the wanted promises that are still open in `diagnosis`.
@@ -226,8 +262,9 @@ fn examine_open(
     if let Wanted::First(promise) | Wanted::Only(promise) = wanted {
         checker.decide_expected(promise, &mut diagnosis);
         keeps_expected.set(match diagnosis.verdict(promise) {
-            _ if !diagnosis.ambiguous.is_empty() => None,
+            Verdict::Holds(()) if ambiguous == Ambiguous::Skipped || diagnosis.lacks_writes => None,
             Verdict::Holds(()) => Some(true),
+            _ if !diagnosis.ambiguous.is_empty() => None,
             // `examine` may reopen read uncommitted.
             Verdict::Violated(_) if promise.isolation != Isolation::ReadUncommitted => Some(false),
             _ => None,

@@ -21,7 +21,7 @@ pub struct Options {
     /// committed also writes this value to a register, reads of it are ambiguous. A promise that
     /// depends on them may stay [undecided](Inconclusive::InitialWritten). Never write this value
     /// under a [`Monitor`](super::Monitor), which does not know the writes of running transactions.
-    /// If each source of such reads breaks a promise, the proof assumes that they saw the write.
+    /// If each source of such reads breaks a promise, the proof assumes one of them.
     pub initial: Option<Bytes>,
     /// The limit for the search for an order of writes that nobody saw. Default: 50 million steps,
     /// and 512 MiB for what the search learns.
@@ -113,6 +113,8 @@ pub struct Diagnosis {
     /// times.
     found: Vec<(Promise, Found)>,
     anomalies: Vec<Anomaly>,
+    /// The numbers of the anomalies that assume a source for the ambiguous reads.
+    assuming: Vec<usize>,
     pub(super) lacks_writes: bool,
     /// See [`Reads::ambiguous`](super::reads::Reads::ambiguous).
     pub(super) ambiguous: Vec<bool>,
@@ -130,6 +132,7 @@ impl Diagnosis {
     pub(super) const EMPTY: Self = Self {
         found: Vec::new(),
         anomalies: Vec::new(),
+        assuming: Vec::new(),
         lacks_writes: false,
         ambiguous: Vec::new(),
     };
@@ -176,21 +179,27 @@ impl Diagnosis {
         self.anomalies = certain.anomalies;
     }
 
-    /// Decides the promises that imply `least`, by `cases` that cover all sources of the ambiguous
-    /// reads that `least` allows. The proofs are those of the first case.
+    /// Breaks the promises that imply `least` and that all `cases` break. These must cover all
+    /// sources of the ambiguous reads that `least` allows. Earlier cases are preferred as proofs.
     pub(super) fn settle(&mut self, least: Promise, cases: &[Self]) {
         for promise in Promise::all().filter(|promise| promise.implies(least)) {
-            let breaks = |case: &Self| case.verdict(promise).violation().is_some();
-            if cases.iter().any(|case| case.verdict(promise).holds()) {
-                self.keep(promise);
-            } else if !breaks(self)
-                && cases.iter().all(breaks)
-                && let Verdict::Violated(anomaly) = cases[0].verdict(promise)
-                && !matches!(anomaly.proof, Proof::Misread { .. })
+            let proof = |case: &Self| Some(case.verdict(promise).violation()?.proof.clone());
+            let is_cycle = |proof: &Proof| !matches!(proof, Proof::Misread { .. });
+            if proof(self).is_none()
+                && let Some(proofs) = cases.iter().map(proof).collect::<Option<Vec<_>>>()
+                && let Some(proof) = proofs.into_iter().find(is_cycle)
             {
-                self.break_with(promise, anomaly.proof.clone());
+                self.assuming.push(self.anomalies.len());
+                self.break_with(promise, proof);
             }
         }
+    }
+
+    /// Whether the proof assumes one source for each ambiguous read of [`Options::initial`]. The
+    /// other sources break its promise too, but maybe with another anomaly.
+    pub fn assumes_source(&self, anomaly: &Anomaly) -> bool {
+        let is_same = |at: &usize| self.anomalies[*at] == *anomaly;
+        self.assuming.iter().any(is_same)
     }
 
     /// Returns the promises that could not be decided, with the reason.

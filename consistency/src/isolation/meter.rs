@@ -23,6 +23,18 @@ pub struct Effort {
     pub transactions: usize,
 }
 
+impl Effort {
+    pub(super) const fn new(promise: Promise, is_expected: bool, transactions: usize) -> Self {
+        Self {
+            promise,
+            is_expected,
+            keeps_expected: None,
+            placed: 0,
+            transactions,
+        }
+    }
+}
+
 /// A search has used up its steps, or the caller has stopped it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct GaveUp(pub(super) Inconclusive);
@@ -44,13 +56,7 @@ impl<'a> Meter<'a> {
         go_on: &'a mut dyn FnMut(Effort) -> bool,
     ) -> Self {
         Self {
-            effort: Effort {
-                keeps_expected: None,
-                promise: Promise::READ_COMMITTED,
-                is_expected: false,
-                placed: 0,
-                transactions,
-            },
+            effort: Effort::new(Promise::READ_COMMITTED, false, transactions),
             left: 0,
             out_of_steps: GaveUp(out_of_steps),
             until_question: SLICE,

@@ -104,6 +104,10 @@ impl Model for Counter {
         })
     }
 
+    fn looks(&self, input: &Self::Input, _: Option<&Self::Output>) -> bool {
+        !matches!(input, CounterInput::Add(_))
+    }
+
     fn is_read(&self, input: &CounterInput) -> bool {
         matches!(input, CounterInput::Read)
     }

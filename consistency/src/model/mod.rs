@@ -206,6 +206,13 @@ pub trait Model {
         None
     }
 
+    /// Whether the operation asks about the state, even if it also writes.
+    #[doc(hidden)]
+    fn looks(&self, input: &Self::Input, output: Option<&Self::Output>) -> bool {
+        let observes = |output| self.is_observation(input, output);
+        self.is_read(input) || self.takes_one(input) || output.is_some_and(observes)
+    }
+
     /// Whether the input uses at most one value, which only its answer names.
     #[doc(hidden)]
     fn takes_one(&self, _: &Self::Input) -> bool {

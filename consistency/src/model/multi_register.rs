@@ -169,6 +169,10 @@ impl<K: Clone + Hash + Ord, V: Clone + Eq + Hash> Model for MultiRegister<K, V> 
         self.step(state, input, output)
     }
 
+    fn looks(&self, input: &Self::Input, _: Option<&Self::Output>) -> bool {
+        input.iter().any(|it| matches!(it, MicroInput::Read(_)))
+    }
+
     fn is_read(&self, input: &Self::Input) -> bool {
         let is_read = |input: &MicroInput<K, V>| matches!(input, MicroInput::Read(_));
         input.iter().all(is_read)

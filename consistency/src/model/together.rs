@@ -101,6 +101,10 @@ where
         Some(alloc::vec![hash_of(&self.0.key(input))])
     }
 
+    fn looks(&self, input: &Self::Input, output: Option<&Self::Output>) -> bool {
+        self.0.looks(input, output)
+    }
+
     fn is_read(&self, input: &M::Input) -> bool {
         self.0.is_read(input)
     }

@@ -353,6 +353,7 @@ fn a_read_of_the_initial_value_breaks_a_promise_only_with_each_source() {
             None,
         ),
         ("A: wx0 > B: rx0 ry0 wy1 / C: rx0 ry0 wy2", Some(false)),
+        ("A: rx0 wx1 > B: rx0 wx2 > C: wx0 wx3", Some(false)),
         ("A: rx0 wx0 wy1 / B: ry0 wx1", Some(false)),
     ] {
         let history = transactions(notation);
@@ -371,4 +372,44 @@ fn a_read_of_the_initial_value_breaks_a_promise_only_with_each_source() {
             );
         }
     }
+}
+
+#[test]
+fn the_sources_of_initial_values_are_tried_within_limits() {
+    let options = Options {
+        initial: Some(text(0)),
+        ..Options::default()
+    };
+    let run = |history: &Transactions, allowed: usize| {
+        let mut early = Vec::new();
+        let diagnosis = diagnose_while(history, &options, Promise::SERIALIZABLE, |effort| {
+            early.push(effort.keeps_expected);
+            early.len() <= allowed
+        });
+        match diagnosis.unwrap().verdict(Promise::SERIALIZABLE) {
+            Verdict::Unknown(_) => (None, early),
+            verdict => (Some(verdict.holds()), early),
+        }
+    };
+    let lost = "A: wx0 > B: rx0 ; rx0 ; rx0 ; rx0 wx1 / C: rx0 wx2 / D: rx0 wx3";
+    assert_eq!(run(&transactions(lost), 64), (Some(false), vec![None; 64]));
+    assert_eq!(run(&transactions(lost), 9), (None, vec![None; 10]));
+    // The second of four cases keeps every promise.
+    let fine = transactions("A: rx0 wx5 / B: rx5 wx0 / C: rx0");
+    assert_eq!(run(&fine, 64), (Some(true), vec![None; 2]));
+
+    let padded = |notation, actions| {
+        let mut history = transactions(notation);
+        let write = |key| Action::Write {
+            key: format!("k{key}").into(),
+            value: text(1),
+        };
+        let writes = (0..actions).map(write).collect();
+        history.push(Operation::ok(99, writes, vec![Seen::Done; actions], 0, 1));
+        history
+    };
+    assert_eq!(run(&padded(lost, 8_000), usize::MAX).0, None);
+    let (verdict, early) = run(&padded("A: wx0 > B: wx5 > C: rx0", 50_000), usize::MAX);
+    assert_eq!(verdict, Some(true));
+    assert_eq!(early.last(), Some(&verdict));
 }

@@ -334,3 +334,43 @@ fn a_drain_counts_as_one_operation() {
         says(0, "--model queue --json", hidden, part);
     }
 }
+
+#[test]
+fn a_proof_says_that_it_assumes_a_source() {
+    let options = "--initial 0 --expect strict-serializable";
+    let future = "txn [[:w 1 5]] ok; txn [[:r 1 0]] ok; txn [[:w 1 0]] ok";
+    says(1, options, future, "assumes one source");
+    says(1, options, future, "stale read");
+    let certain = plain("txn [[:w 1 5]] ok; txn [[:r 1 0]] ok");
+    assert!(!exits(1, options, &certain).contains("assumes"));
+}
+
+#[test]
+fn a_read_counts_beside_a_write_and_an_idle_write_is_no_read() {
+    for (code, model, work) in [
+        (3, "counter", "add 1 ok; add 0 ok; read nil info"),
+        (
+            3,
+            "multi-register",
+            "txn [[:w 1 1]] ok; txn [[:r 1 nil] [:w 2 1]] info",
+        ),
+        (
+            0,
+            "multi-register",
+            "txn [[:r 2 nil] [:w 1 1]] ok; txn [[:r 1 nil]] fail",
+        ),
+    ] {
+        for file in [plain(work), keyed(1, work) + &keyed(2, work)] {
+            exits(code, &format!("--model {model}"), &file);
+        }
+    }
+}
+
+#[test]
+fn writes_are_compared_with_a_bounded_number_of_reads() {
+    for (code, keys) in [(3, 1), (0, 200)] {
+        let pair = |n| format!("txn [[:w -1 {n}]] ok; txn [[:r {} nil]] ok", n % keys);
+        let work = Vec::from_iter((0..200).map(pair)).join("; ");
+        exits(code, "--model multi-register", &plain(&work));
+    }
+}

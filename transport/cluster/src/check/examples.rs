@@ -5,6 +5,9 @@ use quorate_consistency::isolation::{Anomaly, Diagnosis, Options, Promise, Tally
 
 use super::advice::advice;
 
+const ONE_SOURCE: &str = "The initial value was written again. This proof assumes one source for \
+    each read of it.\nThe other sources break the level too.\n";
+
 /// An anomaly, in words.
 pub(super) struct Example<'a> {
     pub(super) anomaly: &'a Anomaly,
@@ -63,12 +66,16 @@ pub(super) fn examples<'a>(
             heading += &format!(" ({})", elle_names.join(", "));
         }
         let tally = tallies.iter().find(|one| one.example.kind == anomaly.kind);
+        let mut explanation = anomaly.explain_with_lines(history, &file.lines);
+        if diagnosis.assumes_source(anomaly) {
+            explanation.insert_str(0, ONE_SOURCE);
+        }
         Example {
             anomaly,
             at_least: tally.map_or(1, |tally| tally.at_least),
             elle_names,
             heading,
-            explanation: anomaly.explain_with_lines(history, &file.lines),
+            explanation,
             advice: advice(anomaly, breaks[0], history, options),
             breaks,
         }

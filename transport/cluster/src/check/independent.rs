@@ -44,6 +44,7 @@ impl<M: Model> Model for Independent<M> {
         is_observation(; input, output: &M::Output) -> bool;
         footprint(; input, output: Option<&M::Output>) -> Option<Vec<u64>>;
         takes_one(; input) -> bool;
+        looks(; input, output: Option<&M::Output>) -> bool;
     }
 
     fn key(&self, (key, input): &Self::Input) -> Self::Key {
