@@ -43,7 +43,9 @@ impl Card {
         let version = local.read_once(ReadLevel::Local, |replica, _| replica.control.version());
         let version = local.link.env.timeout(PATIENCE / 4, version).await;
         let node = local.roster.status();
-        let first = local.settings.beginning.given().filter(|_| is_new(local));
+        // Until the id of the cluster is durable, a crash can undo the founding.
+        let waits = is_new(local) || node.raft.cluster.is_none();
+        let first = local.settings.beginning.given().filter(|_| waits);
         Self {
             first,
             id: Some(node.raft.id),

@@ -231,7 +231,7 @@ impl Writer {
                         let why = "an answer was lost, and the session has ended since";
                         return Err(Error::Unknown(why.to_owned()));
                     }
-                    // Pause first. Meanwhile, other writers would push a new session out again.
+                    // Pause first, or other writers could push the new session out meanwhile.
                     retries.pause("the session had ended".to_owned()).await?;
                     session = Box::pin(self.open(route, retries)).await?;
                     continue;

@@ -337,6 +337,12 @@ fn a_new_session_is_used_at_once() {
     ledgers(1_100_317, &plan_of(1_100_317), None).unwrap();
 }
 
+/// With this seed, a founder asks another one just before that one loses its power.
+#[test]
+fn a_founding_that_is_not_durable_is_no_cluster() {
+    operations(1_200_358, &plan_of(1_200_358), None).unwrap();
+}
+
 #[test]
 fn a_seed_repeats_each_message_and_file_operation() {
     for (run, seed) in [
