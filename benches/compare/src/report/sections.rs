@@ -234,8 +234,7 @@ pub(super) const SECTIONS: &[Section] = &[
         title: "Linearizability checkers",
         about: "The time for each operation of a history of a register with four concurrent clients. Quorate also returns a valid order \
                 or a minimal violation. stateright and lincheck need exponential time, so they get only the smallest histories. These \
-                Rust crates are weak rivals. Against Porcupine, which is written in Go, the factor is 0.3× to 2.6× on Porcupine's own \
-                histories: see `benches/DETAILS.md`.",
+                Rust crates are weak rivals. For Porcupine, which is written in Go, see `benches/DETAILS.md`.",
         obstacle: "Quorate also shrinks a violation to the few operations that cause it.",
         arguments: "histories --runs 5 --millis 40",
         builds: BOTH_PROFILES,
