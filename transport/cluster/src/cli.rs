@@ -36,7 +36,7 @@ pub use self::serve::{LogFormat, MemberArgs, Peer, ServeArgs};
 pub use self::status::StatusArgs;
 #[doc(hidden)]
 pub use crate::job::enter_watchdog;
-pub use crate::sim::args::{SimArgs, SimOptions};
+pub use crate::tools::sim::args::{SimArgs, SimOptions};
 
 /// A replicated key-value and lock service, with tools that attack, simulate and check it.
 ///

@@ -56,21 +56,19 @@
 
 pub mod api;
 pub mod backup;
-pub mod check;
 pub mod cli;
 pub mod client;
 pub mod commands;
-pub mod demo;
 pub mod members;
-pub mod replay;
 pub mod serve;
 pub mod service;
-pub mod sim;
 
-mod html;
 mod interrupts;
 mod job;
 mod numbers;
 mod sync;
 mod terminal;
 mod token;
+mod tools;
+
+pub use tools::{check, demo, replay, sim};
