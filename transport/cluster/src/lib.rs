@@ -55,16 +55,13 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 pub mod api;
-pub mod backup;
 pub mod cli;
 pub mod client;
 pub mod commands;
-pub mod members;
 pub mod serve;
 pub mod service;
 
 mod interrupts;
-mod job;
 mod numbers;
 mod sync;
 mod terminal;
@@ -72,3 +69,14 @@ mod token;
 mod tools;
 
 pub use tools::{check, demo, replay, sim};
+
+/// `quorate backup` and `quorate restore`: saves the keys and counters of a running cluster, and
+/// begins a new cluster with them.
+pub mod backup {
+    pub use crate::commands::backup::{restore, save};
+}
+
+/// `quorate members`: lists and changes the members of a running cluster.
+pub mod members {
+    pub use crate::commands::members::run;
+}

@@ -130,6 +130,11 @@ pub(crate) fn note(text: &str) {
     let _ = writeln!(io::stderr(), "{}", visible(text));
 }
 
+/// Prints an error. It may quote text of a user or a server.
+pub(crate) fn say(command: &str, error: impl std::fmt::Display) {
+    note(&format!("quorate {command}: {error}"));
+}
+
 /// Writes to standard output. Unlike `print!`, it does not panic if nobody reads it any more.
 pub(crate) fn print(text: impl AsRef<[u8]>) -> io::Result<()> {
     let mut out = io::stdout().lock();

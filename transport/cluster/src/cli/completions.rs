@@ -1,5 +1,11 @@
+use std::process::ExitCode;
+
 use clap::Parser;
 use clap_complete::Shell;
+
+use super::invocation::command;
+use crate::commands::{CommandError, finish};
+use crate::terminal::print;
 
 /// Print a script that completes commands and options in your shell.
 #[derive(Clone, Debug, Parser)]
@@ -14,4 +20,13 @@ use clap_complete::Shell;
 pub struct CompletionsArgs {
     /// The shell.
     pub shell: Shell,
+}
+
+/// Runs `quorate completions`.
+pub fn completions(args: &CompletionsArgs) -> ExitCode {
+    // `generate` panics if it cannot write.
+    let mut script = Vec::new();
+    clap_complete::generate(args.shell, &mut command(), "quorate", &mut script);
+    let printed = print(script).map_err(CommandError::Output);
+    finish("completions", printed.map(|()| ExitCode::SUCCESS))
 }

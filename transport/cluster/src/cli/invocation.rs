@@ -89,7 +89,7 @@ impl Invocation {
 }
 
 /// The whole command line.
-pub(crate) fn command() -> clap::Command {
+pub(super) fn command() -> clap::Command {
     let join = MemberArgs::augment_args(clap::Command::new("serve"));
     let pictures = PictureArgs::augment_args(clap::Command::new("demo"));
     Cli::command()

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
+use super::args::AcquireArgs;
 use super::session::once;
 use super::{CommandError, Session};
 use crate::api::{AcquireLease, LeaseGranted, ProblemKind, ReleaseLease};
-use crate::cli::AcquireArgs;
 use crate::client::{Outcome, WriteOptions};
 use crate::interrupts::Interrupts;
 

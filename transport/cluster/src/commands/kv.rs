@@ -4,11 +4,11 @@ use std::fs::File;
 use std::io::{self, IsTerminal, Read};
 use std::process::ExitCode;
 
+use super::args::{KvArgs, KvCommand, WriteArgs};
 use super::pages::print_pages;
 use super::session::once;
 use super::{CommandError, PAUSE, Session, line, print_answer, say};
 use crate::api::{KeyEntry, MAX_VALUE_BYTES, ProblemKind};
-use crate::cli::{KvArgs, KvCommand, WriteArgs};
 use crate::client::{Client, Outcome, Page, Route, WriteOptions};
 use crate::service::Condition;
 use crate::terminal::{Table, note, print, visible};

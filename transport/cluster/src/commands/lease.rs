@@ -4,11 +4,11 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use super::acquire::{NotAcquired, acquire, seconds};
+use super::args::{LeaseArgs, LeaseCommand};
 use super::pages::print_pages;
 use super::session::once;
 use super::{CommandError, Session, print_answer, run};
 use crate::api::{LeaseState, ReleaseLease, RenewLease};
-use crate::cli::{LeaseArgs, LeaseCommand};
 use crate::client::{Client, Page, Route, WriteOptions};
 use crate::interrupts::Interrupts;
 use crate::terminal::{Table, visible_name};

@@ -5,9 +5,13 @@
 //! at most once.
 
 mod acquire;
+pub(crate) mod args;
+pub(crate) mod backup;
+pub(crate) mod job;
 mod kv;
 mod lease;
 mod limits;
+pub(crate) mod members;
 mod pages;
 mod raft;
 mod renewal;
@@ -15,7 +19,6 @@ mod run;
 mod session;
 mod status;
 
-use std::fmt::Display;
 use std::io::{self, ErrorKind};
 use std::process::ExitCode;
 
@@ -25,9 +28,11 @@ use serde::Serialize;
 pub(crate) use self::raft::Embedded;
 pub(crate) use self::session::{PAUSE, Session};
 use crate::api::ProblemKind;
-use crate::cli::{self, CompletionsArgs, KvArgs, LeaseArgs, StatusArgs};
+// The script needs the whole command line, so `cli` writes it.
+use self::args::{KvArgs, LeaseArgs, StatusArgs};
+pub use crate::cli::completions::completions;
 use crate::client::Failure;
-use crate::terminal::{note, print, visible_json};
+use crate::terminal::{print, say, visible_json};
 
 /// Runs `quorate kv`.
 pub async fn kv(args: KvArgs) -> ExitCode {
@@ -44,17 +49,8 @@ pub async fn status(args: StatusArgs) -> ExitCode {
     finish("status", status::run(args).await)
 }
 
-/// Runs `quorate completions`.
-pub fn completions(args: &CompletionsArgs) -> ExitCode {
-    // `generate` panics if it cannot write.
-    let mut script = Vec::new();
-    clap_complete::generate(args.shell, &mut cli::command(), "quorate", &mut script);
-    let printed = print(script).map_err(CommandError::Output);
-    finish("completions", printed.map(|()| ExitCode::SUCCESS))
-}
-
 /// Prints the error.
-fn finish(command: &str, done: Result<ExitCode, CommandError>) -> ExitCode {
+pub(crate) fn finish(command: &str, done: Result<ExitCode, CommandError>) -> ExitCode {
     match done {
         Ok(code) => code,
         // The reader has closed the pipe, as `head` does. That is no error.
@@ -66,11 +62,6 @@ fn finish(command: &str, done: Result<ExitCode, CommandError>) -> ExitCode {
             ExitCode::from(error.exit_code())
         }
     }
-}
-
-/// Prints an error. It may quote text of a user or a server.
-pub(crate) fn say(command: &str, error: impl Display) {
-    note(&format!("quorate {command}: {error}"));
 }
 
 /// Why a command has failed.

@@ -5,8 +5,8 @@ use std::time::Duration;
 use quorate_raft::{Admin, ClientSettings, ClusterId, Report, TlsOptions};
 
 use super::CommandError;
+use super::args::{ClientArgs, RaftArgs};
 use crate::api::Members;
-use crate::cli::{ClientArgs, RaftArgs};
 
 /// A cluster of which one member has answered.
 pub(crate) struct Embedded {

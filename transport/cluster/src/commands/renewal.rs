@@ -10,9 +10,9 @@ use quorate_leases::{Ask, FencingToken, HolderConfig, HolderEvent, LeaseHolder, 
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use super::job::{TICK, now};
 use crate::api::{LeaseGranted, ProblemKind, RenewLease};
 use crate::client::{Client, Outcome, WriteOptions};
-use crate::job::{TICK, now};
 
 pub(super) struct Renewal {
     client: Client,

@@ -11,13 +11,13 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
 use super::acquire::{NotAcquired, acquire, exit_code};
+use super::args::AcquireArgs;
+use super::job::{End, Job, now};
 use super::renewal::Renewal;
 use super::{CommandError, Session, say};
 use crate::api::{ProblemKind, ReleaseLease};
-use crate::cli::AcquireArgs;
 use crate::client::WriteOptions;
 use crate::interrupts::Interrupts;
-use crate::job::{End, Job, now};
 
 /// Somebody else holds the lease, or it was lost while the command ran.
 const NOT_HELD: u8 = 124;

@@ -7,8 +7,8 @@ use quorate_cells::WriteId;
 use tokio::time::{Instant, sleep};
 
 use super::CommandError;
+use super::args::{ClientArgs, ConnectArgs};
 use crate::api::{Problem, ProblemKind};
-use crate::cli::{ClientArgs, ConnectArgs};
 use crate::client::{Client, Failure, Outcome, WriteOptions};
 use crate::token::Token;
 

@@ -8,10 +8,10 @@ use futures_util::future::join_all;
 use quorate_raft::Error;
 use serde_json::{Value, json};
 
+use super::args::StatusArgs;
 use super::limits::{self, Limit};
 use super::{CommandError, Embedded, Session, indented};
 use crate::api::{Member, Members};
-use crate::cli::StatusArgs;
 use crate::client::{Client, Outcome, Route, normalize};
 use crate::numbers::grouped;
 use crate::terminal::{Table, print, visible};

@@ -16,7 +16,7 @@ use super::app::App;
 use super::read::read;
 use super::request::Head;
 use crate::api::ProblemKind;
-use crate::backup::format::{self, Stale};
+use crate::service::backup_file::{self, Stale};
 use crate::service::{Service, millis_up};
 
 pub(super) async fn get_backup(State(app): State<Arc<App>>, head: Head) -> Answered {
@@ -39,7 +39,7 @@ pub(super) async fn get_backup(State(app): State<Arc<App>>, head: Head) -> Answe
     let stale = (!is_current).then(|| Stale {
         max_age_ms: freshness.staleness.map(millis_up),
     });
-    let pieces = format::write(app.cluster.clone(), freshness.applied.0, stale, &contents);
+    let pieces = backup_file::write(app.cluster.clone(), freshness.applied.0, stale, &contents);
     let pieces = pieces.map(move |piece| {
         let _until_the_last_piece = &turn;
         Ok::<_, Infallible>(piece)

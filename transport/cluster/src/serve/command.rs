@@ -9,9 +9,9 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
+use super::args::{LogFormat, MemberArgs, ServeArgs};
 use super::log_lines::{PATIENCE, flush};
 use super::{MemberOptions, ServeError, Server};
-use crate::cli::{LogFormat, MemberArgs, ServeArgs};
 use crate::terminal::print;
 
 /// After this time, the process ends without waiting for its disk. That is as safe as a crash.

@@ -51,7 +51,7 @@ fn queue() -> &'static mpsc::Sender<Line> {
     QUEUE.get_or_init(|| {
         let (queue, lines) = mpsc::channel(MAX_LINES);
         if let Err(error) = thread::Builder::new().spawn(|| write_all(lines)) {
-            crate::commands::say("serve", format!("cannot start a thread to log: {error}"));
+            crate::terminal::say("serve", format!("cannot start a thread to log: {error}"));
         }
         queue
     })

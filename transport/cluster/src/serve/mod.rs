@@ -37,6 +37,7 @@ mod admin;
 mod answer;
 mod any_transport;
 mod app;
+pub(crate) mod args;
 mod backup;
 mod changes;
 mod command;

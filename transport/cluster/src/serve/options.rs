@@ -10,7 +10,7 @@ use quorate_raft_node::Founding;
 use quorate_tcp::TlsOptions;
 
 use super::ServeError;
-use crate::cli::{MemberArgs, Peer, SNAPSHOT_EVERY, ServeArgs};
+use super::args::{MemberArgs, Peer, SNAPSHOT_EVERY, ServeArgs};
 use crate::client::normalize;
 use crate::service::Limits;
 

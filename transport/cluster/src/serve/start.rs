@@ -18,6 +18,7 @@ use quorate_raft_node::env::Env;
 use quorate_raft_node::{FlightRecorder, NodeOptions};
 
 use super::addresses::Advertised;
+use super::args::SNAPSHOT_EVERY;
 use super::changes::{ChangeLimits, remove_history};
 use super::credentials::Credentials;
 use super::direct::Hints;
@@ -25,7 +26,6 @@ use super::identity::{Identity, LOG_DIRECTORY};
 use super::limits::WantedLimits;
 use super::{IdentityError, MemberOptions, ServeError, ServeOptions};
 use crate::api::Join;
-use crate::cli::SNAPSHOT_EVERY;
 use crate::service::{COMMAND_VERSION, MAX_COMMAND_BYTES};
 
 /// However small the volume is, the log may grow by this much before its size causes a snapshot.

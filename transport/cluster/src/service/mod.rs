@@ -70,6 +70,7 @@
 
 mod apply;
 mod backup;
+pub(crate) mod backup_file;
 mod clock;
 mod codec;
 mod command;

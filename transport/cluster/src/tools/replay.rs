@@ -5,13 +5,29 @@ use std::fmt::Write as _;
 use std::fs;
 use std::io::{self, Write as _};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use quorate_raft_core::recording::{Recording, Replayed};
 
-use crate::cli::ReplayArgs;
 use crate::numbers::grouped;
+
+/// The options of `quorate replay`.
+#[derive(clap::Args, Clone, Debug)]
+pub struct ReplayArgs {
+    /// The flight recorder's file.
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+    /// Print the last N steps.
+    #[arg(long, value_name = "N", default_value_t = 50)]
+    pub steps: usize,
+    /// Shorten each input and output to N characters.
+    #[arg(long, value_name = "N", default_value_t = 160)]
+    pub width: usize,
+    /// Print a Rust test that replays the file, and nothing else.
+    #[arg(long)]
+    pub test: bool,
+}
 
 /// Replays a recording and prints the result. Returns exit code 0 if the replay ends in the
 /// recorded state, 1 if it differs or panics, 2 if the file cannot be read.

@@ -10,8 +10,8 @@ use quorate_consistency::{
     Stack, Strings,
 };
 
+use super::args::{AnyFormat, CheckOptions, Model};
 use super::load::{LoadError, read, read_lease, read_transactions};
-use crate::cli::{AnyFormat, CheckOptions, Model};
 
 /// Adds a hint to the error of a file, if other options can read all of it.
 pub(super) fn hinted(error: LoadError, path: &Path, args: &CheckOptions) -> LoadError {

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::cli::CheckOptions;
+use super::args::CheckOptions;
 
 /// The memory of a search without `--memory`, in MiB.
 const SEARCH_MIB: u64 = 1_024;

@@ -14,9 +14,9 @@ use quorate_consistency::{
     linearizable, read_history_with_lines, read_transactions_packing,
 };
 
+use super::args::AnyFormat;
 use super::independent::Keyed;
 use super::length;
-use crate::cli::AnyFormat;
 use crate::terminal::progress_bar;
 
 pub(super) struct Loaded<I, O> {

@@ -2,6 +2,7 @@
 //! transactions keep, and shows where it breaks its promise.
 
 mod advice;
+pub(crate) mod args;
 mod bar;
 mod cause;
 mod decide;

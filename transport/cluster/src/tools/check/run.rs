@@ -12,6 +12,7 @@ use quorate_consistency::{
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use super::args::{CheckArgs, CheckOptions, Model};
 use super::describe::Describe;
 use super::hint::hinted;
 use super::independent::Independent;
@@ -22,7 +23,6 @@ use super::picture;
 use super::report::{Report, report};
 use super::source::is_stdin;
 use super::transactions;
-use crate::cli::{CheckArgs, CheckOptions, Model};
 
 /// Checks every file and prints the result of each. Returns exit code 0 if all are linearizable or
 /// keep what is expected, 1 if one does not, 2 if one cannot be read or holds nothing to check, 3

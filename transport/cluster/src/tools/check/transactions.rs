@@ -7,6 +7,7 @@ use quorate_consistency::formats::ElleFile;
 use quorate_consistency::isolation::{Effort, Options, Packed, Unusable};
 use quorate_consistency::{Budget, Verdict};
 
+use super::args::CheckOptions;
 use super::bar::Bar;
 use super::examples::examples;
 use super::findings::{report, short_report};
@@ -16,7 +17,6 @@ use super::limits::Limits;
 use super::load::read_transactions;
 use super::outcome::{CheckError, Checked, Decided, Found};
 use super::picture::replace;
-use crate::cli::CheckOptions;
 
 pub(super) fn check(
     args: &CheckOptions,

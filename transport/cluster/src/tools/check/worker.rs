@@ -15,10 +15,10 @@ use std::{env, thread};
 
 use serde::{Deserialize, Serialize};
 
+use super::args::CheckOptions;
 use super::limits::{container_bytes, resident_bytes};
 use super::outcome::Checked;
 use super::run::{Answer, answer, run_with};
-use crate::cli::CheckOptions;
 
 /// The variable that makes a process a worker. Its value is the number of files to skip.
 const SKIP: &str = "QUORATE_CHECK_SKIP";

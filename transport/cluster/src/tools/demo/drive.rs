@@ -7,6 +7,7 @@ use std::time::Duration;
 use quorate_clocks::SystemClock;
 use tokio::task::JoinSet;
 
+use super::args::{DemoArgs, PictureArgs};
 use super::history::{self, Record};
 use super::nemesis::{Nemesis, mend};
 use super::observe::{ObserveError, Observer};
@@ -21,7 +22,6 @@ use super::settle::{Settled, settle};
 use super::timeline::Timeline;
 use super::verdict;
 use super::workload::{self, Context, End, LAST_ANSWERS};
-use crate::cli::{DemoArgs, PictureArgs};
 use crate::interrupts::Interrupts;
 
 /// Exit code: a promise was broken or not tested.

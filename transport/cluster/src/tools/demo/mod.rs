@@ -22,6 +22,7 @@
 //! | `report`, `progress`, `outputs` | the output |
 //! | `timeline`, `picture` | the pictures |
 
+pub(crate) mod args;
 mod drive;
 mod history;
 mod holder;

@@ -4,12 +4,12 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
+use super::args::{DemoArgs, PictureArgs};
 use super::history::{self, Record};
 use super::picture::Picture;
 use super::processes::Cluster;
 use super::report::Report;
 use super::timeline::Timeline;
-use crate::cli::{DemoArgs, PictureArgs};
 
 #[derive(Debug, thiserror::Error)]
 #[error("cannot write {}: {source}", path.display())]

@@ -9,8 +9,8 @@ use tokio::time::sleep;
 
 use super::lines::{Line, RELEASE, machine_nanos};
 use crate::api::{AcquireLease, LeaseGranted, ProblemKind, ReleaseLease, RenewLease, Written};
-use crate::cli::HolderArgs;
 use crate::client::{Client, Outcome, WriteOptions};
+use crate::tools::demo::args::HolderArgs;
 use crate::tools::demo::workload::{REQUEST_TIMEOUT, VALUES_PER_SESSION, is_settled};
 
 /// Time between two writes.

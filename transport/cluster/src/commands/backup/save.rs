@@ -7,7 +7,7 @@ use super::download::{DownloadError, Downloaded, download};
 use super::source::{self, Source};
 use super::target::Target;
 use super::{BackupError, is_dash};
-use crate::cli::BackupArgs;
+use crate::commands::args::BackupArgs;
 use crate::commands::{Embedded, Session, say};
 use crate::interrupts::Interrupts;
 use crate::numbers::grouped;

@@ -10,13 +10,13 @@ use std::time::SystemTime;
 
 use quorate_raft_core::Index;
 
-use super::format::{self, Entry, FormatError, Header};
 use super::salvage::salvage;
 use super::{BackupError, is_dash, numbering};
-use crate::cli::RestoreArgs;
+use crate::commands::args::RestoreArgs;
 use crate::commands::say;
 use crate::serve::{Founder, MAX_CLUSTER_BYTES, ServeOptions};
 use crate::service::Service;
+use crate::service::backup_file::{self, Entry, FormatError, Header};
 use crate::terminal::print;
 
 /// Runs the command.
@@ -108,7 +108,7 @@ fn read(path: &Path) -> Result<(Header, Service), FormatError> {
 
 pub(super) fn parse(file: impl BufRead) -> Result<(Header, Service), FormatError> {
     let mut service = Service::new();
-    let header = format::read(file, |entry| match entry {
+    let header = backup_file::read(file, |entry| match entry {
         Entry::Key(entry) => service.add_key(entry),
         Entry::Counter(entry) => service.add_counter(entry),
     })?;

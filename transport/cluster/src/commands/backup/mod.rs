@@ -1,8 +1,6 @@
-//! `quorate backup` and `quorate restore`: saves the keys and counters of a running cluster, and
-//! begins a new cluster with them.
+//! `quorate backup` and `quorate restore`.
 
 mod download;
-pub(crate) mod format;
 pub(crate) mod numbering;
 mod raft;
 mod restore;
@@ -17,9 +15,9 @@ use std::process::ExitCode;
 pub use restore::restore;
 pub use save::save;
 
-use self::format::FormatError;
 use self::numbering::NumberingError;
 use crate::commands::{CommandError, say};
+use crate::service::backup_file::FormatError;
 
 /// Why there is no backup, or no new cluster.
 #[derive(Debug, thiserror::Error)]

@@ -9,8 +9,8 @@ use quorate_raft_log::files::sync_directory;
 use tempfile::NamedTempFile;
 use tokio::sync::oneshot;
 
-use super::format::{self, Header};
 use super::is_dash;
+use crate::service::backup_file::{self, Header};
 
 /// Maximum number of links in a row, as in Linux.
 const MAX_LINKS: usize = 40;
@@ -97,7 +97,7 @@ impl Target {
         };
         match File::open(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            file => Ok(format::read_header(BufReader::new(file?)).ok()),
+            file => Ok(backup_file::read_header(BufReader::new(file?)).ok()),
         }
     }
 

@@ -6,7 +6,7 @@ use quorate_raft::seam::BackupCheck;
 use super::BackupError;
 use super::save::{summarize, warning};
 use super::target::{Target, detached};
-use crate::cli::BackupArgs;
+use crate::commands::args::BackupArgs;
 use crate::commands::{CommandError, Embedded, say};
 
 pub(super) async fn run(args: &BackupArgs, cluster: Embedded) -> Result<(), BackupError> {

@@ -1,4 +1,4 @@
-//! `quorate members`: lists and changes the members of a running cluster.
+//! `quorate members`.
 
 mod raft;
 
@@ -10,8 +10,8 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use crate::api::{AddMember, Member, MemberRole, Members, RecoverWithout, Recovery};
-use crate::cli::{MembersArgs, MembersCommand};
 use crate::client::{Client, Outcome, Route, normalize};
+use crate::commands::args::{MembersArgs, MembersCommand};
 use crate::commands::{CommandError, Embedded, PAUSE, Session, indented, say};
 use crate::terminal::{Table, print};
 

@@ -11,11 +11,11 @@ use quorate_raft_core::Payload;
 use quorate_raft_log::{Log, LogOptions};
 use quorate_raft_node::{StateMachine, restore_snapshot};
 
-use super::format::{self, Header};
 use super::restore::parse;
 use crate::commands::say;
 use crate::serve::{LOG_DIRECTORY, Replica, cluster_in};
 use crate::service::Service;
+use crate::service::backup_file::{self, Header};
 
 /// How many bytes of entries are read at a time.
 const PIECE_BYTES: usize = 4 << 20;
@@ -43,7 +43,7 @@ pub(super) fn salvage(data: &Path, scratch: &Path) -> Result<(Header, Service), 
     }
     say("restore", format!("writes after revision {last} are lost"));
     let cluster = cluster_in(data).unwrap_or_else(|| "quorate".to_owned());
-    let backup = format::write(cluster, last.0, None, &replica.service().contents());
+    let backup = backup_file::write(cluster, last.0, None, &replica.service().contents());
     Ok(parse(&Vec::from_iter(backup.flatten())[..])?)
 }
 

@@ -3,8 +3,8 @@ use std::path::PathBuf;
 use clap::Parser;
 
 use super::{ClientArgs, RaftArgs};
-use crate::backup::numbering::MAX_START;
 use crate::client::normalize;
+use crate::commands::backup::numbering::MAX_START;
 
 /// Save all keys and counters of a running cluster in a file.
 ///

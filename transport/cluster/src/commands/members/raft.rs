@@ -3,7 +3,7 @@
 use quorate_raft::NodeId;
 
 use crate::api::{Members, Recovery};
-use crate::cli::MembersCommand;
+use crate::commands::args::MembersCommand;
 use crate::commands::{CommandError, Embedded, say};
 
 /// Runs the command, and returns the members after it.

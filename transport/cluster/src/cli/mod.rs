@@ -1,41 +1,21 @@
 //! The command line.
 
-mod backup;
-mod check;
-mod completions;
-mod connect;
-mod demo;
+pub(crate) mod completions;
 mod invocation;
-mod kv;
-mod lease;
-mod members;
-mod raft;
-mod replay;
 mod run;
-mod serve;
-mod status;
 mod variables;
 
 use clap::{Parser, Subcommand};
 
-pub use self::backup::{BackupArgs, RestoreArgs};
-pub use self::check::{AnyFormat, CheckArgs, CheckOptions, HistoryFormat, Model};
 pub use self::completions::CompletionsArgs;
-pub(crate) use self::connect::ClientArgs;
-pub use self::connect::ConnectArgs;
-pub use self::demo::{DemoArgs, HolderArgs, PictureArgs};
 pub use self::invocation::Invocation;
-pub(crate) use self::invocation::command;
-pub use self::kv::{KvArgs, KvCommand, LevelArgs, WriteArgs};
-pub use self::lease::{AcquireArgs, LeaseArgs, LeaseCommand};
-pub use self::members::{MembersArgs, MembersCommand};
-pub(crate) use self::raft::RaftArgs;
-pub use self::replay::ReplayArgs;
-pub(crate) use self::serve::SNAPSHOT_EVERY;
-pub use self::serve::{LogFormat, MemberArgs, Peer, ServeArgs};
-pub use self::status::StatusArgs;
+pub use crate::commands::args::*;
 #[doc(hidden)]
-pub use crate::job::enter_watchdog;
+pub use crate::commands::job::enter_watchdog;
+pub use crate::serve::args::{LogFormat, MemberArgs, Peer, ServeArgs};
+pub use crate::tools::check::args::{AnyFormat, CheckArgs, CheckOptions, HistoryFormat, Model};
+pub use crate::tools::demo::args::{DemoArgs, HolderArgs, PictureArgs};
+pub use crate::tools::replay::ReplayArgs;
 pub use crate::tools::sim::args::{SimArgs, SimOptions};
 
 /// A replicated key-value and lock service, with tools that attack, simulate and check it.

@@ -7,10 +7,10 @@ use hyper::Response;
 use hyper::body::Incoming;
 
 use super::BackupError;
-use super::format::Stale;
 use crate::api::{ProblemKind, header as names};
 use crate::client::Route;
 use crate::commands::{CommandError, Session};
+use crate::service::backup_file::Stale;
 
 /// A node that has begun to send a backup.
 pub(super) struct Source {

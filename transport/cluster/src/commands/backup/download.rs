@@ -11,9 +11,9 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use tokio::sync::mpsc;
 
-use super::format::{self, Entry, FormatError, Header};
 use super::target::{Sink, detached};
 use crate::client::cause;
+use crate::service::backup_file::{self, Entry, FormatError, Header};
 
 /// A complete backup, which is written and synced.
 pub(super) struct Downloaded {
@@ -84,8 +84,8 @@ struct Tee {
 impl Tee {
     fn check_and_write(&mut self) -> Result<Downloaded, DownloadError> {
         let (mut keys, mut counters) = (0, 0);
-        // `format::read` looks for data after the last line. That call writes the last piece.
-        let header = format::read(&mut *self, |entry| {
+        // `backup_file::read` looks for data after the last line. That call writes the last piece.
+        let header = backup_file::read(&mut *self, |entry| {
             match entry {
                 Entry::Key(_) => keys += 1,
                 Entry::Counter(_) => counters += 1,
