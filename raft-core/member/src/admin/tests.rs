@@ -2,20 +2,9 @@ use quorate_test_kit::free_address;
 
 use super::*;
 use crate::entry::{Entry, SessionLimits};
+use crate::tests::Counter;
 use crate::writer::Route;
-use crate::{App, Member, Settings, StoreError};
-
-#[derive(Default, serde::Deserialize, serde::Serialize)]
-struct Nothing;
-
-impl App for Nothing {
-    type Command = ();
-    type Response = ();
-
-    fn apply(&mut self, (): ()) -> Result<(), StoreError> {
-        Ok(())
-    }
-}
+use crate::{Member, Settings};
 
 #[tokio::test]
 async fn a_member_whose_calendar_is_behind_the_tokens_refuses_a_recovery() {
@@ -23,8 +12,8 @@ async fn a_member_whose_calendar_is_behind_the_tokens_refuses_a_recovery() {
     let mut settings = Settings::new(NodeId(1), data.path(), address);
     settings.founders.insert(NodeId(1), address.to_string());
     settings.insecure_admin = true;
-    let member = Member::<Nothing>::start(settings).await.unwrap();
-    member.write(()).await.unwrap();
+    let member = Member::<Counter>::start(settings).await.unwrap();
+    member.write(1).await.unwrap();
     let (floor, limits) = (u64::MAX / 2, SessionLimits::default());
     let lead = Entry::Lead { floor, limits };
     assert!(member.local().attempt(&lead, RECOVERY).await.is_ok());

@@ -5,7 +5,8 @@ use quorate_cells::{CellError, CellStore, ListCells, Swap, SwapIn, Swapped, cont
 use quorate_cells_mysql::MySqlCells;
 use quorate_test_servers::MariaDb;
 
-use crate::server::{Database, done, execute, number, refused};
+use crate::server::{Database, execute, number};
+use crate::shared::{done, refused};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cells_keep_the_contract() {

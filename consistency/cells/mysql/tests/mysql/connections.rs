@@ -1,16 +1,13 @@
 //! Lost answers, cancelled calls, and connections in odd states.
 
-use std::future::poll_fn;
-use std::pin::pin;
-use std::task::Poll;
-
 use quorate_cells::{CellError, CellStore, Swap, SwapIn, settle};
 use quorate_cells_mysql::MySqlCells;
 use quorate_leases_tokio::Leases;
 use quorate_test_kit::{Cut, PATIENCE, Proxy, until};
 use sqlx::MySqlPool;
 
-use crate::server::{Database, done, execute, number, refused};
+use crate::server::{Database, execute, number};
+use crate::shared::{done, finishes, refused};
 
 #[tokio::test]
 async fn a_write_whose_answer_was_lost_is_unknown_and_settles() {
@@ -49,19 +46,6 @@ async fn a_write_that_is_cancelled_while_it_waits_frees_the_pool_and_settles() {
     tx.rollback().await.unwrap();
     let version = done(settle(&cells, &swap, PATIENCE).await);
     assert_eq!(db.version("key").await, Some(version));
-}
-
-/// Polls `call` at most `polls` times, and returns whether it has finished.
-async fn finishes(call: impl Future, mut polls: usize) -> bool {
-    let mut call = pin!(call);
-    poll_fn(|context| {
-        polls -= 1;
-        match call.as_mut().poll(context) {
-            Poll::Pending if polls > 0 => Poll::Pending,
-            poll => Poll::Ready(poll.is_ready()),
-        }
-    })
-    .await
 }
 
 #[tokio::test]

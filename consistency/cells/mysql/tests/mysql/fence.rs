@@ -1,8 +1,8 @@
 use quorate_cells::{Swap, SwapIn};
-use quorate_cells_mysql::{FenceError, MySqlCells};
-use quorate_leases_tokio::Leases;
+use quorate_cells_mysql::MySqlCells;
 
-use crate::server::{Database, done, execute};
+use crate::server::{Database, execute};
+use crate::shared::{done, stale};
 
 #[tokio::test]
 async fn a_raise_waits_for_open_transactions_and_later_ones_queue_behind_it() {
@@ -90,58 +90,6 @@ async fn a_dropped_or_idle_transaction_is_rolled_back_and_frees_the_fence() {
     assert_eq!(db.effects().await, 0);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_lease_has_one_holder_and_its_fence_refuses_the_one_before() {
-    let Some(db) = Database::new().await else {
-        return;
-    };
-    let (here, there) = (Leases::new(db.cells.clone()), Leases::new(db.cells.clone()));
-    let first = here.acquire("report").await.unwrap();
-    let old = db
-        .cells
-        .raise_fence_for("report", first.token().0, first.grant())
-        .await
-        .unwrap();
-    assert!(there.try_acquire("report").await.unwrap().is_none());
-    first.release().await;
-    let second = there.acquire("report").await.unwrap();
-    let cells = db.cells.clone();
-    let successor = tokio::spawn(async move {
-        let new = cells.fence(&second).await.unwrap();
-        stale(old.begin().await, "newer holder");
-        new.begin().await.unwrap().rollback().await.unwrap();
-        new.begin().await.unwrap().commit().await.unwrap();
-    });
-    successor.await.unwrap();
-}
-
-#[tokio::test]
-async fn only_the_first_grant_of_the_largest_token_passes() {
-    let Some(db) = Database::new().await else {
-        return;
-    };
-    let raise =
-        async |resource, token, grant| db.cells.raise_fence_for(resource, token, grant).await;
-    let fence = raise("report", 5, 1).await.unwrap();
-    stale(raise("report", 4, 2).await, "newer holder");
-    stale(raise("report", 5, 2).await, "Another grant");
-    raise("Report", 1, 2).await.unwrap();
-    raise("report ", 1, 2).await.unwrap();
-    let long = "r".repeat(1_025);
-    for (resource, token) in [("report", 0), ("report", 1 << 63), (&long, 1)] {
-        assert!(matches!(
-            raise(resource, token, 1).await,
-            Err(FenceError::OutOfRange { .. })
-        ));
-    }
-
-    // The database loses the raise, and another grant gets the same token.
-    execute(&db.pool, "delete from quorate_fence").await;
-    stale(fence.begin().await, "went back");
-    raise("report", 5, 2).await.unwrap();
-    stale(fence.begin().await, "Another grant");
-}
-
 #[tokio::test]
 async fn a_raise_that_is_overtaken_does_not_lower_the_fence() {
     let Some(db) = Database::new().await else {
@@ -157,13 +105,4 @@ async fn a_raise_that_is_overtaken_does_not_lower_the_fence() {
     stale(raised, "newer holder");
     // The fence has token 3 and still the first grant.
     db.cells.raise_fence_for("report", 3, 1).await.unwrap();
-}
-
-#[track_caller]
-fn stale<T: std::fmt::Debug>(answer: Result<T, FenceError>, cause: &str) {
-    let error = answer.unwrap_err();
-    assert!(
-        matches!(error, FenceError::Stale { .. }) && error.to_string().contains(cause),
-        "{error}"
-    );
 }

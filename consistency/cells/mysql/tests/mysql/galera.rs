@@ -5,7 +5,8 @@ use quorate_cells_mysql::MySqlCells;
 use quorate_test_servers::MariaDb;
 use sqlx::MySqlPool;
 
-use crate::server::{Database, done, execute, number};
+use crate::server::{Database, execute, number};
+use crate::shared::done;
 
 #[tokio::test]
 #[ignore = "slow"]

@@ -4,7 +4,16 @@ mod cells;
 mod connections;
 mod fence;
 mod galera;
-mod once;
 mod refusals;
 mod server;
+#[path = "../../../sqlite/tests/sqlite/shared.rs"]
+mod shared;
 mod transactions;
+
+// For the shared tests.
+use self::server::{Database, execute};
+use quorate_cells_mysql::FenceError;
+
+async fn database() -> Option<Database> {
+    Database::new().await
+}

@@ -9,7 +9,8 @@ use quorate_test_kit::soon;
 use sqlx::MySqlPool;
 use tokio::task::JoinSet;
 
-use crate::server::{Database, done, execute, number};
+use crate::server::{Database, execute, number};
+use crate::shared::done;
 
 fn key(number: u32) -> Key {
     Key::new("orders", &number.to_string()).unwrap()

@@ -1,6 +1,6 @@
 use std::sync::LazyLock;
 
-use quorate_cells::{CellError, CellStore, Swapped, Version, WriteId};
+use quorate_cells::WriteId;
 use quorate_cells_mysql::MySqlCells;
 use quorate_test_kit::eventually;
 use quorate_test_servers::MariaDb;
@@ -48,9 +48,17 @@ impl Database {
         options.connect_lazy(&url(port, &self.name)).unwrap()
     }
 
-    pub(crate) async fn version(&self, key: &str) -> Option<Version> {
-        let seen = self.cells.load(key.as_bytes()).await.unwrap();
-        seen.entry.map(|entry| entry.version)
+    /// The same cells through another pool.
+    pub(crate) fn neighbour(&self) -> MySqlCells {
+        MySqlCells::new(MySqlPool::connect_lazy(&url(self.port, &self.name)).unwrap())
+    }
+
+    pub(crate) async fn begin(&self) -> sqlx::MySqlTransaction<'static> {
+        self.pool.begin().await.unwrap()
+    }
+
+    pub(crate) async fn until_one_waits(&self) {
+        self.blocked(1).await;
     }
 
     pub(crate) async fn effects(&self) -> i64 {
@@ -84,19 +92,4 @@ pub(crate) async fn execute(on: impl MySqlExecutor<'_>, text: &str) {
 pub(crate) async fn number(on: impl MySqlExecutor<'_>, text: &str) -> i64 {
     let rows = raw_sql(AssertSqlSafe(text)).fetch_all(on).await.unwrap();
     rows[0].get_unchecked(0)
-}
-
-#[track_caller]
-pub(crate) fn done(answer: Result<Swapped, CellError>) -> Version {
-    match answer {
-        Ok(Swapped::Done { version, .. }) => version,
-        other => panic!("expected a write that is done, found {other:?}"),
-    }
-}
-
-#[track_caller]
-pub(crate) fn refused<T: std::fmt::Debug>(answer: Result<T, CellError>, cause: &str) {
-    let fits =
-        matches!(&answer, Err(CellError::NotDone(error)) if error.to_string().contains(cause));
-    assert!(fits, "expected a refusal with {cause:?}, found {answer:?}");
 }

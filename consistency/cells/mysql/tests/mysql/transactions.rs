@@ -2,35 +2,8 @@
 
 use quorate_cells::{CellStore, Swap, SwapIn, Swapped};
 
-use crate::server::{Database, done, execute, number, refused};
-
-#[tokio::test]
-async fn a_write_is_done_with_its_transaction_and_only_once() {
-    let Some(db) = Database::new().await else {
-        return;
-    };
-    let mut version = None;
-    for id in 0..2 {
-        let swap = Swap::new("key", version, "value");
-        let mut tx = db.pool.begin().await.unwrap();
-        done(db.cells.swap_in(&mut *tx, &swap).await);
-        tx.rollback().await.unwrap();
-        assert_eq!(db.version("key").await, version);
-
-        let mut tx = db.pool.begin().await.unwrap();
-        version = Some(done(db.cells.swap_in(&mut *tx, &swap).await));
-        tx.commit().await.unwrap();
-        assert_eq!(db.version("key").await, version);
-
-        // The conflict keeps the transaction.
-        let mut tx = db.pool.begin().await.unwrap();
-        execute(&mut *tx, &format!("insert into effect values ({id})")).await;
-        let again = db.cells.swap_in(&mut *tx, &swap).await;
-        assert_eq!(again.unwrap(), Swapped::Conflict(None));
-        tx.commit().await.unwrap();
-        assert_eq!(db.effects().await, id + 1);
-    }
-}
+use crate::server::{Database, execute, number};
+use crate::shared::{done, refused};
 
 #[tokio::test]
 async fn a_connection_without_a_transaction_is_refused() {

@@ -1,7 +1,4 @@
-use std::future::poll_fn;
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use quorate_cells::{CellStore, Swap, Swapped, contract, settle};
@@ -10,7 +7,8 @@ use quorate_test_kit::PATIENCE;
 use sqlx::SqlitePool;
 use sqlx::sqlite::SqliteJournalMode;
 
-use crate::file::{Database, done, execute, refused};
+use crate::file::{Database, execute};
+use crate::shared::{done, finishes, refused};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cells_keep_the_contract() {
@@ -80,19 +78,6 @@ async fn expired_cells_are_deleted_in_batches() {
             .await,
     );
     assert_eq!(db.cells.delete_expired().await.unwrap(), 2_500);
-}
-
-/// Polls `call` at most `polls` times, and returns whether it has finished.
-async fn finishes(call: impl Future, mut polls: usize) -> bool {
-    let mut call = pin!(call);
-    poll_fn(|context| {
-        polls -= 1;
-        match call.as_mut().poll(context) {
-            Poll::Pending if polls > 0 => Poll::Pending,
-            poll => Poll::Ready(poll.is_ready()),
-        }
-    })
-    .await
 }
 
 #[tokio::test]

@@ -2,10 +2,10 @@ use std::error::Error;
 use std::time::Duration;
 
 use quorate_cells_sqlite::FenceError;
-use quorate_leases_tokio::Leases;
 use quorate_test_kit::{PATIENCE, soon, until};
 
 use crate::file::{Database, execute};
+use crate::shared::stale;
 
 #[tokio::test]
 async fn a_fenced_transaction_blocks_the_next_raise() {
@@ -32,57 +32,6 @@ async fn a_fenced_transaction_blocks_the_next_raise() {
         tx.commit().await.unwrap();
     });
     stale(old.begin().await, "newer holder");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_lease_has_one_holder_and_its_fence_refuses_the_one_before() {
-    let db = Database::new().await;
-    let (here, there) = (
-        Leases::new(db.cells.clone()),
-        Leases::new(db.other(PATIENCE)),
-    );
-    let first = here.acquire("report").await.unwrap();
-    let old = db
-        .cells
-        .raise_fence_for("report", first.token().0, first.grant())
-        .await
-        .unwrap();
-    assert!(there.try_acquire("report").await.unwrap().is_none());
-    first.release().await;
-    let second = there.acquire("report").await.unwrap();
-    let cells = db.cells.clone();
-    let successor = tokio::spawn(async move {
-        let new = cells.fence(&second).await.unwrap();
-        stale(old.begin().await, "newer holder");
-        new.begin().await.unwrap().rollback().await.unwrap();
-        new.begin().await.unwrap().commit().await.unwrap();
-    });
-    successor.await.unwrap();
-}
-
-#[tokio::test]
-async fn only_the_first_grant_of_the_largest_token_passes() {
-    let db = Database::new().await;
-    let raise =
-        async |resource, token, grant| db.cells.raise_fence_for(resource, token, grant).await;
-    let fence = raise("report", 5, 1).await.unwrap();
-    stale(raise("report", 4, 2).await, "newer holder");
-    stale(raise("report", 5, 2).await, "Another grant");
-    raise("Report", 1, 2).await.unwrap();
-    raise("report ", 1, 2).await.unwrap();
-    let long = "r".repeat(1_025);
-    for (resource, token) in [("report", 0), ("report", 1 << 63), (&long, 1)] {
-        assert!(matches!(
-            raise(resource, token, 1).await,
-            Err(FenceError::OutOfRange { .. })
-        ));
-    }
-
-    // The database loses the raise, and another grant gets the same token.
-    execute(&db.pool, "delete from quorate_fence").await;
-    stale(fence.begin().await, "went back");
-    raise("report", 5, 2).await.unwrap();
-    stale(fence.begin().await, "Another grant");
 }
 
 #[tokio::test]
@@ -126,13 +75,4 @@ async fn a_process_that_died_in_a_raise_does_not_block_transactions() {
     let notice = db.options.get_filename().with_extension("db-quorate-raise");
     std::fs::write(notice, "").unwrap();
     drop(soon("a transaction", fence.begin()).await.unwrap());
-}
-
-#[track_caller]
-fn stale<T: std::fmt::Debug>(answer: Result<T, FenceError>, cause: &str) {
-    let error = answer.unwrap_err();
-    assert!(
-        matches!(error, FenceError::Stale { .. }) && error.to_string().contains(cause),
-        "{error}"
-    );
 }

@@ -1,6 +1,5 @@
 use std::time::Duration;
 
-use quorate_cells::{CellError, CellStore, Swapped, Version};
 use quorate_cells_sqlite::SqliteCells;
 use quorate_test_kit::PATIENCE;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteJournalMode, SqlitePoolOptions, SqliteSynchronous};
@@ -58,10 +57,12 @@ impl Database {
         self.pool.begin_with("begin immediate").await.unwrap()
     }
 
-    pub(crate) async fn version(&self, key: &str) -> Option<Version> {
-        let seen = self.cells.load(key.as_bytes()).await.unwrap();
-        seen.entry.map(|entry| entry.version)
+    pub(crate) fn neighbour(&self) -> SqliteCells {
+        self.other(PATIENCE)
     }
+
+    /// Returns at once: SQLite does not show who waits for a lock.
+    pub(crate) async fn until_one_waits(&self) {}
 
     pub(crate) async fn effects(&self) -> i64 {
         let count = query_scalar("select count(*) from effect");
@@ -69,21 +70,9 @@ impl Database {
     }
 }
 
-pub(crate) async fn execute(on: impl SqliteExecutor<'_>, text: &'static str) {
-    raw_sql(text).execute(on).await.unwrap();
-}
-
-#[track_caller]
-pub(crate) fn done(answer: Result<Swapped, CellError>) -> Version {
-    match answer {
-        Ok(Swapped::Done { version, .. }) => version,
-        other => panic!("expected a write that is done, found {other:?}"),
-    }
-}
-
-#[track_caller]
-pub(crate) fn refused<T: std::fmt::Debug>(answer: Result<T, CellError>, cause: &str) {
-    let fits =
-        matches!(&answer, Err(CellError::NotDone(error)) if error.to_string().contains(cause));
-    assert!(fits, "expected a refusal with {cause:?}, found {answer:?}");
+pub(crate) async fn execute(on: impl SqliteExecutor<'_>, text: &str) {
+    raw_sql(sqlx::AssertSqlSafe(text))
+        .execute(on)
+        .await
+        .unwrap();
 }

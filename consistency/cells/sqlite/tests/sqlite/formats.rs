@@ -12,7 +12,7 @@ use sqlx::sqlite::SqliteConnectOptions;
 use sqlx::{SqlitePool, query_as};
 use tempfile::TempDir;
 
-use crate::file::done;
+use crate::shared::done;
 
 async fn open(directory: &TempDir) -> (SqliteCells, SqlitePool) {
     let path = directory.path().join("cells.db");

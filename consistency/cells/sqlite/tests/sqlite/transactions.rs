@@ -2,32 +2,12 @@
 
 use std::time::Duration;
 
-use quorate_cells::{CellStore, ListCells, Swap, SwapIn, Swapped};
+use quorate_cells::{CellStore, ListCells, Swap, SwapIn};
 use quorate_cells_sqlite::SqliteCells;
 use sqlx::sqlite::SqlitePoolOptions;
 
-use crate::file::{Database, done, execute, refused};
-
-#[tokio::test]
-async fn a_write_is_done_with_its_transaction_and_only_once() {
-    let db = Database::new().await;
-    let mut version = None;
-    for _ in 0..2 {
-        let swap = Swap::new("key", version, "value");
-        let mut tx = db.begin().await;
-        done(db.cells.swap_in(&mut *tx, &swap).await);
-        tx.rollback().await.unwrap();
-        assert_eq!(db.version("key").await, version);
-
-        let mut tx = db.begin().await;
-        version = Some(done(db.cells.swap_in(&mut *tx, &swap).await));
-        tx.commit().await.unwrap();
-        assert_eq!(db.version("key").await, version);
-
-        let again = db.cells.swap_in(&mut *db.begin().await, &swap).await;
-        assert_eq!(again.unwrap(), Swapped::Conflict(None));
-    }
-}
+use crate::file::{Database, execute};
+use crate::shared::{done, refused};
 
 #[tokio::test]
 async fn a_connection_without_a_transaction_is_refused() {

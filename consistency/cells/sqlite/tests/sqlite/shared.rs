@@ -1,0 +1,208 @@
+//! Tests and helpers for both SQLite and MySQL, whose tests include this file.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::Poll;
+
+use quorate_cells::{CellError, CellStore, Swap, SwapIn, Swapped, Version};
+use quorate_idempotency_tokio::{Bytes, Fingerprint, Key, Once, Outcome};
+use quorate_leases_tokio::Leases;
+use quorate_test_kit::PATIENCE;
+use tokio::sync::Notify;
+
+use crate::{Database, FenceError, database, execute};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_duplicate_of_a_running_call_is_busy_and_then_replayed() {
+    let Some(db) = database().await else {
+        return;
+    };
+    let (once, key) = (
+        Once::new(db.cells.clone()),
+        Key::new("orders", "1").unwrap(),
+    );
+    let (running, refused) = (Notify::new(), Notify::new());
+    let first = once.run(&key, Fingerprint(0), async |run| {
+        let mut tx = db.begin().await;
+        execute(
+            &mut *tx,
+            "select * from effect; insert into effect values (1)",
+        )
+        .await;
+        running.notify_one();
+        refused.notified().await;
+        let answer = run.record_in(&db.cells, &mut *tx, "shipped".into()).await?;
+        tx.commit().await?;
+        Ok(answer)
+    });
+    let duplicate = async {
+        running.notified().await;
+        let busy = once
+            .run(&key, Fingerprint(0), async |_| panic!("ran twice"))
+            .await;
+        assert_eq!(busy.unwrap(), Outcome::Busy);
+        refused.notify_one();
+        let patient = once.clone().wait(PATIENCE);
+        patient
+            .run(&key, Fingerprint(0), async |_| panic!("ran twice"))
+            .await
+    };
+    let (first, duplicate) = tokio::join!(first, duplicate);
+    let answer = Bytes::from("shipped");
+    assert_eq!(first.unwrap(), Outcome::Ran(answer.clone()));
+    assert_eq!(duplicate.unwrap(), Outcome::Replayed(Some(answer)));
+    assert_eq!(db.effects().await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn of_two_concurrent_marks_one_commits() {
+    let Some(db) = database().await else {
+        return;
+    };
+    let once = Once::new(db.cells.clone());
+    for first_commits in [false, true] {
+        let key = Key::new("orders", &first_commits.to_string()).unwrap();
+        let mut first = db.begin().await;
+        assert!(once.mark_in(&db.cells, &mut *first, &key).await.unwrap());
+        let second = async {
+            let mut tx = db.begin().await;
+            execute(&mut *tx, "select * from effect").await;
+            let is_new = once.mark_in(&db.cells, &mut *tx, &key).await.unwrap();
+            tx.commit().await.unwrap();
+            is_new
+        };
+        let (second_is_new, ()) = tokio::join!(second, async {
+            db.until_one_waits().await;
+            if first_commits {
+                first.commit().await.unwrap();
+            } else {
+                first.rollback().await.unwrap();
+            }
+        });
+        assert_ne!(second_is_new, first_commits);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lease_has_one_holder_and_its_fence_refuses_the_one_before() {
+    let Some(db) = database().await else {
+        return;
+    };
+    let (here, there) = (Leases::new(db.cells.clone()), Leases::new(db.neighbour()));
+    let first = here.acquire("report").await.unwrap();
+    let old = db
+        .cells
+        .raise_fence_for("report", first.token().0, first.grant())
+        .await
+        .unwrap();
+    assert!(there.try_acquire("report").await.unwrap().is_none());
+    first.release().await;
+    let second = there.acquire("report").await.unwrap();
+    let cells = db.cells.clone();
+    let successor = tokio::spawn(async move {
+        let new = cells.fence(&second).await.unwrap();
+        stale(old.begin().await, "newer holder");
+        new.begin().await.unwrap().rollback().await.unwrap();
+        new.begin().await.unwrap().commit().await.unwrap();
+    });
+    successor.await.unwrap();
+}
+
+#[tokio::test]
+async fn only_the_first_grant_of_the_largest_token_passes() {
+    let Some(db) = database().await else {
+        return;
+    };
+    let raise =
+        async |resource, token, grant| db.cells.raise_fence_for(resource, token, grant).await;
+    let fence = raise("report", 5, 1).await.unwrap();
+    stale(raise("report", 4, 2).await, "newer holder");
+    stale(raise("report", 5, 2).await, "Another grant");
+    raise("Report", 1, 2).await.unwrap();
+    raise("report ", 1, 2).await.unwrap();
+    let long = "r".repeat(1_025);
+    for (resource, token) in [("report", 0), ("report", 1 << 63), (&long, 1)] {
+        assert!(matches!(
+            raise(resource, token, 1).await,
+            Err(FenceError::OutOfRange { .. })
+        ));
+    }
+
+    // The database loses the raise, and another grant gets the same token.
+    execute(&db.pool, "delete from quorate_fence").await;
+    stale(fence.begin().await, "went back");
+    raise("report", 5, 2).await.unwrap();
+    stale(fence.begin().await, "Another grant");
+}
+
+#[tokio::test]
+async fn a_write_is_done_with_its_transaction_and_only_once() {
+    let Some(db) = database().await else {
+        return;
+    };
+    let mut version = None;
+    for id in 0..2 {
+        let swap = Swap::new("key", version, "value");
+        let mut tx = db.begin().await;
+        done(db.cells.swap_in(&mut *tx, &swap).await);
+        tx.rollback().await.unwrap();
+        assert_eq!(db.version("key").await, version);
+
+        let mut tx = db.begin().await;
+        version = Some(done(db.cells.swap_in(&mut *tx, &swap).await));
+        tx.commit().await.unwrap();
+        assert_eq!(db.version("key").await, version);
+
+        // The conflict keeps the transaction.
+        let mut tx = db.begin().await;
+        execute(&mut *tx, &format!("insert into effect values ({id})")).await;
+        let again = db.cells.swap_in(&mut *tx, &swap).await;
+        assert_eq!(again.unwrap(), Swapped::Conflict(None));
+        tx.commit().await.unwrap();
+        assert_eq!(db.effects().await, id + 1);
+    }
+}
+
+/// Polls `call` at most `polls` times, and returns whether it has finished.
+pub(crate) async fn finishes(call: impl Future, mut polls: usize) -> bool {
+    let mut call = pin!(call);
+    poll_fn(|context| {
+        polls -= 1;
+        match call.as_mut().poll(context) {
+            Poll::Pending if polls > 0 => Poll::Pending,
+            poll => Poll::Ready(poll.is_ready()),
+        }
+    })
+    .await
+}
+
+#[track_caller]
+pub(crate) fn stale<T: std::fmt::Debug>(answer: Result<T, FenceError>, cause: &str) {
+    let error = answer.unwrap_err();
+    assert!(
+        matches!(error, FenceError::Stale { .. }) && error.to_string().contains(cause),
+        "{error}"
+    );
+}
+
+#[track_caller]
+pub(crate) fn done(answer: Result<Swapped, CellError>) -> Version {
+    match answer {
+        Ok(Swapped::Done { version, .. }) => version,
+        other => panic!("expected a write that is done, found {other:?}"),
+    }
+}
+
+#[track_caller]
+pub(crate) fn refused<T: std::fmt::Debug>(answer: Result<T, CellError>, cause: &str) {
+    let fits =
+        matches!(&answer, Err(CellError::NotDone(error)) if error.to_string().contains(cause));
+    assert!(fits, "expected a refusal with {cause:?}, found {answer:?}");
+}
+
+impl Database {
+    pub(crate) async fn version(&self, key: &str) -> Option<Version> {
+        let seen = self.cells.load(key.as_bytes()).await.unwrap();
+        seen.entry.map(|entry| entry.version)
+    }
+}
