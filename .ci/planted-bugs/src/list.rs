@@ -9,6 +9,8 @@
 //!
 //! Source: Raft §5.4.2, figure 8
 //!
+//! Caught by 1000 seeds: own term
+//!
 //! ```diff
 //! raft-core/src/replication.rs
 //! -index >= self.term_start
@@ -19,16 +21,26 @@
 //! Each `diff` block names a file and one place in it. Lines that begin with a space say where that
 //! place is. Spaces and line breaks need not be those of the source. `BUG` is true while the bug is
 //! switched on.
+//!
+//! `Caught by` names one of the [`CATCHERS`], and may say after a colon what goes wrong. Either all
+//! bugs of a list have that line, or a test in `added/` takes the whole list.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
+/// The simulation of the core, those of real nodes, and the tests that `.ci/long` runs.
+const CATCHERS: &str = "1000 seeds, 10000 seeds, nodes, hosts, twins, ledgers, slips, groups, bad, \
+    log tests, folder tests, core tests, nothing";
+
+#[derive(Default)]
 pub struct Bug {
     /// The file name of the list, without `.md`.
     pub list: String,
     pub name: String,
     pub source: String,
     pub description: String,
+    pub catcher: String,
+    pub symptom: String,
     pub edits: Vec<Edit>,
 }
 
@@ -67,9 +79,7 @@ fn parse(list: &str, text: &str) -> Result<Vec<Bug>, String> {
             bugs.push(Bug {
                 list: list.to_owned(),
                 name: name.to_owned(),
-                source: String::new(),
-                description: String::new(),
-                edits: Vec::new(),
+                ..Bug::default()
             });
             continue;
         }
@@ -83,12 +93,21 @@ fn parse(list: &str, text: &str) -> Result<Vec<Bug>, String> {
             bug.edits.push(edit);
         } else if let Some(source) = line.strip_prefix("Source: ") {
             source.clone_into(&mut bug.source);
+        } else if let Some(rest) = line.strip_prefix("Caught by ") {
+            let (catcher, symptom) = rest.split_once(": ").unwrap_or((rest, ""));
+            (bug.catcher, bug.symptom) = (catcher.to_owned(), symptom.to_owned());
         } else if !line.is_empty() {
             if !bug.description.is_empty() {
                 bug.description.push(' ');
             }
             bug.description.push_str(line);
         }
+    }
+    let is_lost = |bug: &&Bug| !CATCHERS.split(", ").any(|known| known == bug.catcher);
+    if let Some(Bug { name, .. }) = bugs.iter().find(is_lost)
+        && bugs.iter().any(|bug| !bug.catcher.is_empty())
+    {
+        return Err(format!("{name} needs `Caught by` with one of: {CATCHERS}"));
     }
     Ok(bugs)
 }

@@ -6,6 +6,8 @@
 //! cargo run --manifest-path .ci/planted-bugs/Cargo.toml
 //! # Plant all bugs in a copy of the workspace, and run a command in that copy.
 //! cargo run --manifest-path .ci/planted-bugs/Cargo.toml cargo thorough --test demo_catches_bugs
+//! # List the bugs that these tests must catch.
+//! cargo run --manifest-path .ci/planted-bugs/Cargo.toml -- --caught-by 'log tests'
 //! ```
 //!
 //! The lists in `bugs/` say which text each bug replaces. If the check fails because the source has
@@ -42,6 +44,14 @@ fn run() -> Result<ExitCode, String> {
     let home = Path::new(env!("CARGO_MANIFEST_DIR"));
     let root = home.ancestors().nth(2).ok_or("the workspace is missing")?;
     let bugs = list::read_all(&home.join("bugs"))?;
+    if let [_, flag, catcher] = &Vec::from_iter(env::args())[..]
+        && flag == "--caught-by"
+    {
+        let mut caught = bugs.iter().filter(|bug| bug.catcher == *catcher).peekable();
+        caught.peek().ok_or(format!("no bug names {catcher:?}"))?;
+        caught.for_each(|bug| println!("{}", bug.name));
+        return Ok(ExitCode::SUCCESS);
+    }
     let mut changed = replace::plant(root, &bugs)?;
     println!("{} bugs fit the source", bugs.len());
 
@@ -79,17 +89,11 @@ fn run() -> Result<ExitCode, String> {
 /// The list of bugs as a Rust expression, for `quorate_clocks::planted::ALL`.
 fn table(bugs: &[Bug]) -> String {
     let mut table = String::from("&[\n");
-    for Bug {
-        list,
-        name,
-        source,
-        description,
-        ..
-    } in bugs
-    {
+    for bug in bugs {
         let _ = writeln!(
             table,
-            "    Bug {{ list: {list:?}, name: {name:?}, source: {source:?}, description: {description:?} }},"
+            "    Bug {{ list: {:?}, name: {:?}, source: {:?}, description: {:?}, catcher: {:?}, symptom: {:?} }},",
+            bug.list, bug.name, bug.source, bug.description, bug.catcher, bug.symptom
         );
     }
     table + "]\n"
@@ -143,9 +147,7 @@ fn files(folder: &Path) -> io::Result<Vec<PathBuf>> {
     while let Some(next) = folders.pop() {
         for entry in fs::read_dir(next)? {
             let entry = entry?;
-            let is_source = !["target", ".git", ".ci"]
-                .iter()
-                .any(|name| entry.file_name() == *name);
+            let is_source = entry.file_name() != "target" && entry.file_name() != ".git";
             if entry.file_type()?.is_dir() {
                 folders.extend(is_source.then(|| entry.path()));
             } else if let Ok(path) = entry.path().strip_prefix(folder) {

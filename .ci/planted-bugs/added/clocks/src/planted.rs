@@ -16,10 +16,23 @@ pub struct Bug {
     pub source: &'static str,
     /// What is wrong.
     pub description: &'static str,
+    /// The tests that must fail. Empty if a test takes the whole list.
+    pub catcher: &'static str,
+    /// How they fail.
+    pub symptom: &'static str,
 }
 
 /// All bugs.
 pub const ALL: &[Bug] = include!("planted_list.rs");
+
+/// The bugs that `QUORATE_MUTANTS` names, with commas between them, or else all.
+pub fn chosen() -> impl Iterator<Item = &'static Bug> {
+    let names = env::var("QUORATE_MUTANTS").ok();
+    ALL.iter().filter(move |bug| {
+        let is_named = |names: &str| names.split(',').any(|name| name == bug.name);
+        names.as_deref().is_none_or(is_named)
+    })
+}
 
 std::thread_local! {
     static PLANTED: Cell<Option<usize>> = Cell::new(named());

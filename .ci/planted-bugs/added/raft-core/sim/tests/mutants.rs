@@ -1,25 +1,19 @@
-//! The simulator must catch each bug that is planted in the Raft core, as
-//! `raft-core/sim/MUTANTS.md` says.
+//! The simulator must catch each bug that is planted in the Raft core, as its definition says.
 //!
-//! The seed that catches a bug may change whenever the core does, so the table has a bound for it.
-//! `UPDATE_EXPECT=1` updates the table. `QUORATE_MUTANTS=LeaseUntilQuorumCheck,VotesTwice` runs
-//! only these bugs and prints how they fail.
+//! The seed that catches a bug may change whenever the core does. So a bug gets 1000 seeds if one
+//! of the first 100 caught it, and else 10000. `QUORATE_MUTANTS=LeaseUntilQuorumCheck,VotesTwice`
+//! runs only these bugs.
 // It starts threads and reads the environment.
 #![allow(clippy::disallowed_methods)]
 
-use std::fmt::Write as _;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::{env, fs, panic, thread};
+use std::{env, panic, thread};
 
 use expect_test::expect_file;
 use quorate_clocks::planted::{self, Bug};
 use quorate_raft_sim::{Plan, run};
 use quorate_sim::Failure;
-
-/// How many seeds a bug may take: the first number if one of the first 100 seeds caught it. Both
-/// are many times what it took, so that another order of events does not let a bug escape.
-const BOUNDS: [u64; 2] = [1_000, 10_000];
 
 const HEAD: &str = "\
 # Bugs that the simulator catches
@@ -35,7 +29,8 @@ what is on its disk. Most bugs also have a test with the same source in `raft-co
 ";
 
 const FOOT: &str = "
-This command checks the table, and updates it with `UPDATE_EXPECT=1`. It plants the bugs in a copy of the workspace:
+This command checks the table, and with `UPDATE_EXPECT=1` writes it from `.ci/planted-bugs/bugs/raft-core.md`.
+It plants the bugs in a copy of the workspace:
 
 ```sh
 cargo run --manifest-path .ci/planted-bugs/Cargo.toml cargo test --release -p quorate-raft-sim --test mutants
@@ -44,47 +39,33 @@ cargo run --manifest-path .ci/planted-bugs/Cargo.toml cargo test --release -p qu
 With `QUORATE_MUTANTS=VotesTwice` it prints how this bug is caught.
 ";
 
-/// What the table says of a bug.
-#[derive(Clone, Copy)]
-struct Catch<'a> {
-    by: &'a str,
-    within: u64,
-}
-
-/// The row of a bug, if it has one.
-fn expected<'a>(table: &'a str, bug: &Bug) -> Option<Catch<'a>> {
-    let name = format!("| {} |", bug.name);
-    let row = table.lines().find(|line| line.starts_with(&name))?;
-    let mut cells = row.trim_matches('|').rsplit('|').map(str::trim);
-    let within = cells.next()?.parse().ok()?;
-    let by = cells.next()?;
-    Some(Catch { by, within })
+fn seeds(bug: &Bug) -> Option<u64> {
+    bug.catcher.strip_suffix(" seeds")?.parse().ok()
 }
 
 fn plan(seed: u64) -> Plan {
     Plan::swarm(seed, 3 + seed % 3)
 }
 
-/// The first failure of the expected kind, or of any kind if none is expected.
-fn failure(bug: &Bug, expected: Option<Catch<'_>>) -> Option<Failure> {
-    let is_expected = |failure: &Failure| expected.is_none_or(|it| it.by == failure.kind());
-    let seeds = expected.map_or(BOUNDS[1], |it| it.within);
+/// The first failure of the expected kind.
+fn failure(bug: &Bug) -> Option<Failure> {
+    let is_expected = |failure: &Failure| failure.kind() == bug.symptom;
     planted::with(bug.name, || {
-        (0..seeds).find_map(|seed| run(seed, &plan(seed)).err().filter(is_expected))
+        (0..seeds(bug)?).find_map(|seed| run(seed, &plan(seed)).err().filter(is_expected))
     })
 }
 
 /// The failure with each bug. Uses one thread per processor.
-fn failures(bugs: &[(&Bug, Option<Catch<'_>>)]) -> Vec<Option<Failure>> {
+fn failures(bugs: &[&Bug]) -> Vec<Option<Failure>> {
     let next = AtomicUsize::new(0);
     let work = || {
         let mut found = Vec::new();
         loop {
             let at = next.fetch_add(1, Ordering::Relaxed);
-            let Some(&(bug, expected)) = bugs.get(at) else {
+            let Some(bug) = bugs.get(at) else {
                 return found;
             };
-            found.push((at, failure(bug, expected)));
+            found.push((at, failure(bug)));
         }
     };
     let threads = thread::available_parallelism().map_or(1, usize::from);
@@ -100,69 +81,44 @@ fn failures(bugs: &[(&Bug, Option<Catch<'_>>)]) -> Vec<Option<Failure>> {
 }
 
 #[test]
-fn every_bug_is_caught() {
-    let only = env::var("QUORATE_MUTANTS").ok();
-    let updates = env::var_os("UPDATE_EXPECT").is_some();
+fn the_table_shows_the_definitions() {
+    let row = |bug: &Bug| {
+        let cells = [bug.name, bug.source, bug.description, bug.symptom];
+        Some(format!("| {} | {} |\n", cells.join(" | "), seeds(bug)?))
+    };
+    let table: String = planted::ALL.iter().filter_map(row).collect();
     // The table of the source, not of this copy.
     let path = Path::new(&env::var_os("QUORATE_SOURCE").unwrap()).join("raft-core/sim/MUTANTS.md");
-    let old_table = fs::read_to_string(&path).unwrap();
-    let is_wanted = |bug: &&Bug| {
-        let only = only.as_deref();
-        bug.list == "raft-core"
-            && only.is_none_or(|only| only.split(',').any(|one| one == bug.name))
-    };
-    let bugs: Vec<_> = planted::ALL
-        .iter()
-        .filter(is_wanted)
-        .map(|bug| (bug, expected(&old_table, bug).filter(|_| !updates)))
-        .collect();
-    assert!(!bugs.is_empty(), "there is no bug called {only:?}");
+    expect_file![path].assert_eq(&format!("{HEAD}{table}{FOOT}"));
+}
+
+#[test]
+fn every_bug_is_caught() {
+    let bugs = Vec::from_iter(planted::chosen().filter(|bug| seeds(bug).is_some()));
+    assert!(!bugs.is_empty(), "QUORATE_MUTANTS names no bug of the core");
     // Some bugs are caught by a panic, whose message is of no use here.
     let hook = panic::take_hook();
     panic::set_hook(Box::new(|_| ()));
     let failures = failures(&bugs);
     panic::set_hook(hook);
 
-    let mut table = String::new();
     let mut missed = Vec::new();
-    for ((bug, expected), failure) in bugs.into_iter().zip(failures) {
-        let Bug {
-            name,
-            source,
-            description,
-            ..
-        } = bug;
+    for (Bug { name, .. }, failure) in bugs.into_iter().zip(failures) {
         let Some(failure) = failure else {
             missed.push(name);
             continue;
         };
         let (kind, seed) = (failure.kind(), failure.seed);
         println!("{name}: {kind}, seed {seed}");
-        if only.is_some() {
-            println!("{failure}");
-        }
+        println!("{failure}");
         let without_bug = run(seed, &plan(seed));
         assert!(
             without_bug.is_ok(),
             "without any bug: {}",
             without_bug.unwrap_err()
         );
-        let new = BOUNDS[usize::from(seed >= 100)];
-        let within = expected.map_or(new, |it| it.within);
-        writeln!(
-            table,
-            "| {name} | {source} | {description} | {kind} | {within} |"
-        )
-        .unwrap();
     }
-    assert!(
-        missed.is_empty(),
-        "not caught as {} says: {missed:?}",
-        path.display()
-    );
-    if only.is_none() {
-        expect_file![path].assert_eq(&format!("{HEAD}{table}{FOOT}"));
-    }
+    assert!(missed.is_empty(), "not caught as defined: {missed:?}");
 }
 
 /// Wrong advice may stop members, so only the invariants of safety must hold.

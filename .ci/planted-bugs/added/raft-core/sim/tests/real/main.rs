@@ -1,21 +1,21 @@
-/// Searches a failing seed for each bug that `QUORATE_MUTANTS` names, as `Bug:nodes` or with the
-/// name of another run, with commas between them.
+/// Searches a failing seed for each bug whose catcher is one of these runs. `QUORATE_MUTANTS`
+/// chooses among the bugs.
 #[test]
-#[allow(clippy::disallowed_methods, reason = "reads a variable")]
 fn planted_bugs_are_caught() {
-    let mutants = std::env::var("QUORATE_MUTANTS").expect("QUORATE_MUTANTS names the bugs");
-    let mut missed = Vec::new();
-    for mutant in mutants.split(',') {
-        let (name, run) = match mutant.split_once(':') {
-            Some((name, "nodes")) => (name, nodes as Run),
-            Some((name, "hosts")) => (name, hosts as Run),
-            Some((name, "twins")) => (name, twins as Run),
-            Some((name, "ledgers")) => (name, ledgers as Run),
-            Some((name, "slips")) => (name, slips as Run),
-            Some((name, "bad")) => (name, bad_machines as Run),
-            Some((name, "groups")) => (name, groups as Run),
-            _ => panic!("{mutant} does not end with the name of a run, such as :nodes"),
+    let (mut tried, mut missed) = (0, Vec::new());
+    for bug in quorate_clocks::planted::chosen() {
+        let run: Run = match bug.catcher {
+            "nodes" => nodes,
+            "hosts" => hosts,
+            "twins" => twins,
+            "ledgers" => ledgers,
+            "slips" => slips,
+            "bad" => bad_machines,
+            "groups" => groups,
+            _ => continue,
         };
+        let name = bug.name;
+        tried += 1;
         let fails = |seed| {
             let planted = quorate_clocks::planted::with(name, || run(seed, &plan_of(seed), None));
             // A seed that fails without the bug shows nothing.
@@ -24,9 +24,10 @@ fn planted_bugs_are_caught() {
                 .filter(|_| run(seed, &plan_of(seed), None).is_ok())
         };
         match seeds(0..10_000).find_map(fails) {
-            Some(failure) => println!("{mutant}: seed {}: {}", failure.seed, failure.what),
-            None => missed.push(mutant),
+            Some(failure) => println!("{name}: seed {}: {}", failure.seed, failure.what),
+            None => missed.push(name),
         }
     }
+    assert!(tried > 0, "QUORATE_MUTANTS names no bug of these runs");
     assert_eq!(missed, [""; 0], "no seed catches these bugs");
 }
