@@ -1,4 +1,4 @@
-//! All kinds of hybrid clocks, on one thread and on two.
+//! All kinds of hybrid clocks, on one thread and on two, beside a Lamport clock.
 //!
 //! The wall clock stands still and the clocks may run ahead of it without limit, so that only the
 //! clock is measured.
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use criterion::{Criterion, criterion_group, criterion_main};
 use quorate_clocks::{
     AtomicDurableHybridClock, AtomicHybridClock, DurableHybridClock, HybridClock, HybridHandle,
-    HybridStamp, NodeId, ShardedHybridClock, WallTime,
+    HybridStamp, LamportClock, NodeId, ShardedHybridClock, WallTime,
 };
 
 const WALL: WallTime = WallTime::from_millis(1_800_000_000_000);
@@ -23,6 +23,10 @@ const UNBOUNDED: Duration = Duration::MAX;
 const STORED: HybridStamp = HybridStamp::MAX;
 
 fn one_thread(criterion: &mut Criterion) {
+    criterion.bench_function("clocks/stamp/lamport", |bencher| {
+        let mut clock = LamportClock::new(NodeId(1));
+        bencher.iter(|| clock.tick());
+    });
     let mut group = criterion.benchmark_group("clocks/hybrid");
     group.bench_function("local", |bencher| {
         let mut clock = HybridClock::new(UNBOUNDED);

@@ -1,31 +1,10 @@
 //! Interval tree clocks: every operation of a stamp, in systems of 2, 8 and 64 members.
 
-use std::collections::VecDeque;
 use std::hint::black_box;
 
 use criterion::{BatchSize, BenchmarkId, Criterion, criterion_group, criterion_main};
+use quorate_benches::inputs::tree_stamps;
 use quorate_clocks::{TreeEvent, TreeStamp};
-
-/// Stamps that were forked evenly and have exchanged 30 messages per member.
-fn members(count: usize) -> Vec<TreeStamp> {
-    let mut members = VecDeque::from([TreeStamp::seed()]);
-    while members.len() < count {
-        let (left, right) = members
-            .pop_front()
-            .expect("never empty")
-            .fork()
-            .expect("not deep");
-        members.extend([left, right]);
-    }
-    let mut members = Vec::from(members);
-    for round in 0..30 * count {
-        let message = members[round * 7 % count].send().expect("not exhausted");
-        members[round * 5 % count]
-            .receive(&message)
-            .expect("not exhausted");
-    }
-    members
-}
 
 /// Decodes a fresh copy of a stamp. Stamps cannot be cloned.
 fn decoded(bytes: &[u8]) -> TreeStamp {
@@ -35,7 +14,7 @@ fn decoded(bytes: &[u8]) -> TreeStamp {
 fn tree(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("clocks/tree");
     for count in [2, 8, 64] {
-        let mut members = members(count);
+        let mut members = tree_stamps(count, 30 * count);
         let last = members.pop().expect("two at least").to_bytes();
         let first = members[0].to_bytes();
         let messages: Vec<TreeEvent> = (0..64)

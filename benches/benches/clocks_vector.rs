@@ -3,22 +3,13 @@
 use std::hint::black_box;
 
 use criterion::{BatchSize, BenchmarkId, Criterion, criterion_group, criterion_main};
-use quorate_clocks::{Actor, CausalContext, Dot, DottedSet, Incarnation, NodeId, VersionVector};
-
-fn actor(node: u64) -> Actor {
-    Actor::new(NodeId(node), Incarnation(1))
-}
-
-fn full(actors: u64) -> VersionVector {
-    (0..actors)
-        .map(|node| Dot::new(actor(node), 10 + node))
-        .collect()
-}
+use quorate_benches::inputs::{actor, full_vector};
+use quorate_clocks::{CausalContext, Dot, DottedSet, VersionVector};
 
 fn vector(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("clocks/vector");
     for actors in [3, 8, 16, 128] {
-        let vector = full(actors);
+        let vector = full_vector(actors);
         let mut older = vector.clone();
         // Only the last actor differs, so a comparison reads all of them.
         let mut newer = vector.clone();

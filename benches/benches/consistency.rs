@@ -4,7 +4,8 @@
 use std::hint::black_box;
 
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use quorate_consistency::session::{Op, Session, Token};
+use quorate_benches::inputs::session;
+use quorate_consistency::session::{Op, Token};
 use quorate_consistency::{
     Budget, History, Operation, Outcome, Register, RegisterInput, RegisterOutput, Verdict, check,
 };
@@ -59,11 +60,7 @@ fn linearizability(criterion: &mut Criterion) {
 fn sessions(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("consistency/session");
     for shards in [1, 100] {
-        let mut session = Session::default();
-        for shard in 0..shards {
-            session.observe_read(shard, 1_010 + shard * 977);
-            session.observe_write(shard, 1_000 + shard * 977);
-        }
+        let session = session(shards);
         let mut bench = |what: &str, run: &mut dyn FnMut()| {
             let name = BenchmarkId::new(what, format!("{shards} shards"));
             group.bench_function(name, |bencher| bencher.iter(&mut *run));

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
+use quorate_benches::inputs::key;
 use quorate_clocks::Instant;
 use quorate_idempotency::{
     Attempt, Claim, Class, Fingerprint, Key, KeyStore, Limits, Policy, Remember, Request,
@@ -17,10 +18,6 @@ use quorate_idempotency::{
 const KEYS: u64 = 1_000_000;
 /// How many keys are claimed before old ones are expired, which is not measured.
 const BATCH: u64 = 10_000;
-
-fn key(number: u64) -> Key {
-    Key::new("tenant", &format!("key-{number:016x}")).expect("a valid key")
-}
 
 fn claim(store: &mut KeyStore, now: Instant, key: &Key) -> Attempt {
     match store.claim(now, Request::new(key, Fingerprint(7))) {

@@ -5,7 +5,6 @@
     reason = "times each batch itself, to leave out its preparation"
 )]
 
-use std::future::Future;
 use std::pin::Pin;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,6 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
+use quorate_benches::inputs::key;
 use quorate_clocks::Instant;
 use quorate_idempotency::{
     Claim, Class, Fingerprint, Key, KeyStore, Limits, Policy, Remember, Request, SharedClaim,
@@ -24,10 +24,6 @@ const KEYS: u64 = 1_000_000;
 /// How many keys a thread claims before old ones are expired, which is not measured.
 const BATCH: u64 = 2_000;
 const SHARDS: usize = 16;
-
-fn key(number: u64) -> Key {
-    Key::new("tenant", &format!("key-{number:016x}")).expect("a valid key")
-}
 
 fn limits() -> Limits {
     Limits {

@@ -3,10 +3,11 @@
 
 use std::hint::black_box;
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
+use quorate_benches::inputs::append_of_64;
 use quorate_benches::{RaftCluster, Replicated};
-use quorate_raft_core::{Append, Entry, Index, Message, Payload, Position, Term};
+use quorate_raft_core::Message;
 use quorate_transport::Wire;
 
 fn committed_on_three(criterion: &mut Criterion) {
@@ -55,22 +56,6 @@ fn rounds_of_three(criterion: &mut Criterion) {
         bencher.iter_batched_ref(started, RaftCluster::elect, BatchSize::SmallInput);
     });
     group.finish();
-}
-
-fn append_of_64() -> Message {
-    let entry = |index| Entry {
-        position: Position {
-            term: Term(1),
-            index: Index(index),
-        },
-        payload: Payload::Command(Bytes::from(vec![7; 256])),
-    };
-    Message::Append(Append {
-        term: Term(1),
-        previous: Position::ZERO,
-        commit: Index(0),
-        entries: (1..=64).map(entry).collect(),
-    })
 }
 
 fn codec(criterion: &mut Criterion) {

@@ -2,21 +2,14 @@
 
 use std::hint::black_box;
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
+use quorate_benches::inputs::frame;
 use quorate_clocks::NodeId;
-use quorate_transport::{
-    FRAME_BODY_LIMIT_BYTES, Frame, FrameDecoder, Lane, Memory, Transmit, Transport,
-};
+use quorate_transport::{FRAME_BODY_LIMIT_BYTES, FrameDecoder, Lane, Memory, Transmit, Transport};
 
 fn frames(criterion: &mut Criterion) {
-    let frame = Frame {
-        version: 1,
-        channel: 0,
-        lane: Lane::Log,
-        kind: 5,
-        body: Bytes::from(vec![7; 256]),
-    };
+    let frame = frame();
     let mut bytes = BytesMut::new();
     frame
         .encode(FRAME_BODY_LIMIT_BYTES, &mut bytes)

@@ -1,4 +1,4 @@
-//! Raft and Paxos workloads that the benchmarks, the instruction counts and the comparison with
+//! Inputs and workloads that the benchmarks, the instruction counts and the comparison with
 //! other crates share.
 //!
 //! A workload fixes the payloads, the batches, when an entry counts as done, and when logs are
@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 mod due;
 mod groups;
+pub mod inputs;
 mod memory;
 mod paxos;
 mod raft;

@@ -4,14 +4,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_benches::inputs::{hard_history, tree_stamps};
 use quorate_benches::{PaxosCluster, RaftCluster, Replicated};
 use quorate_clocks::{
-    Actor, HybridClock, Incarnation, Instant, LamportClock, NodeId, Relation, TreeStamp,
-    VectorClock, VersionVector, WallTime,
+    Actor, HybridClock, Incarnation, Instant, LamportClock, NodeId, Relation, VectorClock,
+    VersionVector, WallTime,
 };
-use quorate_consistency::{
-    Checker, Fuel, History, Operation, Register, RegisterInput, RegisterOutput,
-};
+use quorate_consistency::{Checker, Fuel, Register};
 use quorate_leases::{Acquire, Acquired, FencingToken, LeaseTable, Limits};
 
 /// Counts the allocations of all members while they commit one batch.
@@ -104,15 +103,7 @@ fn stamps_of_up_to_eight_actors_need_no_heap() {
 
 #[test]
 fn tree_stamps_of_eight_members_need_no_heap() {
-    let mut members = vec![TreeStamp::seed()];
-    while members.len() < 8 {
-        let (left, right) = members.remove(0).fork().expect("not deep");
-        members.extend([left, right]);
-    }
-    for round in 0..200 {
-        let message = members[round * 7 % 8].send().expect("few events");
-        members[round * 5 % 8].receive(&message).expect("known");
-    }
+    let mut members = tree_stamps(8, 200);
     let [one, others @ ..] = &mut members[..] else {
         unreachable!("eight members");
     };
@@ -212,25 +203,9 @@ fn a_lease_of_a_session_takes_100_bytes_with_its_name() {
     );
 }
 
-/// 60 clients write and read concurrently, and a later read returns a stale value. Trying all
-/// orders takes very long.
 #[test]
 fn a_search_allocates_nothing_for_each_node() {
-    let mut history = History::new();
-    for client in 0..60 {
-        let value = client % 15;
-        let (input, output) = if client < 30 {
-            (RegisterInput::Write(value), RegisterOutput::Written)
-        } else {
-            (RegisterInput::Read, RegisterOutput::Value(Some(value)))
-        };
-        history.push(Operation::ok(client, input, output, client, 100));
-    }
-    let last = RegisterInput::Write(99);
-    history.push(Operation::ok(60, last, RegisterOutput::Written, 101, 102));
-    let stale = RegisterOutput::Value(Some(3));
-    history.push(Operation::ok(60, RegisterInput::Read, stale, 103, 104));
-
+    let history = hard_history();
     let register = Register::new();
     let mut checker = Checker::new(&register, &history).general();
     assert!(checker.run(&mut Fuel::new(100_000)).is_none());

@@ -39,23 +39,19 @@ fn system<C: 'static>(
     make: fn(u64) -> C,
     commit: fn(&mut C, u64, usize, &[u8]),
 ) -> System<'static> {
-    let start = move || -> Box<dyn FnMut() -> u64> {
+    System::new(name, move || {
         let (mut cluster, mut random) = (make(groups), SplitMix64::new(1));
         // No group is idle any more.
         (0..groups).for_each(|group| commit(&mut cluster, group, 1, &COMMAND));
-        Box::new(move || {
+        move || {
             let mut targets: Vec<_> = (0..CALLERS).map(|_| random.below(groups)).collect();
             targets.sort_unstable();
             for same in targets.chunk_by(u64::eq) {
                 commit(&mut cluster, same[0], same.len(), &COMMAND);
             }
             CALLERS
-        })
-    };
-    System {
-        name: name.to_owned(),
-        start: Box::new(start),
-    }
+        }
+    })
 }
 
 #[cfg(test)]

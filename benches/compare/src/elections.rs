@@ -20,13 +20,6 @@ pub(crate) struct Arguments {
     output: Output,
 }
 
-struct System {
-    name: &'static str,
-    /// Elects a leader in a new cluster.
-    elect: Box<dyn Fn() -> Election>,
-    elections: Vec<Election>,
-}
-
 struct Election {
     nanos: f64,
     messages: u64,
@@ -43,8 +36,8 @@ pub(crate) fn report(arguments: &Arguments) {
     for &members in &arguments.members {
         let systems = measure(members, arguments.trials);
         let summaries = |what: fn(&Election) -> f64| {
-            let summary = |system: &System| {
-                Summary::of(system.name, system.elections.iter().map(what).collect())
+            let summary = |(name, elections): &(&str, Vec<Election>)| {
+                Summary::of(name, elections.iter().map(what).collect())
             };
             systems.iter().map(summary).collect()
         };
@@ -58,7 +51,7 @@ pub(crate) fn report(arguments: &Arguments) {
     }
 }
 
-fn measure(members: u64, trials: usize) -> [System; 2] {
+fn measure(members: u64, trials: usize) -> [(&'static str, Vec<Election>); 2] {
     let ours = move || {
         let mut cluster = RaftCluster::new(members);
         cluster.heartbeat();
@@ -73,24 +66,8 @@ fn measure(members: u64, trials: usize) -> [System; 2] {
             RaftRsCluster::messages_sent,
         )
     };
-    let mut systems = [
-        System {
-            name: "quorate",
-            elect: Box::new(ours),
-            elections: Vec::with_capacity(trials),
-        },
-        System {
-            name: "raft-rs",
-            elect: Box::new(theirs),
-            elections: Vec::with_capacity(trials),
-        },
-    ];
-    for _ in 0..trials {
-        for system in &mut systems {
-            system.elections.push((system.elect)());
-        }
-    }
-    systems
+    let (ours, theirs) = (0..trials).map(|_| (ours(), theirs())).unzip();
+    [("quorate", ours), ("raft-rs", theirs)]
 }
 
 fn timed<C>(cluster: &mut C, elect: fn(&mut C), messages_sent: fn(&C) -> u64) -> Election {
@@ -111,8 +88,8 @@ mod tests {
     #[test]
     fn an_election_takes_at_most_as_many_messages_as_in_raft_rs() {
         for members in [3, 5] {
-            let [ours, theirs] = measure(members, 20).map(|system| {
-                let messages = system.elections.iter().map(|election| election.messages);
+            let [ours, theirs] = measure(members, 20).map(|(_, elections)| {
+                let messages = elections.iter().map(|election| election.messages);
                 messages.min()
             });
             assert!(ours <= theirs, "{members} members: {ours:?} {theirs:?}");

@@ -43,16 +43,13 @@ pub(crate) fn report(arguments: &table::Arguments) {
 
 fn system<S: Store>(name: &str, writer: &Rc<RefCell<Writer<S>>>, batch: u64) -> System<'static> {
     let writer = Rc::clone(writer);
-    System {
-        name: name.to_owned(),
-        start: Box::new(move || {
-            let writer = Rc::clone(&writer);
-            Box::new(move || {
-                writer.borrow_mut().append(batch);
-                batch
-            })
-        }),
-    }
+    System::new(name, move || {
+        let writer = Rc::clone(&writer);
+        move || {
+            writer.borrow_mut().append(batch);
+            batch
+        }
+    })
 }
 
 trait Store: 'static {

@@ -61,6 +61,15 @@ pub(crate) struct System<'a> {
     pub(crate) start: Box<dyn Fn() -> Box<dyn FnMut() -> u64 + 'a> + 'a>,
 }
 
+impl<'a> System<'a> {
+    pub(crate) fn new<F: FnMut() -> u64 + 'a>(name: &str, start: impl Fn() -> F + 'a) -> Self {
+        Self {
+            name: name.to_owned(),
+            start: Box::new(move || Box::new(start())),
+        }
+    }
+}
+
 /// Runs every system once in each of `runs` rounds, for about `span` each time. The results are
 /// nanoseconds per unit of work.
 pub(crate) fn interleaved(systems: &[System<'_>], runs: usize, span: Duration) -> Vec<Summary> {

@@ -42,13 +42,10 @@ pub(crate) fn report(arguments: &table::Arguments) {
 }
 
 fn system<M: Replica>(name: &str, callers: u64) -> System<'static> {
-    System {
-        name: name.to_owned(),
-        start: Box::new(move || {
-            let cluster = Cluster::<M>::start();
-            Box::new(move || cluster.step(callers))
-        }),
-    }
+    System::new(name, move || {
+        let cluster = Cluster::<M>::start();
+        move || cluster.step(callers)
+    })
 }
 
 /// The work of both systems.

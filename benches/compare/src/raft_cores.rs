@@ -89,20 +89,17 @@ fn system<'a, R: Replicated + 'a>(
     payload: usize,
     make: impl Fn() -> R + 'a,
 ) -> System<'a> {
-    System {
-        name: name.to_owned(),
-        start: Box::new(move || {
-            let mut cluster = make();
-            let template = vec![7; payload];
-            let batches = ENTRIES_IN_A_STEP.div_ceil(batch);
-            Box::new(move || {
-                for _ in 0..batches {
-                    cluster.commit(batch, &template);
-                }
-                (batches * batch) as u64
-            })
-        }),
-    }
+    System::new(name, move || {
+        let mut cluster = make();
+        let template = vec![7; payload];
+        let batches = ENTRIES_IN_A_STEP.div_ceil(batch);
+        move || {
+            for _ in 0..batches {
+                cluster.commit(batch, &template);
+            }
+            (batches * batch) as u64
+        }
+    })
 }
 
 #[cfg(test)]

@@ -18,38 +18,28 @@ pub(crate) fn report(arguments: &Arguments) {
 }
 
 fn tables() -> Vec<Table> {
+    let by_round = || theirs(LeaderChecks::None);
+    let by_lease = || theirs(LeaderChecks::QuorumAndLease);
     vec![
         Table {
             title: "one read per round of heartbeats".to_owned(),
             systems: vec![
                 system("quorate", ours, |cluster| cluster.read(1)),
-                system(
-                    "raft-rs",
-                    || theirs(LeaderChecks::None),
-                    RaftRsCluster::read,
-                ),
+                system("raft-rs", by_round, RaftRsCluster::read),
             ],
         },
         Table {
             title: "64 reads per round of heartbeats".to_owned(),
             systems: vec![
                 together("quorate", ours, |cluster| cluster.read(READS_PER_ROUND)),
-                together(
-                    "raft-rs",
-                    || theirs(LeaderChecks::None),
-                    RaftRsCluster::read,
-                ),
+                together("raft-rs", by_round, RaftRsCluster::read),
             ],
         },
         Table {
             title: "one read on the leader's lease".to_owned(),
             systems: vec![
                 system("quorate", ours, RaftCluster::lease_read),
-                system(
-                    "raft-rs",
-                    || theirs(LeaderChecks::QuorumAndLease),
-                    RaftRsCluster::read,
-                ),
+                system("raft-rs", by_lease, RaftRsCluster::read),
             ],
         },
     ]
@@ -67,16 +57,13 @@ fn theirs(checks: LeaderChecks) -> RaftRsCluster {
 
 /// A system whose `read` does [`READS_PER_ROUND`] reads in one round of heartbeats.
 fn together<T: 'static>(name: &str, make: fn() -> T, read: fn(&mut T)) -> System<'static> {
-    System {
-        name: name.to_owned(),
-        start: Box::new(move || {
-            let mut cluster = make();
-            Box::new(move || {
-                for _ in 0..STEP / READS_PER_ROUND {
-                    read(&mut cluster);
-                }
-                STEP / READS_PER_ROUND * READS_PER_ROUND
-            })
-        }),
-    }
+    System::new(name, move || {
+        let mut cluster = make();
+        move || {
+            for _ in 0..STEP / READS_PER_ROUND {
+                read(&mut cluster);
+            }
+            STEP / READS_PER_ROUND * READS_PER_ROUND
+        }
+    })
 }

@@ -66,16 +66,13 @@ pub(crate) fn system<T: 'static, R>(
     make: impl Fn() -> T + 'static,
     operation: impl Fn(&mut T) -> R + Copy + 'static,
 ) -> System<'static> {
-    System {
-        name: name.to_owned(),
-        start: Box::new(move || {
-            let mut state = make();
-            Box::new(move || {
-                for _ in 0..STEP {
-                    std::hint::black_box(operation(std::hint::black_box(&mut state)));
-                }
-                STEP
-            })
-        }),
-    }
+    System::new(name, move || {
+        let mut state = make();
+        move || {
+            for _ in 0..STEP {
+                std::hint::black_box(operation(std::hint::black_box(&mut state)));
+            }
+            STEP
+        }
+    })
 }

@@ -3,21 +3,17 @@
 use std::hint::black_box;
 use std::time::Duration;
 
+use quorate_benches::inputs::{actor, full_vector, tree_stamps};
 use quorate_clocks::{
-    Actor, AtomicHybridClock, BloomClock, BroadcastLimits, CausalBroadcast, Dot, DottedSet,
-    HybridClock, HybridHandle, HybridStamp, Incarnation, Instant, LamportClock, MatrixClock,
-    NodeId, ShardedHybridClock, SplitMix64, SystemClock, TimingWheel, TreeStamp, VersionVector,
-    WallTime,
+    AtomicHybridClock, BloomClock, BroadcastLimits, CausalBroadcast, DottedSet, HybridClock,
+    HybridHandle, HybridStamp, Instant, LamportClock, MatrixClock, NodeId, ShardedHybridClock,
+    SplitMix64, SystemClock, TimingWheel, VersionVector, WallTime,
 };
 
 use super::Paths;
 
 const WALL: WallTime = WallTime::from_millis(1_800_000_000_000);
 const UNBOUNDED: Duration = Duration::MAX;
-
-fn actor(node: u64) -> Actor {
-    Actor::new(NodeId(node), Incarnation(1))
-}
 
 pub(crate) fn count(paths: &mut Paths) {
     // Valgrind can crash programs that read the clock without libc.
@@ -61,9 +57,7 @@ fn hybrid(paths: &mut Paths) {
 
 fn vectors(paths: &mut Paths) {
     for actors in [3, 128] {
-        let vector: VersionVector = (0..actors)
-            .map(|node| Dot::new(actor(node), 10 + node))
-            .collect();
+        let vector = full_vector(actors);
         let mut newer = vector.clone();
         newer.increment(actor(actors - 1)).expect("few events");
         paths.count(
@@ -97,15 +91,7 @@ fn vectors(paths: &mut Paths) {
 }
 
 fn tree(paths: &mut Paths) {
-    let mut members = vec![TreeStamp::seed()];
-    while members.len() < 8 {
-        let (left, right) = members.remove(0).fork().expect("not deep");
-        members.extend([left, right]);
-    }
-    for round in 0..240 {
-        let message = members[round * 7 % 8].send().expect("few events");
-        members[round * 5 % 8].receive(&message).expect("known");
-    }
+    let mut members = tree_stamps(8, 240);
     let mut turn = 0;
     paths.count("clocks: TreeStamp, send and receive", 800, || {
         turn += 1;

@@ -3,8 +3,9 @@
 use std::collections::VecDeque;
 use std::hint::black_box;
 
+use quorate_benches::inputs::{hard_history, session};
 use quorate_clocks::SplitMix64;
-use quorate_consistency::session::{Op, Session, Token};
+use quorate_consistency::session::{Op, Token};
 use quorate_consistency::{
     Budget, Checker, Fuel, History, Operation, Queue, QueueInput, QueueOutput, Register,
     RegisterInput, RegisterOutput, SharedRecorder, check,
@@ -75,23 +76,8 @@ fn queue(paths: &mut Paths) {
     });
 }
 
-/// Clients that write and read a few values, and one that reads an old one afterwards: all orders
-/// are tried.
 fn search(paths: &mut Paths) {
-    let mut history = History::new();
-    for client in 0..60 {
-        let value = client % 15;
-        let (input, output) = if client < 30 {
-            (RegisterInput::Write(value), RegisterOutput::Written)
-        } else {
-            (RegisterInput::Read, RegisterOutput::Value(Some(value)))
-        };
-        history.push(Operation::ok(client, input, output, client, 100));
-    }
-    let last = RegisterInput::Write(99);
-    history.push(Operation::ok(60, last, RegisterOutput::Written, 101, 102));
-    let stale = RegisterOutput::Value(Some(3));
-    history.push(Operation::ok(60, RegisterInput::Read, stale, 103, 104));
+    let history = hard_history();
     let register = Register::new();
     let mut checker = Checker::new(&register, &history).general();
     paths.count("consistency: 10,000 steps of a search", 3, || {
@@ -100,11 +86,7 @@ fn search(paths: &mut Paths) {
 }
 
 fn sessions(paths: &mut Paths) {
-    let mut session = Session::default();
-    for shard in 0..100 {
-        session.observe_read(shard, 1_010 + shard * 977);
-        session.observe_write(shard, 1_000 + shard * 977);
-    }
+    let session = session(100);
     paths.count("consistency: Session::admit, 100 shards", 1_000, || {
         black_box(&session).admit(Op::Read, 50, 1_050).is_serve()
     });

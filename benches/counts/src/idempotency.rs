@@ -3,6 +3,7 @@
 use std::hint::black_box;
 
 use bytes::Bytes;
+use quorate_benches::inputs::key;
 use quorate_clocks::Instant;
 use quorate_idempotency::{
     Claim, Class, ClientSessions, Fingerprint, Key, KeyStore, Limits, Policy, Request,
@@ -22,10 +23,6 @@ pub(crate) fn count(paths: &mut Paths) {
         number += 1;
         black_box(&mut window).observe(number)
     });
-}
-
-fn key(number: u64) -> Key {
-    Key::new("tenant", &format!("key-{number:016x}")).expect("a sound key")
 }
 
 fn run(store: &mut KeyStore, now: Instant, key: &Key) {

@@ -3,9 +3,10 @@
 use std::hint::black_box;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
+use quorate_benches::inputs::append_of_64;
 use quorate_benches::{MultiCluster, RaftCluster, Replicated};
-use quorate_raft_core::{Append, Entry, Index, Message, Payload, Position, Term};
+use quorate_raft_core::Message;
 use quorate_transport::Wire;
 
 use super::Paths;
@@ -34,19 +35,7 @@ pub(crate) fn count(paths: &mut Paths) {
 }
 
 fn codec(paths: &mut Paths) {
-    let entry = |index| Entry {
-        position: Position {
-            term: Term(1),
-            index: Index(index),
-        },
-        payload: Payload::Command(Bytes::from(vec![7; 256])),
-    };
-    let message = Message::Append(Append {
-        term: Term(1),
-        previous: Position::ZERO,
-        commit: Index(0),
-        entries: (1..=64).map(entry).collect(),
-    });
+    let message = append_of_64();
     let mut out = BytesMut::with_capacity(message.encoded_len());
     paths.count("raft: encode an append of 64 entries", 100, || {
         out.clear();

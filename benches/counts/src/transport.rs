@@ -2,22 +2,15 @@
 
 use std::hint::black_box;
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
+use quorate_benches::inputs::frame;
 use quorate_clocks::NodeId;
-use quorate_transport::{
-    FRAME_BODY_LIMIT_BYTES, Frame, FrameDecoder, Lane, Memory, Transmit, Transport,
-};
+use quorate_transport::{FRAME_BODY_LIMIT_BYTES, FrameDecoder, Lane, Memory, Transmit, Transport};
 
 use super::Paths;
 
 pub(crate) fn count(paths: &mut Paths) {
-    let frame = Frame {
-        version: 1,
-        channel: 0,
-        lane: Lane::Log,
-        kind: 5,
-        body: Bytes::from(vec![7; 256]),
-    };
+    let frame = frame();
     let mut out = BytesMut::with_capacity(1 << 10);
     paths.count("transport: Frame::encode, 256 B", 1_000, || {
         out.clear();

@@ -69,7 +69,7 @@
 //!
 //! To keep the log in a database that you already operate, implement [`LogStore`]. Its docs list
 //! the rules that Raft relies on, and [`contract`] tests them: it makes random calls, and kills a
-//! process that writes. The package in `raft-core/log/redb` is a complete example in one file.
+//! process that writes. `raft-core/recipes/src/redb_log.rs` is a complete example in one file.
 //!
 //! # Limits
 //!

@@ -234,7 +234,7 @@ pub trait App: Sized + Send + 'static {
 /// has answered. So after a crash, no command is skipped or applied twice. Reads run only between
 /// two transactions.
 ///
-/// An error is a fault of the disk, and stops this member. `raft-core/member/banks` in the
+/// An error is a fault of the disk, and stops this member. `raft-core/recipes` in the
 /// repository has complete programs on redb and SQLite.
 pub trait Stored: App {
     #[doc(hidden)]

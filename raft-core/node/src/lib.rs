@@ -44,7 +44,7 @@
 //! ```
 //!
 //! `examples/embed.rs` runs three members in one process, and `examples/tcp.rs` one process for
-//! each member. `examples/map.rs` has a large state in memory; the folders `redb` and `sqlite` have
+//! each member. `examples/map.rs` has a large state in memory; the folder `raft-core/recipes` has
 //! a state in a database.
 //!
 //! | to | use |

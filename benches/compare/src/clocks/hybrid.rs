@@ -88,10 +88,7 @@ pub(super) fn tables() -> Vec<Table> {
                 contended("quorate", quorate_atomic, |clock| {
                     black_box(clock.now(black_box(WALL)).is_ok());
                 }),
-                System {
-                    name: "quorate, a handle each".to_owned(),
-                    start: Box::new(handles),
-                },
+                System::new("quorate, a handle each", handles),
                 contended("uhlc", uhlc, |clock| {
                     black_box(clock.new_timestamp());
                 }),
@@ -124,26 +121,23 @@ fn hlc_gen_stamps() -> System<'static> {
 fn hlc_gen_system<R>(
     operation: impl Fn(&HlcGenerator<ManualClock>) -> R + Copy + 'static,
 ) -> System<'static> {
-    System {
-        name: "hlc-gen".to_owned(),
-        start: Box::new(move || {
-            let (clock, mut millis) = (hlc_gen(), MILLIS.cast_signed());
-            Box::new(move || {
-                millis += 1;
-                clock.set_current_timestamp(millis);
-                for _ in 0..STEP {
-                    black_box(operation(black_box(&clock)));
-                }
-                STEP
-            })
-        }),
-    }
+    System::new("hlc-gen", move || {
+        let (clock, mut millis) = (hlc_gen(), MILLIS.cast_signed());
+        move || {
+            millis += 1;
+            clock.set_current_timestamp(millis);
+            for _ in 0..STEP {
+                black_box(operation(black_box(&clock)));
+            }
+            STEP
+        }
+    })
 }
 
 /// Two threads take stamps from one clock, each through its own handle.
-fn handles() -> Box<dyn FnMut() -> u64> {
+fn handles() -> impl FnMut() -> u64 {
     let clock = ShardedHybridClock::new(Duration::MAX, 2);
-    Box::new(move || {
+    move || {
         std::thread::scope(|scope| {
             for _ in 0..2 {
                 let mut handle = HybridHandle::new(&clock).expect("one of two");
@@ -155,7 +149,7 @@ fn handles() -> Box<dyn FnMut() -> u64> {
             }
         });
         2 * EACH
-    })
+    }
 }
 
 /// Stamps that each thread takes in a step. They take much longer than starting the threads.
@@ -167,23 +161,20 @@ fn contended<C: Send + Sync + 'static>(
     make: impl Fn() -> C + 'static,
     stamp: impl Fn(&C) + Copy + Send + Sync + 'static,
 ) -> System<'static> {
-    System {
-        name: name.to_owned(),
-        start: Box::new(move || {
-            let clock = Arc::new(make());
-            Box::new(move || {
-                std::thread::scope(|scope| {
-                    for _ in 0..2 {
-                        let clock = Arc::clone(&clock);
-                        scope.spawn(move || {
-                            for _ in 0..EACH {
-                                stamp(&clock);
-                            }
-                        });
-                    }
-                });
-                2 * EACH
-            })
-        }),
-    }
+    System::new(name, move || {
+        let clock = Arc::new(make());
+        move || {
+            std::thread::scope(|scope| {
+                for _ in 0..2 {
+                    let clock = Arc::clone(&clock);
+                    scope.spawn(move || {
+                        for _ in 0..EACH {
+                            stamp(&clock);
+                        }
+                    });
+                }
+            });
+            2 * EACH
+        }
+    })
 }

@@ -1,66 +1,47 @@
 //! Interval tree clocks of 2, 8 and 64 members, after the same events in each crate.
 
 use itc::{IntervalTreeClock, LessThanOrEqual, Stamp};
+use quorate_benches::inputs::tree_stamps;
 use quorate_clocks::TreeStamp;
 
 use crate::table::{Table, system};
 
-/// The stamps of the same members in each crate, after 30 messages per member.
-struct Group {
-    quorate: Vec<TreeStamp>,
-    itc: Vec<Stamp>,
+const MESSAGES_PER_MEMBER: usize = 30;
+
+/// The stamps of the last and the first member.
+fn ends<S>(mut stamps: Vec<S>) -> (S, S) {
+    (stamps.pop().expect("two members"), stamps.swap_remove(0))
 }
-
-impl Group {
-    fn new(members: usize) -> Self {
-        let mut group = Self {
-            quorate: vec![TreeStamp::seed()],
-            itc: vec![Stamp::seed()],
-        };
-        while group.itc.len() < members {
-            let (left, right) = group.quorate.remove(0).fork().expect("not deep");
-            group.quorate.extend([left, right]);
-            let (left, right) = group.itc.remove(0).fork();
-            group.itc.extend([left, right]);
-        }
-        for round in 0..30 * members {
-            let (from, to) = (round * 7 % members, round * 5 % members);
-            let message = group.quorate[from].send().expect("few events");
-            group.quorate[to].receive(&message).expect("few events");
-            let (message, sender) = group.itc[from].send();
-            group.itc[from] = sender;
-            group.itc[to] = group.itc[to].receive(&message);
-        }
-        // Both crates print the notation of the paper.
-        for (quorate, itc) in group.quorate.iter().zip(&group.itc) {
-            assert_eq!(
-                quorate.to_string().replace(' ', ""),
-                itc.to_string().replace(' ', "")
-            );
-        }
-        group
-    }
-
-    /// Returns the stamps of the last and the first member.
-    fn ends(mut self) -> (Ends<TreeStamp>, Ends<Stamp>) {
-        let quorate = (self.quorate.pop(), self.quorate.swap_remove(0));
-        let itc = (self.itc.pop(), self.itc.swap_remove(0));
-        (
-            (quorate.0.expect("two members"), quorate.1),
-            (itc.0.expect("two members"), itc.1),
-        )
-    }
-}
-
-type Ends<S> = (S, S);
 
 /// Returns a function that creates stamps for a run. Quorate's stamps cannot be cloned.
-fn quorate(members: usize) -> impl Fn() -> Ends<TreeStamp> {
-    move || Group::new(members).ends().0
+fn quorate(members: usize) -> impl Fn() -> (TreeStamp, TreeStamp) {
+    move || ends(tree_stamps(members, MESSAGES_PER_MEMBER * members))
 }
 
-fn itc(members: usize) -> impl Fn() -> Ends<Stamp> {
-    move || Group::new(members).ends().1
+fn itc(members: usize) -> impl Fn() -> (Stamp, Stamp) {
+    move || ends(itc_stamps(members, MESSAGES_PER_MEMBER * members))
+}
+
+fn itc_stamps(members: usize, messages: usize) -> Vec<Stamp> {
+    let mut stamps = vec![Stamp::seed()];
+    while stamps.len() < members {
+        let (left, right) = stamps.remove(0).fork();
+        stamps.extend([left, right]);
+    }
+    for round in 0..messages {
+        let (from, to) = (round * 7 % members, round * 5 % members);
+        let (message, sender) = stamps[from].send();
+        stamps[from] = sender;
+        stamps[to] = stamps[to].receive(&message);
+    }
+    // Both crates print the notation of the paper.
+    for (quorate, itc) in tree_stamps(members, messages).iter().zip(&stamps) {
+        assert_eq!(
+            quorate.to_string().replace(' ', ""),
+            itc.to_string().replace(' ', "")
+        );
+    }
+    stamps
 }
 
 pub(super) fn tables() -> Vec<Table> {

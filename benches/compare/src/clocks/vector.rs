@@ -3,7 +3,8 @@
 use std::hint::black_box;
 
 use crdts::{CmRDT, CvRDT};
-use quorate_clocks::{Actor, Dot, Incarnation, NodeId, Relation, VersionVector};
+use quorate_benches::inputs::actor;
+use quorate_clocks::{Actor, Dot, Relation, VersionVector};
 
 use crate::table::{Table, system};
 
@@ -12,10 +13,6 @@ type Vclock = vclock::VClock<Actor, u64>;
 
 /// The same version vector in each crate.
 type Vectors = (VersionVector, Crdts, Vclock);
-
-fn actor(number: u64) -> Actor {
-    Actor::new(NodeId(number), Incarnation(1))
-}
 
 /// `counter` returns the counter of each actor, which must be at least 1.
 fn vectors(actors: u64, counter: impl Fn(u64) -> u64) -> Vectors {

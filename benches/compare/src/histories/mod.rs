@@ -81,16 +81,13 @@ fn system(
     check: impl Fn() -> bool + 'static,
 ) -> System<'static> {
     let check = Rc::new(check);
-    System {
-        name: name.to_owned(),
-        start: Box::new(move || {
-            let check = Rc::clone(&check);
-            Box::new(move || {
-                assert_eq!(black_box(check()), is_valid, "wrong verdict");
-                operations as u64
-            })
-        }),
-    }
+    System::new(name, move || {
+        let check = Rc::clone(&check);
+        move || {
+            assert_eq!(black_box(check()), is_valid, "wrong verdict");
+            operations as u64
+        }
+    })
 }
 
 fn ours(history: &Numbers, is_valid: bool) -> System<'static> {

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use dashmap::DashMap;
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
+use quorate_benches::inputs::key;
 use quorate_clocks::Instant;
 use quorate_idempotency::{
     Claim, Class, Fingerprint, Key, KeyStore, Limits, Policy, Remember, Request,
@@ -62,10 +63,6 @@ fn tables() -> Vec<Table> {
 
 /// Twice as many keys as a store holds. A number beyond the last key starts again at the first.
 type Keys = Rc<Vec<Key>>;
-
-fn key(number: u64) -> Key {
-    Key::new("tenant", &format!("key-{number:016x}")).expect("a valid key")
-}
 
 fn at(keys: &[Key], number: u64) -> &Key {
     &keys[number as usize % keys.len()]

@@ -37,55 +37,24 @@ pub(crate) fn report(arguments: &Arguments) {
 }
 
 fn tables() -> Vec<Table> {
-    let logs = || {
-        [
-            system(
-                "quorate-raft-core, a log",
-                || RaftCluster::new(3),
-                |cluster| {
-                    cluster.commit(1, &[7; 256]);
-                },
-            ),
-            system(
-                "omnipaxos, a log",
-                || OmniPaxosCluster::<OwnBytes>::new(3, 1),
-                |cluster| {
-                    cluster.commit(1, &[7; 256]);
-                },
-            ),
-        ]
-    };
-    let write = |name, nodes: usize| {
-        system(name, Registers::new, move |registers: &mut Registers| {
-            registers.write(nodes)
-        })
+    let (log, raft) = ("quorate-raft-core, a log", || RaftCluster::new(3));
+    let omni_paxos = || OmniPaxosCluster::<OwnBytes>::new(3, 1);
+    let write = |writer: &str, nodes: usize| Table {
+        title: format!("write: {writer}"),
+        systems: vec![
+            system("quorate-paxos", Registers::new, move |it| it.write(nodes)),
+            system(log, raft, |it| it.commit(1, &[7; 256])),
+            system("omnipaxos, a log", omni_paxos, |it| it.commit(1, &[7; 256])),
+        ],
     };
     vec![
-        Table {
-            title: "write: the node that has written the key before".to_owned(),
-            systems: [write("quorate-paxos", 1)]
-                .into_iter()
-                .chain(logs())
-                .collect(),
-        },
-        Table {
-            title: "write: another node than before".to_owned(),
-            systems: [write("quorate-paxos", 3)]
-                .into_iter()
-                .chain(logs())
-                .collect(),
-        },
+        write("the node that has written the key before", 1),
+        write("another node than before", 3),
         Table {
             title: "linearizable read".to_owned(),
             systems: vec![
                 system("quorate-paxos", Registers::new, Registers::read),
-                system(
-                    "quorate-raft-core, a log",
-                    || RaftCluster::new(3),
-                    |cluster| {
-                        cluster.read(1);
-                    },
-                ),
+                system(log, raft, |it| it.read(1)),
             ],
         },
     ]

@@ -145,14 +145,11 @@ fn system<E: Echo>(
     round: Round,
     start: fn(usize) -> (E, Responder),
 ) -> System<'static> {
-    System {
-        name: name.to_owned(),
-        start: Box::new(move || {
-            let (mut echo, responder) = start(round.bytes);
-            Box::new(move || {
-                responder.runtime.block_on(echo.round(round.messages));
-                round.messages as u64
-            })
-        }),
-    }
+    System::new(name, move || {
+        let (mut echo, responder) = start(round.bytes);
+        move || {
+            responder.runtime.block_on(echo.round(round.messages));
+            round.messages as u64
+        }
+    })
 }

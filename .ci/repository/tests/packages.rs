@@ -1,0 +1,140 @@
+//! Checks that each published package contains its licences, README and metadata, and what cargo
+//! builds in the workspace.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use cargo_metadata::{DependencyKind, Package};
+
+use crate::{WORKSPACE, read, tree};
+
+#[test]
+fn every_published_package_is_complete() {
+    let is_published = |package: &&Package| package.publish.is_none();
+    let outside = read(".ci/outside/Cargo.toml");
+    let mut published = 0;
+    for package in WORKSPACE.packages.iter().filter(is_published) {
+        let name = &package.name;
+        let folder = package.manifest_path.parent().unwrap();
+        for file in ["LICENSE-APACHE", "LICENSE-MIT"] {
+            let text = fs::read_to_string(folder.join(file)).unwrap_or_default();
+            let original = read(file);
+            assert_eq!(text, original, "{name}: {file} is missing or differs");
+        }
+        assert!(package.readme.is_some(), "{name} has no README");
+        assert!(package.description.is_some(), "{name} has no description");
+        // crates.io accepts at most five of each.
+        let (keywords, categories) = (&package.keywords, &package.categories);
+        assert!((1..=5).contains(&keywords.len()), "{name}: {keywords:?}");
+        assert!(
+            (1..=5).contains(&categories.len()),
+            "{name}: {categories:?}"
+        );
+        let docs = package.metadata.pointer("/docs/rs/all-features");
+        assert_eq!(
+            docs,
+            Some(&true.into()),
+            "{name}: set `package.metadata.docs.rs.all-features = true`"
+        );
+        assert!(
+            outside.contains(&format!("\n{name} = ")),
+            "{name}: add it to .ci/outside/Cargo.toml, which checks the packed crates"
+        );
+        published += 1;
+    }
+    assert!(published > 0);
+}
+
+#[test]
+fn cargo_run_in_the_workspace_starts_quorate() {
+    let members = WORKSPACE.workspace_default_packages().into_iter();
+    let programs = members.filter_map(|package| package.default_run.as_deref());
+    assert_eq!(Vec::from_iter(programs), ["quorate"]);
+}
+
+#[test]
+fn cargo_run_builds_quorate_with_the_same_features_as_cargo_build() {
+    let alone = tree("--edges normal,build --package quorate");
+    let with_others = tree("--edges normal,build");
+    let differing = Vec::from_iter(alone.difference(&with_others));
+    assert!(
+        differing.is_empty(),
+        "other default members enable more features of {differing:?}; enable them in transport/cluster/Cargo.toml too"
+    );
+}
+
+/// With `autotests = false`, cargo ignores a file that is neither a module of `tests/main.rs` nor
+/// listed in `Cargo.toml`.
+#[test]
+fn every_file_of_tests_is_compiled() {
+    let mut modules = 0;
+    for package in &WORKSPACE.packages {
+        let folder = package.manifest_path.with_file_name("tests");
+        let Ok(main) = fs::read_to_string(folder.join("main.rs")) else {
+            continue;
+        };
+        for entry in folder.read_dir_utf8().unwrap() {
+            let path = entry.unwrap().into_path();
+            let has_code = path.extension() == Some("rs")
+                || path.join("mod.rs").exists()
+                || path.join("main.rs").exists();
+            let mut roots = package.targets.iter().map(|target| &target.src_path);
+            if has_code && !roots.any(|root| root.starts_with(&path)) {
+                let line = format!("mod {};", path.file_stem().unwrap());
+                assert!(main.contains(&line), "add `{line}` to {folder}/main.rs");
+                modules += 1;
+            }
+        }
+    }
+    assert!(modules > 0);
+}
+
+/// Cargo refuses `--example NAME` if two packages have that name, and their files overwrite each
+/// other.
+#[test]
+fn no_two_programs_or_examples_have_one_name() {
+    let mut owners = BTreeMap::new();
+    for package in &WORKSPACE.packages {
+        for target in &package.targets {
+            if target.is_bin() || target.is_example() {
+                let name = target.name.replace('-', "_");
+                let other = owners.insert(name, &package.name);
+                assert_eq!(other, None, "{} of {}", target.name, package.name);
+            }
+        }
+    }
+    assert!(owners.contains_key("bank"));
+}
+
+/// The crates share hidden modules, and `sqlx-core` does not follow semver.
+#[test]
+fn dependencies_without_a_stable_api_have_exact_versions() {
+    let mut exact = 0;
+    for package in WORKSPACE.packages.iter().filter(|it| it.publish.is_none()) {
+        for dependency in &package.dependencies {
+            let (name, range) = (&dependency.name, dependency.req.to_string());
+            let is_unstable = dependency.path.is_some() || name == "sqlx-core";
+            if is_unstable && dependency.kind != DependencyKind::Development {
+                assert!(range.starts_with('='), "{}: {name} {range}", package.name);
+                exact += 1;
+            }
+        }
+    }
+    assert!(exact > 0);
+}
+
+#[test]
+fn dev_dependencies_on_the_simulator_have_no_version() {
+    for package in &WORKSPACE.packages {
+        for dependency in &package.dependencies {
+            if dependency.name == "quorate-sim" && dependency.kind == DependencyKind::Development {
+                assert_eq!(
+                    dependency.req.to_string(),
+                    "*",
+                    "{} cannot be published with a versioned dev-dependency on quorate-sim; use only `path`",
+                    package.name
+                );
+            }
+        }
+    }
+}

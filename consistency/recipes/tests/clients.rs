@@ -1,0 +1,120 @@
+//! Both stores on a private PostgreSQL server.
+
+use std::sync::Arc;
+
+use deadpool_postgres::{Manager, Pool};
+use quorate_cells::{CellStore, ListCells, Swap, SwapIn, Swapped, contract};
+use quorate_consistency_recipes::{with_sqlx, with_tokio_postgres};
+use quorate_test_servers::Postgres;
+use sqlx08::{Connection as _, Executor as _, PgConnection};
+
+async fn server() -> Option<(Postgres, PgConnection)> {
+    let server = Postgres::start()?;
+    let mut connection = PgConnection::connect(&server.url()).await.unwrap();
+    let created = connection.execute(quorate_cells_sql::CREATE_TABLES).await;
+    created.unwrap();
+    Some((server, connection))
+}
+
+async fn keeps_the_contract(cells: impl ListCells + 'static, delete_expired: impl AsyncFn()) {
+    let cells = Arc::new(cells);
+    let checked = contract::check(cells.clone(), 4 << 20, delete_expired).await;
+    checked.unwrap_or_else(|violation| panic!("{violation}"));
+    let checked = contract::check_listing(cells).await;
+    checked.unwrap_or_else(|violation| panic!("{violation}"));
+}
+
+/// Creates and replaces a cell in an open transaction.
+async fn write_twice<C>(cells: &impl SwapIn<C>, transaction: &mut C) {
+    let create = Swap::new("key", None, "first");
+    let Ok(Swapped::Done { version, .. }) = cells.swap_in(transaction, &create).await else {
+        panic!("the cell was not created");
+    };
+    let locked = cells.swap_unless_locked(&create).await.unwrap_err();
+    assert!(locked.is_locked(), "{locked}");
+    let again = cells.swap_in(transaction, &create).await.unwrap();
+    assert_eq!(again, Swapped::Conflict(None));
+    let replace = Swap::new("key", Some(version), "second");
+    let replaced = cells.swap_in(transaction, &replace).await.unwrap();
+    assert!(matches!(replaced, Swapped::Done { .. }));
+    let absent = Swap::new("absent", Some(version), "third");
+    let absent = cells.swap_in(transaction, &absent).await.unwrap();
+    assert_eq!(absent, Swapped::Conflict(None));
+    assert_eq!(value(cells).await, None);
+}
+
+async fn value(cells: &impl CellStore) -> Option<Vec<u8>> {
+    let entry = cells.load(b"key").await.unwrap().entry;
+    entry.map(|entry| entry.value.to_vec())
+}
+
+/// Tokens and grants after token 2 was raised with grant 20, and whether the fence passes them.
+const HOLDERS: [(u64, u128, bool); 3] = [(1, 10, false), (2, 21, false), (2, 20, true)];
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sqlx_0_8_has_cells_transactions_and_fences() {
+    let Some((server, mut connection)) = server().await else {
+        return;
+    };
+    let cells = with_sqlx::Cells::connect(&server.url()).await.unwrap();
+    keeps_the_contract(cells.clone(), async || {
+        cells.delete_expired().await.unwrap()
+    })
+    .await;
+
+    let outside = Swap::new("key", None, "outside of a transaction");
+    assert!(cells.swap_in(&mut connection, &outside).await.is_err());
+    let mut transaction = connection.begin().await.unwrap();
+    write_twice(&cells, &mut *transaction).await;
+    transaction.rollback().await.unwrap();
+    let serializable = connection.begin_with("begin isolation level serializable");
+    let mut transaction = serializable.await.unwrap();
+    write_twice(&cells, &mut *transaction).await;
+    transaction.commit().await.unwrap();
+    assert_eq!(value(&cells).await.unwrap(), b"second");
+
+    assert!(cells.raise_fence("data", 2, 20).await.unwrap());
+    for (token, grant, passes) in HOLDERS {
+        let raised = cells.raise_fence("data", token, grant).await;
+        let mut transaction = connection.begin().await.unwrap();
+        let checked = with_sqlx::check_fence(&mut transaction, "data", token, grant).await;
+        assert_eq!((raised.unwrap(), checked.unwrap()), (passes, passes));
+        transaction.rollback().await.unwrap();
+    }
+    connection.execute("drop table quorate_cell").await.unwrap();
+    assert!(cells.load(b"key").await.unwrap_err().is_permanent());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tokio_postgres_has_cells_transactions_and_fences() {
+    let Some((server, mut connection)) = server().await else {
+        return;
+    };
+    let manager = Manager::new(server.url().parse().unwrap(), tokio_postgres::NoTls);
+    let pool = Pool::builder(manager).max_size(10).build().unwrap();
+    let cells = with_tokio_postgres::Cells(pool.clone());
+    keeps_the_contract(cells.clone(), async || {
+        cells.delete_expired().await.unwrap()
+    })
+    .await;
+
+    let mut client = pool.get().await.unwrap();
+    let mut transaction = client.transaction().await.unwrap();
+    write_twice(&cells, &mut *transaction).await;
+    transaction.rollback().await.unwrap();
+    let mut transaction = client.transaction().await.unwrap();
+    write_twice(&cells, &mut *transaction).await;
+    transaction.commit().await.unwrap();
+    assert_eq!(value(&cells).await.unwrap(), b"second");
+
+    assert!(cells.raise_fence("data", 2, 20).await.unwrap());
+    for (token, grant, passes) in HOLDERS {
+        let raised = cells.raise_fence("data", token, grant).await;
+        let transaction = client.transaction().await.unwrap();
+        let checked = with_tokio_postgres::check_fence(&transaction, "data", token, grant).await;
+        assert_eq!((raised.unwrap(), checked.unwrap()), (passes, passes));
+        transaction.rollback().await.unwrap();
+    }
+    connection.execute("drop table quorate_cell").await.unwrap();
+    assert!(cells.load(b"key").await.unwrap_err().is_permanent());
+}

@@ -1,0 +1,7 @@
+//! The tests of the recipes, as one program.
+
+mod kills;
+mod pods;
+mod redb_log;
+mod states;
+mod trials;
