@@ -6,6 +6,10 @@
 //! Fixed-width numbers are little-endian. Varints are LEB128 in their shortest form: seven bits in
 //! each byte, the low ones first, and the top bit set in every byte but the last.
 
+use core::time::Duration;
+
+use crate::Instant;
+
 /// Takes fields off the front of a byte slice.
 ///
 /// To take [`bytes`](Self::bytes) out of a `Bytes` without a copy, pass the result to
@@ -106,6 +110,27 @@ impl<'a> Reader<'a> {
     #[inline]
     pub fn u128(&mut self) -> Result<u128, Truncated> {
         self.array().map(u128::from_le_bytes)
+    }
+
+    /// Takes an instant as nanoseconds, in eight bytes.
+    #[inline]
+    pub fn instant(&mut self) -> Result<Instant, Truncated> {
+        self.u64().map(Instant::from_nanos)
+    }
+
+    /// Takes a duration as nanoseconds, in eight bytes.
+    #[inline]
+    pub fn duration(&mut self) -> Result<Duration, Truncated> {
+        self.u64().map(Duration::from_nanos)
+    }
+
+    /// Takes the number of items that follow, in eight bytes. Fails if they cannot fit the rest of
+    /// the bytes, so the caller can allocate for them.
+    #[inline]
+    pub fn count(&mut self, min_item_bytes: u64) -> Result<u64, Truncated> {
+        let count = self.u64()?;
+        self.need(count.saturating_mul(min_item_bytes))?;
+        Ok(count)
     }
 
     /// Takes a varint of one to ten bytes.

@@ -92,7 +92,8 @@ impl fmt::Display for Instant {
 }
 
 /// The duration in nanoseconds, at most `u64::MAX`.
-pub(crate) fn nanos(span: Duration) -> u64 {
+#[inline]
+pub fn nanos(span: Duration) -> u64 {
     u64::try_from(span.as_nanos()).unwrap_or(u64::MAX)
 }
 

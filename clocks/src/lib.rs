@@ -95,6 +95,8 @@ pub mod codec;
 pub mod hybrid;
 mod identity;
 mod instant;
+#[doc(hidden)]
+pub mod internal;
 pub mod interval;
 pub mod lamport;
 #[cfg(feature = "alloc")]

@@ -15,7 +15,7 @@ pub(crate) struct Pages<T> {
 
 const PAGE: usize = 256;
 /// The length of the first page of a small array.
-const SMALLEST: usize = 4;
+const MIN_PAGE: usize = 4;
 
 impl<T: Clone> Pages<T> {
     pub(crate) const fn new() -> Self {
@@ -35,7 +35,7 @@ impl<T: Clone> Pages<T> {
     pub(crate) fn put(&mut self, at: u32, value: T) {
         let page = at as usize / PAGE;
         if page == self.pages.len() {
-            let len = if page == 0 { SMALLEST } else { PAGE };
+            let len = if page == 0 { MIN_PAGE } else { PAGE };
             self.pages
                 .push(iter::repeat_with(|| None).take(len).collect());
         }

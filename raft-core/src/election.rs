@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use quorate_clocks::internal::nanos;
 use quorate_clocks::{Instant, NodeId};
 use quorate_transport::{Lane, Transmit};
 
@@ -71,8 +72,7 @@ impl Raft {
     /// not keep splitting the vote (Raft §5.2).
     pub(crate) fn reset_election_timer(&mut self) {
         let timeout = self.config.election_timeout;
-        let spread = u64::try_from(timeout.as_nanos()).unwrap_or(u64::MAX);
-        let extra = Duration::from_nanos(self.random.below(spread));
+        let extra = Duration::from_nanos(self.random.below(nanos(timeout)));
         self.election_at = self.now + timeout + extra + self.config.election_delay;
     }
 

@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use quorate_clocks::SplitMix64;
+use quorate_clocks::internal::nanos;
 
 /// Capped exponential backoff with full jitter.
 ///
@@ -53,8 +54,7 @@ impl Backoff {
     pub fn next_delay(&mut self) -> Duration {
         let ceiling = self.ceiling();
         self.attempts = self.attempts.saturating_add(1);
-        let nanos = u64::try_from(ceiling.as_nanos()).unwrap_or(u64::MAX);
-        Duration::from_nanos(self.random.below(nanos))
+        Duration::from_nanos(self.random.below(nanos(ceiling)))
     }
 
     /// The upper bound of the next delay.

@@ -4,9 +4,10 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::fmt;
 use core::task::{Context, Poll, Waker};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use quorate_clocks::NodeId;
+use quorate_clocks::internal::lock;
 
 use crate::transport::ByLane;
 use crate::{Guarantees, Lane, Received, Refused, Transmit, Transport};
@@ -210,7 +211,7 @@ impl<M> Hub<M> {
     fn lock(&self, id: NodeId) -> Option<MutexGuard<'_, Mailbox<M>>> {
         // No foreign code runs under the lock, so a poisoned mailbox is still consistent.
         let mailbox = self.mailboxes.get(&id)?;
-        Some(mailbox.lock().unwrap_or_else(PoisonError::into_inner))
+        Some(lock(mailbox))
     }
 }
 

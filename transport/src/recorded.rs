@@ -6,6 +6,7 @@ use core::fmt;
 use core::task::{Context, Poll};
 
 use quorate_clocks::NodeId;
+use quorate_clocks::internal;
 
 use crate::{Guarantees, Lane, Received, Refused, Transmit, Transport};
 
@@ -267,29 +268,5 @@ const TEXT_BYTES: usize = 256;
 
 /// Formats a message, and stops when the excerpt is full.
 fn excerpt(message: &impl fmt::Debug) -> String {
-    let mut excerpt = Excerpt(String::new());
-    // An error only means that the excerpt is full.
-    if fmt::write(&mut excerpt, format_args!("{message:?}")).is_err() {
-        excerpt.0.push('…');
-    }
-    excerpt.0
-}
-
-struct Excerpt(String);
-
-impl fmt::Write for Excerpt {
-    fn write_str(&mut self, piece: &str) -> fmt::Result {
-        let room = TEXT_BYTES.saturating_sub(self.0.len());
-        // Cut between two characters.
-        let fits = (0..=room.min(piece.len()))
-            .rev()
-            .find_map(|end| piece.get(..end))
-            .unwrap_or_default();
-        self.0.push_str(fits);
-        if fits.len() == piece.len() {
-            Ok(())
-        } else {
-            Err(fmt::Error)
-        }
-    }
+    internal::excerpt(TEXT_BYTES, char::len_utf8, |to| write!(to, "{message:?}"))
 }

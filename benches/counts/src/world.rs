@@ -4,10 +4,11 @@
 use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 use std::{fmt, io};
 
+use quorate_clocks::internal::lock;
 use quorate_clocks::{Instant, SystemClock, WallTime};
 use quorate_raft_log::files::FileSystem;
 use quorate_raft_node::env::{Env, Limits, Run, Schedule, Stop, Task, Timer};
@@ -209,8 +210,4 @@ impl Timer for WorldTimer {
 
 fn pop<T>(queue: &Mutex<VecDeque<T>>) -> Option<T> {
     lock(queue).pop_front()
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("no panic is caught")
 }

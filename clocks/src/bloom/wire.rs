@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::BloomStamp;
 use super::counters::Counters;
 use crate::codec::{Reader, put_varint};
-use crate::wire::{DecodeError, finish, put_actor, read_actor};
+use crate::wire::{DecodeError, decode_all, put_actor, read_actor, serde_as_bytes};
 
 impl<const ROWS: usize, const WIDTH: usize> BloomStamp<ROWS, WIDTH> {
     /// Encodes the stamp. See [Bytes](Self#bytes).
@@ -34,10 +34,7 @@ impl<const ROWS: usize, const WIDTH: usize> BloomStamp<ROWS, WIDTH> {
     ///
     /// [`DecodeError`] if the bytes are not exactly what [`to_bytes`](Self::to_bytes) returns.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(bytes);
-        let stamp = Self::decode(&mut reader)?;
-        finish(&reader)?;
-        Ok(stamp)
+        decode_all(bytes, Self::decode)
     }
 
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
@@ -65,23 +62,7 @@ impl<const ROWS: usize, const WIDTH: usize> BloomStamp<ROWS, WIDTH> {
     }
 }
 
-/// Serialised as the canonical bytes, so that reading applies the same checks.
-#[cfg(feature = "serde")]
-impl<const ROWS: usize, const WIDTH: usize> serde::Serialize for BloomStamp<ROWS, WIDTH> {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.to_bytes().serialize(serializer)
-    }
-}
-
-#[cfg(feature = "serde")]
-impl<'de, const ROWS: usize, const WIDTH: usize> serde::Deserialize<'de>
-    for BloomStamp<ROWS, WIDTH>
-{
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let bytes = Vec::<u8>::deserialize(deserializer)?;
-        Self::from_bytes(&bytes).map_err(serde::de::Error::custom)
-    }
-}
+serde_as_bytes!(BloomStamp<ROWS, WIDTH>, const ROWS, const WIDTH);
 
 #[cfg(all(test, not(loom)))]
 mod tests {

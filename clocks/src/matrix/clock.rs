@@ -72,9 +72,10 @@ use crate::{Actor, Causality, Dot, Relation, VersionVector};
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(
     feature = "serde",
-    serde(try_from = "super::wire::Parts", into = "super::wire::Parts")
+    serde(try_from = "super::wire::Parts", rename = "Parts")
 )]
 pub struct MatrixClock {
+    #[cfg_attr(feature = "serde", serde(rename = "members"))]
     pub(super) rows: Vec<(Actor, VersionVector)>,
     pub(super) removed: Vec<(Actor, u64)>,
 }

@@ -108,20 +108,10 @@ fn list<'a, T>(
 
 /// The serde form of a [`MatrixClock`], which is checked when it is read.
 #[cfg(feature = "serde")]
-#[derive(serde::Serialize, serde::Deserialize)]
+#[derive(serde::Deserialize)]
 pub(super) struct Parts {
     members: Vec<(Actor, VersionVector)>,
     removed: Vec<(Actor, u64)>,
-}
-
-#[cfg(feature = "serde")]
-impl From<MatrixClock> for Parts {
-    fn from(matrix: MatrixClock) -> Self {
-        Self {
-            members: matrix.rows,
-            removed: matrix.removed,
-        }
-    }
 }
 
 #[cfg(feature = "serde")]

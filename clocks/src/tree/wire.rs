@@ -7,7 +7,7 @@ use super::step::{Leaf, MAX_DEPTH, Part, WHOLE, widest_at, width};
 use super::{TreeEvent, TreeStamp};
 use crate::codec::{Reader, put_varint};
 use crate::small::SmallVec;
-use crate::wire::{DecodeError, finish};
+use crate::wire::{DecodeError, decode_all, serde_as_bytes};
 
 impl TreeEvent {
     /// Encodes the event. See [Bytes](Self#bytes).
@@ -42,10 +42,7 @@ impl TreeEvent {
     ///
     /// [`DecodeError`] if the bytes are not exactly what [`to_bytes`](Self::to_bytes) returns.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(bytes);
-        let event = Self::decode(&mut reader)?;
-        finish(&reader)?;
-        Ok(event)
+        decode_all(bytes, Self::decode)
     }
 
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
@@ -84,7 +81,7 @@ impl TreeEvent {
         }
         let event = Self::from_leaves(leaves.as_slice().iter().copied());
         if event.leaf_count() != depths.len() {
-            return Err(HALVES_OF_ONE_KIND);
+            return Err(EQUAL_SIBLINGS);
         }
         Ok(event)
     }
@@ -136,10 +133,7 @@ impl TreeStamp {
     ///
     /// [`DecodeError`] if the bytes are not exactly what [`to_bytes`](Self::to_bytes) returns.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(bytes);
-        let stamp = Self::decode(&mut reader)?;
-        finish(&reader)?;
-        Ok(stamp)
+        decode_all(bytes, Self::decode)
     }
 
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
@@ -154,7 +148,7 @@ impl TreeStamp {
                 && was_owned == is_owned
                 && Part::is_left_of(left, part)
             {
-                return Err(HALVES_OF_ONE_KIND);
+                return Err(EQUAL_SIBLINGS);
             }
             previous = Some((part, is_owned));
             if is_owned {
@@ -169,39 +163,13 @@ impl TreeStamp {
     }
 }
 
-/// Serialised as the canonical bytes, so that reading applies the same checks.
-#[cfg(feature = "serde")]
-impl serde::Serialize for TreeEvent {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.to_bytes().serialize(serializer)
-    }
-}
+serde_as_bytes!(TreeEvent);
+serde_as_bytes!(
+    /// This copies the id, so read the result only once.
+    TreeStamp
+);
 
-#[cfg(feature = "serde")]
-impl<'de> serde::Deserialize<'de> for TreeEvent {
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let bytes = Vec::<u8>::deserialize(deserializer)?;
-        Self::from_bytes(&bytes).map_err(serde::de::Error::custom)
-    }
-}
-
-/// Serialised as the canonical bytes. This copies the id, so read the result only once.
-#[cfg(feature = "serde")]
-impl serde::Serialize for TreeStamp {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.to_bytes().serialize(serializer)
-    }
-}
-
-#[cfg(feature = "serde")]
-impl<'de> serde::Deserialize<'de> for TreeStamp {
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let bytes = Vec::<u8>::deserialize(deserializer)?;
-        Self::from_bytes(&bytes).map_err(serde::de::Error::custom)
-    }
-}
-
-const HALVES_OF_ONE_KIND: DecodeError = DecodeError::NotCanonical {
+const EQUAL_SIBLINGS: DecodeError = DecodeError::NotCanonical {
     what: "two sibling leaves are equal and could be one",
 };
 

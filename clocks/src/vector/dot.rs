@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use crate::codec::{Reader, put_varint};
-use crate::wire::{DecodeError, finish, put_actor, read_actor};
+use crate::wire::{DecodeError, decode_all, put_actor, read_actor};
 use crate::{Actor, Causality, Relation};
 
 /// Identifies an event: its actor, and the actor's counter.
@@ -63,10 +63,7 @@ impl Dot {
     ///
     /// [`DecodeError`] if the bytes are not exactly what [`to_bytes`](Self::to_bytes) returns.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(bytes);
-        let dot = Self::decode(&mut reader)?;
-        finish(&reader)?;
-        Ok(dot)
+        decode_all(bytes, Self::decode)
     }
 
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {

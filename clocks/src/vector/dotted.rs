@@ -66,8 +66,8 @@ use crate::{Actor, Causality, Relation};
 #[cfg_attr(
     feature = "serde",
     serde(
-        try_from = "Vec<super::dotted_wire::Part<V>>",
-        into = "Vec<super::dotted_wire::Part<V>>",
+        try_from = "Vec<History<V>>",
+        into = "Vec<History<V>>",
         bound(
             serialize = "V: Clone + serde::Serialize",
             deserialize = "V: serde::Deserialize<'de>"
@@ -83,11 +83,14 @@ pub struct DottedSet<V> {
 // There is no gap between the two, because the context of a write is a version vector: it includes
 // an actor's events up to some counter, so it always replaces the oldest values.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(rename = "Part"))]
 pub(super) struct History<V> {
     pub(super) actor: Actor,
     /// The number of known events.
     pub(super) counter: u64,
     /// The values of the latest events, oldest first.
+    #[cfg_attr(feature = "serde", serde(rename = "values"))]
     pub(super) alive: Vec<V>,
 }
 

@@ -88,42 +88,22 @@ impl<V> DottedSet<V> {
     }
 }
 
-/// The serde form of a history.
 #[cfg(feature = "serde")]
-#[derive(serde::Serialize, serde::Deserialize)]
-pub(super) struct Part<V> {
-    actor: crate::Actor,
-    counter: u64,
-    values: Vec<V>,
-}
-
-#[cfg(feature = "serde")]
-impl<V> TryFrom<Vec<Part<V>>> for DottedSet<V> {
+impl<V> TryFrom<Vec<History<V>>> for DottedSet<V> {
     type Error = DecodeError;
 
-    fn try_from(parts: Vec<Part<V>>) -> Result<Self, DecodeError> {
+    fn try_from(histories: Vec<History<V>>) -> Result<Self, DecodeError> {
         let mut set = Self::new();
-        for part in parts {
-            set.append(History {
-                actor: part.actor,
-                counter: part.counter,
-                alive: part.values,
-            })?;
+        for history in histories {
+            set.append(history)?;
         }
         Ok(set)
     }
 }
 
 #[cfg(feature = "serde")]
-impl<V> From<DottedSet<V>> for Vec<Part<V>> {
+impl<V> From<DottedSet<V>> for Vec<History<V>> {
     fn from(set: DottedSet<V>) -> Self {
-        let parts = set.histories.into_iter();
-        parts
-            .map(|history| Part {
-                actor: history.actor,
-                counter: history.counter,
-                values: history.alive,
-            })
-            .collect()
+        set.histories
     }
 }

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use crate::codec::{Reader, put_varint};
-use crate::wire::{DecodeError, finish, put_actor, read_actor};
+use crate::wire::{DecodeError, decode_all, put_actor, read_actor};
 use crate::{Actor, Dot};
 
 /// Consecutive events of one actor, such as missing events to request.
@@ -24,7 +24,7 @@ use crate::{Actor, Dot};
 // earliest first.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[cfg_attr(feature = "serde", serde(try_from = "Parts", into = "Parts"))]
+#[cfg_attr(feature = "serde", serde(try_from = "Parts", rename = "Parts"))]
 pub struct DotRange {
     actor: Actor,
     first: u64,
@@ -97,10 +97,7 @@ impl DotRange {
     ///
     /// [`DecodeError`] if the bytes are not exactly what [`to_bytes`](Self::to_bytes) returns.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(bytes);
-        let range = Self::decode(&mut reader)?;
-        finish(&reader)?;
-        Ok(range)
+        decode_all(bytes, Self::decode)
     }
 
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
@@ -114,7 +111,7 @@ impl DotRange {
 
 /// The serde form of a [`DotRange`], which is checked when it is read.
 #[cfg(feature = "serde")]
-#[derive(serde::Serialize, serde::Deserialize)]
+#[derive(serde::Deserialize)]
 struct Parts {
     actor: Actor,
     first: u64,
@@ -128,14 +125,6 @@ impl TryFrom<Parts> for DotRange {
     fn try_from(parts: Parts) -> Result<Self, DecodeError> {
         let what = "a range is empty or begins with counter zero";
         Self::new(parts.actor, parts.first, parts.last).ok_or(DecodeError::Invalid { what })
-    }
-}
-
-#[cfg(feature = "serde")]
-impl From<DotRange> for Parts {
-    fn from(range: DotRange) -> Self {
-        let DotRange { actor, first, last } = range;
-        Self { actor, first, last }
     }
 }
 

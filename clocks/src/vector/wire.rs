@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::version::entry_of;
 use super::{Dot, VersionVector};
 use crate::codec::{Reader, put_varint};
-use crate::wire::{DecodeError, finish, read_count};
+use crate::wire::{DecodeError, decode_all, read_count};
 
 impl VersionVector {
     /// Encodes the vector. See [Bytes](Self#bytes).
@@ -30,10 +30,7 @@ impl VersionVector {
     ///
     /// [`DecodeError`] if the bytes are not exactly what [`to_bytes`](Self::to_bytes) returns.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(bytes);
-        let vector = Self::decode(&mut reader)?;
-        finish(&reader)?;
-        Ok(vector)
+        decode_all(bytes, Self::decode)
     }
 
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {

@@ -34,7 +34,7 @@ use crate::Version;
 /// ```
 #[derive(Clone, Debug, Default)]
 pub struct CellClock {
-    latest: Option<Answer>,
+    latest: Option<ClockSample>,
     observed: BTreeMap<Bytes, Observed>,
     /// The previous generation of `observed`. With two generations, recent cells are never
     /// forgotten.
@@ -42,7 +42,7 @@ pub struct CellClock {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Answer {
+struct ClockSample {
     time: WallTime,
     sent: Instant,
     received: Instant,
@@ -69,7 +69,7 @@ impl CellClock {
     /// answer counts, because another server with another clock may have taken over.
     pub fn answered(&mut self, time: Option<WallTime>, sent: Instant, received: Instant) {
         if let Some(time) = time {
-            self.latest = Some(Answer {
+            self.latest = Some(ClockSample {
                 time,
                 sent,
                 received,

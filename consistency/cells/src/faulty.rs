@@ -4,9 +4,10 @@ mod history;
 
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
+use quorate_clocks::internal::{lock, nanos};
 use quorate_clocks::{SplitMix64, WallTime};
 
 use crate::{BoxFuture, CellError, CellStore, ListCells, Page, Seen, Swap, Swapped};
@@ -131,21 +132,17 @@ impl<S: CellStore> FaultyCells<S> {
 
     /// Makes the time in all later answers later by `by`. Cells expire as before.
     pub fn move_clock_forward(&self, by: Duration) {
-        self.state().clock_offset += by.as_nanos().cast_signed();
+        lock(&self.state).clock_offset += by.as_nanos().cast_signed();
     }
 
     /// Makes the time in all later answers earlier by `by`. Cells expire as before.
     pub fn move_clock_back(&self, by: Duration) {
-        self.state().clock_offset -= by.as_nanos().cast_signed();
+        lock(&self.state).clock_offset -= by.as_nanos().cast_signed();
     }
 
     /// The wrapped store, which answers without faults, and still has the writes that were lost.
     pub fn inner(&self) -> &S {
         &self.inner
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn load_now(&self, key: &[u8]) -> Result<Seen, CellError> {
@@ -162,7 +159,7 @@ impl<S: CellStore> FaultyCells<S> {
             Fate::Answered => return self.swap_now(swap, waits).await,
             Fate::Refused => return Err(CellError::NotDone("the connection was refused".into())),
             Fate::AnswerLost => drop(self.swap_now(swap, waits).await?),
-            Fate::Late => self.state().late.push_back(swap.clone()),
+            Fate::Late => lock(&self.state).late.push_back(swap.clone()),
         }
         Err(CellError::Unknown("the answer was lost".into()))
     }
@@ -183,7 +180,7 @@ impl<S: CellStore> FaultyCells<S> {
 
     fn move_time(&self, time: &mut Option<WallTime>) {
         if let Some(time) = time {
-            let moved = i128::from(time.as_nanos()) + self.state().clock_offset;
+            let moved = i128::from(time.as_nanos()) + lock(&self.state).clock_offset;
             *time = WallTime::from_nanos(moved.clamp(0, u64::MAX.into()) as u64);
         }
     }
@@ -191,10 +188,9 @@ impl<S: CellStore> FaultyCells<S> {
     /// Draws what happens to a call, after late writes have arrived.
     async fn fate(&self) -> Fate {
         let (fate, delay, arriving) = {
-            let mut state = self.state();
+            let mut state = lock(&self.state);
             let drawn = state.random.below(1_000) as u32;
-            let longest = u64::try_from(self.faults.longest_delay.as_nanos()).unwrap_or(u64::MAX);
-            let delay = Duration::from_nanos(state.random.below(longest));
+            let delay = Duration::from_nanos(state.random.below(nanos(self.faults.longest_delay)));
             // Half of the writes that are on their way arrive now, so that some are overtaken by
             // several calls.
             let arriving = if state.random.one_in(2) {

@@ -2,10 +2,11 @@
 //! adapters of PostgreSQL and MySQL.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_clocks::internal::lock;
 
 use crate::{CellError, Swap, Swapped};
 
@@ -14,7 +15,7 @@ const LONG_WAIT: Duration = Duration::from_secs(2);
 /// Short enough that the retries of many locked keys leave connections for other keys.
 pub const SHORT_WAIT: Duration = Duration::from_millis(25);
 /// A key that is forgotten costs one more long wait.
-const MOST_KEYS: usize = 1_024;
+const MAX_KEYS: usize = 1_024;
 
 /// The keys whose latest write found them locked. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -23,7 +24,7 @@ pub struct LockedKeys(Arc<Mutex<BTreeSet<Bytes>>>);
 impl LockedKeys {
     /// How long `swap` may wait for its cell.
     pub fn wait_for(&self, swap: &Swap) -> Duration {
-        if self.keys().contains(&swap.key) {
+        if lock(&self.0).contains(&swap.key) {
             SHORT_WAIT
         } else {
             LONG_WAIT
@@ -32,17 +33,13 @@ impl LockedKeys {
 
     /// Remembers whether `swap` found its cell locked.
     pub fn note(&self, swap: &Swap, answer: &Result<Swapped, CellError>) {
-        let mut keys = self.keys();
+        let mut keys = lock(&self.0);
         keys.remove(&swap.key);
         if answer.as_ref().is_err_and(CellError::is_locked) {
-            if keys.len() == MOST_KEYS {
+            if keys.len() == MAX_KEYS {
                 keys.pop_first();
             }
             keys.insert(swap.key.clone());
         }
-    }
-
-    fn keys(&self) -> MutexGuard<'_, BTreeSet<Bytes>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

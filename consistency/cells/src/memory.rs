@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use quorate_clocks::internal::lock;
 use quorate_clocks::{SystemClock, WallTime};
 use tokio::time::Instant;
 
@@ -99,7 +100,7 @@ impl MemoryCells {
     /// The number of cells.
     pub fn len(&self) -> usize {
         let now = self.now();
-        let cells = self.lock();
+        let cells = lock(&self.cells);
         cells
             .by_key
             .values()
@@ -109,7 +110,7 @@ impl MemoryCells {
 
     /// Frees the memory of all expired cells, for a store that is no longer written to.
     pub fn remove_expired(&self) {
-        self.lock().free(self.now(), usize::MAX);
+        lock(&self.cells).free(self.now(), usize::MAX);
     }
 
     /// Whether there are no cells.
@@ -126,21 +127,17 @@ impl MemoryCells {
         self.has_clock.then(|| self.now())
     }
 
-    fn lock(&self) -> MutexGuard<'_, Cells> {
-        self.cells.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn load_now(&self, key: &[u8]) -> Result<Seen, CellError> {
         check_key(key)?;
         Ok(Seen {
-            entry: self.lock().get(key, self.now()).cloned(),
+            entry: lock(&self.cells).get(key, self.now()).cloned(),
             time: self.time(),
         })
     }
 
     fn swap_now(&self, swap: &Swap) -> Result<Swapped, CellError> {
         check_key(&swap.key)?;
-        let mut cells = self.lock();
+        let mut cells = lock(&self.cells);
         let now = self.now();
         let found = cells.get(&swap.key, now);
         let found_version = found.map(|entry| entry.version);
@@ -203,7 +200,7 @@ impl ListCells for MemoryCells {
     ) -> BoxFuture<'a, Result<Page, CellError>> {
         Box::pin(async move {
             let (from, _) = Page::range(prefix, cursor);
-            let (now, cells) = (self.now(), self.lock());
+            let (now, cells) = (self.now(), lock(&self.cells));
             let listed = (cells.by_key.range(Bytes::from(from)..))
                 .take_while(|(key, _)| key.starts_with(prefix))
                 .filter(|(_, cell)| !cell.is_over(now))
@@ -235,7 +232,7 @@ mod tests {
             let swapped = cells.swap(&done).await.unwrap();
             assert!(matches!(swapped, Swapped::Done { .. }));
             tokio::time::advance(Duration::from_secs(1)).await;
-            let cells = cells.lock();
+            let cells = lock(&cells.cells);
             most = most.max(cells.by_key.len()).max(cells.by_end.len());
         }
         assert!((100..=102).contains(&most), "{most}");

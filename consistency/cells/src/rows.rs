@@ -10,12 +10,12 @@ use thiserror::Error;
 use crate::{Entry, MAX_KEY_BYTES, Page, Seen, Swap, Swapped, Version};
 
 /// `keep` is limited to this time, so that its end fits into a column.
-const LONGEST_KEEP: Duration = Duration::from_secs(1_000 * 365 * 86_400);
+const MAX_KEEP: Duration = Duration::from_secs(1_000 * 365 * 86_400);
 
 /// How long to keep a cell, in microseconds. Rounded up to whole milliseconds, in which SQLite's
 /// clock ticks.
 pub fn keep_micros(swap: &Swap) -> Option<i64> {
-    let millis = swap.keep?.min(LONGEST_KEEP).as_nanos().div_ceil(1_000_000);
+    let millis = swap.keep?.min(MAX_KEEP).as_nanos().div_ceil(1_000_000);
     Some(millis as i64 * 1_000)
 }
 

@@ -8,8 +8,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::{CellError, CellStore, Swap, Swapped};
 
 /// The delay between two tries is random. Its upper bound grows from the first value to the second.
-const SHORTEST_CEILING: Duration = Duration::from_millis(10);
-const LONGEST_CEILING: Duration = Duration::from_millis(500);
+const BACKOFF_BASE: Duration = Duration::from_millis(10);
+const BACKOFF_CAP: Duration = Duration::from_millis(500);
 /// The longest wait. A much later instant could overflow.
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
@@ -65,7 +65,7 @@ pub(crate) async fn retry<T, F: Future<Output = Result<T, CellError>>>(
     is_final: impl Fn(&CellError) -> bool,
     call: impl Fn() -> F,
 ) -> Result<T, CellError> {
-    let mut backoff = Backoff::new(SHORTEST_CEILING, LONGEST_CEILING, seed);
+    let mut backoff = Backoff::new(BACKOFF_BASE, BACKOFF_CAP, seed);
     let mut earlier = None;
     loop {
         let error = match timeout_at(deadline, call()).await {

@@ -171,24 +171,6 @@ pub(crate) fn excerpt(text: &str) -> String {
     text.chars().take(40).collect()
 }
 
-#[cfg(feature = "serde")]
-mod as_text {
-    use super::Level;
-
-    impl serde::Serialize for Level {
-        fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-            serializer.collect_str(self)
-        }
-    }
-
-    impl<'de> serde::Deserialize<'de> for Level {
-        fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-            let text = <alloc::string::String as serde::Deserialize>::deserialize(deserializer)?;
-            text.parse().map_err(serde::de::Error::custom)
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

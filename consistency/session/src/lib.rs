@@ -7,6 +7,8 @@ extern crate std;
 
 extern crate alloc;
 
+#[cfg(feature = "serde")]
+mod as_text;
 // Shared with `quorate-consistency`. It can change in any version.
 #[doc(hidden)]
 pub mod base64url;

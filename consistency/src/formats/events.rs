@@ -14,16 +14,41 @@ use super::timeline::{Timeline, When};
 pub(super) struct Events<'a, R> {
     /// Whether the model has the operation of an event.
     is_operation: &'a dyn Fn(&Event) -> bool,
-    source: Source<R>,
+    parser: Parser<R>,
+    source: Source,
     limits: ReadLimits,
     count: usize,
     pub(super) clients: Clients,
     pub(super) timeline: Timeline,
 }
 
-enum Source<R> {
-    Log { input: Input<R>, layout: Layout },
-    Edn { parser: Parser<R>, frame: Frame },
+/// The notation of a file, with what is known about its form.
+pub(super) enum Source {
+    Log(Layout),
+    Maps(Frame),
+}
+
+impl Source {
+    pub(super) const fn new(notation: Notation) -> Self {
+        match notation {
+            Notation::Log => Self::Log(Layout::Unknown),
+            Notation::Edn => Self::Maps(Frame::Unknown),
+        }
+    }
+}
+
+/// Counts one more record. Fails if the limit is reached.
+pub(super) const fn count_record(
+    count: &mut usize,
+    place: Place,
+    limits: ReadLimits,
+) -> Result<(), FormatError> {
+    let limit = limits.records;
+    if *count == limit {
+        return Err(FormatError::TooMany { place, limit });
+    }
+    *count += 1;
+    Ok(())
 }
 
 /// The brackets around all events of a file.
@@ -46,20 +71,10 @@ impl<'a, R: BufRead> Events<'a, Unmarked<R>> {
         limits: ReadLimits,
         is_operation: &'a dyn Fn(&Event) -> bool,
     ) -> Result<Self, FormatError> {
-        let input = Input::open(reader, limits.line_bytes)?;
-        let source = match notation {
-            Notation::Log => Source::Log {
-                input,
-                layout: Layout::Unknown,
-            },
-            Notation::Edn => Source::Edn {
-                parser: Parser::new(input, limits.depth),
-                frame: Frame::Unknown,
-            },
-        };
         Ok(Self {
             is_operation,
-            source,
+            parser: Parser::new(Input::open(reader, limits.line_bytes)?, limits.depth),
+            source: Source::new(notation),
             limits,
             count: 0,
             clients: Clients::default(),
@@ -75,8 +90,10 @@ impl<R: BufRead> Events<'_, R> {
         let clients = &mut self.clients;
         let next = loop {
             let next = match &mut self.source {
-                Source::Log { input, layout } => next_in_log(input, layout, self.limits, clients)?,
-                Source::Edn { parser, frame } => next_in_edn(parser, frame, clients, &mut when)?,
+                Source::Log(layout) => {
+                    next_in_log(&mut self.parser.input, layout, self.limits, clients)?
+                }
+                Source::Maps(frame) => next_in_edn(&mut self.parser, frame, clients, &mut when)?,
             };
             match &next {
                 Some(event) if clients.dismisses(event.place, || (self.is_operation)(event))? => {}
@@ -84,13 +101,7 @@ impl<R: BufRead> Events<'_, R> {
             }
         };
         if let Some(event) = &next {
-            if self.count == self.limits.records {
-                return Err(FormatError::TooMany {
-                    place: event.place,
-                    limit: self.limits.records,
-                });
-            }
-            self.count += 1;
+            count_record(&mut self.count, event.place, self.limits)?;
             self.timeline
                 .add(event.place, event.process, event.kind, &when, clients)?;
         }

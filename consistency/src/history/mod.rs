@@ -15,6 +15,7 @@ pub use transaction::{Action, Seen, Transactions};
 use alloc::vec::Vec;
 
 use crate::Model;
+use crate::linearizability::answer_of;
 
 /// One operation of one client: the request, the answer, and both times.
 ///
@@ -204,10 +205,9 @@ impl<I, O> History<I, O> {
     }
 
     fn answers(&self) -> impl Iterator<Item = (&I, &O)> {
-        self.operations.iter().filter_map(|one| match &one.output {
-            Outcome::Ok(output) => Some((&one.input, output)),
-            Outcome::Failed | Outcome::Unknown => None,
-        })
+        self.operations
+            .iter()
+            .filter_map(|one| Some((&one.input, answer_of(one)?)))
     }
 }
 

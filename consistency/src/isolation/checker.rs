@@ -35,7 +35,7 @@ const EXAMINED: [Isolation; 10] = [
 const GUESS_STEPS: u64 = 1_000;
 
 /// The number of edges that [`decide_by_cycles`] may spend on finding shorter cycles.
-const PATIENCE: u64 = 2_000_000;
+const SHORTENING_BUDGET: u64 = 2_000_000;
 
 /// The maximum number of ambiguous reads for which all combinations of sources are examined.
 const TRIED_READS: usize = 6;
@@ -328,7 +328,7 @@ impl<'a, 'b> PromiseChecker<'a, 'b> {
         } else {
             core::mem::take(&mut serial)
         };
-        let cycles = Cycles::new(facts, returns, &guess, PATIENCE);
+        let cycles = Cycles::new(facts, returns, &guess, SHORTENING_BUDGET);
         Self {
             facts,
             returns,
@@ -392,7 +392,8 @@ impl<'a, 'b> PromiseChecker<'a, 'b> {
             // If the search gives up, the cycles of the serial order may still decide the promise.
             self.search_by_call(promise).or_else(|gave_up| {
                 self.meter.pass(0)?;
-                let mut cycles = Cycles::new(self.facts, self.returns, &self.serial, PATIENCE);
+                let mut cycles =
+                    Cycles::new(self.facts, self.returns, &self.serial, SHORTENING_BUDGET);
                 decide_by_cycles(self.facts, &mut cycles, promise, &mut self.meter)?.ok_or(gave_up)
             })?
         } else {
@@ -422,7 +423,7 @@ impl<'a, 'b> PromiseChecker<'a, 'b> {
         if let Some(order) = kept {
             diagnosis.keep(Promise::new(Isolation::Snapshot, order.min(self.strongest)));
         }
-        self.cycles = Cycles::new(self.facts, self.returns, &guess, PATIENCE);
+        self.cycles = Cycles::new(self.facts, self.returns, &guess, SHORTENING_BUDGET);
         (self.guess, self.is_rough) = (guess, false);
     }
 

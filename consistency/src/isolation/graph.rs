@@ -28,7 +28,7 @@ use super::promise::{Isolation, Order, Promise};
 use super::serial::Sequence;
 
 /// The maximum number of cycles that are returned at once.
-pub(super) const MOST_CYCLES: usize = 1_000;
+pub(super) const MAX_CYCLES: usize = 1_000;
 
 /// An edge between transactions, by their index in the history: `from` comes before `to`.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -266,7 +266,7 @@ impl Graph {
     }
 
     /// Returns a short cycle of each component, the shortest one first. Stops after `steps` edges
-    /// or [`MOST_CYCLES`] cycles, but returns at least one if there is any.
+    /// or [`MAX_CYCLES`] cycles, but returns at least one if there is any.
     pub(super) fn cycles(
         &self,
         scope: Scope<'_, '_>,
@@ -292,7 +292,7 @@ impl Graph {
                 continue;
             }
             let length = best.get(&component).map_or(u32::MAX, |(length, _)| *length);
-            let is_exhausted = search.steps > steps || best.len() == MOST_CYCLES;
+            let is_exhausted = search.steps > steps || best.len() == MAX_CYCLES;
             if length <= 2 || is_exhausted && length < u32::MAX {
                 continue;
             }

@@ -10,7 +10,7 @@ use super::verify::forbids;
 use super::{Because, Edge, Isolation, Proof};
 
 /// The most assumptions that a refutation may need, one within the other.
-pub(super) const MOST_NESTED: usize = 1_000;
+pub(super) const MAX_NESTED: usize = 1_000;
 
 pub(super) enum Refutation {
     Cycle(Vec<Step>),
@@ -98,7 +98,7 @@ pub(super) fn proof(facts: &Facts<'_>, refutation: &Refutation) -> Proof {
 /// Joins neighbouring steps if the cycle stays forbidden.
 pub(super) fn shorten(facts: &Facts<'_>, steps: Vec<Step>, isolation: Isolation) -> Vec<Step> {
     /// The second part takes quadratic time, and nobody reads a longer cycle.
-    const MOST_STEPS: usize = 1_000;
+    const MAX_STEPS: usize = 1_000;
     // Two steps of sessions, of time or of overwriting are as good as one.
     let mut cycle: Vec<Step> = Vec::new();
     for mut step in steps {
@@ -114,7 +114,7 @@ pub(super) fn shorten(facts: &Facts<'_>, steps: Vec<Step>, isolation: Isolation)
     // This joins the ends too. A miss that absorbs the next step may meet another miss, which some
     // isolations allow.
     let mut at = 0;
-    while at < cycle.len() && (3..=MOST_STEPS).contains(&cycle.len()) {
+    while at < cycle.len() && (3..=MAX_STEPS).contains(&cycle.len()) {
         let next = (at + 1) % cycle.len();
         if let Some(joined) = joined(facts, cycle[at], cycle[next]) {
             let mut shorter = cycle.clone();

@@ -9,7 +9,7 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::graph::{MOST_CYCLES, Scope, Step, Why};
+use super::graph::{MAX_CYCLES, Scope, Step, Why};
 use super::ids::NONE;
 use super::meter::{GaveUp, Meter};
 use super::promise::{Isolation, Order, Promise};
@@ -82,7 +82,7 @@ pub(super) fn missed(
             search.before(one, meter)?
         };
         cycles.extend(found);
-        if cycles.len() == MOST_CYCLES {
+        if cycles.len() == MAX_CYCLES {
             break;
         }
     }

@@ -62,7 +62,7 @@ pub fn read_transactions_packing(
 ) -> Result<ElleFile, ReadHistoryError> {
     let mut file = ElleFile::default();
     let mut sessions = Sessions::default();
-    read_lines(reader, limits, |number, line: Line<Op, Answer>| {
+    read_lines(reader, limits, |number, line: Line<Op, Results>| {
         let mut record = line.into_record(actions, |actions, answer| results(actions, answer))?;
         sessions.check(&record)?;
         if let Some(packed) = &mut packed {
@@ -143,7 +143,7 @@ enum ActionForm {
 /// The value of `"ok"`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = r#"an object with "results""#)]
-struct Answer {
+struct Results {
     results: Vec<Returned>,
 }
 
@@ -184,7 +184,7 @@ fn actions(Op::Txn(asked): Op) -> Vec<Action> {
     actions
 }
 
-fn results(actions: &[Action], Answer { results }: Answer) -> Result<Vec<Seen>, String> {
+fn results(actions: &[Action], Results { results }: Results) -> Result<Vec<Seen>, String> {
     if results.len() != actions.len() {
         return Err(format!(
             "\"results\" has {} entries, but \"txn\" has {} operations",

@@ -94,19 +94,15 @@ pub struct Progress {
     pub placed: usize,
     /// The number of decided objects.
     pub objects: usize,
-    /// The memory for visited configurations, in bytes.
+    /// The memory for visited configurations, in bytes. A long search also runs a beam search,
+    /// whose memory is not included here. The beam ends when both together exceed the limit.
     pub memory_bytes: u64,
 }
 
 impl<'a, M: Model> Checker<'a, M> {
     /// Creates a checker with the memory limit of [`Budget::default`].
     pub fn new(model: &'a M, history: &'a History<M::Input, M::Output>) -> Self {
-        let judge = Judge {
-            model,
-            history,
-            memory_bytes: Budget::default().memory_bytes,
-            is_general: false,
-        };
+        let judge = Judge::new(model, history);
         let objects = judge.objects();
         let operations = objects.values().map(|object| object.kept.len()).sum();
         Self {
@@ -152,9 +148,14 @@ impl<'a, M: Model> Checker<'a, M> {
     /// Continues until there is a verdict or the fuel runs out. Returns `None` if it ran out; call
     /// again to continue.
     ///
-    /// If a violation is found, the remaining fuel is used to [shrink](crate::Violation::shrink)
-    /// it, within limits. Beside the fuel, the look for the earliest violation takes up to 2,000
-    /// steps for each operation, and 20 million in all.
+    /// If the search finds a violation, the remaining fuel is used to
+    /// [shrink](crate::Violation::shrink) it, within limits. These steps come on top of the fuel:
+    ///
+    /// - Finding the earliest violation: about 2,000 for each operation, and 20 million at most.
+    /// - Shrinking a violation that needed no search: 20,000, plus 125 for each of its first 10,000
+    ///   operations.
+    /// - Finding the longest order of a violation: up to two searches. Each takes 100,000, or
+    ///   20,000 plus four times the steps of the search that found the violation.
     pub fn run(&mut self, fuel: &mut Fuel) -> Option<Linearizability<M::Key, M::Output>> {
         if let Some(reason) = self.malformed {
             return Some(Verdict::Unknown(reason));
@@ -218,11 +219,14 @@ impl<'a, M: Model> Checker<'a, M> {
         if judge.is_general {
             return None;
         }
-        let both = object.kept.iter().chain(&object.perhaps);
-        let operations: Vec<_> = both.map(|&at| (at, &history.operations[at])).collect();
-        let suspects = match model.quick(&operations) {
-            Quick::Holds(order) if judge.is_order(object, &order) => return Some(Ok(order)),
-            Quick::Violated { kept } => Some(kept),
+        let operations = || {
+            let both = object.kept.iter().chain(&object.perhaps);
+            Vec::from_iter(both.map(|&at| (at, &history.operations[at])))
+        };
+        let quick = M::quick_beyond_deduce().map(|quick| quick(model, &operations()));
+        let suspects = match quick {
+            Some(Quick::Holds(order)) if judge.is_order(object, &order) => return Some(Ok(order)),
+            Some(Quick::Violated { kept }) => Some(kept),
             _ => None,
         };
         let mut evidence = Evidence::new(judge);
@@ -238,7 +242,7 @@ impl<'a, M: Model> Checker<'a, M> {
         let (kept, perhaps) = suspects?.into_iter().partition(is_answered);
         let part = Part { kept, perhaps };
         let (core, mut fuel) = (part.clone().into_core(false), Fuel::new(QUICK_STEPS));
-        refutation::refute(model, history, &operations, &core, &mut fuel).ok()?;
+        refutation::refute(model, history, &operations(), &core, &mut fuel).ok()?;
         let earlier = evidence.before(object, judge.last_return(&part.kept));
         Some(Err(earlier.unwrap_or_else(|| Lead::new(part, None))))
     }
@@ -304,4 +308,47 @@ fn malformed<I, O>(history: &History<I, O>) -> Option<Inconclusive> {
         .iter()
         .position(backwards)
         .map(|operation| Inconclusive::ReturnsBeforeCall { operation })
+}
+
+#[cfg(test)]
+mod tests {
+    use core::cell::Cell;
+    use core::hash::{Hash, Hasher};
+
+    use super::*;
+    use crate::{Register, RegisterInput, RegisterOutput};
+
+    std::thread_local!(static HASHES: Cell<u64> = const { Cell::new(0) });
+
+    #[derive(Clone, Debug, Eq, PartialEq)]
+    struct Counted(u64);
+
+    impl Hash for Counted {
+        fn hash<H: Hasher>(&self, hasher: &mut H) {
+            HASHES.set(HASHES.get() + 1);
+            self.0.hash(hasher);
+        }
+    }
+
+    #[test]
+    fn a_fast_algorithm_without_an_answer_runs_once() {
+        let history = History::from_iter((0..40).map(|at| {
+            let value = Counted(at / 2 % 3);
+            let (input, output) = match at % 2 {
+                0 => (RegisterInput::Write(value), RegisterOutput::Written),
+                _ => (RegisterInput::Read, RegisterOutput::Value(Some(value))),
+            };
+            Operation::ok(1, input, output, at * 10, at * 10 + 5)
+        }));
+        let model = Register::new();
+        let operations = Vec::from_iter(history.operations.iter().enumerate());
+        assert_eq!(model.quick(&operations), Quick::Unsuited);
+        assert!(HASHES.take() > 0);
+
+        let judge = Judge::new(&model, &history);
+        judge.deduce(&judge.object(&()));
+        let once = HASHES.take();
+        Checker::new(&model, &history).without_search(&judge.object(&()));
+        assert_eq!(HASHES.take(), once);
+    }
 }

@@ -3,18 +3,17 @@
 use alloc::vec::Vec;
 
 use super::minimal::Minimizer;
-use super::part::{Judge, Part};
+use super::part::{Decision, Judge, Part};
 use super::search::Found;
 use super::verdict::{Blocked, Core, Violation};
-use super::{Budget, Fuel, Quick, answer_of, certificate, sorted};
+use super::{Fuel, Quick, answer_of, certificate, sorted};
 use crate::{History, Model};
 
-/// Shrinking a violation may take this many times the steps of finding it, and [`AT_LEAST`] steps
-/// in any case.
-const TIMES: u64 = 4;
-const AT_LEAST: u64 = 20_000;
+/// Shrinking a violation may take this many times the steps of finding it, plus [`MIN_STEPS`].
+const SHRINK_FACTOR: u64 = 4;
+const MIN_STEPS: u64 = 20_000;
 /// In orders up to this length, each operation that is not needed is removed.
-const PLAIN: usize = 200;
+const MAX_PRUNED_ORDER: usize = 200;
 /// The steps for each operation of the history, and in all, that the evidence gets beside the
 /// caller's fuel.
 const OWN_STEPS: u64 = 1_000;
@@ -38,24 +37,17 @@ pub(super) struct Lead<O> {
 impl<'a, M: Model> Evidence<'a, M> {
     pub(super) fn new(judge: &'a Judge<'a, M>) -> Self {
         let steps = (judge.history.len() as u64 * OWN_STEPS).min(MAX_OWN_STEPS);
-        let fuel = Fuel::new(steps + AT_LEAST);
+        let fuel = Fuel::new(steps + MIN_STEPS);
         Self { judge, fuel }
     }
 
     /// Looks for a violation among the answers that were given before this time.
     pub(super) fn before(&mut self, object: &Part, time: u64) -> Option<Lead<M::Output>> {
         let part = self.judge.before(object, time);
-        match self.judge.deduce(&part) {
-            Quick::Violated { kept } => Some(self.earliest(object, part, kept)),
-            Quick::Holds(order) if self.judge.is_order(&part, &order) => None,
-            _ => {
-                let mut search = self.judge.search(&part);
-                let found = search.run(&mut self.fuel, self.judge.memory_bytes);
-                let Ok(Found::None { deepest }) = found else {
-                    return None;
-                };
-                Some(Lead::new(part, Some((search.spent(), deepest))))
-            }
+        match self.judge.decide(&part, &mut self.fuel)? {
+            Decision::Order(_) => None,
+            Decision::Refuted(suspects) => Some(self.earliest(object, part, suspects)),
+            Decision::Exhausted(steps, deepest) => Some(Lead::new(part, Some((steps, deepest)))),
         }
     }
 
@@ -105,7 +97,7 @@ impl<'a, M: Model> Evidence<'a, M> {
             .flatten()
             .rfind(|&at| !judge.is_observation(at));
         let is_suspect = |at| Some(at) == last_change || suspects.binary_search(&at).is_ok();
-        let few = judge.without_unseen(judge.ignoring(&part, |it| !is_suspect(part.kept[it])));
+        let few = judge.relaxed(&part, |it| !is_suspect(part.kept[it]));
         let is_enough = matches!(judge.deduce(&few), Quick::Violated { .. });
         let allowed = allowed.flatten();
         Lead {
@@ -121,7 +113,7 @@ impl<'a, M: Model> Evidence<'a, M> {
         let operation = history.operations.get(at)?;
         let others = object.without(&[at]);
         let mut before = self.judge.before(&others, operation.ret.saturating_add(1));
-        let Found::Order(order) = self.judge.decide(&before, &mut self.fuel)? else {
+        let Decision::Order(order) = self.judge.decide(&before, &mut self.fuel)? else {
             return None;
         };
         before.kept.sort_unstable();
@@ -145,10 +137,10 @@ impl<'a, M: Model> Evidence<'a, M> {
         fuel: &mut Fuel,
     ) -> Violation<M::Key, M::Output> {
         let (spent, deepest) = lead.searched.unzip();
-        let attempt = attempt_steps(spent.unwrap_or(AT_LEAST));
+        let attempt = attempt_steps(spent.unwrap_or(MIN_STEPS));
         let given = match spent {
             Some(_) => attempt.min(fuel.left()),
-            None => (lead.part.len() as u64 * OWN_STEPS).min(MAX_OWN_STEPS) / 8 + AT_LEAST,
+            None => (lead.part.len() as u64 * OWN_STEPS).min(MAX_OWN_STEPS) / 8 + MIN_STEPS,
         };
         let (whole, mut share) = (lead.part.into_core(false), Fuel::new(given));
         let mut violation = Violation {
@@ -179,7 +171,7 @@ impl<'a, M: Model> Evidence<'a, M> {
         let last = part.kept.last().copied();
         let deepest = deepest.or_else(|| {
             // An order of all answers but one is a longest one.
-            if let Some(Found::Order(order)) =
+            if let Some(Decision::Order(order)) =
                 judge.decide(&part.without(&last), &mut Fuel::new(steps))
             {
                 return Some(order);
@@ -224,7 +216,7 @@ impl<'a, M: Model> Evidence<'a, M> {
             return bare;
         }
         // Removing them one by one takes quadratic time.
-        if order.len() <= PLAIN {
+        if order.len() <= MAX_PRUNED_ORDER {
             for place in (0..order.len()).rev() {
                 if order.get(place).is_none_or(is_kept) {
                     continue;
@@ -254,7 +246,9 @@ impl<O> Lead<O> {
 }
 
 const fn attempt_steps(spent: u64) -> u64 {
-    spent.saturating_mul(TIMES).saturating_add(AT_LEAST)
+    spent
+        .saturating_mul(SHRINK_FACTOR)
+        .saturating_add(MIN_STEPS)
 }
 
 fn is_same(one: &Core, other: &Core) -> bool {
@@ -293,12 +287,7 @@ impl<K, O> Violation<K, O> {
         fuel: &mut Fuel,
     ) -> bool {
         if !self.core.is_minimal {
-            let judge = Judge {
-                model,
-                history,
-                memory_bytes: Budget::default().memory_bytes,
-                is_general: false,
-            };
+            let judge = Judge::new(model, history);
             let attempt = attempt_steps(fuel.left() / 64);
             let core = Minimizer::shrink(&judge, &self.core, attempt, fuel);
             if !is_same(&core::mem::replace(&mut self.core, core), &self.core) {

@@ -117,13 +117,6 @@ fn place(slots: &mut [u64], hash: u64, number: u32) {
     }
 }
 
-/// Mixes the bits of a word (the last step of SplitMix64, Steele et al., 2014).
-pub(super) const fn mixed(word: u64) -> u64 {
-    let word = (word ^ word >> 30).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-    let word = (word ^ word >> 27).wrapping_mul(0x94D0_49BB_1331_11EB);
-    word ^ word >> 31
-}
-
 /// Hashes a value fast, with the same result on all platforms.
 pub(crate) fn hash_of<T: Hash + ?Sized>(value: &T) -> u64 {
     let mut hasher = Mixer::default();

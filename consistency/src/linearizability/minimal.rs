@@ -2,8 +2,7 @@
 
 use super::Quick;
 use super::fuel::Fuel;
-use super::part::{Judge, Part};
-use super::search::Found;
+use super::part::{Decision, Judge, Part};
 use super::verdict::Core;
 use crate::Model;
 
@@ -67,7 +66,7 @@ impl<'a, M: Model> Minimizer<'a, M> {
         let mut shortest = None;
         while low + 1 < high {
             let middle = low.midpoint(high);
-            let attempt = self.relaxed(left, |number| number >= middle);
+            let attempt = self.judge.relaxed(left, |number| number >= middle);
             if self.is_violation(&attempt, fuel)? == Some(true) {
                 high = middle;
                 shortest = Some(attempt);
@@ -114,7 +113,9 @@ impl<'a, M: Model> Minimizer<'a, M> {
             let mut at = 0;
             while at < left.kept.len() {
                 let end = at + size;
-                let attempt = self.relaxed(left, |number| (at..end).contains(&number));
+                let attempt = self
+                    .judge
+                    .relaxed(left, |number| (at..end).contains(&number));
                 match self.is_violation(&attempt, fuel)? {
                     Some(true) => *left = attempt,
                     known => {
@@ -126,11 +127,6 @@ impl<'a, M: Model> Minimizer<'a, M> {
             size = if size == 1 { 0 } else { size.div_ceil(2) };
         }
         Ok(is_sure)
-    }
-
-    fn relaxed(&self, left: &Part, ignores: impl Fn(usize) -> bool) -> Part {
-        self.judge
-            .without_unseen(self.judge.ignoring(left, ignores))
     }
 
     /// Returns whether the operations have no valid order; `None` if the attempt ends without a
@@ -151,7 +147,7 @@ impl<'a, M: Model> Minimizer<'a, M> {
         fuel.spend(given - attempt.left());
         match found {
             None if fuel.left() == 0 => Err(Stopped),
-            found => Ok(found.map(|found| matches!(found, Found::None { .. }))),
+            found => Ok(found.map(|found| !matches!(found, Decision::Order(_)))),
         }
     }
 }

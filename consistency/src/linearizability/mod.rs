@@ -52,10 +52,10 @@ mod partition;
 pub mod quick;
 mod refutation;
 mod search;
-mod seen;
 pub(crate) mod sorted;
 mod transitions;
 mod verdict;
+mod visited;
 
 pub use certificate::{CertificateError, verify};
 pub use checker::{Checker, Progress, check};

@@ -7,7 +7,7 @@ use super::deduce::Asked;
 use super::partition::Partition;
 use super::quick::Timed;
 use super::search::{Found, Search};
-use super::{Core, Fuel, Quick, answer_of, certificate, sorted};
+use super::{Budget, Core, Fuel, Quick, answer_of, certificate, sorted};
 use crate::{History, Model, Outcome};
 
 /// Operations on one object, as positions in the history.
@@ -55,6 +55,15 @@ pub(super) struct Group {
     has_kept: bool,
 }
 
+/// The verdict of a part.
+pub(super) enum Decision {
+    Order(Vec<usize>),
+    /// The rules refute the part, and suspect these operations.
+    Refuted(Vec<usize>),
+    /// A search of this many steps found no order. Also holds its longest one.
+    Exhausted(u64, Vec<usize>),
+}
+
 /// Makes and decides the parts of one history.
 pub(super) struct Judge<'a, M: Model> {
     pub(super) model: &'a M,
@@ -65,6 +74,15 @@ pub(super) struct Judge<'a, M: Model> {
 }
 
 impl<'a, M: Model> Judge<'a, M> {
+    pub(super) fn new(model: &'a M, history: &'a History<M::Input, M::Output>) -> Self {
+        Self {
+            model,
+            history,
+            memory_bytes: Budget::default().memory_bytes,
+            is_general: false,
+        }
+    }
+
     pub(super) fn objects(&self) -> BTreeMap<M::Key, Part> {
         let mut objects = BTreeMap::<_, Part>::new();
         for (at, operation) in self.history.operations.iter().enumerate() {
@@ -101,15 +119,19 @@ impl<'a, M: Model> Judge<'a, M> {
     }
 
     /// Decides by the rules, or else by a search. `None` if the fuel or the memory runs out.
-    pub(super) fn decide(&self, part: &Part, fuel: &mut Fuel) -> Option<Found> {
-        match self.deduce(part) {
-            Quick::Holds(order) if self.is_order(part, &order) => Some(Found::Order(order)),
-            Quick::Violated { .. } => Some(Found::None {
-                deepest: Vec::new(),
-            }),
-            _ if fuel.left() == 0 => None,
-            _ => self.search(part).run(fuel, self.memory_bytes).ok(),
-        }
+    pub(super) fn decide(&self, part: &Part, fuel: &mut Fuel) -> Option<Decision> {
+        let mut search = match self.deduce(part) {
+            Quick::Holds(order) if self.is_order(part, &order) => {
+                return Some(Decision::Order(order));
+            }
+            Quick::Violated { kept } => return Some(Decision::Refuted(kept)),
+            _ if fuel.left() == 0 => return None,
+            _ => self.search(part),
+        };
+        Some(match search.run(fuel, self.memory_bytes).ok()? {
+            Found::Order(order) => Decision::Order(order),
+            Found::None { deepest } => Decision::Exhausted(search.spent(), deepest),
+        })
     }
 
     /// Ignores some answers, which `ignores` gets by their index in `kept`. Removes the operations
@@ -129,9 +151,14 @@ impl<'a, M: Model> Judge<'a, M> {
         Part { kept, perhaps }
     }
 
+    /// Like [`ignoring`](Self::ignoring), and removes the values that no kept operation uses.
+    pub(super) fn relaxed(&self, part: &Part, ignores: impl Fn(usize) -> bool) -> Part {
+        self.without_unseen(self.ignoring(part, ignores))
+    }
+
     /// Keeps the answers that were given before this time.
     pub(super) fn before(&self, part: &Part, time: u64) -> Part {
-        self.without_unseen(self.ignoring(part, |number| self.ret(part.kept[number]) >= time))
+        self.relaxed(part, |number| self.ret(part.kept[number]) >= time)
     }
 
     /// Removes the operations on values that no kept operation uses.
@@ -224,16 +251,18 @@ pub(super) fn asked<'a, I, O>(
     kept: &[usize],
     perhaps: &[usize],
 ) -> Vec<Asked<'a, I, O>> {
-    let all = kept.iter().chain(perhaps).enumerate();
-    all.filter_map(|(number, &position)| {
-        let operation = history.operations.get(position)?;
-        let output = answer_of(operation).filter(|_| number < kept.len());
-        Some(Timed {
-            position,
-            call: operation.call,
-            ret: output.map(|_| operation.ret),
-            action: (&operation.input, output),
-        })
-    })
-    .collect()
+    let mut asked = Vec::with_capacity(kept.len() + perhaps.len());
+    for (positions, is_kept) in [(kept, true), (perhaps, false)] {
+        asked.extend(positions.iter().filter_map(|&position| {
+            let operation = history.operations.get(position)?;
+            let output = answer_of(operation).filter(|_| is_kept);
+            Some(Timed {
+                position,
+                call: operation.call,
+                ret: output.map(|_| operation.ret),
+                action: (&operation.input, output),
+            })
+        }));
+    }
+    asked
 }

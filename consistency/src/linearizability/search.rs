@@ -4,18 +4,20 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use quorate_clocks::internal::mix;
+
 use super::beam::{Beam, End};
 use super::deepest::Deepest;
 use super::fuel::Fuel;
-use super::interner::{Interner, mixed};
+use super::interner::Interner;
 use super::part::asked;
 use super::partition::{Partition, Remaining, has_bit, set_bit};
-use super::seen::Seen;
 use super::transitions::Transitions;
+use super::visited::Visited;
 use crate::{History, Model, Outcome};
 
 /// After this many steps for each operation, a [`Beam`] gets every other step.
-const STEPS_ALONE: u64 = 100;
+const STEPS_BEFORE_BEAM: u64 = 100;
 /// The beam is given up if it needs more steps for one configuration.
 const MAX_BEAM_STEPS: u64 = 1_000_000;
 
@@ -98,7 +100,7 @@ pub(super) struct Search<'a, M: Model> {
     states_own: u64,
     transitions: Transitions,
     state: u32,
-    seen: Seen,
+    visited: Visited,
     deepest: Deepest<Operation>,
     next: Next,
     /// A buffer for the key of the current configuration, which spares allocations.
@@ -116,7 +118,7 @@ impl<'a, M: Model> Search<'a, M> {
         partition: Partition,
         has_beam: bool,
     ) -> Self {
-        let alone = (partition.answered.len() as u64 + 100) * STEPS_ALONE;
+        let alone = (partition.answered.len() as u64 + 100) * STEPS_BEFORE_BEAM;
         let mut states = Interner::new();
         let initial = model.initial();
         let states_own = model.owned_bytes(&initial) as u64;
@@ -142,7 +144,7 @@ impl<'a, M: Model> Search<'a, M> {
             states_own,
             transitions: Transitions::new(),
             state,
-            seen: Seen::new(unknown_words),
+            visited: Visited::new(unknown_words),
             deepest: Deepest::new(),
             key: Vec::new(),
             beam: None,
@@ -162,7 +164,7 @@ impl<'a, M: Model> Search<'a, M> {
     }
 
     pub(super) fn bytes(&self) -> u64 {
-        self.seen.bytes() + self.states.bytes() + self.states_own + self.transitions.bytes()
+        self.visited.bytes() + self.states.bytes() + self.states_own + self.transitions.bytes()
     }
 
     /// Searches until there is a result, or fuel or memory run out. The whole position is in
@@ -291,11 +293,11 @@ impl<'a, M: Model> Search<'a, M> {
     /// on the order that led there (Lowe, 2017). So a second visit would fail like the first.
     fn enter(&mut self, fuel: &mut Fuel) -> Result<Next, Stopped> {
         self.write_key();
-        let hash = mixed(self.placed_hash ^ mixed(u64::from(self.state)));
+        let hash = mix(self.placed_hash ^ mix(u64::from(self.state)));
         let mut compared = 0;
         // If the fuel runs out here, the configuration is still recorded correctly.
         let is_new = self
-            .seen
+            .visited
             .visit(hash, &self.key, &self.unknown, &mut compared);
         let next = if is_new {
             Next::Try {
@@ -364,7 +366,7 @@ impl<'a, M: Model> Search<'a, M> {
         match operation {
             Operation::Answered(number) => {
                 set_bit(&mut self.placed, number, true);
-                self.placed_hash ^= mixed(u64::from(number) + 1);
+                self.placed_hash ^= mix(u64::from(number) + 1);
                 self.end = self.end.max(number + 1);
                 while has_bit(&self.placed, self.frontier) {
                     self.frontier += 1;
@@ -386,7 +388,7 @@ impl<'a, M: Model> Search<'a, M> {
             match frame.operation {
                 Operation::Answered(number) => {
                     set_bit(&mut self.placed, number, false);
-                    self.placed_hash ^= mixed(u64::from(number) + 1);
+                    self.placed_hash ^= mix(u64::from(number) + 1);
                     self.remaining.unlift(self.partition.ends_of(number));
                     self.answered_on_stack -= 1;
                 }

@@ -27,8 +27,8 @@ const FREE: Known = Known {
     next: NONE,
 };
 /// The smallest and the largest number of entries, powers of two.
-const LEAST: usize = 1 << 8;
-const MOST: usize = 1 << 18;
+const MIN_ENTRIES: usize = 1 << 8;
+const MAX_ENTRIES: usize = 1 << 18;
 /// The number of entries for each known state.
 const PER_STATE: usize = 16;
 
@@ -48,8 +48,8 @@ impl Transitions {
     /// Adds an answer. `states` is the number of known states.
     pub(super) fn put(&mut self, state: u32, operation: u32, next: Option<u32>, states: usize) {
         let places = self.places.len();
-        if places < MOST && places < states.saturating_mul(PER_STATE).max(LEAST) {
-            let len = (places * 2).clamp(LEAST, MOST);
+        if places < MAX_ENTRIES && places < states.saturating_mul(PER_STATE).max(MIN_ENTRIES) {
+            let len = (places * 2).clamp(MIN_ENTRIES, MAX_ENTRIES);
             // Drop the old entries. Asking the model again is as fast as moving them.
             self.places.clear();
             self.places.resize(len, FREE);

@@ -81,6 +81,10 @@ macro_rules! container {
                 *input == $input::$take
             }
 
+            fn quick_beyond_deduce() -> Option<super::Algorithm<Self>> {
+                None
+            }
+
             fn deduce(&self, operations: &[super::Asked<'_, $input<V>, $output<V>>]) -> Quick {
                 decide(operations, $quick, |input, output| match (input, output) {
                     ($input::$put(value), None | Some($output::$done)) => {

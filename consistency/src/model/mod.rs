@@ -200,6 +200,15 @@ pub trait Model {
         Quick::Unsuited
     }
 
+    /// The part of [`quick`](Self::quick) that `deduce` does not repeat. The checker runs it first.
+    #[doc(hidden)]
+    fn quick_beyond_deduce() -> Option<Algorithm<Self>>
+    where
+        Self: Sized,
+    {
+        Some(Self::quick)
+    }
+
     /// Describes an operation as one on a counter that only grows.
     #[doc(hidden)]
     fn growth(&self, _: &Self::Input, _: Option<&Self::Output>) -> Option<Growth> {
@@ -219,6 +228,8 @@ pub trait Model {
         false
     }
 }
+
+type Algorithm<M> = fn(&M, &[Numbered<'_, <M as Model>::Input, <M as Model>::Output>]) -> Quick;
 
 /// An operation that an algorithm of [`quick`](crate::quick) does not know.
 struct Unsuited;

@@ -54,31 +54,12 @@ impl<V> Default for Register<V> {
     }
 }
 
-/// The position of the write of the initial value, which is not in the history.
-const INITIAL: usize = usize::MAX;
-
 impl<V: Eq + Hash> Register<V> {
     /// [`quick::register`] starts empty, so the initial value becomes a write before all other
     /// operations.
-    fn decide_timed<'a>(&'a self, mut operations: Vec<Timed<RegisterAction<&'a V>>>) -> Quick {
-        let Some(initial) = &self.initial else {
-            return quick::register(operations);
-        };
-        for operation in &mut operations {
-            operation.call = operation.call.saturating_add(1);
-            operation.ret = operation.ret.map(|ret| ret.saturating_add(1));
-        }
-        operations.push(Timed {
-            position: INITIAL,
-            call: 0,
-            ret: Some(0),
-            action: RegisterAction::Write(initial),
-        });
-        let mut answer = quick::register(operations);
-        if let Quick::Holds(positions) | Quick::Violated { kept: positions } = &mut answer {
-            positions.retain(|&position| position != INITIAL);
-        }
-        answer
+    fn decide_timed<'a>(&'a self, operations: Vec<Timed<RegisterAction<&'a V>>>) -> Quick {
+        let setup = self.initial.as_ref().map(RegisterAction::Write);
+        quick::after_setup(setup, operations, quick::register)
     }
 }
 
@@ -186,6 +167,10 @@ impl<V: Clone + Eq + Hash> Model for Register<V> {
 
     fn quick(&self, operations: &[Numbered<'_, RegisterInput<V>, RegisterOutput<V>>]) -> Quick {
         decide(&asked(operations), |timed| self.decide_timed(timed), action)
+    }
+
+    fn quick_beyond_deduce() -> Option<super::Algorithm<Self>> {
+        None
     }
 
     fn deduce(&self, operations: &[Asked<'_, RegisterInput<V>, RegisterOutput<V>>]) -> Quick {

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 /// The maximum number of excluded revisions in a state. Only a store that refuses many conditions
 /// without returning a revision reaches it.
-const MOST_EXCLUDED: usize = 16;
+const MAX_EXCLUDED: usize = 16;
 
 /// The possible revisions of the last write to a key.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
@@ -90,7 +90,7 @@ impl Revision {
             least = least.checked_add(1)?;
         }
         // Forgetting the highest exceptions widens the range, which is still right.
-        excluded.truncate(MOST_EXCLUDED);
+        excluded.truncate(MAX_EXCLUDED);
         Some(if excluded.is_empty() {
             Self::AtLeast(least)
         } else {

@@ -146,6 +146,10 @@ impl<V: Clone + Hash + Ord> Model for Set<V> {
         by_value(&asked(operations))
     }
 
+    fn quick_beyond_deduce() -> Option<super::Algorithm<Self>> {
+        None
+    }
+
     fn deduce(&self, operations: &[Asked<'_, SetInput<V>, SetOutput<V>>]) -> Quick {
         by_value(operations).or_else(|| deduce::set(operations))
     }

@@ -76,7 +76,7 @@ pub enum StringsOutput {
 pub struct StringsState(Text);
 
 /// The number of bytes that can be compared or hashed in the time of one search step.
-const BYTES_OF_A_STEP: usize = 256;
+const BYTES_PER_STEP: usize = 256;
 
 impl Model for Strings {
     type Key = Bytes;
@@ -140,7 +140,7 @@ impl Model for Strings {
         } else {
             0
         };
-        if !fuel.spend(((compared + written) / BYTES_OF_A_STEP) as u64) {
+        if !fuel.spend(((compared + written) / BYTES_PER_STEP) as u64) {
             return None;
         }
         self.step(state, input, output)

@@ -3,11 +3,13 @@
 use alloc::vec::Vec;
 use core::fmt::{self, Write};
 
+use quorate_clocks::internal::html::Escaped;
+
 use super::axis::{Axis, Px, length};
 use super::bars::{Bar, Bars, End, Role};
 use super::lanes::{Lane, Spot, lanes};
 use super::points::points;
-use super::text::{COLUMN, Escaped, Fitted};
+use super::text::{COLUMN, Fitted};
 use super::{Place, Times};
 
 // Heights in pixels: the axis, a row, and the bar in it.

@@ -3,9 +3,11 @@
 use alloc::string::String;
 use core::fmt::{self, Write};
 
+use quorate_clocks::internal::html::{Escaped, Head};
+
 use super::figure::Figure;
 use super::objects::{Finding, Object, objects};
-use super::text::{Escaped, label};
+use super::text::label;
 use super::{Labels, Picture, Status, Times};
 use crate::{Model, Verdict};
 
@@ -50,13 +52,8 @@ pub(super) fn write<M: Model>(
     labels: &impl Labels<M>,
     out: &mut impl Write,
 ) -> fmt::Result {
-    let title = Escaped(picture.title);
-    write!(
-        out,
-        "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
-         <meta name=\"viewport\" content=\"width=device-width\">\n<title>{title}</title>\n\
-         <style>{STYLE}</style>\n</head>\n<body>\n<h1>{title}</h1>\n"
-    )?;
+    let (head, title) = (Head(picture.title, STYLE), Escaped(picture.title));
+    writeln!(out, "{head}<h1>{title}</h1>")?;
     let objects = objects(picture);
     write_verdict(picture, labels, objects.len(), out)?;
     out.write_str(

@@ -3,6 +3,9 @@
 use alloc::string::String;
 use core::fmt::{self, Write};
 
+use quorate_clocks::internal::excerpt;
+use quorate_clocks::internal::html::{Escaped, visible};
+
 /// The maximum length of a label, in characters.
 pub(super) const LABEL: usize = 80;
 
@@ -16,72 +19,8 @@ pub(super) const fn columns(character: char) -> u64 {
 
 /// The first [`LABEL`] characters that a closure writes.
 pub(super) fn label(write: impl FnOnce(&mut dyn Write) -> fmt::Result) -> String {
-    let mut clipped = Clipped {
-        text: String::new(),
-        left: LABEL,
-        is_cut: false,
-    };
-    // An error means that the label is full. Show what there is.
-    let _ = write(&mut clipped);
-    if clipped.is_cut {
-        clipped.text.push('…');
-    }
-    clipped.text
-}
-
-struct Clipped {
-    text: String,
-    left: usize,
-    is_cut: bool,
-}
-
-impl Write for Clipped {
-    fn write_str(&mut self, text: &str) -> fmt::Result {
-        for character in text.chars() {
-            let Some(left) = self.left.checked_sub(1) else {
-                self.is_cut = true;
-                return Err(fmt::Error);
-            };
-            self.left = left;
-            self.text.push(visible(character));
-        }
-        Ok(())
-    }
-}
-
-/// Replaces characters that would hide or reorder others.
-const fn visible(character: char) -> char {
-    match character {
-        '\n' | '\r' | '\t' => ' ',
-        '\0'..='\u{1f}'
-        | '\u{7f}'..='\u{9f}'
-        | '\u{61c}'
-        | '\u{200b}'..='\u{200f}'
-        | '\u{2028}'..='\u{202e}'
-        | '\u{2060}'..='\u{206f}'
-        | '\u{feff}'
-        | '\u{fff0}'..='\u{fffb}' => '\u{fffd}',
-        other => other,
-    }
-}
-
-/// Displays text so that it cannot become markup, also in attributes.
-pub(super) struct Escaped<'a>(pub(super) &'a str);
-
-impl fmt::Display for Escaped<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for character in self.0.chars() {
-            match character {
-                '&' => f.write_str("&amp;")?,
-                '<' => f.write_str("&lt;")?,
-                '>' => f.write_str("&gt;")?,
-                '"' => f.write_str("&quot;")?,
-                '\'' => f.write_str("&#39;")?,
-                other => f.write_char(visible(other))?,
-            }
-        }
-        Ok(())
-    }
+    let text = excerpt(LABEL, |_| 1, write);
+    text.chars().map(visible).collect()
 }
 
 /// Displays as much of a text as fits into `room` characters, with an ellipsis if it is cut.

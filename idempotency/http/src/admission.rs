@@ -23,7 +23,7 @@ pub(crate) enum Admission<'a> {
     Run(Attempt),
     /// The store is down, and the route is set to `fail_open`.
     Unprotected,
-    Answer(Response<Body>),
+    PendingResponse(Response<Body>),
     /// The store timed out, but the claim may still succeed. The caller awaits this future, to
     /// release the key then.
     Late(BoxFuture<'a, Result<Result<Run, Claim>, OnceError>>),
@@ -53,7 +53,7 @@ impl IdempotencyLayer {
                     if self.fails_open && matches!(error, OnceError::Store(_)) {
                         return Admission::Unprotected;
                     }
-                    return Admission::Answer(Problem::StoreDown.answer(identity.is_grpc));
+                    return Admission::PendingResponse(Problem::StoreDown.answer(identity.is_grpc));
                 }
                 Err(_) => {
                     shell::count_store_error();
@@ -61,7 +61,7 @@ impl IdempotencyLayer {
                 }
             };
             if let Some(ended) = shell::wait(&self.once, key, *fingerprint, claim, deadline).await {
-                return Admission::Answer(answer(ended, identity.is_grpc));
+                return Admission::PendingResponse(answer(ended, identity.is_grpc));
             }
         }
     }

@@ -22,7 +22,7 @@ use crate::{IdempotencyLayer, grpc, recorded};
 pub(crate) const STREAM_AFTER: Duration = Duration::from_secs(1);
 
 /// An answer whose client still waits for it, or for its end.
-pub(crate) struct Answer {
+pub(crate) struct PendingResponse {
     pub(crate) response: Response<Body>,
     pub(crate) class: Class,
     pub(crate) record: Bytes,
@@ -33,7 +33,7 @@ pub(crate) struct Answer {
 /// How far an answer was read.
 pub(crate) enum Read {
     /// The outcome is known.
-    Ended(Answer),
+    Ended(PendingResponse),
     /// Send the response, then wait for the status of the gRPC stream.
     Begun(Response<Body>, Box<Stream>, Finish),
 }
@@ -47,7 +47,7 @@ pub(crate) struct Ending<'a> {
     pub(crate) is_broken: bool,
 }
 
-impl Answer {
+impl PendingResponse {
     /// Reads the body until it ends, or turns out to be long or slow. The response has all of it.
     pub(crate) async fn read(
         response: Response<Body>,
@@ -127,7 +127,7 @@ impl Ending<'_> {
         let lacks_code =
             grpc::is_grpc(&head.headers) && grpc::code_of(&head.headers, self.trailers).is_none();
         if self.is_broken || lacks_code {
-            let Answer { class, record, .. } = Answer::failed(is_grpc);
+            let PendingResponse { class, record, .. } = PendingResponse::failed(is_grpc);
             return (class, record);
         }
         if self.data.is_none() {

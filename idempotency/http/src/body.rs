@@ -27,7 +27,7 @@ where
 
 /// The minimum size of the shared memory pool. A small limit for one body must not limit how many
 /// requests run.
-const LEAST_ROOM: usize = 64 << 20;
+const MIN_POOL_BYTES: usize = 64 << 20;
 
 /// The memory limits: the maximum size of one body, and a pool of bytes that all bodies share.
 #[derive(Clone, Debug)]
@@ -39,7 +39,7 @@ pub(crate) struct Room {
 
 impl Room {
     pub(crate) fn new(most: usize) -> Self {
-        let all = most.saturating_mul(64).max(LEAST_ROOM);
+        let all = most.saturating_mul(64).max(MIN_POOL_BYTES);
         let all = all.min(Semaphore::MAX_PERMITS);
         Self {
             most,

@@ -56,7 +56,7 @@ const KEPT: [&str; 19] = [
 
 /// The headers that concern one connection or one moment. They are neither recorded nor listed as
 /// omitted.
-const OF_TRANSPORT: [&str; 6] = [
+const CONNECTION_HEADERS: [&str; 6] = [
     "connection",
     "content-length",
     "date",
@@ -66,7 +66,7 @@ const OF_TRANSPORT: [&str; 6] = [
 ];
 
 /// The headers that describe the body, besides those that start with `content-`.
-const OF_BODY: [&str; 5] = [
+const BODY_HEADERS: [&str; 5] = [
     "digest",
     "etag",
     "grpc-encoding",
@@ -144,7 +144,7 @@ pub(crate) fn decode(record: &Bytes, is_grpc: bool) -> Option<Response<Body>> {
 fn select<'a>(all: &'a HeaderMap, own: &[HeaderName], omitted: &mut Vec<&'a str>) -> HeaderMap {
     let mut kept = HeaderMap::new();
     for (name, value) in all {
-        if OF_TRANSPORT.contains(&name.as_str()) {
+        if CONNECTION_HEADERS.contains(&name.as_str()) {
             continue;
         }
         if (KEPT.contains(&name.as_str()) || own.contains(name)) && !value.is_sensitive() {
@@ -176,7 +176,7 @@ impl Record {
         }
         let names: Vec<_> = self.headers.keys().cloned().collect();
         for name in names {
-            if name.as_str().starts_with("content-") || OF_BODY.contains(&name.as_str()) {
+            if name.as_str().starts_with("content-") || BODY_HEADERS.contains(&name.as_str()) {
                 self.headers.remove(name);
             }
         }

@@ -8,13 +8,14 @@ use std::sync::Arc;
 
 use http::{Request, Response};
 use quorate_cells::BoxFuture;
+use quorate_clocks::internal::catch_panic;
 use quorate_idempotency::Claim;
-use quorate_idempotency_tokio::shell::{self, PATIENCE, Reported, catch_panic};
+use quorate_idempotency_tokio::shell::{self, PATIENCE, Reported};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::admission::{Admission, Identity};
-use crate::answer::{Answer, Read};
+use crate::answer::{PendingResponse, Read};
 use crate::attempt::{Attempt, RecordedIn};
 use crate::body::Body;
 use crate::{IdempotencyLayer, Problem, admission, recorded};
@@ -41,7 +42,7 @@ pub(crate) async fn run<E>(
             request.extensions_mut().insert(Problem::StoreDown);
             return reply(handler(request).await);
         }
-        Admission::Answer(answer) => return reply(Ok(answer)),
+        Admission::PendingResponse(answer) => return reply(Ok(answer)),
         Admission::Late(claiming) => {
             tracing::error!("the store of idempotency keys does not answer");
             reply(Ok(Problem::StoreDown.answer(identity.is_grpc)));
@@ -71,11 +72,11 @@ async fn work<E>(
 ) {
     let work = async {
         let answer = handler(request).await?;
-        Ok(Answer::read(answer, layer, is_grpc).await)
+        Ok(PendingResponse::read(answer, layer, is_grpc).await)
     };
-    let failed = || Answer {
+    let failed = || PendingResponse {
         response: Problem::Failed.answer_of(layer, is_grpc),
-        ..Answer::failed(is_grpc)
+        ..PendingResponse::failed(is_grpc)
     };
     let (answer, error) = match catch_panic(work).await {
         Ok(Ok(Read::Ended(answer))) => (answer, None),
@@ -96,7 +97,7 @@ async fn work<E>(
 /// answer, and the report goes on for the lease of the attempt.
 ///
 /// If the handler called `record_in`, its transaction should have stored the answer. The report is
-/// then that of a failure (see [`Answer::read`]). It finds out whether the transaction was
+/// then that of a failure (see [`PendingResponse::read`]). It finds out whether the transaction was
 /// committed, and otherwise makes sure that it never will be.
 ///
 /// | the report finds | the client gets | with `record_in` |
@@ -109,7 +110,7 @@ async fn work<E>(
 async fn record(
     layer: &IdempotencyLayer,
     attempt: &Attempt,
-    answer: Answer,
+    answer: PendingResponse,
     is_grpc: bool,
     reply: impl FnOnce(Response<Body>),
 ) {

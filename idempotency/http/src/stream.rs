@@ -13,11 +13,11 @@ use bytes::Bytes;
 use http::{Response, response};
 use http_body::Frame;
 use http_body_util::BodyExt as _;
-use quorate_idempotency_tokio::shell::catch_panic;
+use quorate_clocks::internal::catch_panic;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-use crate::answer::{Answer, Ending, STREAM_AFTER};
+use crate::answer::{Ending, PendingResponse, STREAM_AFTER};
 use crate::body::{Body, Buffer, Room, boxed};
 use crate::{BoxError, IdempotencyLayer};
 
@@ -70,7 +70,11 @@ impl Stream {
 
     /// Runs until the body ends or the client hangs up. The response of the result is for the
     /// [`Finish`].
-    pub(crate) async fn pass_on(mut self, layer: &IdempotencyLayer, is_grpc: bool) -> Answer {
+    pub(crate) async fn pass_on(
+        mut self,
+        layer: &IdempotencyLayer,
+        is_grpc: bool,
+    ) -> PendingResponse {
         let room = &layer.room;
         let reading = async {
             match self.forward(room).await {
@@ -91,7 +95,7 @@ impl Stream {
         let (class, record) = ending.judge(&self.head, layer, is_grpc);
         let mut response = Response::new(last.followed_by(None));
         response.extensions_mut().insert(Tail);
-        Answer {
+        PendingResponse {
             response,
             class,
             record,

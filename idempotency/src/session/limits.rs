@@ -2,6 +2,8 @@
 
 use core::time::Duration;
 
+use quorate_clocks::internal::nanos;
+
 /// How much [`ClientSessions`](crate::ClientSessions) may hold.
 ///
 /// All replicas must have the same limits. A snapshot contains them. Change them with
@@ -52,14 +54,10 @@ impl Default for SessionLimits {
 }
 
 impl SessionLimits {
-    pub(super) fn idle_nanos(&self) -> u64 {
-        u64::try_from(self.idle.as_nanos()).unwrap_or(u64::MAX)
-    }
-
     /// Cuts `idle` to the longest duration that fits a snapshot.
     pub(super) fn cut(self) -> Self {
         Self {
-            idle: Duration::from_nanos(self.idle_nanos()),
+            idle: Duration::from_nanos(nanos(self.idle)),
             ..self
         }
     }

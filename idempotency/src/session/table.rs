@@ -3,6 +3,8 @@
 use alloc::vec::Vec;
 use core::fmt;
 
+use quorate_clocks::internal::mix;
+
 use super::record::Session;
 use crate::SessionId;
 use crate::index::Index;
@@ -15,12 +17,9 @@ pub(super) struct Table {
     free: Vec<u32>,
 }
 
-/// The mixer of `splitmix64` (Steele, Lea and Flood, 2014). It needs no secret, as clients cannot
-/// choose their ids.
+/// Needs no secret, because clients cannot choose their ids.
 const fn hash(id: SessionId) -> u32 {
-    let mixed = (id.0 ^ (id.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    (mixed ^ (mixed >> 31)) as u32
+    mix(id.0) as u32
 }
 
 impl Table {

@@ -20,11 +20,11 @@
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use core::time::Duration;
 
-use bytes::Bytes;
+use bytes::{BufMut, Bytes};
 use quorate_clocks::Instant;
 use quorate_clocks::codec::Reader;
+use quorate_clocks::internal::nanos;
 
 use super::record::{Reply, Session};
 use super::{ClientSessions, SessionId, SessionLimits, SessionRestoreError};
@@ -45,7 +45,7 @@ impl ClientSessions {
         let limits = &self.limits;
         for number in [
             limits.sessions,
-            limits.idle_nanos(),
+            nanos(limits.idle),
             limits.window,
             limits.requests,
             limits.responses_per_session,
@@ -55,7 +55,7 @@ impl ClientSessions {
             self.next_id,
             self.table.len(),
         ] {
-            put_u64(&mut out, number);
+            out.put_u64_le(number);
         }
         for session in self.table.sorted() {
             put_session(&mut out, session);
@@ -89,21 +89,21 @@ impl ClientSessions {
         }
         let mut sessions = Self::new(SessionLimits {
             sessions: reader.u64()?,
-            idle: Duration::from_nanos(reader.u64()?),
+            idle: reader.duration()?,
             window: reader.u64()?,
             requests: reader.u64()?,
             responses_per_session: reader.u64()?,
             response_bytes_per_session: reader.u64()?,
             response_bytes: reader.u64()?,
         });
-        sessions.now = Instant::from_nanos(reader.u64()?);
+        sessions.now = reader.instant()?;
         sessions.next_id = reader.u64()?;
         if sessions.next_id == 0 {
             return Err(invalid(reader, "the next id must be at least 1"));
         }
         let mut last = SessionId(0);
         let mut replaced = BTreeSet::new();
-        for _ in 0..count(reader, MIN_SESSION_BYTES)? {
+        for _ in 0..reader.count(MIN_SESSION_BYTES)? {
             let session = session(reader)?;
             if session.id <= last || session.id.0 >= sessions.next_id {
                 return Err(invalid(
@@ -138,31 +138,27 @@ impl ClientSessions {
 
 fn put_session(out: &mut Vec<u8>, session: &Session) {
     let fingerprint = |fingerprint: Fingerprint| fingerprint.0.to_le_bytes();
-    put_u64(out, session.id.0);
-    put_u64(out, session.deadline.as_nanos());
+    out.put_u64_le(session.id.0);
+    out.put_u64_le(session.deadline.as_nanos());
     put_option(out, session.queued, |at| at.as_nanos().to_le_bytes());
     put_option(out, session.replaced, |id| id.0.to_le_bytes());
-    put_u64(out, session.first_unacknowledged);
-    put_u64(out, session.running.len());
+    out.put_u64_le(session.first_unacknowledged);
+    out.put_u64_le(session.running.len());
     for (sequence, stored) in session.running.iter() {
-        put_u64(out, sequence);
+        out.put_u64_le(sequence);
         put_option(out, *stored, fingerprint);
     }
-    put_u64(out, session.replied.len());
+    out.put_u64_le(session.replied.len());
     for (sequence, reply) in session.replied.iter() {
-        put_u64(out, sequence);
+        out.put_u64_le(sequence);
         put_option(out, reply.fingerprint, fingerprint);
-        put_u64(out, reply.response.len() as u64);
+        out.put_u64_le(reply.response.len() as u64);
         out.extend_from_slice(&reply.response);
     }
-    put_u64(out, session.dropped.len());
+    out.put_u64_le(session.dropped.len());
     for (sequence, ()) in session.dropped.iter() {
-        put_u64(out, sequence);
+        out.put_u64_le(sequence);
     }
-}
-
-fn put_u64(out: &mut Vec<u8>, number: u64) {
-    out.extend_from_slice(&number.to_le_bytes());
 }
 
 fn put_option<T, const N: usize>(out: &mut Vec<u8>, value: Option<T>, bytes: fn(T) -> [u8; N]) {
@@ -174,7 +170,7 @@ fn put_option<T, const N: usize>(out: &mut Vec<u8>, value: Option<T>, bytes: fn(
 
 fn session(reader: &mut Reader<'_>) -> Result<Session, SessionRestoreError> {
     let id = SessionId(reader.u64()?);
-    let mut session = Session::new(id, Instant::from_nanos(reader.u64()?));
+    let mut session = Session::new(id, reader.instant()?);
     let queued = option(reader)?.map(u64::from_le_bytes);
     session.queued = queued.map(Instant::from_nanos);
     let replaced = option(reader)?.map(u64::from_le_bytes);
@@ -182,13 +178,13 @@ fn session(reader: &mut Reader<'_>) -> Result<Session, SessionRestoreError> {
     session.first_unacknowledged = reader.u64()?;
 
     let mut last = None;
-    for _ in 0..count(reader, MIN_RUNNING_BYTES)? {
+    for _ in 0..reader.count(MIN_RUNNING_BYTES)? {
         let sequence = sequence(reader, &session, &mut last)?;
         let fingerprint = fingerprint(reader)?;
         session.running.insert(sequence, fingerprint);
     }
     let mut last = None;
-    for _ in 0..count(reader, MIN_REPLIED_BYTES)? {
+    for _ in 0..reader.count(MIN_REPLIED_BYTES)? {
         let sequence = sequence(reader, &session, &mut last)?;
         let fingerprint = fingerprint(reader)?;
         let len = reader.u64()?;
@@ -201,7 +197,7 @@ fn session(reader: &mut Reader<'_>) -> Result<Session, SessionRestoreError> {
         session.replied.insert(sequence, reply);
     }
     let mut last = None;
-    for _ in 0..count(reader, DROPPED_BYTES)? {
+    for _ in 0..reader.count(DROPPED_BYTES)? {
         let sequence = sequence(reader, &session, &mut last)?;
         session.dropped.insert(sequence, ());
     }
@@ -248,13 +244,6 @@ fn option<const N: usize>(reader: &mut Reader<'_>) -> Result<Option<[u8; N]>, Se
         1 => Ok(Some(reader.array()?)),
         _ => Err(invalid(reader, "an option must start with 0 or 1")),
     }
-}
-
-/// Reads how many items follow. Fails if they cannot fit the rest of the bytes.
-fn count(reader: &mut Reader<'_>, min_item_bytes: u64) -> Result<u64, SessionRestoreError> {
-    let count = reader.u64()?;
-    reader.need(count.saturating_mul(min_item_bytes))?;
-    Ok(count)
 }
 
 fn invalid(reader: &Reader<'_>, rule: &'static str) -> SessionRestoreError {

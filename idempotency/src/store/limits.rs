@@ -2,6 +2,8 @@
 
 use core::time::Duration;
 
+use quorate_clocks::internal::nanos;
+
 /// How much a [`KeyStore`](crate::KeyStore) may hold.
 ///
 /// At a limit the store makes room as [`Policy::pressure`](crate::Policy::pressure) says, or
@@ -75,9 +77,4 @@ impl Limits {
 /// The longest duration that fits a snapshot, 2^64 - 1 nanoseconds, if `duration` is longer.
 pub(crate) fn cut(duration: Duration) -> Duration {
     Duration::from_nanos(nanos(duration))
-}
-
-/// A duration in nanoseconds, at most `u64::MAX`.
-pub(crate) fn nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }

@@ -16,7 +16,7 @@ use crate::pages::Pages;
 use crate::{AttemptToken, Key};
 
 /// Marks a timer that belongs to a scope. Without this bit, the timer holds the place of a record.
-const OF_SCOPE: u32 = 1 << 31;
+const SCOPE_TIMER_BIT: u32 = 1 << 31;
 
 #[derive(Clone)]
 pub(super) struct Records {
@@ -192,9 +192,9 @@ impl Records {
 
     fn insert(&mut self, hash: u32, key: &Key, record: Record, time: Time) {
         // Memory runs out long before 2^31 records.
-        let unused = u32::try_from(self.bookkeeping.len()).unwrap_or(OF_SCOPE);
+        let unused = u32::try_from(self.bookkeeping.len()).unwrap_or(SCOPE_TIMER_BIT);
         let at = self.free.pop().unwrap_or(unused);
-        if at >= OF_SCOPE {
+        if at >= SCOPE_TIMER_BIT {
             return;
         }
         self.note_attempt(record.token, at);
@@ -247,7 +247,7 @@ impl Records {
         match self.timers.step(time.now) {
             WheelStep::Idle => Forgetting::Idle,
             WheelStep::Sorted => Forgetting::Sorted,
-            WheelStep::Expired { item, .. } if item & OF_SCOPE == 0 => {
+            WheelStep::Expired { item, .. } if item & SCOPE_TIMER_BIT == 0 => {
                 let Some(entry) = self.entries.get(item) else {
                     return Forgetting::Sorted;
                 };
@@ -260,7 +260,7 @@ impl Records {
                 Forgetting::Sorted
             }
             WheelStep::Expired { item, .. } => {
-                let at = item & !OF_SCOPE;
+                let at = item & !SCOPE_TIMER_BIT;
                 if let Some(scope) = self.scopes.get_mut(at) {
                     scope.timer = None;
                 }
@@ -400,7 +400,7 @@ impl Records {
             return;
         };
         match scope.timer {
-            None => scope.timer = Some(self.timers.insert(next, at | OF_SCOPE)),
+            None => scope.timer = Some(self.timers.insert(next, at | SCOPE_TIMER_BIT)),
             // A timer that is too early is set again when it is due.
             Some(timer) => {
                 if self.timers.get(timer).is_some_and(|(at, _)| next < at) {

@@ -4,7 +4,6 @@
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use core::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::Instant;
@@ -89,8 +88,8 @@ impl KeyStore {
             }
         };
         store.time = Time {
-            now: instant(reader)?,
-            floor: instant(reader)?,
+            now: reader.instant()?,
+            floor: reader.instant()?,
         };
         let lowest_floor = store.time.now.saturating_sub(store.policy.key_age);
         let is_low = version == VERSION && store.time.floor < lowest_floor;
@@ -117,7 +116,7 @@ impl KeyStore {
         let mut last: Option<Key> = None;
         let mut tokens = BTreeSet::new();
         let mut completed = Vec::new();
-        for _ in 0..count(reader, MIN_RECORD_BYTES)? {
+        for _ in 0..reader.count(MIN_RECORD_BYTES)? {
             let key = key(reader)?;
             if last.as_ref().is_some_and(|last| *last >= key) {
                 return Err(invalid(reader, "keys must ascend"));
@@ -163,7 +162,7 @@ impl KeyStore {
     fn read_scopes(&mut self, reader: &mut Reader<'_>) -> Result<(), RestoreError> {
         let mut last: Option<&str> = None;
         let mut digests = BTreeSet::new();
-        for _ in 0..count(reader, MIN_SCOPE_BYTES)? {
+        for _ in 0..reader.count(MIN_SCOPE_BYTES)? {
             let scope = text(reader)?;
             if last.is_some_and(|last| last >= scope) {
                 return Err(invalid(reader, "scopes must ascend"));
@@ -172,17 +171,17 @@ impl KeyStore {
                 return Err(invalid(reader, "a scope must be printable ASCII"));
             }
             last = Some(scope);
-            let horizon = instant(reader)?;
+            let horizon = reader.instant()?;
             if horizon != Instant::ORIGIN && horizon <= self.time.floor {
                 return Err(invalid(reader, "a horizon must be after the floor"));
             }
             let mut tombstones = Vec::new();
             for kind in [Kind::Opaque, Kind::Aged] {
                 let mut earlier = Instant::ORIGIN;
-                for _ in 0..count(reader, TOMBSTONE_BYTES)? {
+                for _ in 0..reader.count(TOMBSTONE_BYTES)? {
                     let digest = KeyDigest([reader.u32()?, reader.u32()?, reader.u32()?]);
-                    let fingerprint = fingerprint(reader)?;
-                    let at = instant(reader)?;
+                    let fingerprint = Fingerprint(reader.u128()?);
+                    let at = reader.instant()?;
                     let is_expired = match kind {
                         Kind::Opaque => at <= self.time.now,
                         Kind::Aged => at < self.time.floor,
@@ -225,7 +224,7 @@ fn limits(reader: &mut Reader<'_>) -> Result<Limits, RestoreError> {
         scopes: reader.u64()?,
         tombstones: reader.u64()?,
         tombstones_per_scope: reader.u64()?,
-        lease: duration(reader)?,
+        lease: reader.duration()?,
     })
 }
 
@@ -235,10 +234,10 @@ fn policy(reader: &mut Reader<'_>) -> Result<Policy, RestoreError> {
         rejection: remember(reader)?,
         transient: remember(reader)?,
         indeterminate: remember(reader)?,
-        lease: duration(reader)?,
-        abandoned: duration(reader)?,
-        key_age: duration(reader)?,
-        key_skew: duration(reader)?,
+        lease: reader.duration()?,
+        abandoned: reader.duration()?,
+        key_age: reader.duration()?,
+        key_skew: reader.duration()?,
         pressure: if flag(reader, "`pressure` must be 0 or 1")? {
             Pressure::DropResponses
         } else {
@@ -250,10 +249,10 @@ fn policy(reader: &mut Reader<'_>) -> Result<Policy, RestoreError> {
 fn remember(reader: &mut Reader<'_>) -> Result<Remember, RestoreError> {
     Ok(match reader.u8()? {
         0 => Remember::Replay {
-            retain: duration(reader)?,
+            retain: reader.duration()?,
         },
         1 => Remember::Applied {
-            retain: duration(reader)?,
+            retain: reader.duration()?,
         },
         2 => Remember::Resume,
         3 => Remember::Free,
@@ -263,19 +262,19 @@ fn remember(reader: &mut Reader<'_>) -> Result<Remember, RestoreError> {
 }
 
 fn record(reader: &mut Reader<'_>) -> Result<Record, RestoreError> {
-    let fingerprint = fingerprint(reader)?;
+    let fingerprint = Fingerprint(reader.u128()?);
     let token = AttemptToken(reader.u64()?);
     let number = reader.u32()?;
     let reached = reader.u64()?;
     let born_at = if flag(reader, "`has_birth` must be 0 or 1")? {
-        Some(instant(reader)?)
+        Some(reader.instant()?)
     } else {
         None
     };
-    let expires_at = instant(reader)?;
+    let expires_at = reader.instant()?;
     let state = match reader.u8()? {
         0 => State::Running {
-            until: instant(reader)?,
+            until: reader.instant()?,
             in_doubt: flag(reader, "`in_doubt` must be 0 or 1")?,
         },
         1 => State::Stopped {
@@ -319,25 +318,6 @@ fn text<'a>(reader: &mut Reader<'a>) -> Result<&'a str, RestoreError> {
     let len = reader.u8()?;
     let bytes = reader.bytes(len.into())?;
     core::str::from_utf8(bytes).map_err(|_| invalid(reader, "a key must be ASCII"))
-}
-
-fn fingerprint(reader: &mut Reader<'_>) -> Result<Fingerprint, RestoreError> {
-    Ok(Fingerprint(u128::from_le_bytes(reader.array()?)))
-}
-
-fn instant(reader: &mut Reader<'_>) -> Result<Instant, RestoreError> {
-    Ok(Instant::from_nanos(reader.u64()?))
-}
-
-fn duration(reader: &mut Reader<'_>) -> Result<Duration, RestoreError> {
-    Ok(Duration::from_nanos(reader.u64()?))
-}
-
-/// Reads how many items follow. Fails if they cannot fit the rest of the bytes.
-fn count(reader: &mut Reader<'_>, min_item_bytes: u64) -> Result<u64, RestoreError> {
-    let count = reader.u64()?;
-    reader.need(count.saturating_mul(min_item_bytes))?;
-    Ok(count)
 }
 
 fn flag(reader: &mut Reader<'_>, rule: &'static str) -> Result<bool, RestoreError> {

@@ -40,35 +40,16 @@ fn check(resource: Resource, used: u64, more: u64, limit: u64) -> Option<Shortag
     })
 }
 
-impl From<Shortage> for ClaimError {
-    fn from(shortage: Shortage) -> Self {
-        let Shortage {
-            resource,
-            used,
-            limit,
-        } = shortage;
-        Self::Full {
-            resource,
-            used,
-            limit,
+macro_rules! from_shortage {
+    ($($error:ident),*) => {$(
+        impl From<Shortage> for $error {
+            fn from(Shortage { resource, used, limit }: Shortage) -> Self {
+                Self::Full { resource, used, limit }
+            }
         }
-    }
+    )*};
 }
-
-impl From<Shortage> for ExtendError {
-    fn from(shortage: Shortage) -> Self {
-        let Shortage {
-            resource,
-            used,
-            limit,
-        } = shortage;
-        Self::Full {
-            resource,
-            used,
-            limit,
-        }
-    }
-}
+from_shortage!(ClaimError, ExtendError);
 
 impl KeyStore {
     /// Frees the memory of all expired keys and tombstones. Returns how many there were.

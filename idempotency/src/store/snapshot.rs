@@ -30,9 +30,9 @@
 
 use alloc::vec::Vec;
 
-use bytes::Bytes;
+use bytes::{BufMut, Bytes};
+use quorate_clocks::internal::nanos;
 
-use super::limits::nanos;
 use super::record::{Record, State};
 use super::{KeyStore, SnapshotDigest};
 use crate::{Class, Key, Pressure, Remember};
@@ -81,7 +81,7 @@ impl KeyStore {
     /// [`snapshot`](FrozenKeys::snapshot) can be made on another thread, while the store goes on.
     ///
     /// The view shares the records. With a million keys, it takes less than a millisecond. While it
-    /// exists, the first change of a record copies it with 255 others.
+    /// exists, the first write to a page of 256 records copies that page.
     pub fn freeze(&self) -> FrozenKeys {
         FrozenKeys(Self {
             records: self.records.freeze(),
@@ -123,24 +123,24 @@ impl KeyStore {
             self.next_order,
             live.len() as u64,
         ] {
-            put_u64(out, number);
+            out.put_u64_le(number);
         }
         for (key, record) in live {
             put_record(out, key, record);
         }
         let remains = self.remains();
-        put_u64(out, remains.len() as u64);
+        out.put_u64_le(remains.len() as u64);
         for remains in remains {
             put_text(out, remains.scope);
-            put_u64(out, remains.horizon.as_nanos());
+            out.put_u64_le(remains.horizon.as_nanos());
             for tombstones in [remains.opaque, remains.aged] {
-                put_u64(out, tombstones.len() as u64);
+                out.put_u64_le(tombstones.len() as u64);
                 for (digest, fingerprint, at) in tombstones {
                     for word in digest.0 {
                         out.extend_from_slice(&word.to_le_bytes());
                     }
                     out.extend_from_slice(&fingerprint.0.to_le_bytes());
-                    put_u64(out, at.as_nanos());
+                    out.put_u64_le(at.as_nanos());
                 }
             }
         }
@@ -166,7 +166,7 @@ impl KeyStore {
             limits.tombstones_per_scope,
             nanos(limits.lease),
         ] {
-            put_u64(out, number);
+            out.put_u64_le(number);
         }
     }
 
@@ -176,11 +176,11 @@ impl KeyStore {
             match policy.of(class) {
                 Remember::Replay { retain } => {
                     out.push(0);
-                    put_u64(out, nanos(retain));
+                    out.put_u64_le(nanos(retain));
                 }
                 Remember::Applied { retain } => {
                     out.push(1);
-                    put_u64(out, nanos(retain));
+                    out.put_u64_le(nanos(retain));
                 }
                 Remember::Resume => out.push(2),
                 Remember::Free => out.push(3),
@@ -193,7 +193,7 @@ impl KeyStore {
             policy.key_age,
             policy.key_skew,
         ] {
-            put_u64(out, nanos(duration));
+            out.put_u64_le(nanos(duration));
         }
         out.push(match policy.pressure {
             Pressure::Refuse => 0,
@@ -206,18 +206,18 @@ fn put_record(out: &mut Vec<u8>, key: &Key, record: &Record) {
     put_text(out, key.scope());
     put_text(out, key.name());
     out.extend_from_slice(&record.fingerprint.0.to_le_bytes());
-    put_u64(out, record.token.0);
+    out.put_u64_le(record.token.0);
     out.extend_from_slice(&record.number.to_le_bytes());
-    put_u64(out, record.reached);
+    out.put_u64_le(record.reached);
     out.push(u8::from(record.born_at.is_some()));
     if let Some(born_at) = record.born_at {
-        put_u64(out, born_at.as_nanos());
+        out.put_u64_le(born_at.as_nanos());
     }
-    put_u64(out, record.expires_at.as_nanos());
+    out.put_u64_le(record.expires_at.as_nanos());
     match &record.state {
         State::Running { until, in_doubt } => {
             out.push(0);
-            put_u64(out, until.as_nanos());
+            out.put_u64_le(until.as_nanos());
             out.push(u8::from(*in_doubt));
         }
         State::Stopped { in_doubt } => out.extend([1, u8::from(*in_doubt)]),
@@ -226,8 +226,8 @@ fn put_record(out: &mut Vec<u8>, key: &Key, record: &Record) {
             order,
         } => {
             out.push(2);
-            put_u64(out, *order);
-            put_u64(out, response.len() as u64);
+            out.put_u64_le(*order);
+            out.put_u64_le(response.len() as u64);
             out.extend_from_slice(response);
         }
         State::Completed {
@@ -235,13 +235,9 @@ fn put_record(out: &mut Vec<u8>, key: &Key, record: &Record) {
             order,
         } => {
             out.push(3);
-            put_u64(out, *order);
+            out.put_u64_le(*order);
         }
     }
-}
-
-fn put_u64(out: &mut Vec<u8>, number: u64) {
-    out.extend_from_slice(&number.to_le_bytes());
 }
 
 fn put_text(out: &mut Vec<u8>, text: &str) {

@@ -22,7 +22,7 @@ use crate::{Once, OnceError};
 /// A listing examines at most this many further keys before it returns to a suspect. That limits
 /// its memory. The [`CellClock`](quorate_cells::CellClock) must still know the suspect then: it
 /// keeps at least 32,768 cells, and each key and its heartbeat are examined twice.
-const MOST_AHEAD: u64 = 5_000;
+const MAX_AHEAD: u64 = 5_000;
 
 /// What a person has found out about a key in doubt.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -154,7 +154,7 @@ impl Doubts<'_> {
     /// [`Unreadable`](OnceError::Unreadable), it goes on with the next cell.
     pub async fn next(&mut self) -> Result<Option<(Key, AttemptToken)>, OnceError> {
         loop {
-            let is_far_ahead = |oldest: &Suspect| self.examined - oldest.found_at >= MOST_AHEAD;
+            let is_far_ahead = |oldest: &Suspect| self.examined - oldest.found_at >= MAX_AHEAD;
             let listed = if self.suspects.front().is_some_and(is_far_ahead) {
                 None
             } else {

@@ -12,16 +12,17 @@
 //! The instants are nanoseconds since 1970, little-endian.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use quorate_cells::driver::{Decision, Driver, Known, Machine, Time, deadline_after};
 use quorate_clocks::Instant;
+use quorate_clocks::internal::lock;
 use quorate_idempotency::{AttemptToken, Claim};
 use tokio::time::{self, sleep};
 
-use crate::{CLOCKS_DIFFER, OnceError};
+use crate::{MAX_CLOCK_SKEW, OnceError};
 
 const VERSION: u8 = 1;
 
@@ -52,7 +53,7 @@ struct Listed<'a>(&'a LocalAttempts, LocalAttempt);
 impl LocalAttempts {
     pub(crate) fn has(&self, cell: &Bytes) -> bool {
         let not_hung = (cell.clone(), time::Instant::now(), AttemptToken(u64::MAX));
-        let attempts = self.attempts();
+        let attempts = lock(&self.0);
         let next = attempts.range(not_hung..).next();
         next.is_some_and(|(name, ..)| name == cell)
     }
@@ -60,18 +61,14 @@ impl LocalAttempts {
     /// Lists an attempt until the result is dropped.
     pub(crate) fn list(&self, cell: &Bytes, token: AttemptToken, end: time::Instant) -> impl Sized {
         let attempt = (cell.clone(), end, token);
-        self.attempts().insert(attempt.clone());
+        lock(&self.0).insert(attempt.clone());
         Listed(self, attempt)
-    }
-
-    fn attempts(&self) -> MutexGuard<'_, BTreeSet<LocalAttempt>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for Listed<'_> {
     fn drop(&mut self) {
-        self.0.attempts().remove(&self.1);
+        lock(&self.0.0).remove(&self.1);
     }
 }
 
@@ -157,7 +154,7 @@ impl Machine for Heartbeat {
     }
 
     fn keep(beat: &Beat, _: Time) -> Option<Duration> {
-        Some(beat.until.since(beat.written) + CLOCKS_DIFFER)
+        Some(beat.until.since(beat.written) + MAX_CLOCK_SKEW)
     }
 
     fn skip_tokens_to(_: &mut Beat, _: u64) {}

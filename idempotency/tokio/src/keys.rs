@@ -15,7 +15,7 @@ use quorate_idempotency::{
 use tokio::time;
 
 use crate::heartbeat::{Heartbeat, LocalAttempts};
-use crate::{CLOCKS_DIFFER, OnceError};
+use crate::{MAX_CLOCK_SKEW, OnceError};
 
 /// How long a client waits for the store.
 pub const PATIENCE: Duration = Duration::from_secs(5);
@@ -238,7 +238,7 @@ impl Machine for KeyCell {
 
     fn keep(machine: &KeyStore, _: Time) -> Option<Duration> {
         let until = machine.keep_until();
-        (until != Instant::MAX).then(|| until.since(machine.now()) + CLOCKS_DIFFER)
+        (until != Instant::MAX).then(|| until.since(machine.now()) + MAX_CLOCK_SKEW)
     }
 
     fn skip_tokens_to(machine: &mut KeyStore, next: u64) {

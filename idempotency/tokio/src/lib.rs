@@ -27,7 +27,7 @@ pub use schedule::Schedule;
 pub use slot::next_slot;
 
 /// Cells are kept this much longer than needed, since the clocks of a store's servers differ.
-const CLOCKS_DIFFER: std::time::Duration = std::time::Duration::from_secs(5 * 60);
+const MAX_CLOCK_SKEW: std::time::Duration = std::time::Duration::from_secs(5 * 60);
 
 /// The steps of [`Once::run`], for `quorate-idempotency-http`, which answers its client between
 /// them. No part of the public API.
@@ -37,5 +37,5 @@ pub mod shell {
     pub use crate::attempt::{Ending, Reported, release, renewing, report, write_in};
     pub use crate::events::count_store_error;
     pub use crate::keys::PATIENCE;
-    pub use crate::once::{catch_panic, is_repeatable, policy};
+    pub use crate::once::{is_repeatable, policy};
 }

@@ -1,15 +1,13 @@
 //! [`Once`], its settings, and the two ways to do work once.
 
 use std::fmt;
-use std::future::poll_fn;
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::pin::pin;
+use std::panic::resume_unwind;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_cells::{CellError, CellStore, Swap, SwapIn, Swapped};
+use quorate_clocks::internal::catch_panic;
 use quorate_idempotency::{
     AttemptToken, Claim, Class, Fingerprint, Key, KeyStore, Limits, Policy, PolicyError, Remember,
 };
@@ -18,7 +16,7 @@ use crate::attempt::{Ending, LONG_RUN, Reported, renewing, report};
 use crate::events::{count_store_error, note, register};
 use crate::keys::{Keys, cell_name};
 use crate::waiting::Waiting;
-use crate::{BoxError, CLOCKS_DIFFER, OnceError, Run, admission};
+use crate::{BoxError, MAX_CLOCK_SKEW, OnceError, Run, admission};
 
 /// Marks with a longer retention are kept forever, since stores cannot represent every date.
 const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
@@ -152,7 +150,7 @@ impl Once {
     /// Sets for how long the lease of an attempt is renewed. Zero disables renewals.
     ///
     /// By default there is no limit, except for [`run`](Self::run): its default is 10 minutes, and
-    /// at most [`Policy::abandoned`] counts.
+    /// its limit is capped at [`Policy::abandoned`].
     ///
     /// Work that runs longer counts as hung. It goes on, but within one more [lease](Policy::lease)
     /// its key is in doubt. Only [`every`](Self::every) drops such work.
@@ -318,7 +316,7 @@ impl Once {
         if let Remember::Replay { retain } | Remember::Applied { retain } = self.keys.policy.success
             && retain < CENTURY
         {
-            mark = mark.keep_for(retain + CLOCKS_DIFFER);
+            mark = mark.keep_for(retain + MAX_CLOCK_SKEW);
         }
         mark
     }
@@ -414,14 +412,4 @@ pub fn policy(once: &Once) -> &Policy {
 /// Whether [`Once::repeatable`] was called.
 pub fn is_repeatable(once: &Once) -> bool {
     once.is_repeatable
-}
-
-/// Runs a future to its end, or to its panic.
-pub async fn catch_panic<F: Future>(future: F) -> std::thread::Result<F::Output> {
-    let mut future = pin!(future);
-    poll_fn(|context| {
-        let polled = catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context)));
-        polled.map_or_else(|panic| Poll::Ready(Err(panic)), |polled| polled.map(Ok))
-    })
-    .await
 }

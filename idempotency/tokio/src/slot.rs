@@ -12,7 +12,7 @@ use crate::{OnceError, Run};
 /// No user of `quorate-idempotency-http` gets this scope, so no request can take the key of a slot.
 const SCOPE: &str = "#slot";
 /// A timer does not notice that the wall clock jumps, or that the machine sleeps.
-const LONGEST_SLEEP: Duration = Duration::from_secs(1);
+const MAX_SLEEP: Duration = Duration::from_secs(1);
 
 /// The latest reading of the wall clock at which this process has returned a slot, in nanoseconds
 /// since 1970.
@@ -78,7 +78,7 @@ async fn next_slot_by(
             latest.fetch_max(read, Ordering::Relaxed);
             return key_of(name, now - now % period);
         }
-        let left = (next - now).min(LONGEST_SLEEP.as_nanos());
+        let left = (next - now).min(MAX_SLEEP.as_nanos());
         sleep(Duration::from_nanos(left as u64)).await;
     }
 }

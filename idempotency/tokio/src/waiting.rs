@@ -4,9 +4,10 @@
 //! its client hangs up, the next one goes on.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use quorate_clocks::internal::lock;
 use quorate_idempotency::{Claim, Fingerprint, Key, Request};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
@@ -14,8 +15,8 @@ use tokio::time::sleep;
 use crate::keys::Keys;
 
 /// The most requests that wait at once. Further ones are told to retry later.
-const MOST: usize = 1_000;
-const ASK_EVERY: Duration = Duration::from_millis(100);
+const MAX_WAITING: usize = 1_000;
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The answer that several requests wait for.
 type Awaited = tokio::sync::Mutex<Option<Claim>>;
@@ -28,7 +29,7 @@ pub(crate) struct Waiting {
 impl Default for Waiting {
     fn default() -> Self {
         Self {
-            places: Semaphore::new(MOST),
+            places: Semaphore::new(MAX_WAITING),
             awaited: Mutex::default(),
         }
     }
@@ -56,7 +57,7 @@ impl Waiting {
             if answer.is_some() {
                 return answer.clone();
             }
-            sleep(ASK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
             match keys.look(Request::new(key, fingerprint)).await {
                 // The next try may reach the store.
                 Err(_) | Ok(Claim::InProgress { .. }) => {}
@@ -74,7 +75,7 @@ impl Waiting {
     }
 
     fn awaited(&self, key: &Key, fingerprint: Fingerprint) -> Arc<Awaited> {
-        let mut all = self.awaited.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(&self.awaited);
         let awaited = all.get(&(key.clone(), fingerprint));
         awaited.and_then(Weak::upgrade).unwrap_or_else(|| {
             all.retain(|_, awaited| awaited.strong_count() > 0);

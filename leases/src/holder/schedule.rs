@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use quorate_clocks::internal::nanos;
 use quorate_clocks::{Instant, SplitMix64};
 
 use super::{HolderConfig, SafeUntil};
@@ -37,6 +38,5 @@ pub(super) fn wait(
 
 /// A random duration from zero to `max`.
 pub(super) fn up_to(random: &mut SplitMix64, max: Duration) -> Duration {
-    let nanos = u64::try_from(max.as_nanos()).unwrap_or(u64::MAX);
-    Duration::from_nanos(random.below(nanos.saturating_add(1)))
+    Duration::from_nanos(random.below(nanos(max).saturating_add(1)))
 }

@@ -7,6 +7,7 @@ use core::time::Duration;
 
 use hashbrown::HashMap;
 use quorate_clocks::Instant;
+use quorate_clocks::internal::fnv_step;
 
 use super::entry::Lifetime;
 use super::owners::OwnerId;
@@ -84,7 +85,7 @@ impl Hasher for IndexHasher {
 
     fn write(&mut self, bytes: &[u8]) {
         for byte in bytes {
-            self.0 = (self.0 ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
+            self.0 = fnv_step(self.0, u64::from(*byte));
         }
     }
 

@@ -6,9 +6,10 @@
 //! only briefly.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
+use quorate_clocks::internal::lock;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -89,7 +90,7 @@ impl Lines {
             present: watch::Sender::new(()),
             awaited_until: None,
         };
-        let mut lines = self.lock();
+        let mut lines = lock(&self.0);
         let line = lines.entry(Arc::clone(&name)).or_default();
         line.arrivals += 1;
         line.requests.insert(line.arrivals, request);
@@ -102,10 +103,6 @@ impl Lines {
             asked_in: None,
             was_granted: false,
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, Line>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -180,7 +177,7 @@ impl Place {
     }
 
     fn in_line<T>(&self, act: impl FnOnce(&mut Line) -> T) -> T {
-        let mut lines = self.lines.lock();
+        let mut lines = lock(&self.lines.0);
         let line = lines.get_mut(&self.name).expect("a place has a line");
         let result = act(line);
         if line.requests.is_empty() {
@@ -257,8 +254,8 @@ mod tests {
             .await
             .unwrap_err();
         leases.acquire("").await.unwrap_err();
-        assert_eq!(leases.lines.lock().len(), 1);
+        assert_eq!(lock(&leases.lines.0).len(), 1);
         lease.release().await;
-        assert!(leases.lines.lock().is_empty());
+        assert!(lock(&leases.lines.0).is_empty());
     }
 }

@@ -1,9 +1,10 @@
 //! The runtimes on which leases are renewed.
 
 use std::future::pending;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread;
 
+use quorate_clocks::internal::lock;
 use tokio::runtime::{Builder, Handle};
 use tokio::task::JoinSet;
 
@@ -23,7 +24,7 @@ impl Threads {
     /// Returns an unused thread, so that a store that blocks delays only its own leases. With
     /// `MAX_THREADS` in use, returns the one with the fewest users.
     pub(crate) fn take(&self) -> Renewals {
-        let mut threads = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut threads = lock(&self.0);
         let users = |thread: &Renewals| Arc::strong_count(&thread.runtime) - 1;
         match threads.iter().min_by_key(|thread| users(thread)) {
             Some(thread) if users(thread) == 0 || threads.len() == MAX_THREADS => thread.clone(),

@@ -2,10 +2,11 @@
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::{fmt, mem};
 
 use bytes::Bytes;
+use quorate_clocks::internal::lock;
 use quorate_raft_core::{Entries, Entry, EntryRef, HardState, Index, Persist, Snapshot};
 
 use crate::{LogStore, StoreError};
@@ -68,13 +69,9 @@ impl MemoryDisk {
     pub fn open(&self) -> Result<MemoryLog, StoreError> {
         let in_use = "the log in memory is open already. Shut down the node that uses it first";
         Ok(MemoryLog {
-            content: self.lock().take().ok_or(in_use)?,
+            content: lock(&self.content).take().ok_or(in_use)?,
             disk: Some(self.clone()),
         })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Content>> {
-        self.content.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -185,7 +182,7 @@ fn last_index(write: &Entries) -> Index {
 impl Drop for MemoryLog {
     fn drop(&mut self) {
         if let Some(disk) = &self.disk {
-            *disk.lock() = Some(mem::take(&mut self.content));
+            *lock(&disk.content) = Some(mem::take(&mut self.content));
         }
     }
 }

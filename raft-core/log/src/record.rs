@@ -3,8 +3,9 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use quorate_clocks::NodeId;
 use quorate_clocks::codec::{Reader, Truncated};
+use quorate_raft_core::wire::fields::{put_position, take_position};
 use quorate_raft_core::wire::{decode_entries, encode_entries, entries_len};
-use quorate_raft_core::{Entries, HardState, Index, Position, Term};
+use quorate_raft_core::{Entries, HardState, Position, Term};
 
 use crate::format::{RECORD_HEADER_BYTES, RecordHeader};
 
@@ -74,10 +75,8 @@ impl Draft<'_> {
                 | flag(self.snapshot.is_some(), SNAPSHOT)
                 | flag(!self.entries.is_empty(), ENTRIES),
         );
-        if let Some(HardState { term, vote }) = self.hard_state {
-            out.put_u64_le(term.0);
-            out.put_u8(u8::from(vote.is_some()));
-            out.put_u64_le(vote.map_or(0, |vote| vote.0));
+        if let Some(hard_state) = self.hard_state {
+            put_hard_state(hard_state, out);
         }
         for position in [self.opening, self.snapshot].into_iter().flatten() {
             put_position(position, out);
@@ -136,21 +135,17 @@ impl Record {
     }
 }
 
-fn put_position(position: Position, out: &mut BytesMut) {
-    out.put_u64_le(position.term.0);
-    out.put_u64_le(position.index.0);
-}
-
-fn take_position(reader: &mut Reader<'_>) -> Result<Position, Truncated> {
-    Ok(Position {
-        term: Term(reader.u64()?),
-        index: Index(reader.u64()?),
-    })
+#[inline]
+pub(crate) fn put_hard_state(HardState { term, vote }: HardState, out: &mut BytesMut) {
+    out.put_u64_le(term.0);
+    out.put_u8(vote.is_some().into());
+    out.put_u64_le(vote.map_or(0, |vote| vote.0));
 }
 
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use quorate_raft_core::Index;
     use quorate_raft_core::{Entry, Payload};
     use quorate_test_kit::scaled;
 

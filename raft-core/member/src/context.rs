@@ -3,6 +3,7 @@
 use std::sync::Once;
 use std::time::{Duration, SystemTime};
 
+use quorate_clocks::internal::mix;
 use quorate_raft_node::Index;
 use serde::{Deserialize, Serialize};
 
@@ -29,11 +30,9 @@ impl Context {
     /// `key` is the random key of the command's session.
     pub(crate) fn of(index: Index, micros: u64, key: u64) -> Self {
         // SplitMix64 (Steele, Lea and Flood, 2014). States depend on it, so it must not change.
-        let mut seed = key.wrapping_add(index.0.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-        seed = (seed ^ seed >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        seed = (seed ^ seed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+        let seed = key.wrapping_add(index.0.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let time = SystemTime::UNIX_EPOCH + Duration::from_micros(micros);
-        Self::new(index, time, seed ^ seed >> 31)
+        Self::new(index, time, mix(seed))
     }
 
     /// The command's place in the log. The indexes grow, with gaps. A restore or a recovery gives

@@ -1,13 +1,12 @@
 //! What a member does while it leads: it settles the first state, gets a fencing token, advances
 //! the time of the sessions, and records the members' versions.
 
-use std::future::{pending, poll_fn};
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::Poll;
 use std::time::Duration;
 
+use quorate_clocks::internal::{catch_panic, panic_message};
 use quorate_raft_node::{NodeStatus, ProposeFailed, ReadLevel, Role, Term};
 use tokio::sync::watch;
 
@@ -243,18 +242,9 @@ pub(crate) async fn while_leading(
 }
 
 /// Turns a panic into its text.
-pub(crate) async fn caught<T>(mut work: Boxed<'_, T>) -> Result<T, String> {
-    poll_fn(
-        |context| match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(context))) {
-            Ok(polled) => polled.map(Ok),
-            Err(panic) => {
-                let text = panic.downcast_ref::<String>().map(String::as_str);
-                let text = text.or_else(|| panic.downcast_ref().copied());
-                Poll::Ready(Err(text.unwrap_or("no text").to_owned()))
-            }
-        },
-    )
-    .await
+pub(crate) async fn caught<T>(work: Boxed<'_, T>) -> Result<T, String> {
+    let ended = catch_panic(work).await;
+    ended.map_err(|panic| panic_message(&*panic).to_owned())
 }
 
 async fn end_of(token: u64, mut tokens: watch::Receiver<Option<u64>>) {

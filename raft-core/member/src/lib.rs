@@ -156,7 +156,7 @@ mod tcp;
 mod tests;
 mod writer;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use quorate_clocks::internal::lock;
 
 pub use admin::{Admin, Report, Seat};
 pub use app::{App, Note, Stored};
@@ -195,9 +195,4 @@ pub mod seam {
     pub use crate::raft_thread::RaftThread;
     pub use crate::roster::{handle, steps};
     pub use crate::start::World;
-}
-
-/// No code panics in the middle of a change under these locks.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use quorate_clocks::NodeId;
+use quorate_clocks::internal::panic_message;
 use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::{
     ChangeError, Index, MembershipError, Position, RecoverError, Rejection, TransferError,
@@ -585,11 +586,7 @@ impl Fault {
 
     #[doc(hidden)]
     pub fn panicked(thread: &'static str, panic: &(dyn Any + Send)) -> Self {
-        let message = panic.downcast_ref::<&str>().map(ToString::to_string);
-        let message = message.or_else(|| panic.downcast_ref::<String>().cloned());
-        Self::Panicked {
-            thread,
-            message: message.unwrap_or_else(|| "no message".to_owned()),
-        }
+        let message = panic_message(panic).to_owned();
+        Self::Panicked { thread, message }
     }
 }

@@ -16,6 +16,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
+use quorate_clocks::internal::nanos;
 use quorate_transport::Receipt;
 
 use crate::acceptor::Slot;
@@ -72,8 +73,7 @@ impl Paxos {
     /// A random time of at most one round trip, or as long as the `duel` has lasted. Without a
     /// duel, longer times would make everybody slower, also the winners.
     fn backoff(&mut self, duel: Duration) -> Duration {
-        let nanos = u64::try_from(self.round_trip.max(duel).as_nanos()).unwrap_or(u64::MAX);
-        Duration::from_nanos(self.random.below(nanos) + 1)
+        Duration::from_nanos(self.random.below(nanos(self.round_trip.max(duel))) + 1)
     }
 
     /// Begins the next attempt of an operation, with the cheapest question that can end it.

@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::panic::{self, AssertUnwindSafe};
 
 use bytes::Bytes;
+use quorate_clocks::internal::panic_message;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Config, Founding, Index, Raft};
 use quorate_sim::{Draws, Failure, Fault, Knob, Ladder, World};
@@ -340,12 +341,8 @@ pub(crate) const PANIC: &str = "panic";
 
 /// Runs `act`. If it panics, returns a message of the kind [`PANIC`].
 pub(crate) fn catch_panic<R>(act: impl FnOnce() -> R) -> Result<R, String> {
-    panic::catch_unwind(AssertUnwindSafe(act)).map_err(|payload| {
-        let literal = payload.downcast_ref::<&str>().copied();
-        let formatted = payload.downcast_ref::<String>().map(String::as_str);
-        let message = literal.or(formatted).unwrap_or("without a message");
-        format!("{PANIC}: {message}")
-    })
+    panic::catch_unwind(AssertUnwindSafe(act))
+        .map_err(|payload| format!("{PANIC}: {}", panic_message(&*payload)))
 }
 
 /// The last command of the second phase.

@@ -2,16 +2,17 @@
 
 use alloc::collections::BTreeMap;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use quorate_clocks::NodeId;
 use quorate_clocks::codec::Reader;
 use quorate_transport::WireError;
 
 use super::{Disks, Starts};
 use crate::membership::{Lineage, Records};
+use crate::saved::Source;
 use crate::wire::{
-    decode_membership, encode_membership, invalid, put_lineage, put_position, take_lineage,
-    take_position,
+    encode_membership, invalid, put_count, put_lineage, put_position, take_lineage,
+    take_membership, take_position,
 };
 use crate::{ClusterId, Contact, DiskId, Index, Membership, Position};
 
@@ -161,7 +162,7 @@ impl DiskRecord {
         let starts = self.starts.iter().take(MAX_STARTS);
         records.removed = starts.flat_map(|(&id, &it)| [id, NodeId(it)]).collect();
         encode_membership(&self.founders.with_records(records), out);
-        out.put_u32_le(u32::try_from(self.others.len()).unwrap_or(u32::MAX));
+        put_count(self.others.len(), out);
         for (id, disk) in &self.others {
             out.put_u64_le(id.0);
             out.put_u128_le(disk.0);
@@ -180,13 +181,13 @@ impl DiskRecord {
     ///
     /// If the bytes end early or are not what [`encode`](Self::encode) writes.
     pub fn decode(bytes: &mut Bytes) -> Result<Self, WireError> {
-        let truncated = |error: bytes::TryGetError| WireError::Truncated {
-            needed: error.requested,
-            left: error.available,
-        };
-        let disk = DiskId(bytes.try_get_u128_le().map_err(truncated)?);
-        let state = bytes.try_get_u8().map_err(truncated)?;
-        let since = Index(bytes.try_get_u64_le().map_err(truncated)?);
+        bytes.read(Self::take)
+    }
+
+    fn take(from: &mut Reader<'_>) -> Result<Self, WireError> {
+        let disk = DiskId(from.u128()?);
+        let state = from.u8()?;
+        let since = Index(from.u64()?);
         let (has_cluster, has_lost) = (state & HAS_CLUSTER != 0, state & HAS_LOST != 0);
         let state = match state & !(HAS_CLUSTER | HAS_LOST) {
             NEW => DiskState::New,
@@ -198,21 +199,18 @@ impl DiskRecord {
                 )));
             }
         };
-        let founders = decode_membership(bytes)?;
+        let founders = take_membership(from)?;
         let mut records = founders.records().clone();
         let starts = core::mem::take(&mut records.removed);
         let backed = records.contacts.pop_if(|_| founders.cluster().is_none());
-        let count = bytes.try_get_u32_le().map_err(truncated)?;
+        let count = from.u32()?;
         let mut others = Disks::new();
         for _ in 0..count {
-            let id = NodeId(bytes.try_get_u64_le().map_err(truncated)?);
-            others.insert(id, DiskId(bytes.try_get_u128_le().map_err(truncated)?));
+            let id = NodeId(from.u64()?);
+            others.insert(id, DiskId(from.u128()?));
         }
-        let mut rest = Reader::new(bytes);
-        let lineage = has_cluster.then(|| take_lineage(&mut rest)).transpose()?;
-        let lost = has_lost.then(|| take_position(&mut rest)).transpose()?;
-        let taken = rest.position();
-        bytes.advance(taken);
+        let lineage = has_cluster.then(|| take_lineage(from)).transpose()?;
+        let lost = has_lost.then(|| take_position(from)).transpose()?;
         Ok(Self {
             disk,
             state,

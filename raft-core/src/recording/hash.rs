@@ -2,6 +2,8 @@
 
 use core::hash::{Hash, Hasher};
 
+use quorate_clocks::internal::{FNV_BASIS, fnv_step};
+
 use crate::Raft;
 
 /// FNV-1a over words of eight bytes, with the upper half folded in.
@@ -10,7 +12,7 @@ pub(super) struct Fold(pub(super) u64);
 
 impl Default for Fold {
     fn default() -> Self {
-        Self(0xcbf2_9ce4_8422_2325)
+        Self(FNV_BASIS)
     }
 }
 
@@ -34,7 +36,7 @@ impl Hasher for Fold {
     }
 
     fn write_u64(&mut self, word: u64) {
-        self.0 = (self.0 ^ word).wrapping_mul(0x0000_0100_0000_01b3);
+        self.0 = fnv_step(self.0, word);
         self.0 ^= self.0 >> 32;
     }
 }

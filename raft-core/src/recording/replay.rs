@@ -5,6 +5,7 @@ use core::fmt;
 use bytes::{Buf, Bytes};
 use quorate_clocks::Instant;
 use quorate_clocks::codec::{Reader, add_difference};
+use quorate_clocks::internal::excerpt;
 use quorate_transport::WireError;
 
 use super::call::Call;
@@ -96,33 +97,7 @@ impl fmt::Display for Step<'_> {
 
 /// Writes the first `limit` characters, without building the whole text first.
 fn put_cut(what: &dyn fmt::Debug, limit: usize, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    struct Cut<'a, 'b> {
-        left: usize,
-        is_cut: bool,
-        f: &'a mut fmt::Formatter<'b>,
-    }
-    impl fmt::Write for Cut<'_, '_> {
-        fn write_str(&mut self, text: &str) -> fmt::Result {
-            let end = text.char_indices().nth(self.left).map(|(at, _)| at);
-            let fits = text.get(..end.unwrap_or(text.len())).unwrap_or_default();
-            self.left = self.left.saturating_sub(fits.chars().count());
-            self.f.write_str(fits)?;
-            self.is_cut |= end.is_some();
-            // An error makes `fmt::write` stop.
-            if self.is_cut { Err(fmt::Error) } else { Ok(()) }
-        }
-    }
-    let mut cut = Cut {
-        left: limit,
-        is_cut: false,
-        f,
-    };
-    let written = fmt::write(&mut cut, format_args!("{what:?}"));
-    if cut.is_cut {
-        cut.f.write_str("…")
-    } else {
-        written
-    }
+    f.write_str(&excerpt(limit, |_| 1, |to| write!(to, "{what:?}")))
 }
 
 /// The result of a [replay](Recording::replay).

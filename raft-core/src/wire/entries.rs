@@ -9,7 +9,7 @@ use quorate_transport::WireError;
 use crate::entries::{Batch, Collector};
 use crate::{Entries, Entry, EntryRef, Payload};
 
-use super::fields::{invalid, put_position, take_count, take_position};
+use super::fields::{invalid, put_count, put_position, take_count, take_position};
 use super::membership::{decode_membership, encode_membership};
 
 /// Bytes of an entry before its payload.
@@ -26,7 +26,7 @@ pub fn entries_len(entries: &Entries) -> usize {
 
 /// Appends entries to `out`.
 pub fn encode_entries(entries: &Entries, out: &mut BytesMut) {
-    put_count(entries, out);
+    put_count(entries.count_records(), out);
     put_records(entries, out);
 }
 
@@ -39,10 +39,6 @@ pub(super) fn put_records(entries: &Entries, out: &mut BytesMut) {
             Payload::Membership(membership) => encode_membership(membership, out),
         }
     }
-}
-
-pub(super) fn put_count(entries: &Entries, out: &mut BytesMut) {
-    out.put_u32_le(u32::try_from(entries.count_records()).unwrap_or(u32::MAX));
 }
 
 /// `count` is the length of a run of entries without a payload, and otherwise 1.

@@ -1,4 +1,6 @@
 //! Fields that messages, entries and saved states have in common.
+//!
+//! Only Quorate's own crates use this module. It may change in any version.
 
 use alloc::format;
 use alloc::string::String;
@@ -9,20 +11,22 @@ use quorate_transport::WireError;
 
 use crate::{Index, Position, Term};
 
-pub(crate) fn put_position(position: Position, out: &mut BytesMut) {
+#[inline]
+pub fn put_position(position: Position, out: &mut BytesMut) {
     out.put_u64_le(position.term.0);
     out.put_u64_le(position.index.0);
 }
 
 #[inline]
-pub(crate) fn take_position(from: &mut Reader<'_>) -> Result<Position, Truncated> {
+pub fn take_position(from: &mut Reader<'_>) -> Result<Position, Truncated> {
     Ok(Position {
         term: Term(from.u64()?),
         index: Index(from.u64()?),
     })
 }
 
-pub(super) fn take_flag(from: &mut Reader<'_>) -> Result<bool, WireError> {
+#[inline]
+pub fn take_flag(from: &mut Reader<'_>) -> Result<bool, WireError> {
     match from.u8()? {
         0 => Ok(false),
         1 => Ok(true),
@@ -30,9 +34,23 @@ pub(super) fn take_flag(from: &mut Reader<'_>) -> Result<bool, WireError> {
     }
 }
 
+/// Appends a count or a length as a `u32`. The limits of all callers keep it below 2³².
+#[inline]
+pub fn put_count(count: usize, out: &mut BytesMut) {
+    out.put_u32_le(u32::try_from(count).unwrap_or(u32::MAX));
+}
+
+/// Appends bytes after their length.
+#[inline]
+pub fn put_bytes(bytes: &[u8], out: &mut BytesMut) {
+    put_count(bytes.len(), out);
+    out.put_slice(bytes);
+}
+
 /// Reads a `u32` count of items, and checks that enough bytes follow if each item takes at least
 /// `item_bytes`. So the caller can safely allocate memory for them.
-pub(super) fn take_count(from: &mut Reader<'_>, item_bytes: usize) -> Result<usize, Truncated> {
+#[inline]
+pub fn take_count(from: &mut Reader<'_>, item_bytes: usize) -> Result<usize, Truncated> {
     let count = from.u32()?;
     from.need(u64::from(count) * item_bytes as u64)?;
     Ok(count as usize)
@@ -96,6 +114,7 @@ fn varint_error(error: VarintError) -> WireError {
     }
 }
 
-pub(crate) const fn invalid(what: String) -> WireError {
+#[inline]
+pub const fn invalid(what: String) -> WireError {
     WireError::Invalid { what }
 }

@@ -18,18 +18,19 @@
 use alloc::format;
 use alloc::vec::Vec;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use quorate_clocks::NodeId;
 use quorate_clocks::codec::Reader;
 use quorate_transport::WireError;
 
-use super::fields::{invalid, put_text, take_count, take_flag, take_text, text_len};
+use super::fields::{invalid, put_count, put_text, take_count, take_flag, take_text, text_len};
 use crate::membership::quorum::{MAX_DEPTH, Part, Who};
 use crate::membership::{Lineage, Records};
+use crate::saved::Source;
 use crate::{ClusterId, Contact, DiskId, Membership, QuorumSet};
 
 const JOINT: u8 = 1;
-const LEAVES_ALONE: u8 = 2;
+const AUTO_LEAVE: u8 = 2;
 const RECORDS: u8 = 4;
 const CLUSTER: u8 = 8;
 
@@ -77,7 +78,7 @@ fn set_len(set: &QuorumSet) -> usize {
 #[inline(never)]
 pub fn encode_membership(membership: &Membership, out: &mut BytesMut) {
     let joint = u8::from(membership.is_joint()) * JOINT;
-    let leaves_alone = u8::from(membership.leaves_alone()) * LEAVES_ALONE;
+    let leaves_alone = u8::from(membership.leaves_alone()) * AUTO_LEAVE;
     let Records {
         contacts,
         removed,
@@ -155,27 +156,18 @@ fn put_set(set: &QuorumSet, out: &mut BytesMut) {
     }
 }
 
-/// A count is at most 1,024, the limit of members.
-fn put_count(count: usize, out: &mut BytesMut) {
-    out.put_u32_le(u32::try_from(count).unwrap_or(u32::MAX));
-}
-
 /// Takes a membership off the front of `bytes`.
 ///
 /// # Errors
 ///
 /// If the bytes end early or are not what [`encode_membership`] writes.
 pub fn decode_membership(bytes: &mut Bytes) -> Result<Membership, WireError> {
-    let mut reader = Reader::new(bytes);
-    let membership = take_membership(&mut reader)?;
-    let taken = reader.position();
-    bytes.advance(taken);
-    Ok(membership)
+    bytes.read(take_membership)
 }
 
 pub(crate) fn take_membership(from: &mut Reader<'_>) -> Result<Membership, WireError> {
     let flags = from.u8()?;
-    let is_joint_or_stays = flags & (JOINT | LEAVES_ALONE) != LEAVES_ALONE;
+    let is_joint_or_stays = flags & (JOINT | AUTO_LEAVE) != AUTO_LEAVE;
     let lacks_records = flags & (RECORDS | CLUSTER) == CLUSTER;
     if flags >= CLUSTER * 2 || !is_joint_or_stays || lacks_records {
         return Err(invalid(format!("a membership has the flags {flags:#04x}")));
@@ -188,7 +180,7 @@ pub(crate) fn take_membership(from: &mut Reader<'_>) -> Result<Membership, WireE
     };
     let learners = take_list(from)?;
     let witnesses = take_list(from)?;
-    let leaves_alone = flags & LEAVES_ALONE != 0;
+    let leaves_alone = flags & AUTO_LEAVE != 0;
     let members = Membership::from_parts(voters, outgoing, leaves_alone, learners, witnesses)
         .map_err(|error| invalid(format!("a membership is invalid: {error}")))?;
     if flags & RECORDS == 0 {

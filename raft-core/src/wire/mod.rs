@@ -18,7 +18,8 @@
 //! that an older node would refuse, such as a new kind of entry, needs a new version.
 
 mod entries;
-mod fields;
+#[doc(hidden)]
+pub mod fields;
 mod introduction;
 mod membership;
 mod survey;
@@ -40,9 +41,9 @@ use crate::{
 };
 
 pub use entries::{ENTRY_HEADER_BYTES, decode_entries, encode_entries, entries_len};
-use entries::{put_count, put_entry_header, put_records, take_records};
+use entries::{put_entry_header, put_records, take_records};
 use fields::take_flag;
-pub(crate) use fields::{invalid, put_position, put_varint, take_position, take_varint};
+pub(crate) use fields::{invalid, put_count, put_position, put_varint, take_position, take_varint};
 use introduction::{greeting_len, introduction_len, put_introduction, take_introduction};
 pub use membership::{decode_membership, encode_membership, membership_len};
 pub(crate) use membership::{put_lineage, take_lineage, take_membership};
@@ -523,7 +524,7 @@ fn put_append_header(append: &Append, tag: Tag, out: &mut BytesMut) {
     put_position(append.previous, out);
     out.put_u64_le(append.commit.0);
     if tag == Tag::NONE {
-        put_count(&append.entries, out);
+        put_count(append.entries.count_records(), out);
     }
 }
 

@@ -3,6 +3,8 @@
 use core::hash::Hasher;
 use core::time::Duration;
 
+use quorate_clocks::internal::{FNV_BASIS, fnv_step, mix, nanos};
+
 use crate::{Distribution, Span};
 
 /// Random numbers by name. Each is a hash of the seed, of what is decided ([`Knob`]), of the place,
@@ -39,10 +41,10 @@ impl Knob {
     /// The knob with this name.
     pub const fn named(name: &str) -> Self {
         let bytes = name.as_bytes();
-        let mut hash = 0xcbf2_9ce4_8422_2325_u64;
+        let mut hash = FNV_BASIS;
         let mut at = 0;
         while at < bytes.len() {
-            hash = (hash ^ bytes[at] as u64).wrapping_mul(0x0100_0000_01b3);
+            hash = fnv_step(hash, bytes[at] as u64);
             at += 1;
         }
         Self(hash)
@@ -156,7 +158,6 @@ const fn add(hash: u64, word: u64) -> u64 {
 
 /// The shortest and the longest duration in nanoseconds.
 fn ends(span: Span) -> (u64, u64) {
-    let nanos = |duration: Duration| u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
     let min = nanos(span.min);
     (min, nanos(span.max).max(min))
 }
@@ -176,13 +177,6 @@ fn minus_log2(bits: u64) -> u128 {
         rest = (square >> carry) as u64;
     }
     (u128::from(zeros + 1) << 16) - fraction
-}
-
-/// The finaliser of SplitMix64 (Steele, Lea, Flood 2014). Every input bit changes every output bit.
-const fn mix(mut word: u64) -> u64 {
-    word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    word ^ (word >> 31)
 }
 
 /// A hash that is equal on all machines, for the fingerprint of a run. Slices of numbers wider than

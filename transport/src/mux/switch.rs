@@ -6,9 +6,10 @@ use alloc::task::Wake;
 use alloc::vec::Vec;
 use core::mem;
 use core::task::{Context, Poll, Waker};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use quorate_clocks::NodeId;
+use quorate_clocks::internal::lock;
 
 use super::{MuxCounts, Tagged};
 use crate::{Lane, Received, Refused, Transmit, Transport};
@@ -39,7 +40,7 @@ impl<T: Transport<Message = Tagged<M>>, M> Shared<T, M> {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Switch<T, M>> {
-        self.switch.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.switch)
     }
 
     pub(super) fn poll_recv(&self, channel: u8, cx: &mut Context<'_>) -> Poll<Received<M>> {
@@ -292,7 +293,7 @@ impl Sleepers {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u8, Waker>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

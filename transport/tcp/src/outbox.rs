@@ -4,10 +4,11 @@ use std::collections::VecDeque;
 use std::io::Write;
 use std::mem;
 use std::net::TcpStream;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 
 use bytes::Buf;
+use quorate_clocks::internal::lock;
 use quorate_transport::{Lane, Pieces, Refused, Transmit, Wire};
 
 use crate::counters::{Counters, count};
@@ -195,7 +196,7 @@ impl Outbox {
     fn lock(&self) -> MutexGuard<'_, Queues> {
         // If encoding a message panics, it leaves a partial frame. The peer detects it and closes
         // the connection.
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.queues)
     }
 }
 

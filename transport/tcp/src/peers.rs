@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, ready};
 
 use quorate_clocks::NodeId;
+use quorate_clocks::internal::lock;
 use quorate_transport::LaneGroup;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -334,13 +335,11 @@ impl TcpPeers {
 
     /// Prevents other changes of the peers. No foreign code runs under these locks.
     fn lock(&self) -> MutexGuard<'_, Addresses> {
-        let addresses = self.0.addresses.lock();
-        addresses.unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.addresses)
     }
 
     fn dialers(&self) -> MutexGuard<'_, JoinSet<()>> {
-        let dialers = self.0.dialers.lock();
-        dialers.unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.dialers)
     }
 }
 

@@ -1,9 +1,10 @@
 //! Decides which incoming connections of a node are valid.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use quorate_clocks::Incarnation;
+use quorate_clocks::internal::lock;
 use quorate_transport::LaneGroup;
 use tokio::sync::oneshot;
 
@@ -54,7 +55,7 @@ impl Registry {
         incarnation: Incarnation,
         group: LaneGroup,
     ) -> Result<Admission, NotAdmitted> {
-        let mut state = self.lock();
+        let mut state = lock(&self.0);
         if state.is_closed {
             return Err(NotAdmitted::Removed);
         }
@@ -88,7 +89,7 @@ impl Registry {
     /// A process with that incarnation answered at the peer's address. Ends the connections of
     /// another process with a newer one, and refuses it until it answers there.
     pub(crate) fn answered(&self, incarnation: Incarnation) {
-        let mut state = self.lock();
+        let mut state = lock(&self.0);
         if incarnation < state.incarnation {
             state.elsewhere = Some(state.incarnation);
             state.incarnation = incarnation;
@@ -100,13 +101,9 @@ impl Registry {
 
     /// Ends all connections, and refuses new ones.
     pub(crate) fn close(&self) {
-        let mut state = self.lock();
+        let mut state = lock(&self.0);
         state.is_closed = true;
         state.connections.clear();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -123,7 +120,7 @@ impl Admission {
     pub(crate) async fn ended(&mut self) -> &'static str {
         // The sender never sends anything. It is dropped.
         let _ = (&mut self.ended).await;
-        let state = self.registry.lock();
+        let state = lock(&self.registry.0);
         if state.is_closed {
             "the peer was added, moved or removed"
         } else if state.connections.is_empty() {
@@ -136,7 +133,7 @@ impl Admission {
 
 impl Drop for Admission {
     fn drop(&mut self) {
-        let mut state = self.registry.lock();
+        let mut state = lock(&self.registry.0);
         let current = state.connections.get(&self.group);
         if current.is_some_and(|connection| connection.serial == self.serial) {
             state.connections.remove(&self.group);

@@ -1,9 +1,10 @@
 //! Nodes that are not peers, but may introduce themselves.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use quorate_clocks::NodeId;
+use quorate_clocks::internal::lock;
 use tokio::sync::watch;
 
 use crate::caller::Caller;
@@ -33,7 +34,7 @@ struct State {
 impl Strangers {
     /// Accepts strangers from now on.
     pub(crate) fn accept(&self) {
-        self.lock().are_accepted = true;
+        lock(&self.0).are_accepted = true;
     }
 
     /// Returns the state of a node that connects: that of a peer, or else of a stranger.
@@ -43,7 +44,7 @@ impl Strangers {
         known: &watch::Receiver<Known>,
     ) -> Result<Arc<Caller>, HandshakeError> {
         // Lock first: a node that becomes a peer is added to `known` before `forget` is called.
-        let mut state = self.lock();
+        let mut state = lock(&self.0);
         if let Some(peer) = known.borrow().get(&node) {
             return Ok(Arc::clone(&peer.caller));
         }
@@ -65,14 +66,10 @@ impl Strangers {
 
     /// Ends the connections of a stranger that has become a peer. It connects again as a peer.
     pub(crate) fn forget(&self, node: NodeId) {
-        let stranger = self.lock().callers.remove(&node);
+        let stranger = lock(&self.0).callers.remove(&node);
         if let Some(stranger) = stranger {
             stranger.registry.close();
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -92,7 +89,7 @@ mod tests {
         let strangers = Strangers::default();
         strangers.accept();
         let meet = |id| strangers.caller(NodeId(id), &known);
-        let held = || strangers.lock().callers.len();
+        let held = || lock(&strangers.0).callers.len();
 
         let first = meet(1).unwrap();
         let admission = first.registry.admit(Incarnation(9), LaneGroup::Prompt);

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
+use quorate_clocks::internal::html::Escaped;
+
 use crate::output::{Row, number};
 
 const WIDTH: f64 = 760.0;
@@ -37,7 +39,7 @@ pub(super) fn draw(out: &mut String, axis: &str, rows: &[Row]) {
         out,
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" font-family=\"sans-serif\" font-size=\"12\" \
          role=\"img\" aria-label=\"{} over {first} to {last}\"><rect width=\"100%\" height=\"100%\" fill=\"white\"/>",
-        escaped(&row.unit)
+        Escaped(&row.unit)
     );
     for &at in &places {
         let (x, y, at) = (x(at), HEIGHT - 30.0, number(at));
@@ -59,7 +61,7 @@ pub(super) fn draw(out: &mut String, axis: &str, rows: &[Row]) {
             "<path stroke=\"#ddd\" d=\"M{LEFT} {height:.1}H{end}\"/><text x=\"4\" y=\"{:.1}\">{} {}</text>",
             height + 4.0,
             number(power),
-            escaped(&row.unit)
+            Escaped(&row.unit)
         );
         power *= 10.0;
     }
@@ -92,13 +94,8 @@ pub(super) fn draw(out: &mut String, axis: &str, rows: &[Row]) {
             "<g fill=\"none\" {style}><polyline points=\"{}\"/><path d=\"M{left} {height}h30\"/></g>\
              <text x=\"{left}\" y=\"{height}\" dx=\"36\" dy=\"4\">{}</text>",
             line.collect::<Vec<_>>().join(" "),
-            escaped(&system.name)
+            Escaped(&system.name)
         );
     }
     out.push_str("</svg>\n");
-}
-
-pub(super) fn escaped(text: &str) -> String {
-    let text = text.replace('&', "&amp;").replace('<', "&lt;");
-    text.replace('>', "&gt;").replace('"', "&quot;")
 }

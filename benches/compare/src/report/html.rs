@@ -2,7 +2,9 @@
 
 use std::fmt::Write as _;
 
-use super::curves::{self, escaped};
+use quorate_clocks::internal::html::{Escaped, Head};
+
+use super::curves;
 use super::programs;
 use super::results::{Comparison, Results};
 use super::sections::Section;
@@ -12,15 +14,14 @@ const STYLE: &str = include_str!("style.css");
 
 pub(super) fn page(results: &Results) -> String {
     let machine = &results.machine;
+    let head = Head("Quorate and its rivals", STYLE);
     let mut out = format!(
-        "<!DOCTYPE html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n\
-         <meta name=\"viewport\" content=\"width=device-width\">\n<title>Quorate and its rivals</title>\n<style>{STYLE}</style>\n\
-         <main>\n<h1>Quorate and its rivals</h1>\n\
+        "{head}<main>\n<h1>Quorate and its rivals</h1>\n\
          <p>All systems did the same work in turn, on {} ({}). A bar is the median, and its line spans all runs. A factor says how \
          many times better Quorate is, so a rival is ahead below 1×. The programs are built as \
          <code>cargo build --release</code> builds a new project. Rows that say fat LTO also have one codegen unit.</p>\n<nav>",
-        escaped(&machine.processor),
-        escaped(&machine.details)
+        Escaped(&machine.processor),
+        Escaped(&machine.details)
     );
     for (section, _) in results.sections() {
         let _ = writeln!(out, "<a href=\"#{}\">{}</a>", section.name, section.title);
@@ -34,7 +35,7 @@ pub(super) fn page(results: &Results) -> String {
     let _ = writeln!(
         out,
         "<section>\n<h2>Versions</h2>\n<p>{}.</p>\n</section>\n</main>\n</html>",
-        escaped(&machine.versions.join(", "))
+        Escaped(&machine.versions.join(", "))
     );
     out
 }
@@ -47,7 +48,7 @@ fn losses(out: &mut String, results: &Results) {
         let obstacle = with_code(section.obstacle);
         let _ = writeln!(out, "<li><a href=\"#{name}\">{title}</a>. {obstacle}<ul>");
         for loss in losses {
-            let _ = writeln!(out, "<li>{}", escaped(&loss));
+            let _ = writeln!(out, "<li>{}", Escaped(&loss));
         }
         out.push_str("</ul>\n");
     }
@@ -60,7 +61,7 @@ fn headlines(out: &mut String, results: &Results) {
         return;
     }
     let cells = |tag: &str, cells: [String; 4]| {
-        let cells = cells.map(|cell| format!("<{tag}>{}", escaped(&cell)));
+        let cells = cells.map(|cell| format!("<{tag}>{}", Escaped(&cell)));
         format!("<tr>{}\n", cells.concat())
     };
     out.push_str("<h2>At a glance</h2>\n<table class=\"glance\">\n");
@@ -83,10 +84,10 @@ fn measurements(out: &mut String, processor: &str, section: &Section, comparison
     for row in &comparison.rows {
         bars(out, row);
     }
-    let _ = write!(out, "<p><small>Measured on {} by", escaped(processor));
+    let _ = write!(out, "<p><small>Measured on {} by", Escaped(processor));
     for &build in section.builds {
         let command = programs::command_line(section, build);
-        let _ = write!(out, "<br><code>{}</code>", escaped(&command));
+        let _ = write!(out, "<br><code>{}</code>", Escaped(&command));
     }
     out.push_str("</small></p>\n</section>\n");
 }
@@ -96,8 +97,8 @@ fn bars(out: &mut String, row: &Row) {
     let _ = writeln!(
         out,
         "<table class=\"bars\">\n<caption>{} <small>{}, {}</small></caption>",
-        escaped(&row.label()),
-        escaped(&row.unit),
+        Escaped(&row.label()),
+        Escaped(&row.unit),
         if row.is_rate {
             "more is better"
         } else {
@@ -123,14 +124,14 @@ fn bars(out: &mut String, row: &Row) {
             } else {
                 ""
             },
-            escaped(&system.name),
+            Escaped(&system.name),
             percent(system.median),
             to - from,
             number(system.median)
         );
     }
     for (name, why) in &row.failed {
-        let (name, why) = (escaped(name), escaped(why));
+        let (name, why) = (Escaped(name), Escaped(why));
         let _ = writeln!(out, "<tr><th scope=\"row\">{name}<td><td>{why}<td>");
     }
     out.push_str("</table>\n");
@@ -139,7 +140,7 @@ fn bars(out: &mut String, row: &Row) {
 /// Text in which backticks enclose code.
 fn with_code(text: &str) -> String {
     let parts = text.split('`').enumerate().map(|(at, part)| {
-        let part = escaped(part);
+        let part = Escaped(part);
         if at % 2 == 1 {
             format!("<code>{part}</code>")
         } else {

@@ -8,7 +8,7 @@ use quorate_clocks::{Instant, SystemClock};
 use tokio::sync::Mutex;
 
 /// About 136 years. etcd refuses much longer leases.
-const LONGEST_SECONDS: u64 = 1 << 32;
+const MAX_TTL_SECONDS: u64 = 1 << 32;
 
 /// The most writes that share a lease. etcd deletes all keys of a lease in one transaction, and all
 /// other writes wait for it.
@@ -23,7 +23,7 @@ pub(crate) struct Leases {
     clock: SystemClock,
     /// Indexed by the exponent. A lock is held during a grant, so that concurrent writes share the
     /// new lease.
-    current: [Mutex<Option<Lease>>; LONGEST_SECONDS.ilog2() as usize + 1],
+    current: [Mutex<Option<Lease>>; MAX_TTL_SECONDS.ilog2() as usize + 1],
 }
 
 impl Default for Leases {
@@ -74,8 +74,8 @@ impl Leases {
     }
 }
 
-/// The next power of two in seconds, at most [`LONGEST_SECONDS`].
+/// The next power of two in seconds, at most [`MAX_TTL_SECONDS`].
 fn round_up(keep: Duration) -> u64 {
-    let limited = keep.min(Duration::from_secs(LONGEST_SECONDS));
+    let limited = keep.min(Duration::from_secs(MAX_TTL_SECONDS));
     (limited.as_secs_f64().ceil() as u64).next_power_of_two()
 }

@@ -1,11 +1,12 @@
 //! Finds servers that take writes and may lose them. Their settings and roles can change at any
 //! time.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use futures_util::future::join;
 use quorate_cells::CellError;
+use quorate_clocks::internal::lock;
 use quorate_clocks::{Instant, SystemClock};
 use redis::aio::ConnectionLike;
 use redis::{ErrorKind, RedisError, RedisResult, Value, cmd};
@@ -89,9 +90,9 @@ impl Check {
         connection: impl ConnectionLike + Clone,
         call: impl Future<Output = Result<T, CellError>>,
     ) -> Result<T, CellError> {
-        if !self.latest().has_passed {
+        if !lock(&self.latest).has_passed {
             match ask(connection).await {
-                Ok(None) => self.latest().has_passed = true,
+                Ok(None) => lock(&self.latest).has_passed = true,
                 Ok(Some(unfit)) => return Err(CellError::NotDone(unfit.into())),
                 Err(error) => return Err(CellError::NotDone(error.into())),
             }
@@ -102,7 +103,7 @@ impl Check {
             let Ok(Some(unfit)) = verdict else {
                 return answer;
             };
-            self.latest().has_passed = false;
+            lock(&self.latest).has_passed = false;
             return Err(match answer {
                 Err(CellError::NotDone(_)) => CellError::NotDone(unfit.into()),
                 _ => CellError::Unknown(unfit.into()),
@@ -112,15 +113,11 @@ impl Check {
     }
 
     fn start_if_due(&self) -> bool {
-        let (mut latest, now) = (self.latest(), self.clock.now());
+        let (mut latest, now) = (lock(&self.latest), self.clock.now());
         let is_due = now.since(latest.asked) >= INTERVAL;
         if is_due {
             latest.asked = now;
         }
         is_due
-    }
-
-    fn latest(&self) -> MutexGuard<'_, Latest> {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -11,7 +11,7 @@ use redis::RedisResult;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-use crate::connection::{LEAVE_INTERVAL, SILENCE, lock};
+use crate::connection::{LEAVE_INTERVAL, RESPONSE_TIMEOUT, lock};
 
 #[derive(Clone)]
 pub(crate) struct Cluster<C> {
@@ -47,15 +47,16 @@ impl<C> Cluster<C> {
         call: impl Future<Output = Result<T, CellError>>,
     ) -> Result<T, CellError> {
         let mut unanswered = Unanswered(Some(&self.replace));
-        let silent =
-            |_| CellError::Unknown(format!("the key's node was silent for {SILENCE:?}").into());
-        let answer = timeout(SILENCE, call).await.map_err(silent)??;
+        let silent = |_| {
+            CellError::Unknown(format!("the key's node was silent for {RESPONSE_TIMEOUT:?}").into())
+        };
+        let answer = timeout(RESPONSE_TIMEOUT, call).await.map_err(silent)??;
         unanswered.0.take();
         Ok(answer)
     }
 }
 
-/// Asks when it is dropped, because callers may give up before [`SILENCE`] is over.
+/// Asks when it is dropped, because callers may give up before [`RESPONSE_TIMEOUT`] is over.
 struct Unanswered<'a>(Option<&'a mpsc::Sender<()>>);
 
 impl Drop for Unanswered<'_> {

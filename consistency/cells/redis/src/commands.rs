@@ -41,7 +41,7 @@ type Time = (u64, u64);
 type Content = Option<Vec<u8>>;
 
 /// `keep` is limited to this time, because Redis refuses much longer ones.
-const LONGEST_KEEP: Duration = Duration::from_secs(1_000 * 365 * 86_400);
+const MAX_KEEP: Duration = Duration::from_secs(1_000 * 365 * 86_400);
 
 pub(crate) async fn load(
     mut connection: impl ConnectionLike,
@@ -116,7 +116,7 @@ fn content(swap: &Swap) -> Vec<u8> {
 
 /// The options of `SET` that keep a cell long enough.
 fn expiry(swap: &Swap) -> Option<(&'static str, u64)> {
-    let millis = swap.keep?.min(LONGEST_KEEP).as_millis() as u64;
+    let millis = swap.keep?.min(MAX_KEEP).as_millis() as u64;
     Some(("PX", millis + 1))
 }
 

@@ -1,10 +1,11 @@
 //! The connection that calls use, and when it is replaced.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::{FutureExt, Shared};
 use quorate_cells::{BoxFuture, CellError};
+pub(crate) use quorate_clocks::internal::lock;
 use quorate_clocks::{Instant, SystemClock};
 use redis::aio::ConnectionLike;
 use redis::{RedisError, RedisResult, ServerErrorKind};
@@ -15,7 +16,7 @@ use crate::cluster::Cluster;
 /// A connection is replaced when a call was sent this long ago, and no call was answered since.
 ///
 /// The connection's own timeout is not enough, because callers may drop their calls earlier.
-pub(crate) const SILENCE: Duration = Duration::from_secs(1);
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A server that answers but cannot write is left at most once in this time. Its name may still
 /// point at it.
@@ -124,7 +125,7 @@ impl<C: ConnectionLike + Clone> Connection<C> {
 impl<C: Clone> Slot<C> {
     fn attempt(&mut self) -> (Attempt<C>, u64) {
         let now = self.clock.now();
-        let is_silent = |since| now.since(since) >= SILENCE;
+        let is_silent = |since| now.since(since) >= RESPONSE_TIMEOUT;
         if self.unanswered_since.is_some_and(is_silent) {
             self.current = None;
         }
@@ -163,10 +164,6 @@ impl Leaving {
         }
         is_due
     }
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A failure that reconnecting may fix.

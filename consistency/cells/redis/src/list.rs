@@ -36,7 +36,7 @@ static LIST: LazyLock<Script> = LazyLock::new(|| {
     )
 });
 
-type Answer = (Option<Vec<u8>>, Vec<(Vec<u8>, Vec<u8>)>);
+type ScriptReply = (Option<Vec<u8>>, Vec<(Vec<u8>, Vec<u8>)>);
 
 /// One page of the cells under `own_prefix`, whose keys continue with `prefix`.
 pub(crate) async fn page(
@@ -58,7 +58,7 @@ pub(crate) async fn page(
     let last_offset = WRITE_ID_BYTES + Page::MAX_VALUE_BYTES;
     let arguments = (cursor.unwrap_or_default(), pattern, COUNT, last_offset);
     let answer = LIST.run(&mut connection, &[&one, &other], arguments).await;
-    let (next, found): Answer = answer.map_err(|error| {
+    let (next, found): ScriptReply = answer.map_err(|error| {
         if error.kind() != ErrorKind::Server(ServerErrorKind::CrossSlot) {
             return classify(error);
         }

@@ -210,7 +210,7 @@ const REPLACE_IN_TRANSACTION: &str = concat!(
 );
 
 /// `keep` is limited to this time, which PostgreSQL can still add to a date.
-const LONGEST_KEEP: Duration = Duration::from_secs(1_000 * 365 * 86_400);
+const MAX_KEEP: Duration = Duration::from_secs(1_000 * 365 * 86_400);
 
 /// A read or a write with its arguments.
 pub struct Call {
@@ -228,7 +228,7 @@ impl Call {
     }
 
     pub fn swap(swap: &Swap) -> Self {
-        let seconds = |keep: Duration| format!("'{}'", keep.min(LONGEST_KEEP).as_secs_f64());
+        let seconds = |keep: Duration| format!("'{}'", keep.min(MAX_KEEP).as_secs_f64());
         Self {
             text: swap.expected.map_or(CREATE, |_| REPLACE),
             arguments: [

@@ -10,7 +10,7 @@ use crate::call::{self, Call};
 use crate::{bytes, text, uuid};
 
 /// The name of the function contains that of the schema, and PostgreSQL cuts names at 63 bytes.
-const LONGEST_NAME: usize = 48;
+const MAX_NAME_BYTES: usize = 48;
 
 /// The schema of the tables. Each method is like the function or constant with the same name.
 ///
@@ -26,7 +26,7 @@ pub struct Schema {
 /// The name of a schema is not supported.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
 #[error(
-    "cannot use the schema {name:?}: a name has 1 to {LONGEST_NAME} ASCII letters, digits, `_` or `-`"
+    "cannot use the schema {name:?}: a name has 1 to {MAX_NAME_BYTES} ASCII letters, digits, `_` or `-`"
 )]
 #[non_exhaustive]
 pub struct SchemaError {
@@ -50,7 +50,7 @@ impl Schema {
     /// Fails unless the name has 1 to 48 ASCII letters, digits, `_` or `-`.
     pub fn named(name: &str) -> Result<Self, SchemaError> {
         let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
-        if !(1..=LONGEST_NAME).contains(&name.len()) || !name.bytes().all(allowed) {
+        if !(1..=MAX_NAME_BYTES).contains(&name.len()) || !name.bytes().all(allowed) {
             return Err(SchemaError { name: name.into() });
         }
         Ok(Self {

@@ -13,10 +13,10 @@ use tokio::time::{sleep, timeout};
 
 /// How long the server may take to answer after a call has ended or was dropped. Then the pool may
 /// replace its connection.
-const PATIENCE: Duration = Duration::from_secs(1);
+const GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 /// How long an abandoned connection stays open without an answer.
-const LONGEST_DRAIN: Duration = Duration::from_secs(5 * 60);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 /// A pool, and the limit for the connections that were taken out of it while they waited for an
 /// answer.
@@ -107,7 +107,7 @@ fn give_back(mut connection: PoolConnection<Postgres>) -> impl Future<Output = (
     // closes the connection. It has several kilobytes, and the box keeps `timeout` and `spawn` from
     // copying them.
     let returned = Box::pin(connection.return_to_pool());
-    async { timeout(PATIENCE, returned).await.unwrap_or_default() }
+    async { timeout(GRACE_PERIOD, returned).await.unwrap_or_default() }
 }
 
 /// Waits for the answer to a call that was dropped.
@@ -117,7 +117,7 @@ fn give_back(mut connection: PoolConnection<Postgres>) -> impl Future<Output = (
 /// without a limit would use up the server's `max_connections`.
 async fn drain(mut connection: PoolConnection<Postgres>, abandoned: Arc<Semaphore>) {
     let turn = async {
-        sleep(PATIENCE).await;
+        sleep(GRACE_PERIOD).await;
         abandoned.acquire().await
     };
     select! {
@@ -129,7 +129,7 @@ async fn drain(mut connection: PoolConnection<Postgres>, abandoned: Arc<Semaphor
         _permit = turn => {
             let mut connection = connection.detach();
             // Each outcome closes the connection.
-            let _ = timeout(LONGEST_DRAIN, async {
+            let _ = timeout(DRAIN_TIMEOUT, async {
                 connection.ping().await?;
                 connection.close().await
             })

@@ -17,7 +17,7 @@ const WHAT: &str = "cells with a limited time";
 /// Short enough to wait for. A store that rounds it down to seconds loses almost half.
 const SHORT: Duration = Duration::from_millis(1_900);
 /// Stores may delete late. etcd takes several seconds.
-const PATIENCE: Duration = Duration::from_secs(60);
+const DELETION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Times that outlast the test. The last three overflow 32 bits as signed milliseconds, unsigned
 /// milliseconds and seconds.
@@ -94,7 +94,7 @@ async fn wait_until_deleted(
         if !any_exists {
             return Ok(());
         }
-        if waited > PATIENCE {
+        if waited > DELETION_TIMEOUT {
             let keep = SHORT;
             return Err(Violation::NeverDeleted { keep, waited });
         }

@@ -14,10 +14,11 @@ mod scan;
 #[cfg(feature = "metrics")]
 mod timed;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_clocks::internal::lock;
 use quorate_clocks::{Instant, WallTime};
 use tokio::time;
 
@@ -338,10 +339,7 @@ impl Driver {
     }
 
     fn times(&self) -> MutexGuard<'_, Option<CellClock>> {
-        self.shared
-            .times
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        lock(&self.shared.times)
     }
 }
 

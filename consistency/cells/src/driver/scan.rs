@@ -9,7 +9,7 @@ use crate::settle::{deadline_after, retry};
 use crate::{BoxFuture, CellError, ListCells};
 
 /// How long one call of the store is repeated.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A listing in progress.
 pub struct Scan<'a> {
@@ -70,7 +70,7 @@ impl<'a> Scan<'a> {
     }
 }
 
-/// Repeats a call for [`PATIENCE`]. `name` is its label in the metrics.
+/// Repeats a call for [`RETRY_TIMEOUT`]. `name` is its label in the metrics.
 #[cfg_attr(not(feature = "metrics"), allow(unused_variables))]
 async fn patiently<'a, T: 'a>(
     name: &'static str,
@@ -78,5 +78,11 @@ async fn patiently<'a, T: 'a>(
 ) -> Result<T, CellError> {
     #[cfg(feature = "metrics")]
     let call = move || super::timed::timed(name, call(), |_| "ok");
-    retry(deadline_after(PATIENCE), 0, CellError::is_permanent, call).await
+    retry(
+        deadline_after(RETRY_TIMEOUT),
+        0,
+        CellError::is_permanent,
+        call,
+    )
+    .await
 }

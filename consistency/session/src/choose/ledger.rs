@@ -72,7 +72,7 @@ impl fmt::Display for Ending {
 /// ```
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Ledger {
-    cells: BTreeMap<Kind, Cell>,
+    cells: BTreeMap<Kind, Timings>,
 }
 
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -83,7 +83,7 @@ struct Kind {
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
-struct Cell {
+struct Timings {
     waited: Percentiles,
     staleness: Percentiles,
 }

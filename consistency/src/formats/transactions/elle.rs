@@ -9,6 +9,7 @@ use std::io::BufRead;
 use super::events::Transacted;
 use crate::formats::error::{FormatError, meaningless};
 use crate::formats::event::{EventKind, Notation};
+use crate::formats::events::count_record;
 use crate::formats::timeline::Timeline;
 use crate::formats::{Ignored, ReadLimits};
 use crate::isolation::Packed;
@@ -88,15 +89,11 @@ pub fn read_elle_packing(
     let mut next_name = u64::MAX;
     // The transactions without a request.
     let mut unasked: Vec<usize> = Vec::new();
-    let mut time = 0;
+    let mut count = 0;
     while let Some(event) = events.next()? {
         let wrong = |reason: String| meaningless(event.place, reason);
-        if time == limits.records as u64 {
-            return Err(FormatError::TooMany {
-                place: event.place,
-                limit: limits.records,
-            });
-        }
+        let time = count as u64;
+        count_record(&mut count, event.place, limits)?;
         let told = &mut events.told;
         // A transaction that failed or has no answer may have any value, such as an error.
         let may_be_other = matches!(event.kind, EventKind::Fail | EventKind::Info);
@@ -147,7 +144,6 @@ pub fn read_elle_packing(
             };
             transactions.push(Operation::unknown(process, told.actions(), time));
             file.lines.push(event.place.line);
-            time += 1;
             continue;
         }
         let answers = |at: &usize| told.answers(&transactions.operations[*at].input);
@@ -192,7 +188,6 @@ pub fn read_elle_packing(
         if let Some(packed) = &mut packed {
             packed.pack(at, operation);
         }
-        time += 1;
     }
     let operations = &mut transactions.operations;
     timeline.apply(operations, &mut file.ignored)?;

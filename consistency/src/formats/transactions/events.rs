@@ -11,9 +11,9 @@ use crate::formats::clients::Clients;
 use crate::formats::edn::{Edn, Parser};
 use crate::formats::error::{FormatError, Place, meaningless};
 use crate::formats::event::{EventKind, Notation, OnlyKey, function_of, kind_of};
-use crate::formats::events::{Frame, NO_TYPE, next_map};
+use crate::formats::events::{NO_TYPE, Source, next_map};
 use crate::formats::input::{Input, Unmarked};
-use crate::formats::log::{Layout, next_in_log};
+use crate::formats::log::next_in_log;
 use crate::formats::timeline::When;
 
 /// The events of a file, except those of the nemesis.
@@ -27,12 +27,6 @@ pub(super) struct Transacted<R> {
     /// The name of the last field of an event.
     field: Vec<u8>,
     only_key: OnlyKey,
-}
-
-enum Source {
-    /// Maps, which are read without building their values, as files have millions of them.
-    Maps(Frame),
-    Log(Layout),
 }
 
 /// What an event says besides its value.
@@ -64,10 +58,7 @@ impl<R: BufRead> Transacted<Unmarked<R>> {
     ) -> Result<Self, FormatError> {
         Ok(Self {
             parser: Parser::new(Input::open(reader, limits.line_bytes)?, limits.depth),
-            source: match notation {
-                Notation::Log => Source::Log(Layout::Unknown),
-                Notation::Edn => Source::Maps(Frame::Unknown),
-            },
+            source: Source::new(notation),
             limits,
             told: Told::default(),
             clients: Clients::default(),
@@ -138,7 +129,7 @@ impl<R: BufRead> Transacted<R> {
         self.clients.dismisses(place, is_transaction)
     }
 
-    /// Reads the map that begins with the next byte.
+    /// Reads the map that begins with the next byte. Builds no values, as files have millions.
     fn fields(&mut self, place: Place) -> Result<Fields, FormatError> {
         let (parser, name) = (&mut self.parser, &mut self.field);
         let mut fields = Fields::default();

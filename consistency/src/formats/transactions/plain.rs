@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use super::ElleFile;
 use crate::formats::error::{FormatError, Place, meaningless};
+use crate::formats::events::count_record;
 use crate::formats::input::{Input, is_comment, whole_number};
 use crate::formats::limits::ReadLimits;
 use crate::{Action, Operation, Outcome, Seen, Transactions};
@@ -59,16 +60,13 @@ pub fn read_awdit_file(reader: impl BufRead, limits: ReadLimits) -> Result<ElleF
             session += u64::from(is_rule('='));
             continue;
         }
-        count(&mut lines, place, limits)?;
+        count_record(&mut lines, place, limits)?;
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
         let [kind, key, value] = words[..] else {
             return Err(no_event(place, line, "`r KEY VALUE` or `w KEY VALUE`"));
         };
-        if current.actions.is_empty() {
-            current.begin = place.line;
-        }
         current
-            .add(kind, key, value)
+            .add(place, kind, key, value)
             .ok_or_else(|| no_event(place, line, "`r KEY VALUE` or `w KEY VALUE`"))?;
     }
     current.end(session, &mut transactions);
@@ -119,7 +117,7 @@ pub fn read_plume_file(reader: impl BufRead, limits: ReadLimits) -> Result<ElleF
             continue;
         }
         input.check_text(|| line)?;
-        count(&mut lines, place, limits)?;
+        count_record(&mut lines, place, limits)?;
         let fields = line.strip_suffix(')').and_then(|line| line.split_once('('));
         let Some((kind, fields)) = fields else {
             return Err(no_event(place, line, FORM));
@@ -148,10 +146,7 @@ pub fn read_plume_file(reader: impl BufRead, limits: ReadLimits) -> Result<ElleF
                 ));
             }
         }
-        if open.actions.is_empty() {
-            open.begin = place.line;
-        }
-        open.add(kind, key, value)
+        open.add(place, kind, key, value)
             .ok_or_else(|| no_event(place, line, FORM))?;
         open.is_aborted = transaction == ABORTED;
     }
@@ -201,7 +196,7 @@ struct Open {
 
 impl Open {
     /// Returns `None` if the kind is neither `r` nor `w`.
-    fn add(&mut self, kind: &str, key: &str, value: &str) -> Option<()> {
+    fn add(&mut self, place: Place, kind: &str, key: &str, value: &str) -> Option<()> {
         let bytes = |text: &str| match whole_number(text) {
             Some(number) => Bytes::copy_from_slice(format!("{number}").as_bytes()),
             None => Bytes::copy_from_slice(text.as_bytes()),
@@ -212,6 +207,9 @@ impl Open {
             "w" => (Action::Write { key, value }, Seen::Done),
             _ => return None,
         };
+        if self.actions.is_empty() {
+            self.begin = place.line;
+        }
         self.actions.push(action);
         self.seen.push(seen);
         Some(())
@@ -254,17 +252,6 @@ fn in_order(mut transactions: Vec<Begun>) -> ElleFile {
         lines,
         ..ElleFile::default()
     }
-}
-
-fn count(lines: &mut usize, place: Place, limits: ReadLimits) -> Result<(), FormatError> {
-    if *lines == limits.records {
-        return Err(FormatError::TooMany {
-            place,
-            limit: limits.records,
-        });
-    }
-    *lines += 1;
-    Ok(())
 }
 
 fn no_event(place: Place, line: &str, expected: &'static str) -> FormatError {

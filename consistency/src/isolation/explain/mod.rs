@@ -17,9 +17,9 @@ use super::{Anomaly, Because, Edge, Misread, Proof};
 use crate::{Outcome, Transactions};
 
 /// No further case of a proof is told after this number of lines.
-const MOST_LINES: usize = 24;
+const MAX_LINES: usize = 24;
 /// The maximum number of edges told of one cycle.
-const MOST_EDGES: usize = 16;
+const MAX_EDGES: usize = 16;
 
 impl Anomaly {
     /// Returns the transactions of the anomaly by their index in the history, in ascending order.
@@ -97,7 +97,7 @@ impl<'a> Story<'a> {
         self.reasons.push(format!("{indent}{sentence}"));
     }
 
-    /// Each call says a line before it calls itself, so [`MOST_LINES`] bounds the depth.
+    /// Each call says a line before it calls itself, so [`MAX_LINES`] bounds the depth.
     fn tell(&mut self, proof: &'a Proof, indent: &str) {
         match proof {
             Proof::Misread {
@@ -109,7 +109,7 @@ impl<'a> Story<'a> {
                 self.say(indent, &sentence);
             }
             Proof::Cycle(cycle) => self.cycle(cycle, indent),
-            Proof::Either { .. } if self.reasons.len() >= MOST_LINES => {
+            Proof::Either { .. } if self.reasons.len() >= MAX_LINES => {
                 self.untold += proof.cases().count();
             }
             Proof::Either {
@@ -197,7 +197,7 @@ impl<'a> Story<'a> {
     }
 
     fn cycle(&mut self, cycle: &[Edge], indent: &str) {
-        let (told, untold) = cycle.split_at(cycle.len().min(MOST_EDGES));
+        let (told, untold) = cycle.split_at(cycle.len().min(MAX_EDGES));
         let mut notes = Vec::new();
         let sentences: Vec<_> = told
             .iter()

@@ -9,10 +9,10 @@ use super::choices::{Assumption, Choices, Conflict};
 use crate::isolation::Isolation;
 use crate::isolation::facts::Facts;
 use crate::isolation::meter::{GaveUp, Meter};
-use crate::isolation::refutation::{MOST_NESTED, Refutation, shorten};
+use crate::isolation::refutation::{MAX_NESTED, Refutation, shorten};
 
 /// The most cycles in a refutation. A tree can be exponentially larger than the set of its cycles.
-const MOST_CASES: usize = 100_000;
+const MAX_CASES: usize = 100_000;
 
 pub(super) struct Cases<'a, 'b> {
     pub(super) facts: &'a Facts<'a>,
@@ -39,7 +39,7 @@ impl Cases<'_, '_> {
     /// Refutes every order that has the `assumed` pairs. Splits into two cases at an open
     /// assumption of the cycle that is nearest to complete. Restores `assumed` before it returns.
     fn refute(&mut self, assumed: &mut BTreeSet<Assumption>, depth: usize) -> Result<Case, GaveUp> {
-        if depth > MOST_NESTED {
+        if depth > MAX_NESTED {
             return Err(self.meter.out_of_steps);
         }
         // Assumptions that were refuted. Their opposites hold for the rest of this call.
@@ -98,7 +98,7 @@ impl Cases<'_, '_> {
                 let both = Box::new([other.refutation, case.refutation]);
                 case.refutation = Refutation::Either(self.choices.pair(assumption), both);
             }
-            if case.depth > MOST_NESTED || case.size > MOST_CASES {
+            if case.depth > MAX_NESTED || case.size > MAX_CASES {
                 return Err(self.meter.out_of_steps);
             }
         }

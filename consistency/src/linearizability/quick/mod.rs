@@ -80,7 +80,7 @@ use alloc::vec::Vec;
 use crate::{Numbered, Outcome};
 
 /// The maximum number of operations. Calls and returns are numbered together in 32 bits.
-const MOST: usize = (u32::MAX / 4) as usize;
+const MAX_OPERATIONS: usize = (u32::MAX / 4) as usize;
 
 /// The answer of a fast algorithm.
 ///
@@ -135,7 +135,8 @@ pub struct Timed<A> {
 
 impl<A> Timed<A> {
     /// The same operation with another action.
-    pub(crate) const fn with<B>(&self, action: B) -> Timed<B> {
+    #[doc(hidden)]
+    pub const fn with<B>(&self, action: B) -> Timed<B> {
         Timed {
             position: self.position,
             call: self.call,
@@ -156,4 +157,33 @@ impl<A> Timed<A> {
             action,
         }
     }
+}
+
+/// Runs an algorithm as if `setup` had ended before all operations. The answer does not name it.
+#[doc(hidden)]
+pub fn after_setup<A>(
+    setup: Option<A>,
+    mut operations: Vec<Timed<A>>,
+    algorithm: impl FnOnce(Vec<Timed<A>>) -> Quick,
+) -> Quick {
+    const SETUP: usize = usize::MAX;
+    let Some(action) = setup else {
+        return algorithm(operations);
+    };
+    for operation in &mut operations {
+        operation.call = operation.call.saturating_add(1);
+        operation.ret = operation.ret.map(|ret| ret.saturating_add(1));
+    }
+    let setup = Timed {
+        position: SETUP,
+        call: 0,
+        ret: Some(0),
+        action,
+    };
+    operations.insert(0, setup);
+    let mut answer = algorithm(operations);
+    if let Quick::Holds(positions) | Quick::Violated { kept: positions } = &mut answer {
+        positions.retain(|&position| position != SETUP);
+    }
+    answer
 }

@@ -19,7 +19,7 @@ use alloc::vec::Vec;
 use core::hash::Hash;
 
 use super::steps::step;
-use super::{MOST, Quick, Timed};
+use super::{MAX_OPERATIONS, Quick, Timed};
 use crate::linearizability::interner::Interner;
 
 /// An operation on a set and its answer, for [`set`].
@@ -60,7 +60,7 @@ pub fn set<V: Eq + Hash>(operations: impl IntoIterator<Item = Timed<SetAction<V>
         action,
     } in operations
     {
-        if ret.is_some_and(|ret| ret < call) || steps.len() >= MOST {
+        if ret.is_some_and(|ret| ret < call) || steps.len() >= MAX_OPERATIONS {
             return Quick::Unsuited;
         }
         let known = ret.is_some();

@@ -9,7 +9,7 @@ use crate::{Model, Numbered, Operation, Outcome};
 
 /// The maximum number of reads that wait for their write. Each write tries them all, so more would
 /// take quadratic time.
-const MOST_WAITING: usize = 4_096;
+const MAX_WAITING: usize = 4_096;
 
 /// Places the writes in the order of their revisions, and each read as early as possible. Returns
 /// `None` if a write has no revision, or this order is invalid.
@@ -47,7 +47,7 @@ pub(super) fn by_revision(operations: &[Numbered<'_, In, Out>]) -> Option<Vec<us
             }
         }
         if let Some(write) = writes.next()
-            && (write.1.call > latest_call || waiting.len() > MOST_WAITING || !place(&write))
+            && (write.1.call > latest_call || waiting.len() > MAX_WAITING || !place(&write))
         {
             return None;
         }

@@ -410,6 +410,10 @@ impl Model for KeyValue {
         answer
     }
 
+    fn quick_beyond_deduce() -> Option<super::Algorithm<Self>> {
+        Some(|_, operations| by_revision(operations).map_or(Quick::Unsuited, Quick::Holds))
+    }
+
     fn deduce(&self, operations: &[super::Asked<'_, KeyValueInput, KeyValueOutput>]) -> Quick {
         as_register(operations)
             .or_else(|| by_value(operations))

@@ -11,21 +11,21 @@ use std::time::Duration;
 
 use quorate_cells::driver::{Decision, Driver, deadline_after};
 use quorate_clocks::Instant;
+use quorate_clocks::internal::catch_panic;
 use quorate_idempotency::{Claim, Request};
 use tokio::time::{sleep, timeout};
 
 use super::progress::{Progress, ProgressCell};
 use super::{Rule, Schedule};
 use crate::keys::PATIENCE;
-use crate::once::catch_panic;
 use crate::slot::key_of;
 use crate::{CallError, Fingerprint, Key, Once, OnceError, Run};
 
 /// A slot gets this many tries, even if later slots are due meanwhile.
-const FEWEST_TRIES: u32 = 5;
-const LONGEST_BACKOFF: Duration = Duration::from_secs(3_600);
+const MIN_TRIES: u32 = 5;
+const MAX_BACKOFF: Duration = Duration::from_secs(3_600);
 /// A timer does not notice that a clock jumps, or that the store has lost a slot.
-const LONGEST_SLEEP: Duration = Duration::from_secs(60);
+const MAX_SLEEP: Duration = Duration::from_secs(60);
 
 struct Job<'a> {
     once: Once,
@@ -104,7 +104,7 @@ impl Once {
                     Duration::from_secs(1)
                 }
             };
-            sleep(pause.min(LONGEST_SLEEP)).await;
+            sleep(pause.min(MAX_SLEEP)).await;
         }
     }
 }
@@ -128,7 +128,7 @@ impl Job<'_> {
                 return self.open(seen, due.start, now).await;
             }
             let ahead = seen.slot.since(now);
-            if ahead > LONGEST_SLEEP {
+            if ahead > MAX_SLEEP {
                 tracing::warn!(
                     name,
                     ?ahead,
@@ -153,7 +153,7 @@ impl Job<'_> {
         }
         // A slot whose key is forgotten may be done.
         let is_forgotten = now.since(seen.tried_at) >= self.keep(seen.slot);
-        if due.start > seen.slot && (seen.tries >= FEWEST_TRIES || is_forgotten) {
+        if due.start > seen.slot && (seen.tries >= MIN_TRIES || is_forgotten) {
             return self.open(seen, due.start, now).await;
         }
         let backoff = self.next_try(seen).since(now);
@@ -242,12 +242,12 @@ impl Job<'_> {
     /// How long the key of a slot is kept after a try.
     fn keep(&self, slot: Instant) -> Duration {
         let length = self.schedule.slot_at(slot).end.since(slot);
-        length.saturating_add(self.once.keys.policy.abandoned.max(LONGEST_BACKOFF))
+        length.saturating_add(self.once.keys.policy.abandoned.max(MAX_BACKOFF))
     }
 
     fn next_try(&self, seen: Progress) -> Instant {
         let backoff = Duration::from_secs(2_u64.saturating_pow(seen.tries) / 2);
         let next_slot = self.schedule.slot_at(seen.tried_at).end;
-        next_slot.min(seen.tried_at.saturating_add(backoff.min(LONGEST_BACKOFF)))
+        next_slot.min(seen.tried_at.saturating_add(backoff.min(MAX_BACKOFF)))
     }
 }

@@ -26,6 +26,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use quorate_clocks::Instant;
+use quorate_clocks::internal::nanos;
 
 use super::LeaseTable;
 use super::contention::{Contention, RequestState, Waiter};
@@ -181,9 +182,4 @@ impl Output {
         self.0.extend(length.to_le_bytes());
         self.0.extend_from_slice(text.as_bytes());
     }
-}
-
-/// Longer durations reach past the last instant, so they may be cut.
-fn nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }

@@ -84,7 +84,7 @@ impl LeaseTable {
             bytes: Reader::new(bytes),
             record: 0,
         };
-        let version = input.u8()?;
+        let version = input.bytes.u8()?;
         if version != VERSION {
             return Err(RestoreError::UnknownVersion {
                 version,
@@ -92,22 +92,22 @@ impl LeaseTable {
             });
         }
         let mut table = Self::empty(limits, FencingToken::NONE, secret);
-        table.now = input.instant()?;
-        table.last_token = FencingToken(input.u64()?);
-        table.last_session = SessionId(input.u64()?);
-        table.last_number = input.u64()?;
+        table.now = input.bytes.instant()?;
+        table.last_token = FencingToken(input.bytes.u64()?);
+        table.last_session = SessionId(input.bytes.u64()?);
+        table.last_number = input.bytes.u64()?;
         let mut restoring = Restoring {
             table,
             grants: Vec::new(),
             numbers: BTreeSet::new(),
         };
-        let sessions = input.u32()?;
+        let sessions = input.bytes.u32()?;
         let mut last = SessionId(0);
         for record in 0..sessions {
             input.record = record;
             last = restoring.read_session(&mut input, last)?;
         }
-        let names = input.u32()?;
+        let names = input.bytes.u32()?;
         let mut last = None;
         for record in 0..names {
             input.record = record;
@@ -129,30 +129,6 @@ struct Input<'a> {
 }
 
 impl<'a> Input<'a> {
-    fn u8(&mut self) -> Result<u8, Truncated> {
-        self.bytes.u8()
-    }
-
-    fn u32(&mut self) -> Result<u32, Truncated> {
-        self.bytes.u32()
-    }
-
-    fn u64(&mut self) -> Result<u64, Truncated> {
-        self.bytes.u64()
-    }
-
-    fn u128(&mut self) -> Result<u128, Truncated> {
-        self.bytes.array().map(u128::from_le_bytes)
-    }
-
-    fn instant(&mut self) -> Result<Instant, Truncated> {
-        self.u64().map(Instant::from_nanos)
-    }
-
-    fn duration(&mut self) -> Result<Duration, Truncated> {
-        self.u64().map(Duration::from_nanos)
-    }
-
     fn text(&mut self) -> Result<&'a str, RestoreError> {
         let length = self.bytes.u16()?;
         match core::str::from_utf8(self.bytes.bytes(length.into())?) {
@@ -205,19 +181,19 @@ impl Restoring {
         input: &mut Input<'_>,
         last: SessionId,
     ) -> Result<SessionId, RestoreError> {
-        let id = SessionId(input.u64()?);
+        let id = SessionId(input.bytes.u64()?);
         if id <= last || id > self.table.last_session {
             return input.invalid("the session id is not in order, or was never used");
         }
-        let mut session = Session::new(id, input.duration()?, input.instant()?);
-        let flags = input.u8()?;
+        let mut session = Session::new(id, input.bytes.duration()?, input.bytes.instant()?);
+        let flags = input.bytes.u8()?;
         if flags > 3 || (flags > 0 && session.is_open(self.table.now)) {
             return input.invalid("the session has unknown flags, or ended before its time");
         }
         session.closed = flags & 1 != 0;
         session.reported = flags & 2 != 0;
         let at = self.table.records.open_session(session);
-        let watched = input.u32()?;
+        let watched = input.bytes.u32()?;
         let mut last = None;
         for _ in 0..watched {
             let name = input.text()?;
@@ -240,8 +216,8 @@ impl Restoring {
             return input.invalid("the name is not in order");
         }
         let main = self.table.records.add_name(name);
-        let asked = FencingToken(input.u64()?);
-        let (until, number) = (input.instant()?, input.u64()?);
+        let asked = FencingToken(input.bytes.u64()?);
+        let (until, number) = (input.bytes.instant()?, input.bytes.u64()?);
         if number != 0 {
             self.use_number(input, number)?;
             self.table.records.contention_mut(main).delayed = Some((until, number));
@@ -257,7 +233,7 @@ impl Restoring {
             }
             self.table.records.contention_mut(main).asked_to_yield = asked;
         }
-        let waiting = input.u32()?;
+        let waiting = input.bytes.u32()?;
         let mut last = 0;
         for _ in 0..waiting {
             last = self.read_waiter(input, main, last)?;
@@ -275,30 +251,30 @@ impl Restoring {
 
     fn read_grants(&mut self, input: &mut Input<'_>, main: u32) -> Result<Grants, RestoreError> {
         let mut grants = Grants {
-            count: input.u32()?,
+            count: input.bytes.u32()?,
             ..Grants::default()
         };
         let (mut last, mut exclusive, mut held) = (FencingToken::NONE, 0, 0);
         for _ in 0..grants.count {
             let owner = input.text()?;
-            let request = input.u128()?;
-            let token = FencingToken(input.u64()?);
+            let request = input.bytes.u128()?;
+            let token = FencingToken(input.bytes.u64()?);
             if token <= last || token > self.table.last_token {
                 return input.invalid("the token is not in order, or was never granted");
             }
             last = token;
-            let kind = input.u8()?;
+            let kind = input.bytes.u8()?;
             let (phase, is_shared, is_beside) = (kind & 3, kind & 4 != 0, kind & 8 != 0);
             if kind > 15 || (is_beside && !is_shared) {
                 return input.invalid("the kind of the grant is unknown");
             }
-            let at = input.u64()?;
+            let at = input.bytes.u64()?;
             let end = if phase == 1 {
                 GrantEnd::WithSession(self.find_session(input, at)?)
             } else {
                 GrantEnd::At(Instant::from_nanos(at))
             };
-            let lock_delay = input.duration()?;
+            let lock_delay = input.bytes.duration()?;
             let is_held = phase < 2;
             if is_held {
                 held += 1;
@@ -340,24 +316,24 @@ impl Restoring {
         main: u32,
         last: u64,
     ) -> Result<u64, RestoreError> {
-        let number = input.u64()?;
+        let number = input.bytes.u64()?;
         if number <= last {
             return input.invalid("the waiting requests are not in order");
         }
         self.use_number(input, number)?;
         let owner = input.text()?;
-        let request = input.u128()?;
-        let flags = input.u8()?;
+        let request = input.bytes.u128()?;
+        let flags = input.bytes.u8()?;
         if flags > 3 {
             return input.invalid("a waiting request has unknown flags");
         }
-        let lifetime = input.u64()?;
+        let lifetime = input.bytes.u64()?;
         let lifetime = if flags & 2 == 0 {
             Lifetime::Ttl(Duration::from_nanos(lifetime))
         } else {
             Lifetime::Session(self.find_session(input, lifetime)?)
         };
-        let (lock_delay, until) = (input.duration()?, input.instant()?);
+        let (lock_delay, until) = (input.bytes.duration()?, input.bytes.instant()?);
         let records = &mut self.table.records;
         if records.request_state(main, owner, request).is_some() {
             return input.invalid("a request waits twice");
@@ -430,7 +406,7 @@ impl Restoring {
     ) -> Result<(), RestoreError> {
         let mut last = Instant::ORIGIN;
         while !ended.is_empty() {
-            let token = FencingToken(input.u64()?);
+            let token = FencingToken(input.bytes.u64()?);
             let Some(grant) = ended.remove(&token) else {
                 return input.invalid(
                     "a token in the list of ended grants has not ended, or is there twice",

@@ -3,10 +3,12 @@
 use std::collections::VecDeque;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use quorate_raft_core::wire::fields::put_bytes;
 use quorate_raft_core::{HardState, Index};
 
 use super::error::Malformed;
-use super::frame::{Frame, put_bytes, put_hard_state, take_bytes, take_hard_state};
+use super::frame::{Frame, take_bytes, take_hard_state};
+use crate::record::put_hard_state;
 
 /// The place of a [`Frame`]: its index in the shared log.
 pub(super) type Place = Index;

@@ -13,6 +13,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use quorate_clocks::NodeId;
 use quorate_raft_core::multi::GroupId;
+use quorate_raft_core::wire::fields::{put_bytes, put_position};
 use quorate_raft_core::wire::{
     decode_entries, decode_membership, encode_entries, encode_membership, entries_len,
     membership_len,
@@ -20,6 +21,7 @@ use quorate_raft_core::wire::{
 use quorate_raft_core::{Entries, HardState, Index, Position, Snapshot, Term};
 
 use super::error::Malformed;
+use crate::record::put_hard_state;
 
 const HARD_STATE: u8 = 1;
 const IDENTITY: u8 = 2;
@@ -81,8 +83,7 @@ impl Frame {
             put_bytes(metadata, out);
         }
         if let Some(taken) = &self.snapshot {
-            out.put_u64_le(taken.position.term.0);
-            out.put_u64_le(taken.position.index.0);
+            put_position(taken.position, out);
             encode_membership(&taken.membership, out);
             put_bytes(&taken.data, out);
         }
@@ -132,24 +133,12 @@ impl Frame {
     }
 }
 
-pub(super) fn put_hard_state(HardState { term, vote }: HardState, out: &mut BytesMut) {
-    out.put_u64_le(term.0);
-    out.put_u8(vote.is_some().into());
-    out.put_u64_le(vote.map_or(0, |vote| vote.0));
-}
-
 pub(super) fn take_hard_state(from: &mut Bytes) -> Result<HardState, Malformed> {
     let term = Term(from.try_get_u64_le()?);
     let has_vote = from.try_get_u8()? != 0;
     let vote = NodeId(from.try_get_u64_le()?);
     let vote = has_vote.then_some(vote);
     Ok(HardState { term, vote })
-}
-
-pub(super) fn put_bytes(bytes: &Bytes, out: &mut BytesMut) {
-    // A record of the log is shorter than 2³² bytes.
-    out.put_u32_le(u32::try_from(bytes.len()).unwrap_or(u32::MAX));
-    out.put_slice(bytes);
 }
 
 pub(super) fn take_bytes(from: &mut Bytes) -> Result<Bytes, Malformed> {

@@ -16,10 +16,12 @@ mod preloaded;
 mod slots;
 
 use std::path::Path;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
+use quorate_clocks::internal::lock;
 use quorate_raft_core::multi::GroupId;
+use quorate_raft_core::wire::fields::put_bytes;
 use quorate_raft_core::{Entry, Membership, Payload, Persist, Position, Term};
 use thiserror::Error;
 
@@ -31,7 +33,7 @@ use crate::{Log, LogOptions, OpenError, StoreError};
 use compaction::Compaction;
 use content::{Content, Place};
 use error::{LoadError, Malformed};
-use frame::{Frame, put_bytes, take_bytes};
+use frame::{Frame, take_bytes};
 use slots::{Key, Slots};
 
 pub use gauge::Gauge;
@@ -355,12 +357,12 @@ impl Front {
 
 impl Shared {
     fn front(&self) -> MutexGuard<'_, Front> {
-        self.front.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.front)
     }
 
     fn back(&self) -> MutexGuard<'_, Back> {
         let _queued = self.back_queue.lock();
-        self.back.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.back)
     }
 
     /// Makes all frames up to `place` durable. While one thread syncs, the others wait here, and

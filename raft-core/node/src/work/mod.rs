@@ -11,7 +11,9 @@ mod pool;
 mod tests;
 mod worker;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+pub(crate) use quorate_clocks::internal::lock;
 
 pub(crate) use pool::Pool;
 pub(crate) use worker::{Ended, Jobs, Reported, Reports, Work, Worker};
@@ -66,9 +68,4 @@ impl Pools {
             slots: TransferSlots::default(),
         }))
     }
-}
-
-/// No code panics in the middle of a change under these locks, so a poisoned lock has valid data.
-pub(crate) fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

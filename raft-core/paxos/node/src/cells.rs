@@ -16,6 +16,7 @@ use quorate_cells::{
     BoxFuture, CellError, CellStore, Entry, Seen, Swap, Swapped, WriteId, check_key,
 };
 use quorate_clocks::codec::{Reader, Truncated};
+use quorate_clocks::internal::nanos;
 use quorate_paxos::{Cell, Expected, Read, Version};
 
 use crate::{Changed, Failed, Node};
@@ -117,9 +118,7 @@ fn key_of(key: &[u8]) -> Bytes {
 }
 
 pub(crate) fn value_of(swap: &Swap) -> Bytes {
-    let keep = swap.keep.map_or(u64::MAX, |keep| {
-        u64::try_from(keep.as_nanos()).unwrap_or(u64::MAX)
-    });
+    let keep = swap.keep.map_or(u64::MAX, nanos);
     let mut value = BytesMut::with_capacity(HEADER_BYTES + swap.value.len());
     value.put_u8(FORMAT);
     value.put_u128_le(swap.write.0);

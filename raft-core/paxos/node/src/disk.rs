@@ -1,11 +1,12 @@
 //! The worker that owns the store. redb has one writer at a time, and it blocks its thread.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{io, iter, mem};
 
 use bytes::Bytes;
 use quorate_clocks::Instant;
+use quorate_clocks::internal::lock;
 use quorate_paxos::Record;
 use quorate_raft_node::env::{Env, Run, Schedule};
 use quorate_transport::{Receipt, Write};
@@ -231,9 +232,4 @@ impl Running {
         // Fails if the node's task was dropped with its runtime.
         let _ = self.written.send(written);
     }
-}
-
-/// No code panics in the middle of a change under these locks, so a poisoned lock has valid data.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

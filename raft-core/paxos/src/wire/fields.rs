@@ -1,11 +1,11 @@
 //! Fields that messages and records have in common.
 
-use alloc::format;
-use alloc::string::String;
-
 use bytes::{BufMut, Bytes, BytesMut};
 use quorate_clocks::codec::{Reader, Truncated};
 use quorate_clocks::{Incarnation, NodeId};
+pub(super) use quorate_raft_core::wire::fields::{
+    invalid, put_bytes, put_count, take_count, take_flag,
+};
 use quorate_transport::WireError;
 
 use crate::{Ballot, Change};
@@ -26,11 +26,6 @@ pub(super) fn take_ballot(from: &mut Reader<'_>) -> Result<Ballot, Truncated> {
         node: NodeId(from.u64()?),
         life: Incarnation(from.u64()?),
     })
-}
-
-pub(super) fn put_key(key: &Bytes, out: &mut BytesMut) {
-    put_count(key.len(), out);
-    out.put_slice(key);
 }
 
 /// Takes a key, and copies it. A node keeps keys and values for long, and a slice would keep the
@@ -65,29 +60,4 @@ pub(super) fn take_change(from: &mut Reader<'_>) -> Result<Change, WireError> {
         origin,
         value,
     })
-}
-
-/// Lengths and counts are below the limit of a frame, which fits.
-pub(super) fn put_count(count: usize, out: &mut BytesMut) {
-    out.put_u32_le(u32::try_from(count).unwrap_or(u32::MAX));
-}
-
-/// Takes the number of items that follow. Checks that the bytes suffice if each item takes at least
-/// `item_bytes`, so that the caller can safely allocate memory for them.
-pub(super) fn take_count(from: &mut Reader<'_>, item_bytes: u64) -> Result<usize, Truncated> {
-    let count = from.u32()?;
-    from.need(u64::from(count) * item_bytes)?;
-    Ok(count as usize)
-}
-
-pub(super) fn take_flag(from: &mut Reader<'_>) -> Result<bool, WireError> {
-    match from.u8()? {
-        0 => Ok(false),
-        1 => Ok(true),
-        flag => Err(invalid(format!("a flag is {flag}, not 0 or 1"))),
-    }
-}
-
-pub(super) const fn invalid(what: String) -> WireError {
-    WireError::Invalid { what }
 }

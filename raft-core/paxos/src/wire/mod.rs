@@ -30,7 +30,7 @@ use quorate_transport::{Pieces, Wire, WireError};
 use crate::acceptor::LISTED;
 use crate::{Body, Config, Listed, Message};
 use fields::{
-    BALLOT_BYTES, change_len, invalid, put_ballot, put_change_header, put_count, put_key,
+    BALLOT_BYTES, change_len, invalid, put_ballot, put_bytes, put_change_header, put_count,
     take_ballot, take_change, take_count, take_flag, take_key,
 };
 use introduction::{introduction_len, put_introduction, take_introduction};
@@ -175,7 +175,7 @@ fn body_len(body: &Body) -> usize {
 /// Appends everything but the value of a change, which comes last.
 fn put_without_value<'m>(message: &'m Message, out: &mut BytesMut) -> Option<&'m Bytes> {
     put_ballot(message.ballot, out);
-    put_key(&message.key, out);
+    put_bytes(&message.key, out);
     put_body(&message.body, out)
 }
 
@@ -197,7 +197,7 @@ fn put_body<'m>(body: &'m Body, out: &mut BytesMut) -> Option<&'m Bytes> {
         }
         Body::Refused(ballot) => put_ballot(*ballot, out),
         Body::Members(members) => out.put_slice(&members.encode_with_seats()),
-        Body::List(after) => put_key(after, out),
+        Body::List(after) => put_bytes(after, out),
         Body::Listed(listed) => put_listed(listed, out),
         Body::Introduction(introduction) => put_introduction(introduction, out),
         Body::Prepare
@@ -215,7 +215,7 @@ fn put_listed(listed: &Listed, out: &mut BytesMut) {
     out.put_u8(u8::from(listed.has_more));
     put_count(listed.keys.len(), out);
     for key in &listed.keys {
-        put_key(key, out);
+        put_bytes(key, out);
     }
 }
 

@@ -17,7 +17,7 @@ use quorate_clocks::codec::Reader;
 use quorate_transport::WireError;
 
 use super::fields::{
-    invalid, put_ballot, put_change_header, put_key, take_ballot, take_change, take_key,
+    invalid, put_ballot, put_bytes, put_change_header, take_ballot, take_change, take_key,
 };
 use super::members::take_members;
 use crate::Record;
@@ -44,14 +44,14 @@ impl Record {
                 change,
             } => {
                 out.put_u8(HELD);
-                put_key(key, out);
+                put_bytes(key, out);
                 put_ballot(*promised, out);
                 put_change_header(change, out);
                 out.put_slice(change.value.as_deref().unwrap_or_default());
             }
             Self::Removed(key) => {
                 out.put_u8(REMOVED);
-                put_key(key, out);
+                put_bytes(key, out);
             }
             Self::Floor(round) => {
                 out.put_u8(FLOOR);

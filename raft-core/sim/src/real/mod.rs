@@ -31,9 +31,9 @@ mod wiring;
 
 use std::fmt::Debug;
 use std::hash::Hash;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use quorate_clocks::NodeId;
+pub use quorate_clocks::internal::lock;
 use quorate_raft_log::files::Simulated;
 use quorate_raft_node::env::Limits;
 use quorate_transport::Wire;
@@ -74,9 +74,4 @@ pub trait Program {
         let _ = id;
         String::new()
     }
-}
-
-/// Locks a mutex, also after a panic. The run has failed then, and is only taken apart.
-pub fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

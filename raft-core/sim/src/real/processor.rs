@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
+use quorate_clocks::internal::nanos;
 use quorate_clocks::{Instant, SplitMix64};
 use quorate_raft_node::env::{Task, Timer};
 
@@ -69,8 +70,7 @@ impl Processor {
 
     /// A time from zero to `most`.
     pub(super) fn up_to(&self, most: Duration) -> Duration {
-        let most = u64::try_from(most.as_nanos()).unwrap_or(u64::MAX);
-        Duration::from_nanos(self.below(most.saturating_add(1)))
+        Duration::from_nanos(self.below(nanos(most).saturating_add(1)))
     }
 
     pub(super) fn spawn(&self, owner: Owner, task: Task) {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 
+use quorate_clocks::internal::fnv_step;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_log::files::{Fate, Operation};
 
@@ -73,7 +74,7 @@ impl LabState {
 
     /// Adds bytes to the hash, as in FNV-1a.
     pub(super) fn mix(&mut self, bytes: &[u8]) {
-        let add = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
+        let add = |hash: u64, byte: &u8| fnv_step(hash, u64::from(*byte));
         self.hash = bytes.iter().fold(self.hash, add);
     }
 

@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 
 use bytes::{BufMut, BytesMut};
 use quorate_clocks::codec::{Reader, Truncated};
+pub(super) use quorate_raft_core::wire::fields::{put_bytes, put_count};
 
 use crate::api::MAX_NAME_BYTES;
 
@@ -125,10 +126,4 @@ pub(super) fn put_text(out: &mut BytesMut, text: &str) {
     let length = u16::try_from(text.len()).unwrap_or(u16::MAX);
     out.put_u16_le(length);
     out.put_slice(&text.as_bytes()[..usize::from(length)]);
-}
-
-pub(super) fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
-    let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-    out.put_u32_le(length);
-    out.put_slice(&bytes[..length as usize]);
 }

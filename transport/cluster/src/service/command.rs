@@ -300,7 +300,7 @@ impl Operation {
             } => {
                 out.put_u8(0);
                 put_text(out, key);
-                put_bytes(out, value);
+                put_bytes(value, out);
                 condition.encode(out);
                 put_guard(out, guard.as_ref());
             }

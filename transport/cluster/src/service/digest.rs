@@ -4,6 +4,7 @@
 //! [`state_version`](quorate_raft_node::NodeOptions::state_version).
 
 use quorate_clocks::Instant;
+use quorate_clocks::internal::mix;
 use quorate_leases::{FencingToken, Place};
 
 use super::state::{Counter, Rules, Service, Value};
@@ -55,13 +56,8 @@ impl Hash {
             .number(place.until.as_nanos())
     }
 
-    /// Mixes with the finalizer of SplitMix64, so each bit of `number` changes about half of the
-    /// bits.
     fn number(self, number: u64) -> Self {
-        let mut bits = self.0.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ number;
-        bits = (bits ^ (bits >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        bits = (bits ^ (bits >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        Self(bits ^ (bits >> 31))
+        Self(mix(self.0.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ number))
     }
 
     fn text(self, text: impl AsRef<[u8]>) -> Self {

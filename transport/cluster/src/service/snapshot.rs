@@ -30,7 +30,9 @@ use quorate_idempotency::{FrozenKeys, KeyStore};
 use quorate_leases::{Fence, FenceSet, FencingToken, LeaseTable, Mode};
 
 use super::Limits;
-use super::codec::{CodecError, finish, put_bytes, put_text, read_bytes, read_name, read_version};
+use super::codec::{
+    CodecError, finish, put_bytes, put_count, put_text, read_bytes, read_name, read_version,
+};
 use super::digest::Sum;
 use super::ended_leases::EndedLeases;
 use super::fencing::{Space, fence_name};
@@ -78,17 +80,17 @@ impl FrozenService {
         if version >= WITH_LIMITS {
             self.limits.encode(&mut piece);
         }
-        put_count(&mut piece, self.values.len());
+        put_count(self.values.len(), &mut piece);
         for (key, value) in &self.values {
             put_text(&mut piece, key);
             piece.put_u64_le(value.revision);
-            put_bytes(&mut piece, &value.bytes);
+            put_bytes(&value.bytes, &mut piece);
             if piece.len() >= PIECE_BYTES {
                 out.write_all(&piece)?;
                 piece.clear();
             }
         }
-        put_count(&mut piece, self.counters.len());
+        put_count(self.counters.len(), &mut piece);
         for (name, counter) in &self.counters {
             put_text(&mut piece, name);
             piece.put_u64_le(counter.revision);
@@ -101,12 +103,12 @@ impl FrozenService {
         piece.put_u64_le(self.fences.floor().newest().0);
         put_fences(&mut piece, &others);
         let ended_leases = self.ended_leases.by_name();
-        put_count(&mut piece, ended_leases.len());
+        put_count(ended_leases.len(), &mut piece);
         for (name, token) in ended_leases {
             put_text(&mut piece, name);
             piece.put_u64_le(token.0);
         }
-        put_bytes(&mut piece, &self.leases.snapshot());
+        put_bytes(&self.leases.snapshot(), &mut piece);
         out.write_all(&piece)?;
         let keys = self.keys.snapshot();
         let length = u32::try_from(keys.len()).unwrap_or(u32::MAX);
@@ -292,7 +294,7 @@ fn restore_fences(
 }
 
 fn put_fences(out: &mut BytesMut, fences: &[(&str, &Fence)]) {
-    put_count(out, fences.len());
+    put_count(fences.len(), out);
     for (name, fence) in fences {
         let (space, name) = name.split_at(1);
         out.put_slice(space.as_bytes());
@@ -309,11 +311,6 @@ fn read_space(reader: &mut Reader<'_>) -> Result<Space, CodecError> {
             "a fence is of kind {other}; it must be 0 (key) or 1 (counter)"
         ))),
     }
-}
-
-/// Appends the length of a list. [`Limits::MAX`] keeps it far below 2^32.
-fn put_count(out: &mut BytesMut, count: usize) {
-    out.put_u32_le(u32::try_from(count).unwrap_or(u32::MAX));
 }
 
 /// Reads a list of unique names in ascending order. Allocates only for elements that are there,

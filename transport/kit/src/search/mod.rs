@@ -13,6 +13,8 @@ use std::fmt::Debug;
 use std::hash::Hash;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use quorate_clocks::internal::panic_message;
+
 pub use numbers::{Fingerprint, Map, Numbered, fingerprint};
 
 /// The states, steps and properties of a system.
@@ -164,8 +166,6 @@ fn report<M: Model>(
 }
 
 fn describe(panic: &(dyn Any + Send)) -> String {
-    let text = panic.downcast_ref::<String>().map(String::as_str);
-    let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
-    let first_line = text.and_then(|text| text.lines().next());
+    let first_line = panic_message(panic).lines().next();
     format!("a step panics: {}", first_line.unwrap_or_default())
 }

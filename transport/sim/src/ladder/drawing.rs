@@ -4,6 +4,8 @@ use alloc::format;
 use alloc::string::String;
 use core::fmt::{self, Write};
 
+use quorate_clocks::internal::html::Escaped;
+
 use super::{Ladder, Lane, Mark, Row};
 
 /// Distances in pixels: between lanes, to the first row, and between rows.
@@ -38,33 +40,6 @@ pub(super) const STYLE: &str = "\
 .ladder .verdict{fill:var(--bad);font-weight:700}\
 .ladder .k0{--c:var(--c0)}.ladder .k1{--c:var(--c1)}.ladder .k2{--c:var(--c2)}.ladder .k3{--c:var(--c3)}\
 .ladder .k4{--c:var(--c4)}.ladder .k5{--c:var(--c5)}.ladder .k6{--c:var(--c6)}.ladder .k7{--c:var(--c7)}.ladder .k8{--c:var(--c8)}";
-
-/// Escapes text for use between tags or in an attribute.
-pub(super) struct Escaped<'a>(pub(super) &'a str);
-
-impl fmt::Display for Escaped<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for char in self.0.chars() {
-            match char {
-                '&' => f.write_str("&amp;")?,
-                '<' => f.write_str("&lt;")?,
-                '>' => f.write_str("&gt;")?,
-                '"' => f.write_str("&quot;")?,
-                '\'' => f.write_str("&#39;")?,
-                // Control characters are invalid in XML, and characters that change the direction
-                // of text mislead readers.
-                '\0'..='\u{1f}'
-                | '\u{7f}'..='\u{9f}'
-                | '\u{202a}'..='\u{202e}'
-                | '\u{2066}'..='\u{2069}'
-                | '\u{fffe}'
-                | '\u{ffff}' => f.write_char('\u{fffd}')?,
-                other => f.write_char(other)?,
-            }
-        }
-        Ok(())
-    }
-}
 
 /// The layout of a ladder.
 pub(super) struct Drawing<'a> {

@@ -4,8 +4,10 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use core::fmt::{self, Write};
 
+use quorate_clocks::internal::html::{Escaped, Head};
+
 use super::Ladder;
-use super::drawing::{COLOURS, Drawing, Escaped, colour};
+use super::drawing::{COLOURS, Drawing, colour};
 
 /// Rows whose box is not ticked fade. This needs no script.
 const PAGE: &str = "\
@@ -42,24 +44,16 @@ impl Ladder {
             "" => "A run",
             title => title,
         };
-        let title = Escaped(title);
-        write!(
-            out,
-            "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
-             <meta name=\"viewport\" content=\"width=device-width\">\n<title>{title}</title>\n\
-             <style>{PAGE}"
-        )?;
+        let mut style = String::from(PAGE);
         for kind in 0..=COLOURS {
             write!(
-                out,
+                style,
                 "li.k{kind}{{--c:var(--c{kind})}}body:has(#k{kind}:not(:checked)) .row.k{kind}{{opacity:.13}}"
             )?;
         }
-        write!(
-            out,
-            "body:has(#quiet:not(:checked)) .row.quiet{{opacity:.13}}</style>\n</head>\n<body>\n<header>\n\
-             <h1>{title}</h1>\n"
-        )?;
+        style.push_str("body:has(#quiet:not(:checked)) .row.quiet{opacity:.13}");
+        let (head, title) = (Head(title, &style), Escaped(title));
+        writeln!(out, "{head}<header>\n<h1>{title}</h1>")?;
         if !self.verdict.is_empty() {
             writeln!(out, "<p class=\"what\">{}</p>", Escaped(&self.verdict))?;
         }
@@ -83,10 +77,7 @@ impl Ladder {
         write!(
             out,
             "<details><summary>As text</summary><pre>{}</pre></details>\n</body>\n</html>\n",
-            // Keep the line breaks, and escape all other control characters.
-            text.lines()
-                .map(|line| format!("{}\n", Escaped(line)))
-                .collect::<String>()
+            Escaped(&text)
         )
     }
 

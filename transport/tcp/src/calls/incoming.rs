@@ -1,9 +1,10 @@
 //! The node's side: the transport admits a connection, and the runtime of `serve` runs it.
 
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use quorate_clocks::internal::lock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::timeout;
@@ -91,7 +92,7 @@ impl CallListener {
         &self,
         kind: Origin,
     ) -> Result<(Arc<Server>, Arc<Semaphore>, OwnedSemaphorePermit), Verdict> {
-        let server = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let server = lock(&self.0);
         let server = server
             .as_ref()
             .filter(|server| !server.admitted.is_closed());
@@ -127,7 +128,7 @@ where
         clients: quota(),
     };
     let call_listener = &setup.call_listener.0;
-    *call_listener.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(server));
+    *lock(call_listener) = Some(Arc::new(server));
 
     let hello = CallHello::answer(setup.identity.cluster, Verdict::Accepted);
     let mut closing = setup.closing.clone();

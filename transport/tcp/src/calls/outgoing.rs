@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_clocks::internal::lock;
 use quorate_transport::Hello;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::yield_now;
@@ -267,8 +268,4 @@ async fn read_answers(mut reader: Reader, sent: &Sent, address: &str) -> Result<
             .ok_or(End::Unexpected(header.kind as u8))?
             .finish(result);
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -6,9 +6,10 @@ mod files;
 
 use std::fmt;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use quorate_clocks::internal::lock;
 use rustls::pki_types::UnixTime;
 use rustls::sign::CertifiedKey;
 use tokio::task::spawn_blocking;
@@ -170,8 +171,4 @@ fn near_end(validity: Validity) -> Option<String> {
         Some(left) => (left < margin).then(|| format!("expires in {}", span(left))),
         None => Some(format!("expired {} ago", span(now - validity.end))),
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

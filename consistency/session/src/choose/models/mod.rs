@@ -231,24 +231,6 @@ impl FromStr for ConsistencyModel {
     }
 }
 
-#[cfg(feature = "serde")]
-mod as_text {
-    use super::ConsistencyModel;
-
-    impl serde::Serialize for ConsistencyModel {
-        fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-            serializer.serialize_str(self.name())
-        }
-    }
-
-    impl<'de> serde::Deserialize<'de> for ConsistencyModel {
-        fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-            let text = <alloc::string::String as serde::Deserialize>::deserialize(deserializer)?;
-            text.parse().map_err(serde::de::Error::custom)
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::ConsistencyModel::*;

@@ -30,8 +30,8 @@ use alloc::vec::Vec;
 
 use quorate_clocks::codec::{Reader, add_difference, difference, put_varint, varint_len};
 
-use super::seen::{Seen, SeenByEpoch};
 use super::service::{Service, Unlisted};
+use super::watermarks::{SeenByEpoch, Watermarks};
 use super::{Token, TokenError};
 
 /// The version of the encoding, its first byte.
@@ -230,13 +230,13 @@ fn take_epochs(
         let high = add_difference(*last_index, reader.varint()?);
         *last_index = high;
         let seen = match head & 7 {
-            READ => Seen::read(high),
-            WRITTEN => Seen::written(high),
-            READ_MORE => Seen {
+            READ => Watermarks::read(high),
+            WRITTEN => Watermarks::written(high),
+            READ_MORE => Watermarks {
                 read: Some(high),
                 written: Some(take_lower(reader, high, 0)?),
             },
-            WRITTEN_MORE => Seen {
+            WRITTEN_MORE => Watermarks {
                 read: Some(take_lower(reader, high, 1)?),
                 written: Some(high),
             },

@@ -5,9 +5,9 @@ mod coarsen;
 mod error;
 mod requirement;
 mod seal;
-mod seen;
 mod service;
 mod text;
+mod watermarks;
 
 pub use coarsen::Coarsened;
 pub use error::{MergeError, TokenError};
@@ -17,8 +17,8 @@ pub use seal::{OpenError, Seal, SealedToken, TagError};
 use alloc::collections::BTreeMap;
 use alloc::collections::btree_map::Entry;
 
-use self::seen::{Seen, SeenByEpoch};
 use self::service::{Service, Unlisted};
+use self::watermarks::{SeenByEpoch, Watermarks};
 use super::{Guarantees, Position};
 
 /// How far a session has read and written in each shard. The token travels with every request and
@@ -208,14 +208,14 @@ impl Token {
     }
 
     pub(super) fn observe_read(&mut self, service: u64, shard: u64, at: Position) {
-        self.observe(service, shard, at, Seen::read(at.index));
+        self.observe(service, shard, at, Watermarks::read(at.index));
     }
 
     pub(super) fn observe_write(&mut self, service: u64, shard: u64, at: Position) {
-        self.observe(service, shard, at, Seen::written(at.index));
+        self.observe(service, shard, at, Watermarks::written(at.index));
     }
 
-    fn observe(&mut self, service: u64, shard: u64, at: Position, seen: Seen) {
+    fn observe(&mut self, service: u64, shard: u64, at: Position, seen: Watermarks) {
         if at.is_beginning() {
             return;
         }
@@ -231,7 +231,13 @@ impl Token {
         self.update(service, |service| {
             if let Some(seen) = service.seen(shard) {
                 let mut seen = seen.clone();
-                seen.update(|other, seen| if other == epoch { Seen::NOTHING } else { seen });
+                seen.update(|other, seen| {
+                    if other == epoch {
+                        Watermarks::NOTHING
+                    } else {
+                        seen
+                    }
+                });
                 service.set(shard, seen);
             }
         });
@@ -256,7 +262,7 @@ impl Token {
             left.update(|epoch, seen| {
                 // The epoch may have ended between the read index and the written index, so each is
                 // placed alone.
-                let mut carry = |index: Option<u64>, seen: fn(u64) -> Seen| {
+                let mut carry = |index: Option<u64>, seen: fn(u64) -> Watermarks| {
                     let index = index?;
                     let Some(at) = place(Position { epoch, index }) else {
                         return Some(index);
@@ -264,9 +270,9 @@ impl Token {
                     carried.observe(at.epoch, seen(at.index));
                     None
                 };
-                Seen {
-                    read: carry(seen.read, Seen::read),
-                    written: carry(seen.written, Seen::written),
+                Watermarks {
+                    read: carry(seen.read, Watermarks::read),
+                    written: carry(seen.written, Watermarks::written),
                 }
             });
             if from == to {

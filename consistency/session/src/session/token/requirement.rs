@@ -3,8 +3,8 @@
 use core::fmt;
 
 use super::Token;
-use super::seen::SeenByEpoch;
 use super::service::Unlisted;
+use super::watermarks::SeenByEpoch;
 use crate::session::{Guarantees, Op, Position};
 
 /// The positions that a replica must have applied before it runs an operation of a session.
@@ -35,7 +35,7 @@ pub struct Requirement<'a> {
 #[derive(Clone, Copy, Debug)]
 enum Required<'a> {
     Nothing,
-    Seen(&'a SeenByEpoch),
+    Watermarks(&'a SeenByEpoch),
     Unknown,
 }
 
@@ -52,8 +52,8 @@ impl Token {
             None if self.others_unknown => (Required::Unknown, true),
             None => (Required::Nothing, false),
             Some(service) => match (service.shards.get(&shard), &service.unlisted) {
-                (Some(seen), _) => (Required::Seen(seen), false),
-                (None, Unlisted::AtMost(bound)) => (Required::Seen(bound), !bound.is_empty()),
+                (Some(seen), _) => (Required::Watermarks(seen), false),
+                (None, Unlisted::AtMost(bound)) => (Required::Watermarks(bound), !bound.is_empty()),
                 (None, Unlisted::Unknown) => (Required::Unknown, true),
             },
         };
@@ -77,7 +77,7 @@ impl<'a> Requirement<'a> {
     pub fn is_nothing(self) -> bool {
         match self.required {
             Required::Nothing => true,
-            Required::Seen(_) => self.positions().next().is_none(),
+            Required::Watermarks(_) => self.positions().next().is_none(),
             Required::Unknown => false,
         }
     }
@@ -98,7 +98,7 @@ impl<'a> Requirement<'a> {
     /// seen. Usually that is one.
     pub fn positions(self) -> impl Iterator<Item = Position> + 'a {
         let seen = match self.required {
-            Required::Seen(seen) => Some(seen),
+            Required::Watermarks(seen) => Some(seen),
             Required::Nothing | Required::Unknown => None,
         };
         seen.into_iter()

@@ -2,7 +2,7 @@
 
 use alloc::collections::BTreeMap;
 
-use super::seen::{Seen, SeenByEpoch};
+use super::watermarks::{SeenByEpoch, Watermarks};
 use crate::session::Guarantees;
 
 /// What a session has seen of the shards that have no entry of their own.
@@ -58,7 +58,7 @@ impl Service {
     }
 
     /// Returns whether this may have added an entry.
-    pub(super) fn observe(&mut self, shard: u64, epoch: u64, seen: Seen) -> bool {
+    pub(super) fn observe(&mut self, shard: u64, epoch: u64, seen: Watermarks) -> bool {
         let is_listed = self.shards.contains_key(&shard);
         let of_shard = match (self.shards.get_mut(&shard), &self.unlisted) {
             (Some(of_shard), _) => of_shard,

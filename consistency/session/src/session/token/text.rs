@@ -65,21 +65,3 @@ pub(super) fn decode(part: &str, start: usize) -> Result<Vec<u8>, TokenError> {
         position: start.saturating_add(position),
     })
 }
-
-#[cfg(feature = "serde")]
-mod as_text {
-    use super::Token;
-
-    impl serde::Serialize for Token {
-        fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-            serializer.collect_str(self)
-        }
-    }
-
-    impl<'de> serde::Deserialize<'de> for Token {
-        fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-            let text = <alloc::string::String as serde::Deserialize>::deserialize(deserializer)?;
-            text.parse().map_err(serde::de::Error::custom)
-        }
-    }
-}

@@ -4,7 +4,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::hash::Hash;
 
-use super::super::{MOST, Quick, Timed};
+use super::super::{MAX_OPERATIONS, Quick, Timed};
 use super::{ContainerAction, Element, Elements, Empty, NONE};
 use crate::linearizability::interner::Interner;
 
@@ -48,7 +48,7 @@ impl Gathered {
                 ret,
                 action,
             } = timed;
-            if ret.is_some_and(|ret| ret < call) || spans.len() >= MOST {
+            if ret.is_some_and(|ret| ret < call) || spans.len() >= MAX_OPERATIONS {
                 return None;
             }
             kinds.push(match action {

@@ -97,7 +97,7 @@ enum Found {
 /// one.
 const TRIES: usize = 32;
 /// The maximum number of irrelevant takes of unknown outcome in the evidence.
-const MOST_SPARE: usize = 8;
+const MAX_SPARE: usize = 8;
 
 /// Decides a container with an algorithm, and finds out what takes of unknown outcome could change
 /// about the answer.
@@ -139,7 +139,7 @@ fn decide<V: Eq + Hash>(
         if in_the_way.is_none() || tried == 0 && in_time.peek().is_none() {
             let mut kept = gathered.evidence(&elements, empty);
             // The verification needs all takes that could have taken a value.
-            kept.extend(in_time.take(MOST_SPARE).map(|&(_, take)| take));
+            kept.extend(in_time.take(MAX_SPARE).map(|&(_, take)| take));
             return gathered.violated(kept);
         }
         // A queue needs no guess: its values leave in the order in which their puts return.

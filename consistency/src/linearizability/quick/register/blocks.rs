@@ -23,7 +23,7 @@ pub(super) struct Block {
 }
 
 /// Up to this many compare-and-sets, the evidence includes the rest of the block.
-const MOST_SWAPS: usize = 8;
+const MAX_SWAPS: usize = 8;
 
 impl Block {
     /// Whether the register must hold the value for some time, and not only for a moment.
@@ -137,7 +137,7 @@ impl Analysis {
     /// Returns the operations at these places, and the writes that lead to them.
     fn evidence(&self, block: &Block, places: &[usize]) -> Vec<u32> {
         let mut end = places.iter().max().copied().unwrap_or(0);
-        if block.swaps <= MOST_SWAPS {
+        if block.swaps <= MAX_SWAPS {
             // Include what follows, so that the verification need not try orders without it.
             end = block.range.1;
         }

@@ -20,7 +20,7 @@ use alloc::vec::Vec;
 use core::hash::Hash;
 
 use super::steps::step;
-use super::{MOST, Quick, Timed};
+use super::{MAX_OPERATIONS, Quick, Timed};
 use crate::linearizability::interner::Interner;
 
 /// An operation on a register and its answer, for [`register`].
@@ -135,7 +135,7 @@ impl Analysis {
                 Some(value) => values.number(value).wrapping_add(1),
                 None => INITIAL,
             };
-            if ret.is_some_and(|ret| ret < call) || steps.len() >= MOST {
+            if ret.is_some_and(|ret| ret < call) || steps.len() >= MAX_OPERATIONS {
                 return None;
             }
             let kind = match action {

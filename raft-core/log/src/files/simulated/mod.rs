@@ -12,9 +12,10 @@ use std::fmt;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use quorate_clocks::SplitMix64;
+use quorate_clocks::internal::lock;
 
 use super::FileSystem;
 use content::Content;
@@ -179,7 +180,7 @@ impl Simulated {
         state.used_bytes = 0;
         for (_, node) in state.names.all() {
             if let Node::File(file) = node {
-                let mut inode = locked(file);
+                let mut inode = lock(file);
                 inode.content.lose_power(survival, &mut state.random);
                 inode.has_name = true;
                 state.used_bytes += inode.size();
@@ -195,7 +196,7 @@ impl Simulated {
         state.random = SplitMix64::new(seed);
         let mut copies = BTreeMap::new();
         for file in state.names.files_mut() {
-            let copy = || Arc::new(Mutex::new(locked(file).clone()));
+            let copy = || Arc::new(Mutex::new(lock(file).clone()));
             *file = Arc::clone(copies.entry(Arc::as_ptr(file)).or_insert_with(copy));
         }
         Self::with(state)
@@ -228,7 +229,7 @@ impl Simulated {
         let state = self.state();
         let all = state.names.all().into_iter();
         all.map(|(path, node)| match node {
-            Node::File(file) => (path, Some(locked(file).size())),
+            Node::File(file) => (path, Some(lock(file).size())),
             Node::Directory(_) => (path, None),
         })
         .collect()
@@ -237,7 +238,7 @@ impl Simulated {
     /// The content of a file in the cache. Panics if there is no such file.
     pub fn bytes(&self, path: &Path) -> Vec<u8> {
         let file = self.state().existing(path);
-        locked(&file).content.bytes().to_vec()
+        lock(&file).content.bytes().to_vec()
     }
 
     /// Changes a file in the cache and on the disk, which makes all its bytes durable. Panics if
@@ -253,7 +254,7 @@ impl Simulated {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        locked(&self.0.state)
+        lock(&self.0.state)
     }
 
     fn killed(&self) -> MutexGuard<'_, State> {
@@ -290,7 +291,7 @@ impl State {
 
     /// Changes the content of a file, and keeps `used_bytes` right.
     fn edit(&mut self, file: &File, change: impl FnOnce(&mut Content)) {
-        let mut inode = locked(file);
+        let mut inode = lock(file);
         let before = inode.size();
         change(&mut inode.content);
         if inode.has_name {
@@ -301,7 +302,7 @@ impl State {
     /// Creates, renames or removes a node, and keeps `used_bytes` right.
     fn change_name(&mut self, node: Node<File>, from: Option<Place>, to: Option<Place>) {
         if let Some(Node::File(unnamed)) = self.names.change(node, from, to) {
-            let mut inode = locked(&unnamed);
+            let mut inode = lock(&unnamed);
             inode.has_name = false;
             self.used_bytes -= inode.size();
         }
@@ -312,9 +313,4 @@ impl Inode {
     fn size(&self) -> u64 {
         self.content.bytes().len() as u64
     }
-}
-
-/// Ignores poison, so that destructors can use the disk while a failed test unwinds.
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

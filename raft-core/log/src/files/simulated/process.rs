@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 use super::names::Node;
-use super::{Fate, File, Inode, NOBODY, Operation, Simulated, State, locked};
+use super::{Fate, File, Inode, NOBODY, Operation, Simulated, State, lock};
 use crate::files::{FileSystem, Kind, Mode, OpenFile};
 
 type Judge = Box<dyn FnMut(Operation, &Path) -> Fate + Send>;
@@ -45,7 +45,7 @@ impl Process {
         effect: impl FnOnce(&mut State, Fate) -> io::Result<T>,
     ) -> io::Result<T> {
         self.check_alive()?;
-        let fate = locked(&self.judge)(operation, path);
+        let fate = lock(&self.judge)(operation, path);
         let mut state = self.disk.state();
         // The judge or another thread may have killed the process.
         self.check_alive()?;
@@ -119,7 +119,7 @@ impl State {
 
     /// The size up to which a file can grow.
     fn max_size(&self, file: &File) -> u64 {
-        locked(file).size().saturating_add(self.free_bytes())
+        lock(file).size().saturating_add(self.free_bytes())
     }
 }
 
@@ -231,7 +231,7 @@ impl FileSystem for Process {
         let process = self.number;
         let file = self.run_atomic(Operation::Create, path, |state| {
             let file = state.file_or_new(path)?;
-            if std::mem::replace(&mut locked(&file).locked_by, process) == process {
+            if std::mem::replace(&mut lock(&file).locked_by, process) == process {
                 return Err(ErrorKind::WouldBlock.into());
             }
             Ok(file)
@@ -258,7 +258,7 @@ struct Lock {
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        let mut inode = locked(&self.file);
+        let mut inode = lock(&self.file);
         // A later process may have the lock.
         if inode.locked_by == self.process {
             inode.locked_by = NOBODY;
@@ -301,7 +301,7 @@ fn in_memory(bytes: u64) -> usize {
 
 impl OpenFile for Handle {
     fn size(&self) -> io::Result<u64> {
-        let size = |_: &mut State| Ok(locked(&self.file).size());
+        let size = |_: &mut State| Ok(lock(&self.file).size());
         self.process.run_atomic(Operation::Look, &self.path, size)
     }
 
@@ -321,7 +321,7 @@ impl OpenFile for Handle {
     fn read_exact_at(&self, bytes: &mut [u8], offset: u64) -> io::Result<()> {
         self.process
             .run_atomic(Operation::Read, &self.path, |state| {
-                let inode = locked(&self.file);
+                let inode = lock(&self.file);
                 let rest = inode.content.bytes().get(in_memory(offset)..);
                 let found = rest.unwrap_or_default().get(..bytes.len());
                 bytes.copy_from_slice(found.ok_or(ErrorKind::UnexpectedEof)?);
@@ -346,7 +346,7 @@ impl OpenFile for Handle {
 
     fn sync(&self) -> io::Result<()> {
         let sync = |state: &mut State, fate| {
-            let content = &mut locked(&self.file).content;
+            let content = &mut lock(&self.file).content;
             if state.steps(fate, 1) == 1 {
                 content.sync();
             } else if fate == Fate::Fails && state.random.one_in(2) {

@@ -23,7 +23,7 @@ impl Bench {
     fn on(disk: Simulated) -> Self {
         let next = Arc::new(Mutex::new(Fate::Succeeds));
         let fate = Arc::clone(&next);
-        let files = disk.start(move |_, _| std::mem::replace(&mut *locked(&fate), Fate::Succeeds));
+        let files = disk.start(move |_, _| std::mem::replace(&mut *lock(&fate), Fate::Succeeds));
         Self { disk, files, next }
     }
 
@@ -54,7 +54,7 @@ impl Bench {
     }
 
     fn next(&self, fate: Fate) {
-        *locked(&self.next) = fate;
+        *lock(&self.next) = fate;
     }
 
     fn x(&self) -> Vec<u8> {
@@ -251,7 +251,7 @@ fn a_kill_keeps_the_cache_unsynced_and_stops_the_process() {
         file.write_all_at(&[3], 0).unwrap_err();
         file.sync().unwrap_err();
         old.files.remove(at("/a/x")).unwrap_err();
-        assert_eq!(*locked(&old.next), Fate::Dies, "the judge was asked");
+        assert_eq!(*lock(&old.next), Fate::Dies, "the judge was asked");
         assert!(!new.disk.is_dead());
         assert_eq!(new.x(), [2]);
         new.disk.lose_power();

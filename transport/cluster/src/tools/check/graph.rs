@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use quorate_consistency::isolation::{Because, Edge, Proof};
 
 use super::examples::Example;
-use crate::tools::html::{self, escaped};
+use crate::tools::html::{self, Escaped};
 
 const STYLE: &str = "\
 :root{color-scheme:light dark;--ink:#1c2330;--paper:#fff;--bar:#dbe4f3;--line:#7f8ea8;--bad:#c22d00}\
@@ -29,7 +29,7 @@ const MOST_EDGES: usize = 16;
 pub(super) fn page(title: &str, report: &str, examples: &[Example<'_>]) -> String {
     let mut body = String::new();
     for example in examples {
-        let _ = writeln!(body, "<h2>{}</h2>", escaped(&example.heading));
+        let _ = writeln!(body, "<h2>{}</h2>", Escaped(&example.heading));
         let names = example.anomaly.transactions();
         // Draw no long proof. The report shows only its beginning, and a few cycles out of context
         // would mislead.
@@ -42,9 +42,9 @@ pub(super) fn page(title: &str, report: &str, examples: &[Example<'_>]) -> Strin
                 }
             }
         }
-        let _ = writeln!(body, "<pre>{}</pre>", escaped(&example.explanation));
+        let _ = writeln!(body, "<pre>{}</pre>", Escaped(&example.explanation));
     }
-    let _ = writeln!(body, "<h2>Report</h2>\n<pre>{}</pre>", escaped(report));
+    let _ = writeln!(body, "<h2>Report</h2>\n<pre>{}</pre>", Escaped(report));
     html::page(title, STYLE, &body)
 }
 

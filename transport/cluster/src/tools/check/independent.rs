@@ -1,7 +1,7 @@
 //! Checks an object of a model for each key, as in Jepsen's `independent` tests.
 
 use bytes::Bytes;
-use quorate_consistency::quick::Timed;
+use quorate_consistency::quick::{Timed, after_setup};
 use quorate_consistency::{Fuel, Model, Quick};
 
 use super::describe::Describe;
@@ -10,9 +10,6 @@ use super::describe::Describe;
 pub(super) type Keyed<T> = (Option<Bytes>, T);
 
 type Asked<'a, M> = Timed<(&'a <M as Model>::Input, Option<&'a <M as Model>::Output>)>;
-
-/// The position of [`Independent::setup`], which is not in the history.
-const SETUP: usize = usize::MAX;
 
 pub(super) struct Independent<M: Model> {
     pub(super) model: M,
@@ -68,23 +65,11 @@ impl<M: Model> Model for Independent<M> {
     }
 
     fn deduce(&self, operations: &[Asked<'_, Self>]) -> Quick {
-        let setup = self.setup.iter().map(|(input, output)| Timed {
-            position: SETUP,
-            call: 0,
-            ret: Some(0),
-            action: (input, Some(output)),
-        });
-        let later = operations.iter().map(|one| Timed {
-            position: one.position,
-            call: one.call.saturating_add(1),
-            ret: one.ret.map(|ret| ret.saturating_add(1)),
-            action: (&one.action.0.1, one.action.1),
-        });
-        let mut answer = self.model.deduce(&Vec::from_iter(setup.chain(later)));
-        if let Quick::Holds(named) | Quick::Violated { kept: named } = &mut answer {
-            named.retain(|position| *position != SETUP);
-        }
-        answer
+        let setup = self.setup.as_ref().map(|it| (&it.0, Some(&it.1)));
+        let unkeyed = operations
+            .iter()
+            .map(|one| one.with((&one.action.0.1, one.action.1)));
+        after_setup(setup, unkeyed.collect(), |all| self.model.deduce(&all))
     }
 }
 

@@ -8,7 +8,7 @@ use quorate_consistency::{Labels, Linearizability, Model, Picture};
 
 use super::decide::Undecided;
 use super::describe::Describe;
-use super::explain::explain;
+use super::explain::Explained;
 use super::load::Loaded;
 
 #[derive(Debug, thiserror::Error)]
@@ -46,6 +46,7 @@ pub(super) fn write<M>(
     name: impl Fn(&M::Key) -> String,
     loaded: &Loaded<M::Input, M::Output>,
     decided: Result<&Linearizability<M::Key, M::Output>, &Undecided>,
+    explained: Option<&Explained>,
 ) -> Result<(), PictureError>
 where
     M: Model<Input: Describe, Output: Describe>,
@@ -56,17 +57,14 @@ where
         Err(undecided) => Picture::undecided(model, history, undecided),
     };
     let title = of.display().to_string();
-    let times = loaded.times();
     let (mut text, mut writers) = (String::new(), Vec::new());
-    if let Some(violation) = decided.ok().and_then(Linearizability::violation) {
-        let object = name(&violation.key);
-        let explained = explain(model, &object, history, times, &loaded.origins, violation);
+    if let Some(explained) = explained {
         text = explained.text.join("\n");
         writers.extend(explained.causes.iter().filter_map(|cause| cause.writer));
     }
     let picture = picture
         .title(&title)
-        .times(times)
+        .times(loaded.times())
         .numbers(&loaded.origins.numbers);
     replace(to, &picture.report(&text, &writers).to_html(&Names(name)))
 }

@@ -9,7 +9,7 @@ use quorate_consistency::{Linearizability, Model, Outcome, Verdict};
 use serde_json::{Value, json};
 
 use super::describe::Describe;
-use super::explain::{count, explain};
+use super::explain::{Explained, count, explain};
 use super::load::Loaded;
 
 pub(super) struct Report {
@@ -17,13 +17,14 @@ pub(super) struct Report {
     pub(super) json: Value,
 }
 
+/// Also returns the explanation of a violation, for the picture.
 pub(super) fn report<M>(
     model: &M,
     path: &Path,
     name: impl Fn(&M::Key) -> String,
     loaded: &Loaded<M::Input, M::Output>,
     verdict: &Linearizability<M::Key, M::Output>,
-) -> Report
+) -> (Report, Option<Explained>)
 where
     M: Model<Input: Describe, Output: Describe>,
 {
@@ -62,6 +63,7 @@ where
     // JSON numbers the operations as they stand in the file, from 0.
     let number = |at: &usize| loaded.origins.numbers.get(*at).copied();
     let numbers = |all: &[usize]| all.iter().filter_map(number).collect::<Vec<_>>();
+    let mut explanation = None;
     let text = match verdict {
         Verdict::Holds(order) => {
             json["verdict"] = "holds".into();
@@ -102,6 +104,7 @@ where
                 "left_out": explained.left_out,
             });
             let text = explained.text.join("\n  ");
+            explanation = Some(explained);
             format!("NOT linearizable ({counted})\n  {text}")
         }
         Verdict::Unknown(reason) => {
@@ -114,7 +117,7 @@ where
         Some(ignored) => format!("{text}\n  ignored: {ignored}"),
         None => text,
     };
-    Report { text, json }
+    (Report { text, json }, explanation)
 }
 
 /// Lists what the verdict does not depend on.

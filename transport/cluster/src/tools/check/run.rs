@@ -43,7 +43,7 @@ pub fn run_any(args: CheckOptions) -> ExitCode {
 /// Prints the answer for each file. `answer` gets the number and the path of the file.
 pub(super) fn run_with(
     args: &CheckOptions,
-    mut answer: impl FnMut(usize, &Path) -> Answer,
+    mut answer: impl FnMut(usize, &Path) -> FileResult,
 ) -> ExitCode {
     if args.html.is_some() && args.files.len() > 1 {
         eprintln!(
@@ -73,13 +73,13 @@ pub(super) fn run_with(
 
 /// What the command prints about one file, and what counts for its exit code.
 #[derive(Deserialize, Serialize)]
-pub(super) struct Answer {
+pub(super) struct FileResult {
     report: Option<String>,
     error: Option<String>,
     checked: Vec<Checked>,
 }
 
-impl Answer {
+impl FileResult {
     pub(super) fn without_verdict(
         args: &CheckOptions,
         path: &Path,
@@ -103,7 +103,11 @@ impl Answer {
 
 /// Checks a file in this process. `fallback` gets the answer that counts if the process ends before
 /// the check does.
-pub(super) fn answer(args: &CheckOptions, path: &Path, fallback: &dyn Fn(Answer)) -> Answer {
+pub(super) fn answer(
+    args: &CheckOptions,
+    path: &Path,
+    fallback: &dyn Fn(FileResult),
+) -> FileResult {
     let found = |checked, mut report: Report| {
         let rest = if args.html.is_some() {
             "the page and the rest of the report were"
@@ -127,11 +131,11 @@ pub(super) fn answer(args: &CheckOptions, path: &Path, fallback: &dyn Fn(Answer)
     };
     match check_path(args, path, &found) {
         Ok(decided) => with_verdict(args, path, &decided),
-        Err(error) => Answer::without_verdict(args, path, error.checked(), &error.to_string()),
+        Err(error) => FileResult::without_verdict(args, path, error.checked(), &error.to_string()),
     }
 }
 
-fn with_verdict(args: &CheckOptions, path: &Path, decided: &Decided) -> Answer {
+fn with_verdict(args: &CheckOptions, path: &Path, decided: &Decided) -> FileResult {
     let report = if args.json {
         decided.report.json.to_string()
     } else {
@@ -141,7 +145,7 @@ fn with_verdict(args: &CheckOptions, path: &Path, decided: &Decided) -> Answer {
     if !decided.is_drawn {
         checked.push(Checked::Unreadable);
     }
-    Answer {
+    FileResult {
         report: Some(report),
         error: None,
         checked,
@@ -237,20 +241,22 @@ where
     M: quorate_consistency::Model<Input: Describe, Output: Describe>,
 {
     let loaded = loaded.map_err(|error| hinted(error, path, args))?;
+    let describe = |verdict: &_| report(model, path, &name, &loaded, verdict);
     let decided = limits.decide(model, &loaded.history, |verdict| {
-        found(
-            Checked::Violated,
-            report(model, path, &name, &loaded, verdict),
-        );
+        found(Checked::Violated, describe(verdict).0);
     });
-    let mut is_drawn = true;
-    if let Some(page) = &args.html
-        && let Err(error) = picture::write(page, path, model, &name, &loaded, decided.as_ref())
-    {
-        eprintln!("quorate check: {error}");
-        is_drawn = false;
-    }
-    let verdict = decided?;
+    let draw = |decided: Result<&_, &_>, explained: Option<&_>| {
+        args.html.as_ref().is_none_or(|page| {
+            picture::write(page, path, model, &name, &loaded, decided, explained)
+                .inspect_err(|error| eprintln!("quorate check: {error}"))
+                .is_ok()
+        })
+    };
+    let verdict = decided.inspect_err(|undecided| {
+        draw(Err(undecided), None);
+    })?;
+    let (report, explained) = describe(&verdict);
+    let is_drawn = draw(Ok(&verdict), explained.as_ref());
     if let Verdict::Holds(order) = &verdict {
         verify(model, &loaded.history, order)?;
     }
@@ -261,7 +267,7 @@ where
     };
     Ok(Decided {
         checked,
-        report: report(model, path, &name, &loaded, &verdict),
+        report,
         is_drawn,
     })
 }

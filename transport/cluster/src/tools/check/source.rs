@@ -3,9 +3,10 @@
 use std::fs::File;
 use std::io::{self, Cursor, Read};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use bytes::Bytes;
+use quorate_clocks::internal::lock;
 
 /// A pipe that is shorter can be read again, for example to try another model for a hint.
 const KEPT_BYTES: u64 = 8 << 20;
@@ -22,7 +23,7 @@ pub(super) fn is_stdin(path: &Path) -> bool {
 /// The first read of a pipe is as long as that of a file, so that the format can be detected from
 /// it.
 pub(super) fn open(path: &Path) -> io::Result<(Box<dyn Read + Send>, u64)> {
-    let mut last_pipe = LAST_PIPE.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut last_pipe = lock(&LAST_PIPE);
     if let Some((_, kept)) = last_pipe.as_ref().filter(|(last, _)| last == path) {
         let kept = kept.clone().ok_or_else(|| {
             io::Error::other("a long pipe can be read only once; save the history to a file")

@@ -9,16 +9,17 @@
 use std::io::{self, BufRead, BufReader, IsTerminal, PipeReader, Write as _};
 use std::path::Path;
 use std::process::{self, Child, Command, ExitCode, ExitStatus};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
+use quorate_clocks::internal::lock;
 use serde::{Deserialize, Serialize};
 
 use super::args::CheckOptions;
 use super::limits::{container_bytes, resident_bytes};
 use super::outcome::Checked;
-use super::run::{Answer, answer, run_with};
+use super::run::{FileResult, answer, run_with};
 
 /// The variable that makes a process a worker. Its value is the number of files to skip.
 const SKIP: &str = "QUORATE_CHECK_SKIP";
@@ -39,11 +40,11 @@ const RETIRE_BYTES: u64 = 16 << 20;
 #[derive(Deserialize, Serialize)]
 enum Message {
     Alive,
-    Answer(Answer),
+    FileResult(FileResult),
     /// The verdict on the current file. It counts if the worker ends before the full answer.
-    Fallback(Answer),
+    Fallback(FileResult),
     /// The current file exceeded a limit.
-    GivenUp(Answer),
+    GivenUp(FileResult),
 }
 
 /// Why a file was given up.
@@ -65,9 +66,9 @@ enum Exceeded {
 }
 
 impl Exceeded {
-    fn answer(&self, args: &CheckOptions, path: &Path) -> Answer {
+    fn answer(&self, args: &CheckOptions, path: &Path) -> FileResult {
         let reason = format!("undecided: {self}");
-        Answer::without_verdict(args, path, Checked::Undecided, &reason)
+        FileResult::without_verdict(args, path, Checked::Undecided, &reason)
     }
 }
 
@@ -86,7 +87,7 @@ pub fn run_in_workers(args: &CheckOptions) -> ExitCode {
                 return answer(args, path, &drop);
             };
             match running.next() {
-                Next::Answer(answer, running) => {
+                Next::FileResult(answer, running) => {
                     worker = Some(running);
                     return answer;
                 }
@@ -111,11 +112,11 @@ struct Worker {
 }
 
 enum Next {
-    Answer(Answer, Worker),
+    FileResult(FileResult, Worker),
     /// The worker ended between two files.
     Retired,
     /// With the fallback for the current file.
-    Died(ExitStatus, Option<Answer>),
+    Died(ExitStatus, Option<FileResult>),
 }
 
 impl Worker {
@@ -147,11 +148,11 @@ impl Worker {
                 Ok(Message::Fallback(answer)) => fallback = Some(answer),
                 Ok(Message::GivenUp(answer)) => {
                     self.has_answered = true;
-                    return Next::Answer(fallback.unwrap_or(answer), self);
+                    return Next::FileResult(fallback.unwrap_or(answer), self);
                 }
-                Ok(Message::Answer(answer)) => {
+                Ok(Message::FileResult(answer)) => {
                     self.has_answered = true;
-                    return Next::Answer(answer, self);
+                    return Next::FileResult(answer, self);
                 }
                 // Any other line is from stderr. What Rust prints before it aborts is replaced with
                 // our own message.
@@ -181,11 +182,10 @@ type Current<'a> = Mutex<Option<(&'a Path, Instant)>>;
 fn work(args: &CheckOptions, skip: usize) -> ! {
     prepare_to_die();
     let current = Current::default();
-    let lock = || current.lock().unwrap_or_else(PoisonError::into_inner);
     let fallback = |answer| {
         // The lock keeps this line from following the watchdog's, where it would count for the next
         // file.
-        let _current = lock();
+        let _current = lock(&current);
         send(&Message::Fallback(answer));
     };
     let least = resident_bytes() + MIN_GROWTH_BYTES;
@@ -199,16 +199,16 @@ fn work(args: &CheckOptions, skip: usize) -> ! {
             if resident > *retire_at.get_or_insert(resident + RETIRE_BYTES) {
                 break;
             }
-            *lock() = Some((path, Instant::now()));
+            *lock(&current) = Some((path, Instant::now()));
             // The scope would wait for the watchdog for ever.
             let answer =
                 std::panic::catch_unwind(|| answer(args, path, &fallback)).unwrap_or_else(|_| {
                     let reason =
                         "undecided: the checker failed. Please report this history as a bug";
-                    Answer::without_verdict(args, path, Checked::Undecided, reason)
+                    FileResult::without_verdict(args, path, Checked::Undecided, reason)
                 });
-            *lock() = None;
-            send(&Message::Answer(answer));
+            *lock(&current) = None;
+            send(&Message::FileResult(answer));
         }
         process::exit(0)
     })
@@ -250,7 +250,7 @@ fn watch(args: &CheckOptions, least: u64, current: &Current<'_>) {
         for _ in 0..TICKS_PER_HEARTBEAT {
             thread::sleep(TICK);
             // The lock is held until the process ends, so the other thread cannot answer as well.
-            let current = current.lock().unwrap_or_else(PoisonError::into_inner);
+            let current = lock(&current);
             if let Some((path, opened)) = *current
                 && let Some(exceeded) = exceeded(opened)
             {

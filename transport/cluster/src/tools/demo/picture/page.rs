@@ -6,7 +6,7 @@ use super::partition::Partition;
 use super::{Picture, violation};
 use crate::tools::demo::report::{Line, Report};
 use crate::tools::demo::verdict::{Judgement, Verdict};
-use crate::tools::html::{escaped, page};
+use crate::tools::html::{Escaped, page};
 
 const STYLE: &str = include_str!("page.css");
 
@@ -20,7 +20,7 @@ impl Picture<'_> {
                 body,
                 "<section class=\"violation\"><h2>{} recovery</h2><pre>{}</pre></section>",
                 badge(Judgement::Broken),
-                escaped(outage)
+                Escaped(outage)
             );
         }
         for verdict in &self.report.verdicts {
@@ -38,8 +38,8 @@ impl Picture<'_> {
                 body,
                 "<dt>{} {}</dt><dd>{}</dd>",
                 badge(verdict.judgement),
-                escaped(verdict.promise),
-                escaped(&verdict.evidence)
+                Escaped(verdict.promise),
+                Escaped(&verdict.evidence)
             );
         }
         body.push_str("</dl>\n<details><summary>All phases</summary>\n");
@@ -63,13 +63,13 @@ fn broken(out: &mut String, verdict: &Verdict) {
         out,
         "<section class=\"violation\"><h2>{} {}</h2>",
         badge(verdict.judgement),
-        escaped(verdict.promise)
+        Escaped(verdict.promise)
     );
     if !verdict.example.is_empty() {
         let drawing = violation::draw(verdict.promise, &verdict.example);
         let _ = writeln!(out, "<div class=\"wide\">{drawing}</div>");
     }
-    let details = escaped(&verdict.details.join("\n"));
+    let details = Escaped(&verdict.details.join("\n")).to_string();
     let _ = writeln!(out, "<pre>{details}</pre></section>");
 }
 
@@ -80,17 +80,17 @@ fn table<const N: usize>(
     head: [&str; N],
     rows: impl Iterator<Item = [String; N]>,
 ) {
-    let caption = escaped(caption);
+    let caption = Escaped(caption);
     let _ = writeln!(
         out,
         "<div class=\"wide\"><table><caption>{caption}</caption>"
     );
-    let head = head.map(|cell| format!("<th scope=\"col\">{}</th>", escaped(cell)));
+    let head = head.map(|cell| format!("<th scope=\"col\">{}</th>", Escaped(cell)));
     let _ = writeln!(out, "<tr>{}</tr>", head.concat());
     for row in rows {
-        let _ = write!(out, "<tr><th scope=\"row\">{}</th>", escaped(&row[0]));
+        let _ = write!(out, "<tr><th scope=\"row\">{}</th>", Escaped(&row[0]));
         for cell in &row[1..] {
-            let _ = write!(out, "<td>{}</td>", escaped(cell));
+            let _ = write!(out, "<td>{}</td>", Escaped(cell));
         }
         out.push_str("</tr>\n");
     }

@@ -2,7 +2,7 @@
 
 use std::fmt::{Display, Write};
 
-use crate::tools::html::escaped;
+use crate::tools::html::Escaped;
 
 pub(super) const WIDTH: f64 = 960.0;
 pub(super) const MARGIN: f64 = 24.0;
@@ -17,7 +17,7 @@ pub(super) struct Sheet {
 impl Sheet {
     /// Writes a line of text that starts at `x` and stands on `y`. Styles are in `picture.css`.
     pub(super) fn text(&mut self, x: f64, y: f64, class: &str, text: impl Display) {
-        let text = escaped(&text.to_string());
+        let text = Escaped(&text.to_string()).to_string();
         self.element(format_args!(
             "<text x=\"{x:.1}\" y=\"{y:.1}\" class=\"{class}\">{text}</text>"
         ));
@@ -41,7 +41,7 @@ impl Sheet {
 
     /// The whole SVG, from `left` on. `title` and `description` are for screen readers.
     pub(super) fn finish(self, left: f64, height: f64, title: &str, description: &str) -> String {
-        let (title, description) = (escaped(title), escaped(description));
+        let (title, description) = (Escaped(title), Escaped(description));
         let width = WIDTH - left;
         format!(
             "<svg xmlns=\"http://www.w3.org/2000/svg\" class=\"quorate\" viewBox=\"{left} 0 {width} {height:.0}\" \

@@ -8,7 +8,7 @@ use quorate_consistency::Level;
 use quorate_raft_core::Index;
 use quorate_sim::{Ladder, World};
 
-use super::replicas::{Answer, Clients, Replicas, cluster};
+use super::replicas::{Clients, Replicas, Response, cluster};
 use super::{Answers, Played, Scene, View, row};
 
 pub(super) const SCENE: Scene = Scene {
@@ -29,7 +29,7 @@ const LEVELS: [(&str, Level); 5] = [
 ];
 
 /// The answers of the smaller and of the larger side: to a write, and to a read at each level.
-type Sides = Vec<(&'static str, [Answer; 2])>;
+type Sides = Vec<(&'static str, [Response; 2])>;
 
 /// Asks both sides. Each request runs in its own copy of the world, so that none delays the next.
 fn ask(world: &World<Replicas>, nodes: [NodeId; 2], seen: Index) -> Sides {
@@ -45,14 +45,14 @@ fn ask(world: &World<Replicas>, nodes: [NodeId; 2], seen: Index) -> Sides {
         .collect()
 }
 
-struct Seen {
+struct Measurements {
     /// The election on the larger side.
     ladder: Ladder,
     /// The answers just after the cut, and after the larger side has written a new value.
     sides: [Sides; 2],
 }
 
-fn run() -> Seen {
+fn run() -> Measurements {
     let mut world = cluster(5, &|_| ());
     let old = world.leader();
     world.write(old, "blue");
@@ -68,7 +68,7 @@ fn run() -> Seen {
     world.wait(Duration::from_secs(2));
     let seen = world.applied(new);
     let later = ask(&world, [old, new], seen);
-    Seen {
+    Measurements {
         ladder,
         sides: [at_once, later],
     }
@@ -125,7 +125,7 @@ mod tests {
 
     #[test]
     fn each_level_keeps_its_promise_on_each_side() {
-        let Seen {
+        let Measurements {
             sides: [at_once, later],
             ..
         } = run();

@@ -21,7 +21,7 @@ enum Fate {
     RunsLater,
 }
 
-struct Seen {
+struct Measurements {
     ladder: Ladder,
     /// The balance that the client was told before it gave up.
     told: Option<u64>,
@@ -29,7 +29,7 @@ struct Seen {
     balances: [u64; 2],
 }
 
-fn run(fate: Fate) -> Seen {
+fn run(fate: Fate) -> Measurements {
     let mut world = begin(Bank::new(1), |world| match fate {
         Fate::NeverArrives => world.cut(CLIENT, BANK),
         Fate::RanUnanswered => world.cut(BANK, CLIENT),
@@ -39,7 +39,7 @@ fn run(fate: Fate) -> Seen {
     let told = world.process().0.told;
     let then = world.process().0.balance;
     run_until(&mut world, 5_000);
-    Seen {
+    Measurements {
         ladder: world.ladder(),
         told,
         balances: [then, world.process().0.balance],

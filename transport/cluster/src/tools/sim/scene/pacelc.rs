@@ -7,7 +7,7 @@ use quorate_consistency::Level;
 use quorate_raft_core::Index;
 use quorate_sim::{Ladder, World};
 
-use super::replicas::{Answer, Clients, Replicas, cluster};
+use super::replicas::{Clients, Replicas, Response, cluster};
 use super::{Answers, Played, Scene, View, delayed, row};
 
 pub(super) const SCENE: Scene = Scene {
@@ -31,13 +31,13 @@ const LEVELS: [(&str, Level); 5] = [
     ("eventual", Level::Eventual),
 ];
 
-struct Seen {
+struct Measurements {
     /// A linearizable read at the node far from the leader.
     ladder: Ladder,
-    rows: Vec<(&'static str, [Answer; 2])>,
+    rows: Vec<(&'static str, [Response; 2])>,
 }
 
-fn run() -> Seen {
+fn run() -> Measurements {
     let mut world = cluster(3, &|_| ());
     for (one, other, millis) in WAYS {
         let link = delayed(Duration::from_millis(millis));
@@ -65,17 +65,17 @@ fn run() -> Seen {
     let mut drawn = world.clone();
     drawn.record_ladder(100);
     drawn.read(FAR, Level::Linearizable, Index::ZERO);
-    Seen {
+    Measurements {
         ladder: drawn.ladder(),
         rows: rows.collect(),
     }
 }
 
-fn table(rows: &[(&'static str, [Answer; 2])]) -> Vec<Vec<String>> {
+fn table(rows: &[(&'static str, [Response; 2])]) -> Vec<Vec<String>> {
     let head = row(["", "at the leader", "at n3", "value at n3"]);
     let answered = rows.iter().map(|(name, [near, far])| {
         let value = match far {
-            Answer::Got { value, .. } if !value.is_empty() => format!("{value:?}"),
+            Response::Got { value, .. } if !value.is_empty() => format!("{value:?}"),
             _ => String::new(),
         };
         row([name, &near.time(), &far.time(), &value])
@@ -84,7 +84,7 @@ fn table(rows: &[(&'static str, [Answer; 2])]) -> Vec<Vec<String>> {
 }
 
 fn play() -> Played {
-    let Seen { ladder, rows } = run();
+    let Measurements { ladder, rows } = run();
     let views = vec![
         View::picture("A linearizable read at n3", ladder),
         View::table("What each level costs", table(&rows))
@@ -120,7 +120,7 @@ mod tests {
         let took = |name: &str, side: usize| {
             let (_, answers) = rows.iter().find(|(row, _)| *row == name).unwrap();
             match &answers[side] {
-                Answer::Got { took, .. } => Some(took.as_millis()),
+                Response::Got { took, .. } => Some(took.as_millis()),
                 _ => None,
             }
         };

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::{Played, Scene, View};
-use crate::tools::html::{escaped, page};
+use crate::tools::html::{Escaped, page};
 
 const STYLE: &str = "\
 :root{color-scheme:light dark;--ink:#1c2330;--paper:#fff;--faint:#d5dae3}\
@@ -23,7 +23,7 @@ pub(super) fn write(scene: Scene, played: &Played) -> String {
     paragraph(&mut out, played.lesson);
     out.push_str("<dl>\n");
     for (question, answer) in played.answers.each() {
-        let (question, answer) = (escaped(question), with_code(answer));
+        let (question, answer) = (Escaped(question), with_code(answer));
         let _ = writeln!(out, "<dt>{question}</dt><dd>{answer}</dd>");
     }
     out.push_str("</dl>\n");
@@ -32,14 +32,14 @@ pub(super) fn write(scene: Scene, played: &Played) -> String {
 
 fn view(out: &mut String, view: &View) {
     if !view.caption.is_empty() {
-        let _ = writeln!(out, "<h2>{}</h2>", escaped(&view.caption));
+        let _ = writeln!(out, "<h2>{}</h2>", Escaped(&view.caption));
     }
     if let Some(ladder) = &view.ladder {
         let _ = writeln!(out, "<div class=\"scroll\">\n{}</div>", ladder.to_svg());
     }
     if let Some((head, rows)) = view.table.split_first() {
         let cells = |tag: &str, row: &[String]| -> String {
-            let cell = |cell: &String| format!("<{tag}>{}</{tag}>", escaped(cell));
+            let cell = |cell: &String| format!("<{tag}>{}</{tag}>", Escaped(cell));
             row.iter().map(cell).collect()
         };
         let _ = writeln!(
@@ -63,7 +63,7 @@ fn paragraph(out: &mut String, words: &str) {
 
 /// Escapes a text for HTML, and turns words in backticks into code.
 fn with_code(text: &str) -> String {
-    let parts = escaped(text);
+    let parts = Escaped(text).to_string();
     let parts = parts.split('`').enumerate();
     let tagged = parts.map(|(at, part)| {
         if at % 2 == 0 {

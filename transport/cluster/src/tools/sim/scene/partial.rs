@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_clocks::NodeId;
 use quorate_sim::Ladder;
 
-use super::replicas::{Answer, Clients, cluster};
+use super::replicas::{Clients, Response, cluster};
 use super::{Answers, Played, Scene, View, row};
 
 pub(super) const SCENE: Scene = Scene {
@@ -14,16 +14,16 @@ pub(super) const SCENE: Scene = Scene {
     play,
 };
 
-struct Seen {
+struct Measurements {
     /// The election after the death of the leader.
     ladder: Ladder,
     /// A write with one of three nodes down, with two down, and after one has restarted.
-    writes: [Answer; 3],
+    writes: [Response; 3],
     /// A read at the restarted node.
-    back: Answer,
+    back: Response,
 }
 
-fn run() -> Seen {
+fn run() -> Measurements {
     let mut world = cluster(3, &|_| ());
     let first = world.leader();
     world.write(first, "blue");
@@ -41,7 +41,7 @@ fn run() -> Seen {
     world.wait(Duration::from_secs(1));
     let level = quorate_consistency::Level::Linearizable;
     let seen = world.read(first, level, quorate_raft_core::Index::ZERO);
-    Seen {
+    Measurements {
         ladder,
         writes: [one_down, two_down, back],
         back: seen,
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn a_majority_goes_on_and_a_minority_does_not() {
-        let Seen { writes, back, .. } = run();
+        let Measurements { writes, back, .. } = run();
         assert_eq!(
             writes.map(|write| write.to_string()),
             ["done", "refused", "done"]

@@ -11,7 +11,7 @@ use quorate_paxos::{
 };
 use quorate_sim::{Faults, Ladder, Life, Link, Process, Span, World};
 
-use super::replicas::{Answer, Clients, cluster};
+use super::replicas::{Clients, Response, cluster};
 use super::{Answers, Played, Scene, View, row};
 
 pub(super) const SCENE: Scene = Scene {
@@ -232,8 +232,8 @@ fn raft_loses_its_leader() -> Option<Times> {
     }
     let leader = world.leader();
     let [
-        Answer::Got { took: first, .. },
-        Answer::Got { took: repeated, .. },
+        Response::Got { took: first, .. },
+        Response::Got { took: repeated, .. },
     ] = ["red", "red"].map(|colour| world.write(leader, colour))
     else {
         return None;

@@ -18,7 +18,7 @@ use quorate_transport::Wire;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub(super) enum Answer {
+pub(super) enum Response {
     /// The value is empty for a write.
     Got { value: String, took: Duration },
     /// An error, or no answer in time.
@@ -27,7 +27,7 @@ pub(super) enum Answer {
     Redirected(NodeId),
 }
 
-impl fmt::Display for Answer {
+impl fmt::Display for Response {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Got { value, .. } if value.is_empty() => f.write_str("done"),
@@ -38,7 +38,7 @@ impl fmt::Display for Answer {
     }
 }
 
-impl Answer {
+impl Response {
     /// The time that the answer took, for a table of times.
     pub(super) fn time(&self) -> String {
         match self {
@@ -101,9 +101,9 @@ pub(super) trait Clients {
     /// Like `leader`, but ignores `old`, which may not know yet that it lost its majority.
     fn leader_besides(&mut self, old: NodeId) -> NodeId;
     /// Asks a node to set the value.
-    fn write(&mut self, at: NodeId, value: &str) -> Answer;
+    fn write(&mut self, at: NodeId, value: &str) -> Response;
     /// Asks a node for the value. `seen` is the newest index that the client's session has seen.
-    fn read(&mut self, at: NodeId, level: Level, seen: Index) -> Answer;
+    fn read(&mut self, at: NodeId, level: Level, seen: Index) -> Response;
     /// The index of the newest entry that a node has applied.
     fn applied(&self, at: NodeId) -> Index;
 }
@@ -128,7 +128,7 @@ impl Clients for World<Replicas> {
             .expect("each scene leaves a majority connected")
     }
 
-    fn write(&mut self, at: NodeId, value: &str) -> Answer {
+    fn write(&mut self, at: NodeId, value: &str) -> Response {
         let begin = self.now();
         let command = Bytes::copy_from_slice(value.as_bytes());
         let proposed = self.call(at, |raft, now| {
@@ -136,45 +136,47 @@ impl Clients for World<Replicas> {
         });
         let position = match proposed {
             Some((Ok(position), _)) => position,
-            Some((Err(_), Some(leader))) if leader != at => return Answer::Redirected(leader),
-            _ => return Answer::Refused,
+            Some((Err(_), Some(leader))) if leader != at => return Response::Redirected(leader),
+            _ => return Response::Refused,
         };
         let is_done = |world: &Self| world.process().replica(at).done.contains(&position);
         match within(self, TIMEOUT, |world| is_done(world).then_some(())) {
             Some(()) => got(String::new(), begin, self.now()),
-            None => Answer::Refused,
+            None => Response::Refused,
         }
     }
 
-    fn read(&mut self, at: NodeId, level: Level, seen: Index) -> Answer {
+    fn read(&mut self, at: NodeId, level: Level, seen: Index) -> Response {
         let begin = self.now();
         // The node must have applied this index before it answers.
         let index = match level {
             Level::Linearizable => {
                 let Some(Ok(ticket)) = self.call(at, |raft, now| raft.read_anywhere(now)) else {
-                    return Answer::Refused;
+                    return Response::Refused;
                 };
                 let answered =
                     |world: &Self| world.process().replica(at).reads.get(&ticket).copied();
                 match within(self, TIMEOUT, answered) {
                     Some(Some(index)) => index,
-                    _ => return Answer::Refused,
+                    _ => return Response::Refused,
                 }
             }
-            Level::Lease => match self
-                .call(at, |raft, now| (raft.lease_read(now), raft.status().leader))
-            {
-                Some((Ok(permit), _)) => permit.index,
-                Some((Err(_), Some(leader))) if leader != at => return Answer::Redirected(leader),
-                _ => return Answer::Refused,
-            },
+            Level::Lease => {
+                match self.call(at, |raft, now| (raft.lease_read(now), raft.status().leader)) {
+                    Some((Ok(permit), _)) => permit.index,
+                    Some((Err(_), Some(leader))) if leader != at => {
+                        return Response::Redirected(leader);
+                    }
+                    _ => return Response::Refused,
+                }
+            }
             Level::Session => seen,
             Level::Bounded(bound) => {
                 let now = self.now();
                 let current = self.machine(at).and_then(Raft::current_as_of);
                 match current.filter(|(as_of, _)| now.since(*as_of) <= bound) {
                     Some((_, index)) => index,
-                    None => return Answer::Refused,
+                    None => return Response::Refused,
                 }
             }
             Level::Eventual => Index::ZERO,
@@ -183,7 +185,7 @@ impl Clients for World<Replicas> {
             (world.applied(at) >= index).then_some(())
         }) {
             Some(()) => got(self.process().replica(at).value, begin, self.now()),
-            None => Answer::Refused,
+            None => Response::Refused,
         }
     }
 
@@ -192,9 +194,9 @@ impl Clients for World<Replicas> {
     }
 }
 
-fn got(value: String, begin: Instant, now: Instant) -> Answer {
+fn got(value: String, begin: Instant, now: Instant) -> Response {
     let took = now.since(begin);
-    Answer::Got { value, took }
+    Response::Got { value, took }
 }
 
 /// Runs the world until `look` finds something, at most until the limit. Looks every millisecond.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_clocks::NodeId;
 use quorate_sim::Ladder;
 
-use crate::tools::sim::scene::replicas::{Answer, Clients, cluster};
+use crate::tools::sim::scene::replicas::{Clients, Response, cluster};
 use crate::tools::sim::scene::{Answers, Played, Scene, View, row};
 
 pub(super) const SCENE: Scene = Scene {
@@ -16,7 +16,7 @@ pub(super) const SCENE: Scene = Scene {
 
 const HASTY: NodeId = NodeId(3);
 
-struct Seen {
+struct Measurements {
     ladder: Ladder,
     pre_votes: u64,
     elections: u64,
@@ -24,7 +24,7 @@ struct Seen {
 }
 
 /// Sends twenty writes in ten seconds, to a cluster in which n3 has this election timeout.
-fn run(timeout: Duration) -> Seen {
+fn run(timeout: Duration) -> Measurements {
     let mut world = cluster(3, &|config| {
         if config.id == HASTY {
             config.election_timeout = timeout;
@@ -43,11 +43,11 @@ fn run(timeout: Duration) -> Seen {
     let ladder = world.ladder();
     let mut written = 0;
     for _ in 0..20 {
-        written += usize::from(matches!(world.write(leader, "blue"), Answer::Got { .. }));
+        written += usize::from(matches!(world.write(leader, "blue"), Response::Got { .. }));
         world.wait(Duration::from_millis(480));
     }
     let newest = world.machines().map(|(_, raft)| raft.term().0).max();
-    Seen {
+    Measurements {
         ladder,
         pre_votes: world.process().pre_votes,
         elections: newest.unwrap_or_default() - first_term,

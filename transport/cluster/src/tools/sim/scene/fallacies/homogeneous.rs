@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_clocks::NodeId;
 use quorate_sim::Ladder;
 
-use crate::tools::sim::scene::replicas::{Answer, Clients, cluster};
+use crate::tools::sim::scene::replicas::{Clients, Response, cluster};
 use crate::tools::sim::scene::{Answers, Played, Scene, View, delayed, row};
 
 pub(super) const SCENE: Scene = Scene {
@@ -17,7 +17,7 @@ pub(super) const SCENE: Scene = Scene {
 const MEMBERS: u64 = 5;
 
 /// Writes at the leader while the links to the last `slow` members take 200 ms instead of 1 ms.
-fn run(slow: u64) -> (Ladder, Answer) {
+fn run(slow: u64) -> (Ladder, Response) {
     let mut world = cluster(MEMBERS, &|_| ());
     let leader = world.leader();
     for other in (1..=MEMBERS).map(NodeId).filter(|other| *other != leader) {
@@ -62,7 +62,7 @@ mod tests {
     #[test]
     fn a_write_takes_as_long_as_the_median() {
         let took = |slow| match run(slow).1 {
-            Answer::Got { took, .. } => took.as_millis(),
+            Response::Got { took, .. } => took.as_millis(),
             other => panic!("{other:?}"),
         };
         assert!(took(0) < 10 && took(2) < 10);

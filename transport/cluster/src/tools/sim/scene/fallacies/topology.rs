@@ -6,7 +6,7 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::{Config, MembershipChange};
 use quorate_sim::{Ladder, World};
 
-use crate::tools::sim::scene::replicas::{Answer, Clients, Replicas, cluster};
+use crate::tools::sim::scene::replicas::{Clients, Replicas, Response, cluster};
 use crate::tools::sim::scene::{Answers, Played, Scene, View, row};
 
 pub(super) const SCENE: Scene = Scene {
@@ -19,11 +19,11 @@ const OLD: NodeId = NodeId(1);
 const OTHER: NodeId = NodeId(2);
 const NEW: NodeId = NodeId(4);
 
-struct Seen {
+struct Measurements {
     ladder: Ladder,
     /// The answers of the node in the client's settings, of another member, and of the node that
     /// this member named.
-    answers: [Answer; 3],
+    answers: [Response; 3],
 }
 
 fn change(
@@ -38,7 +38,7 @@ fn change(
         .map(drop)
 }
 
-fn run() -> Option<Seen> {
+fn run() -> Option<Measurements> {
     let mut world = cluster(4, &|config| {
         config.founders = match config.id {
             NEW => Config::joining(NEW).founders,
@@ -60,10 +60,10 @@ fn run() -> Option<Seen> {
     let other = if leader == OTHER { NodeId(3) } else { OTHER };
     let second = world.write(other, "green");
     let third = match second {
-        Answer::Redirected(to) => world.write(to, "green"),
-        _ => Answer::Refused,
+        Response::Redirected(to) => world.write(to, "green"),
+        _ => Response::Refused,
     };
-    Some(Seen {
+    Some(Measurements {
         ladder,
         answers: [first, second, third],
     })
@@ -71,7 +71,7 @@ fn run() -> Option<Seen> {
 
 fn play() -> Played {
     let mut views = Vec::new();
-    if let Some(Seen { ladder, answers }) = run() {
+    if let Some(Measurements { ladder, answers }) = run() {
         let [first, second, third] = answers.map(|answer| answer.to_string());
         views = vec![
             View::picture("n4 replaces n1, the leader", ladder),
@@ -110,12 +110,12 @@ mod tests {
 
     #[test]
     fn the_old_address_is_no_use_and_the_others_know_better() {
-        let Seen {
+        let Measurements {
             answers: [first, second, third],
             ..
         } = run().unwrap();
-        assert_eq!(first, Answer::Refused);
-        assert!(matches!(second, Answer::Redirected(to) if to != OLD));
+        assert_eq!(first, Response::Refused);
+        assert!(matches!(second, Response::Redirected(to) if to != OLD));
         assert_eq!(third.to_string(), "done");
     }
 }

@@ -6,7 +6,7 @@ use super::interner::Table;
 
 /// The configurations that the search has visited. For each set of answered operations and state,
 /// it holds the sets of unknown operations that were placed with them.
-pub(super) struct Seen {
+pub(super) struct Visited {
     table: Table,
     /// All keys, concatenated.
     words: Vec<u64>,
@@ -19,7 +19,7 @@ pub(super) struct Seen {
     stride: usize,
 }
 
-impl Seen {
+impl Visited {
     pub(super) const fn new(stride: usize) -> Self {
         Self {
             table: Table::new(),

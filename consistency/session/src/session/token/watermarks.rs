@@ -6,12 +6,12 @@ use crate::session::{Guarantees, Op, Position};
 
 /// The highest index that a session has read and written in one epoch of a shard.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
-pub(super) struct Seen {
+pub(super) struct Watermarks {
     pub(super) read: Option<u64>,
     pub(super) written: Option<u64>,
 }
 
-impl Seen {
+impl Watermarks {
     pub(super) const NOTHING: Self = Self {
         read: None,
         written: None,
@@ -60,13 +60,13 @@ impl Seen {
 /// Most shards have one epoch, which needs no allocation.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(in crate::session) struct SeenByEpoch {
-    first: Option<(u64, Seen)>,
+    first: Option<(u64, Watermarks)>,
     /// The epochs above `first`, ascending.
-    more: Vec<(u64, Seen)>,
+    more: Vec<(u64, Watermarks)>,
 }
 
 impl SeenByEpoch {
-    pub(super) fn observe(&mut self, epoch: u64, seen: Seen) {
+    pub(super) fn observe(&mut self, epoch: u64, seen: Watermarks) {
         match &mut self.first {
             None => self.first = Some((epoch, seen)),
             Some((first, of_first)) if *first == epoch => *of_first = of_first.join(seen),
@@ -103,11 +103,11 @@ impl SeenByEpoch {
     }
 
     /// Replaces the entry of each epoch, and removes those that become empty.
-    pub(super) fn update(&mut self, mut update: impl FnMut(u64, Seen) -> Seen) {
+    pub(super) fn update(&mut self, mut update: impl FnMut(u64, Watermarks) -> Watermarks) {
         let mut updated = Self::default();
         for (epoch, seen) in self.iter() {
             let seen = update(epoch, seen);
-            if seen != Seen::NOTHING {
+            if seen != Watermarks::NOTHING {
                 updated.observe(epoch, seen);
             }
         }
@@ -130,13 +130,13 @@ impl SeenByEpoch {
     pub(super) fn prerequisites(&self, guarantees: Guarantees) -> Self {
         let mut prerequisites = Self::default();
         for position in self.required(Op::Write, guarantees) {
-            prerequisites.observe(position.epoch, Seen::read(position.index));
+            prerequisites.observe(position.epoch, Watermarks::read(position.index));
         }
         prerequisites
     }
 
     /// The epochs, ascending.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, Seen)> + '_ {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, Watermarks)> + '_ {
         self.first.iter().chain(&self.more).copied()
     }
 
