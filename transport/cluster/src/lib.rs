@@ -54,9 +54,7 @@
 // why: this package is a driver. It opens sockets and files, reads the clock and starts processes.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
-pub mod api;
 pub mod cli;
-pub mod client;
 pub mod commands;
 pub mod serve;
 pub mod service;
@@ -65,9 +63,10 @@ mod interrupts;
 mod numbers;
 mod sync;
 mod terminal;
-mod token;
 mod tools;
 
+#[doc(inline)]
+pub use quorate_client::{self as client, api};
 pub use tools::{check, demo, replay, sim};
 
 /// `quorate backup` and `quorate restore`: saves the keys and counters of a running cluster, and

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
+use super::CommandError;
 use super::args::AcquireArgs;
-use super::session::once;
-use super::{CommandError, Session};
+use super::connect::{answer, once};
 use crate::api::{AcquireLease, LeaseGranted, ProblemKind, ReleaseLease};
-use crate::client::{Outcome, WriteOptions};
+use crate::client::{Client, Failure, Outcome, WriteOptions};
 use crate::interrupts::Interrupts;
 
 /// The longest time between two requests of a waiter.
@@ -18,8 +18,9 @@ const MAX_PAUSE: Duration = Duration::from_millis(500);
 const ATTEMPT: Duration = Duration::from_secs(2);
 
 pub(super) enum NotAcquired {
-    /// Somebody else holds the lease. Contains the message for the user.
-    Held(String),
+    /// Somebody else holds the lease. Contains the message for the user, and a failure if an
+    /// unanswered request can still get the lease.
+    Held(String, Option<Failure>),
     /// With the exit code for the signal.
     Interrupted(u8),
     Failed(CommandError),
@@ -27,7 +28,7 @@ pub(super) enum NotAcquired {
 
 /// Waits for the lease as long as the options allow. `patience` is the value of `--timeout`.
 pub(super) async fn acquire(
-    session: &mut Session,
+    client: &mut Client,
     patience: Duration,
     args: &AcquireArgs,
     interrupts: &mut Interrupts,
@@ -40,14 +41,15 @@ pub(super) async fn acquire(
         },
         options: once(),
     };
+    tokio::spawn(client.learn_members());
     if args.wait > 0 {
-        session.set_attempts(ATTEMPT);
+        (client.timeout, client.startup_patience) = (ATTEMPT, None);
     }
     let signal = tokio::select! {
-        acquired = request.wait(session, patience, Duration::from_secs(args.wait)) => return acquired,
+        acquired = request.wait(client, patience, Duration::from_secs(args.wait)) => return acquired,
         signal = interrupts.next() => signal,
     };
-    let _ = timeout(ATTEMPT, request.withdraw(session)).await;
+    let _ = timeout(ATTEMPT, request.withdraw(client)).await;
     Err(NotAcquired::Interrupted(exit_code(signal)))
 }
 
@@ -68,37 +70,29 @@ impl Request<'_> {
     /// request as a new attempt.
     async fn wait(
         &mut self,
-        session: &mut Session,
+        client: &mut Client,
         patience: Duration,
         wait: Duration,
     ) -> Result<LeaseGranted, NotAcquired> {
         let start = Instant::now();
         let left = || wait.saturating_sub(start.elapsed());
-        loop {
+        let mut doubt = None;
+        let outcome = loop {
             // The last request leaves the queue.
             let queues = !left().is_zero();
-            if !wait.is_zero() {
-                session.set_patience(left().max(patience));
-            }
-            let mut refusal = None;
-            let granted = session.write(async |client| {
-                let outcome = if queues {
-                    client.queue(self.name, &self.asked, &self.options).await
-                } else {
-                    client.acquire(self.name, &self.asked, &self.options).await
-                };
-                refusal = match &outcome {
-                    Outcome::Refused(problem) => Some((problem.clone(), client.was_replayed())),
-                    _ => None,
-                };
-                outcome
-            });
-            let error = match granted.await {
-                Ok(granted) => return Ok(granted),
-                Err(error) => error,
+            client.patience = Some(left().max(patience));
+            let outcome = if queues {
+                client.queue(self.name, &self.asked, &self.options).await
+            } else {
+                client.acquire(self.name, &self.asked, &self.options).await
             };
-            let Some((problem, is_replayed)) = refusal else {
-                return Err(NotAcquired::Failed(error));
+            let problem = match &outcome {
+                Outcome::Refused(problem) => problem,
+                Outcome::Unknown(Failure::Unavailable(problem)) => {
+                    doubt = Some(Failure::Unavailable(problem.clone()));
+                    problem
+                }
+                _ => break outcome,
             };
             let remaining_ms = problem.remaining_ms.unwrap_or_default();
             match problem.kind() {
@@ -106,7 +100,7 @@ impl Request<'_> {
                 Some(ProblemKind::LeaseLost) => self.options = once(),
                 // A cluster with commands of version 1 stores this answer, and would repeat it for
                 // ten minutes.
-                Some(ProblemKind::LeaseHeld) if is_replayed => self.options = once(),
+                Some(ProblemKind::LeaseHeld) if client.was_replayed => self.options = once(),
                 Some(ProblemKind::LeaseHeld) if queues => {
                     sleep(
                         Duration::from_millis(remaining_ms)
@@ -116,27 +110,30 @@ impl Request<'_> {
                     .await
                 }
                 Some(ProblemKind::LeaseHeld) => {
-                    return Err(NotAcquired::Held(format!(
+                    let why = format!(
                         "{:?} holds the lease {:?} for another {}. Retry later, or wait longer with --wait",
-                        problem.holder.unwrap_or_default(),
+                        problem.holder.as_deref().unwrap_or_default(),
                         self.name,
                         seconds(remaining_ms)
-                    )));
+                    );
+                    return Err(NotAcquired::Held(why, doubt));
                 }
-                _ => return Err(NotAcquired::Failed(error)),
+                _ => break outcome,
             }
-        }
+        };
+        let outcome = match outcome {
+            Outcome::Failed(failure) if doubt.is_some() => Outcome::Unknown(failure),
+            outcome => outcome,
+        };
+        answer(outcome).map_err(NotAcquired::Failed)
     }
 
     /// Leaves the queue, and releases the lease if it was granted meanwhile.
-    async fn withdraw(&self, session: &mut Session) {
-        let granted = session
-            .write(async |client| client.acquire(self.name, &self.asked, &self.options).await);
-        if let Ok(LeaseGranted { token, .. }) = granted.await {
+    async fn withdraw(&self, client: &mut Client) {
+        let granted = client.acquire(self.name, &self.asked, &self.options).await;
+        if let Outcome::Ok(LeaseGranted { token, .. }) = granted {
             let (asked, options) = (ReleaseLease { token }, WriteOptions::default());
-            let _ = session
-                .write(async |client| client.release(self.name, &asked, &options).await)
-                .await;
+            let _ = client.release(self.name, &asked, &options).await;
         }
     }
 }

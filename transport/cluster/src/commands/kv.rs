@@ -5,10 +5,11 @@ use std::io::{self, IsTerminal, Read};
 use std::process::ExitCode;
 
 use super::args::{KvArgs, KvCommand, WriteArgs};
+use super::connect::{answer, once};
 use super::pages::print_pages;
-use super::session::once;
-use super::{CommandError, PAUSE, Session, line, print_answer, say};
+use super::{CommandError, line, print_answer, say};
 use crate::api::{KeyEntry, MAX_VALUE_BYTES, ProblemKind};
+use crate::client::seam::PAUSE;
 use crate::client::{Client, Outcome, Page, Route, WriteOptions};
 use crate::service::Condition;
 use crate::terminal::{Table, note, print, visible};
@@ -17,12 +18,11 @@ const HEAD: [&str; 3] = ["KEY", "REVISION", "VALUE"];
 
 pub(super) async fn run(args: KvArgs) -> Result<ExitCode, CommandError> {
     let json = args.connect.json;
-    let mut session = Session::new(&args.connect)?;
+    let mut client = args.connect.to_client()?;
     match args.command {
         KvCommand::Get { key, level } => {
             let level = level.consistency;
-            let read = session.read(async |client| client.get(&key, level, Route::Leader).await);
-            let Some(found) = read.await?.found else {
+            let Some(found) = answer(client.get(&key, level, Route::Leader).await)?.found else {
                 return Err(CommandError::Refused(format!("there is no key {key:?}")));
             };
             if json {
@@ -71,20 +71,12 @@ pub(super) async fn run(args: KvArgs) -> Result<ExitCode, CommandError> {
             if if_absent {
                 options.condition = Condition::Absent;
             }
-            let written = session.write(async |client| {
-                let written = client.put(&key, value.clone(), &options).await;
-                name_revision(written, &key)
-            });
-            let written = written.await?;
+            let written = answer(name_revision(client.put(&key, value, &options).await, &key))?;
             print_answer(json, &written, &format!("revision {}\n", written.revision))?;
         }
         KvCommand::Delete { key, write } => {
-            let options = options(write);
-            let deleted = session.write(async |client| {
-                let deleted = client.delete(&key, &options).await;
-                name_revision(deleted, &key)
-            });
-            let deleted = deleted.await?;
+            let deleted = client.delete(&key, &options(write)).await;
+            let deleted = answer(name_revision(deleted, &key))?;
             let text = if deleted.existed {
                 "deleted\n"
             } else {
@@ -106,11 +98,11 @@ pub(super) async fn run(args: KvArgs) -> Result<ExitCode, CommandError> {
             let ask = async |client: &mut Client, page: &Page| client.keys(page, level).await;
             let revision = if keys {
                 let row = |entry: &KeyEntry| [entry.key.clone()];
-                print_pages(&mut session, json, page, None, row, ask).await?
+                print_pages(&mut client, json, page, None, row, ask).await?
             } else {
                 let row =
                     |entry: &KeyEntry| row(&entry.key, entry.revision, entry.value.as_deref());
-                print_pages(&mut session, json, page, Some(HEAD), row, ask).await?
+                print_pages(&mut client, json, page, Some(HEAD), row, ask).await?
             };
             if io::stderr().is_terminal() {
                 note(&format!(
@@ -118,7 +110,7 @@ pub(super) async fn run(args: KvArgs) -> Result<ExitCode, CommandError> {
                 ));
             }
         }
-        KvCommand::Watch { prefix, since } => watch(session, json, &prefix, since).await?,
+        KvCommand::Watch { prefix, since } => watch(client, json, &prefix, since).await?,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -172,15 +164,15 @@ fn unreadable(name: &str, error: &io::Error) -> CommandError {
 
 /// Prints each change, and goes on at another node if one stops. Ends only with an error.
 async fn watch(
-    mut session: Session,
+    mut client: Client,
     json: bool,
     prefix: &str,
     mut since: Option<u64>,
 ) -> Result<(), CommandError> {
     let mut table = Table::new();
+    tokio::spawn(client.learn_members());
     loop {
-        let watch = session.read(async |client| client.watch(prefix, since).await);
-        let mut watch = watch.await?;
+        let mut watch = answer(client.watch(prefix, since).await)?;
         loop {
             match watch.next().await {
                 Outcome::Ok(change) if json => print(line(&change))?,
@@ -188,12 +180,13 @@ async fn watch(
                     let row = row(&change.key, change.revision, change.value.as_deref());
                     print(table.lines(&[row]))?;
                 }
+                Outcome::Refused(problem) if problem.is_denial() => break,
                 Outcome::Refused(problem) => return Err(CommandError::Refused(problem.detail)),
                 Outcome::Unknown(_) | Outcome::Failed(_) => break,
             }
         }
         since = watch.revision();
-        session.client.leave_node_at(watch.node());
+        client.leave_node();
         tokio::time::sleep(PAUSE).await;
     }
 }

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::acquire::{NotAcquired, acquire, seconds};
 use super::args::{LeaseArgs, LeaseCommand};
+use super::connect::{answer, once};
 use super::pages::print_pages;
-use super::session::once;
-use super::{CommandError, Session, print_answer, run};
+use super::{CommandError, print_answer, run};
 use crate::api::{LeaseState, ReleaseLease, RenewLease};
 use crate::client::{Client, Page, Route, WriteOptions};
 use crate::interrupts::Interrupts;
@@ -18,7 +18,7 @@ const HEAD: [&str; 4] = ["LEASE", "TOKEN", "EXPIRES IN", "OWNER"];
 pub(super) async fn run(args: LeaseArgs) -> Result<ExitCode, CommandError> {
     let json = args.connect.json;
     let patience = Duration::from_secs(args.connect.timeout);
-    let mut session = Session::new(&args.connect)?;
+    let mut client = args.connect.to_client()?;
     match args.command {
         LeaseCommand::List { prefix, level } => {
             let page = Page {
@@ -27,12 +27,11 @@ pub(super) async fn run(args: LeaseArgs) -> Result<ExitCode, CommandError> {
             };
             let level = level.consistency;
             let ask = async |client: &mut Client, page: &Page| client.leases(page, level).await;
-            print_pages(&mut session, json, page, Some(HEAD), row, ask).await?;
+            print_pages(&mut client, json, page, Some(HEAD), row, ask).await?;
         }
         LeaseCommand::Show { name, level } => {
             let level = level.consistency;
-            let read = session.read(async |client| client.lease(&name, level, Route::Leader).await);
-            let Some(lease) = read.await?.found else {
+            let Some(lease) = answer(client.lease(&name, level, Route::Leader).await)?.found else {
                 return Err(CommandError::Refused(format!(
                     "nobody holds the lease {name:?}"
                 )));
@@ -43,9 +42,12 @@ pub(super) async fn run(args: LeaseArgs) -> Result<ExitCode, CommandError> {
         LeaseCommand::Acquire(args) => {
             let mut interrupts = Interrupts::new()
                 .map_err(|error| CommandError::Input(format!("cannot catch signals: {error}")))?;
-            let granted = match acquire(&mut session, patience, &args, &mut interrupts).await {
+            let granted = match acquire(&mut client, patience, &args, &mut interrupts).await {
                 Ok(granted) => granted,
-                Err(NotAcquired::Held(why)) => return Err(CommandError::Refused(why)),
+                Err(NotAcquired::Held(_, Some(failure))) => {
+                    return Err(CommandError::Unknown { failure });
+                }
+                Err(NotAcquired::Held(why, None)) => return Err(CommandError::Refused(why)),
                 Err(NotAcquired::Interrupted(code)) => return Ok(ExitCode::from(code)),
                 Err(NotAcquired::Failed(error)) => return Err(error),
             };
@@ -59,21 +61,17 @@ pub(super) async fn run(args: LeaseArgs) -> Result<ExitCode, CommandError> {
             };
             // A repeated renewal is harmless, so it needs no idempotency key.
             let options = WriteOptions::default();
-            let renewed = session
-                .write(async |client| client.renew(&lease.lease, &asked, &options).await)
-                .await?;
+            let renewed = answer(client.renew(&lease.lease, &asked, &options).await)?;
             let text = format!("expires in {}\n", seconds(renewed.ttl_ms));
             print_answer(json, &renewed, &text)?;
         }
         LeaseCommand::Release { lease } => {
             let (asked, options) = (ReleaseLease { token: lease.token }, once());
-            let released = session
-                .write(async |client| client.release(&lease.lease, &asked, &options).await)
-                .await?;
+            let released = answer(client.release(&lease.lease, &asked, &options).await)?;
             print_answer(json, &released, "released\n")?;
         }
         LeaseCommand::Run { lease, command } => {
-            return Ok(run::run(session, patience, &lease, &command).await);
+            return Ok(run::run(client, patience, &lease, &command).await);
         }
     }
     Ok(ExitCode::SUCCESS)

@@ -7,6 +7,7 @@
 mod acquire;
 pub(crate) mod args;
 pub(crate) mod backup;
+mod connect;
 pub(crate) mod job;
 mod kv;
 mod lease;
@@ -16,7 +17,6 @@ mod pages;
 mod raft;
 mod renewal;
 mod run;
-mod session;
 mod status;
 
 use std::io::{self, ErrorKind};
@@ -26,7 +26,7 @@ use quorate_raft::Error;
 use serde::Serialize;
 
 pub(crate) use self::raft::Embedded;
-pub(crate) use self::session::{PAUSE, Session};
+
 use crate::api::ProblemKind;
 // The script needs the whole command line, so `cli` writes it.
 use self::args::{KvArgs, LeaseArgs, StatusArgs};

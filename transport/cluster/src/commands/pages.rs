@@ -2,7 +2,8 @@
 
 use serde::Serialize;
 
-use super::{CommandError, Session, line};
+use super::connect::answer;
+use super::{CommandError, line};
 use crate::api::List;
 use crate::client::{Client, Outcome, Page};
 use crate::terminal::{Table, print};
@@ -10,7 +11,7 @@ use crate::terminal::{Table, print};
 /// Prints each page when it arrives: as JSON lines, or as a table. Returns the revision of the
 /// first one.
 pub(super) async fn print_pages<T: Serialize, const N: usize>(
-    session: &mut Session,
+    client: &mut Client,
     json: bool,
     mut page: Page,
     head: Option<[&str; N]>,
@@ -21,8 +22,7 @@ pub(super) async fn print_pages<T: Serialize, const N: usize>(
     let mut table = Table::new();
     let mut rows: Vec<_> = head.iter().map(|head| head.map(str::to_owned)).collect();
     loop {
-        let list = session.read(async |client| ask(client, &page).await);
-        let list = list.await?;
+        let list = answer(ask(client, &page).await)?;
         let first = *first.get_or_insert(list.revision);
         print(if json {
             list.entries.iter().map(line).collect()

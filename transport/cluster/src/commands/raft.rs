@@ -7,6 +7,7 @@ use quorate_raft::{Admin, ClientSettings, ClusterId, Report, TlsOptions};
 use super::CommandError;
 use super::args::{ClientArgs, RaftArgs};
 use crate::api::Members;
+use crate::serve::report::members_of;
 
 /// A cluster of which one member has answered.
 pub(crate) struct Embedded {
@@ -31,12 +32,12 @@ impl Embedded {
         let name = settings.cluster.clone();
         let admin = Admin::new(settings).map_err(CommandError::NoMember)?;
         let report = admin.status().await.map_err(CommandError::NoMember)?;
-        let first = Members::of(&name, &report);
+        let first = members_of(&name, &report);
         Ok(Some(Self { admin, first }))
     }
 
     pub(crate) fn view(&self, report: &Report) -> Members {
-        Members::of(&self.first.cluster, report)
+        members_of(&self.first.cluster, report)
     }
 }
 

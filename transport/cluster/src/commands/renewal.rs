@@ -26,7 +26,8 @@ pub(super) struct Renewal {
 impl Renewal {
     pub(super) fn new(mut client: Client, granted: &LeaseGranted, ttl: Duration) -> Self {
         // Several renewals must fail before the lease is lost.
-        client.set_timeout((ttl / 6).max(Duration::from_millis(500)));
+        client.timeout = (ttl / 6).max(Duration::from_millis(500));
+        client.patience = None;
         Self {
             client,
             name: granted.name.clone(),

@@ -12,11 +12,12 @@ use tokio::time::timeout;
 
 use super::acquire::{NotAcquired, acquire, exit_code};
 use super::args::AcquireArgs;
+use super::connect::answer;
 use super::job::{End, Job, now};
 use super::renewal::Renewal;
-use super::{CommandError, Session, say};
+use super::{CommandError, say};
 use crate::api::{ProblemKind, ReleaseLease};
-use crate::client::WriteOptions;
+use crate::client::{Client, WriteOptions};
 use crate::interrupts::Interrupts;
 
 /// Somebody else holds the lease, or it was lost while the command ran.
@@ -26,12 +27,12 @@ const FAILED: u8 = 125;
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) async fn run(
-    session: Session,
+    client: Client,
     patience: Duration,
     args: &AcquireArgs,
     command: &[OsString],
 ) -> ExitCode {
-    let exit = hold(session, patience, args, command).await;
+    let exit = hold(client, patience, args, command).await;
     // Messages come last, when the job has ended and the lease is released, because stderr may
     // block.
     if let Some(message) = exit.message {
@@ -66,7 +67,7 @@ impl Exit {
 
 /// Acquires the lease, runs the job, and releases the lease.
 async fn hold(
-    mut session: Session,
+    mut client: Client,
     patience: Duration,
     args: &AcquireArgs,
     command: &[OsString],
@@ -75,9 +76,9 @@ async fn hold(
         Ok(interrupts) => interrupts,
         Err(error) => return Exit::saying(FAILED, format!("cannot catch signals: {error}")),
     };
-    let granted = match acquire(&mut session, patience, args, &mut interrupts).await {
+    let granted = match acquire(&mut client, patience, args, &mut interrupts).await {
         Ok(granted) => granted,
-        Err(NotAcquired::Held(why)) => return Exit::saying(NOT_HELD, why),
+        Err(NotAcquired::Held(why, _)) => return Exit::saying(NOT_HELD, why),
         Err(NotAcquired::Interrupted(code)) => return Exit::silent(code),
         Err(NotAcquired::Failed(error @ CommandError::Input(_))) => {
             return Exit::saying(error.exit_code(), error);
@@ -86,7 +87,7 @@ async fn hold(
     };
     let ttl = Duration::from_secs(args.ttl);
     let kept_until = now() + Duration::from_secs(args.hold.unwrap_or(0));
-    let mut renewal = Renewal::new(session.client.clone(), &granted, ttl);
+    let mut renewal = Renewal::new(client.clone(), &granted, ttl);
     let lease = format!("{}:{}", granted.name, granted.token);
     let mut exit = match supervise(&mut renewal, patience, command, lease, &mut interrupts).await {
         Ok(End::Exited(code)) if now() < kept_until => return Exit::silent(code),
@@ -112,7 +113,7 @@ async fn hold(
             format!("did not start the command, because {}", renewal.why_lost()),
         ),
     };
-    session.set_patience(patience.min(ttl));
+    client.patience = Some(patience.min(ttl));
     // A repeated release is harmless, so it needs no idempotency key.
     let (asked, options) = (
         ReleaseLease {
@@ -120,17 +121,13 @@ async fn hold(
         },
         WriteOptions::default(),
     );
-    let mut has_ended = false;
-    let release = session.write(async |client| {
-        let outcome = client.release(&granted.name, &asked, &options).await;
-        has_ended = outcome.refusal() == Some(ProblemKind::LeaseLost);
-        outcome
-    });
-    let failure = tokio::select! {
-        released = release => released.err(),
-        _ = interrupts.next() => None,
+    let released = tokio::select! {
+        released = client.release(&granted.name, &asked, &options) => released,
+        _ = interrupts.next() => return exit,
     };
-    if let Some(error) = failure.filter(|_| !has_ended) {
+    if released.refusal() != Some(ProblemKind::LeaseLost)
+        && let Err(error) = answer(released)
+    {
         exit.message.get_or_insert_with(|| {
             format!("cannot release the lease, so it stays held until it expires: {error}")
         });

@@ -9,10 +9,12 @@ use quorate_raft::Error;
 use serde_json::{Value, json};
 
 use super::args::StatusArgs;
+use super::connect::answer;
 use super::limits::{self, Limit};
-use super::{CommandError, Embedded, Session, indented};
+use super::{CommandError, Embedded, indented};
 use crate::api::{Member, Members};
-use crate::client::{Client, Outcome, Route, normalize};
+use crate::client::seam::normalize;
+use crate::client::{Client, Outcome, Route};
 use crate::numbers::grouped;
 use crate::terminal::{Table, print, visible};
 
@@ -71,11 +73,10 @@ pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
         let all = all.map(async |address| (ask_embedded(cluster, &address).await, address));
         (cluster.first.clone(), join_all(all).await, "--raft")
     } else {
-        let mut session = Session::new(&args.connect)?;
-        let members = session.read(async |client| client.members(Route::Leader).await);
-        let members = members.await?;
+        let mut client = args.connect.to_client()?;
+        let members = answer(client.members(Route::Leader).await)?;
         let all = addresses(&members, &args.connect.servers).filter_map(|address| {
-            let client = session.client.only_for(&address)?.unpinned();
+            let client = client.only_for(&address)?.unpinned();
             Some(async { (ask(client).await, address) })
         });
         (members, join_all(all).await, "--server")
@@ -148,7 +149,7 @@ impl Answer {
 }
 
 async fn ask(mut client: Client) -> Answer {
-    client.set_timeout(PATIENCE);
+    client.timeout = PATIENCE;
     let status = match client.status(0).await {
         Outcome::Ok(status) => status,
         Outcome::Refused(problem) => return Answer::missing(problem.detail),

@@ -6,8 +6,8 @@ use axum::http::{HeaderMap, HeaderValue, header};
 
 use super::{Failure, MemberOptions, ServeError};
 use crate::api::ProblemKind;
+use crate::client::seam::Token;
 use crate::sync::{Lock, lock};
-use crate::token::Token;
 
 /// What a route asks of its clients.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -100,7 +100,7 @@ pub(super) async fn find_leader(
 async fn ask(member: &mut Client) -> Option<Vec<String>> {
     let (_, answer) = member.open("/v1/direct", Route::Leader).await.ok()?;
     let body = Limited::new(answer.into_body(), MAX_BYTES).collect();
-    let body = tokio::time::timeout(BODY_TIMEOUT, body).await.ok()?.ok()?;
+    let body = member.env.timeout(BODY_TIMEOUT, body).await?.ok()?;
     let candidates: Candidates = serde_json::from_slice(&body.to_bytes()).ok()?;
     Some(candidates.addresses)
 }

@@ -10,11 +10,13 @@ use super::access::Needs;
 use super::direct::find_leader;
 use super::{ServeError, Settings};
 use crate::api::{Join, Members, Problem, ProblemKind};
+use crate::client::seam::{Repeat, Retries};
 use crate::client::{Client, Failure, Outcome, Route};
-use crate::commands::{CommandError, Session};
 
 /// How long a node tries to join. The members may start at the same time, and need a leader first.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// The first timeout of an attempt. Then the next member is asked.
+const FIRST_ATTEMPT: Duration = Duration::from_secs(3);
 
 /// Makes this node a learner of the cluster. Returns the addresses of the members for other nodes.
 ///
@@ -24,29 +26,52 @@ pub(super) async fn join(
     settings: &Settings,
     request: &Join,
 ) -> Result<BTreeMap<NodeId, String>, ServeError> {
-    let anonymous = anonymous_client(settings)?;
-    let client = with_token(settings, anonymous.clone(), Needs::Admin);
-    let server = &settings.hints.joined_through.join(",");
-    let mut joiner = Joiner {
-        server: server.to_owned(),
-        cluster: settings.options.cluster.clone(),
-        request: request.clone(),
-        anonymous,
-        logged: BTreeSet::new(),
-    };
-    let mut session = Session::of(client, PATIENCE);
-    let answered = session.write(async move |client| joiner.attempt(client).await);
-    let members = answered
-        .await
-        .map_err(|error| ServeError::JoinUnanswered {
-            server: server.to_owned(),
-            what: match error {
-                CommandError::Unknown { failure } | CommandError::NoAnswer { failure } => {
-                    explain(&failure)
+    join_with(anonymous_client(settings)?, settings, request).await
+}
+
+/// Like [`join`], with a client that has no token.
+pub(crate) async fn join_with(
+    anonymous: Client,
+    settings: &Settings,
+    request: &Join,
+) -> Result<BTreeMap<NodeId, String>, ServeError> {
+    let mut client = with_token(settings, anonymous.clone(), Needs::Admin);
+    client.timeout = FIRST_ATTEMPT;
+    let (server, cluster) = (
+        settings.hints.joined_through.join(","),
+        &settings.options.cluster,
+    );
+    let mut retries = Retries::new(&client, PATIENCE, Repeat::Harmless);
+    let mut logged = BTreeSet::new();
+    let outcome = loop {
+        client.timeout = retries.timeout();
+        let outcome = match ask(&mut client, &anonymous, cluster, request).await {
+            Outcome::Unknown(failure) | Outcome::Failed(failure) => {
+                if let Some(failure) =
+                    Some(explain(&failure)).filter(|it| logged.insert(it.clone()))
+                {
+                    tracing::warn!(server, failure, "cannot join the cluster yet");
                 }
-                other => other.to_string(),
-            },
-        })??;
+                Outcome::Failed(failure)
+            }
+            answered => break answered,
+        };
+        if let Some(outcome) = retries.judge(&client, outcome).await {
+            break outcome;
+        }
+    };
+    let members = match outcome {
+        Outcome::Ok(members) if members.cluster == *cluster => members,
+        Outcome::Ok(Members { cluster: name, .. }) => {
+            let what = format!("its name is {name:?}, not {cluster:?}. Use --cluster {name}");
+            return Err(ServeError::Join { server, what });
+        }
+        Outcome::Refused(problem) => return Err(refusal(server, *problem)),
+        Outcome::Unknown(failure) | Outcome::Failed(failure) => {
+            let what = explain(&failure);
+            return Err(ServeError::JoinUnanswered { server, what });
+        }
+    };
     tracing::info!(server, "joined the cluster");
     let others = members.members.into_iter();
     let others = others.filter(|member| member.id != request.id);
@@ -74,82 +99,43 @@ pub(super) fn with_token(settings: &Settings, client: Client, needs: Needs) -> C
     }
 }
 
-struct Joiner {
-    server: String,
-    cluster: String,
-    request: Join,
-    anonymous: Client,
-    /// Each failure is logged once.
-    logged: BTreeSet<String>,
+/// Changes nothing in a cluster with another name.
+async fn ask(
+    client: &mut Client,
+    anonymous: &Client,
+    cluster: &str,
+    request: &Join,
+) -> Outcome<Members> {
+    let members = match client.members(Route::Leader).await {
+        Outcome::Ok(members) if members.cluster == cluster => members,
+        other => return other,
+    };
+    let member = client.clone();
+    let redirected = match client.join(request).await {
+        redirected @ Outcome::Failed(Failure::Redirect { .. }) => redirected,
+        other => return other,
+    };
+    // A copy follows the redirect, so that `client` never adds an unusable address to its list.
+    let mut following = member.clone().discovering_nodes();
+    match following.join(request).await {
+        answered @ (Outcome::Ok(_)
+        | Outcome::Refused(_)
+        | Outcome::Failed(Failure::Unavailable(_))) => answered,
+        _ => match find_leader(member, &members, anonymous).await {
+            Some(mut leader) => leader.join(request).await,
+            None => redirected,
+        },
+    }
 }
 
-impl Joiner {
-    /// An error ends the attempts.
-    async fn attempt(&mut self, client: &mut Client) -> Outcome<Result<Members, ServeError>> {
-        let failure = match self.ask(client).await {
-            Outcome::Ok(members) if members.cluster != self.cluster => {
-                return Outcome::Ok(Err(self.refused(format!(
-                    "its name is {:?}, not {:?}. Use --cluster {}",
-                    members.cluster, self.cluster, members.cluster
-                ))));
-            }
-            Outcome::Ok(members) => return Outcome::Ok(Ok(members)),
-            Outcome::Refused(problem) => return Outcome::Ok(Err(self.error_of(*problem))),
-            Outcome::Unknown(failure) | Outcome::Failed(failure) => failure,
-        };
-        let text = explain(&failure);
-        if self.logged.insert(text.clone()) {
-            tracing::warn!(
-                server = self.server,
-                failure = text,
-                "cannot join the cluster yet"
-            );
-        }
-        Outcome::Failed(failure)
-    }
-
-    /// Changes nothing in a cluster with another name.
-    async fn ask(&self, client: &mut Client) -> Outcome<Members> {
-        let members = match client.members(Route::Leader).await {
-            Outcome::Ok(members) if members.cluster == self.cluster => members,
-            other => return other,
-        };
-        let member = client.clone();
-        let redirected = match client.join(&self.request).await {
-            redirected @ Outcome::Failed(Failure::Redirect { .. }) => redirected,
-            other => return other,
-        };
-        // A copy follows the redirect, so that `client` never adds an unusable address to its list.
-        let mut following = member.clone().discovering_nodes();
-        match following.join(&self.request).await {
-            answered @ (Outcome::Ok(_)
-            | Outcome::Refused(_)
-            | Outcome::Failed(Failure::Unavailable(_))) => answered,
-            _ => match find_leader(member, &members, &self.anonymous).await {
-                Some(mut leader) => leader.join(&self.request).await,
-                None => redirected,
-            },
-        }
-    }
-
-    fn error_of(&self, problem: Problem) -> ServeError {
-        let advice = match problem.status {
-            400 => "",
-            401 | 403 => {
-                ". Give this node the --admin-token-file and --data-token-file of the members"
-            }
-            _ => return self.refused(problem.detail),
-        };
-        ServeError::usage(format!(
-            "cannot use --join {}: {}{advice}",
-            self.server, problem.detail
-        ))
-    }
-
-    fn refused(&self, what: String) -> ServeError {
-        let server = self.server.clone();
-        ServeError::Join { server, what }
-    }
+fn refusal(server: String, problem: Problem) -> ServeError {
+    let what = problem.detail;
+    let advice = match problem.status {
+        400 => "",
+        401 | 403 => ". Give this node the --admin-token-file and --data-token-file of the members",
+        _ => return ServeError::Join { server, what },
+    };
+    ServeError::usage(format!("cannot use --join {server}: {what}{advice}"))
 }
 
 /// Adds advice in the terms of `quorate serve`.

@@ -17,6 +17,7 @@ use super::answer::{Answered, json};
 use super::app::App;
 use super::{Failure, addresses, request};
 use crate::api::{Join, Members, ProblemKind, PromoteMember};
+use crate::serve::report::members_of;
 
 type IdInPath = Result<Path<u64>, PathRejection>;
 
@@ -28,7 +29,7 @@ pub(super) async fn list(State(app): State<Arc<App>>) -> Answered {
 
 /// The members, as this node knows them.
 pub(super) fn members(app: &App, node: &NodeStatus) -> Members {
-    let mut view = Members::of(&app.cluster, &Report::of(node));
+    let mut view = members_of(&app.cluster, &Report::of(node));
     for member in &mut view.members {
         member.address = app.addresses.raft(&node.raft.membership, NodeId(member.id));
         member.http = app.addresses.http(&node.raft.membership, NodeId(member.id));

@@ -67,6 +67,7 @@ mod preconditions;
 mod read;
 mod recover;
 mod replica;
+pub(crate) mod report;
 mod request;
 mod router;
 mod search;
@@ -81,6 +82,7 @@ pub use error::ServeError;
 pub use faults::{FaultSwitch, Faulty};
 pub use identity::IdentityError;
 pub(crate) use identity::{LOG_DIRECTORY, cluster_in};
+pub(crate) use join::join_with;
 #[doc(hidden)]
 pub use log_lines::LogLines;
 pub use options::{MemberOptions, PeerAddresses, ServeOptions};

@@ -11,7 +11,7 @@ use quorate_tcp::TlsOptions;
 
 use super::ServeError;
 use super::args::{MemberArgs, Peer, SNAPSHOT_EVERY, ServeArgs};
-use crate::client::normalize;
+use crate::client::seam::normalize;
 use crate::service::Limits;
 
 /// Maximum length of [`ServeOptions::cluster`].

@@ -11,7 +11,8 @@ use super::answer::{Answered, json};
 use super::app::App;
 use super::members::{conflict, members};
 use super::{Failure, request};
-use crate::api::{ProblemKind, RecoverWithout, Recovery};
+use crate::api::{ProblemKind, RecoverWithout};
+use crate::serve::report::recovery_of;
 use crate::service::{Command, Operation};
 
 /// How long the survivors may take to answer and to vote, in election timeouts.
@@ -52,7 +53,7 @@ pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered
         .map_err(failure)?;
     let node = app.node.fresh_status().await;
     let mut members = members(&app, &node.map_err(|_| Failure::stopped())?);
-    members.recovery = Some(Recovery::of(&recovered));
+    members.recovery = Some(recovery_of(&recovered));
     Ok(json(&members))
 }
 

@@ -18,8 +18,8 @@ use super::join::{anonymous_client, with_token};
 use super::router::routes_of;
 use super::{Failure, Replica, ServeError, Settings};
 use crate::api::{ProblemKind, header as names};
+use crate::client::seam::PAUSE;
 use crate::client::{Client, Route};
-use crate::commands::PAUSE;
 
 const WAITING: &str =
     "this node has no data, and waits for the other founders to tell whether the cluster exists";

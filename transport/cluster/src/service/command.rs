@@ -1,6 +1,7 @@
 //! Commands, which the nodes replicate, and their bytes.
 
 use bytes::{BufMut, Bytes, BytesMut};
+pub use quorate_client::{Condition, Guard};
 use quorate_clocks::Instant;
 use quorate_clocks::codec::Reader;
 
@@ -129,30 +130,6 @@ pub enum Operation {
     /// Makes the next fencing token of all leases at least `next`. Leases that are held keep their
     /// tokens.
     RaiseTokens { next: u64 },
-}
-
-/// The revision that a key must have for a write to happen.
-#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub enum Condition {
-    /// No condition.
-    #[default]
-    Always,
-    /// The key is at this revision. No key is at revision 0.
-    Revision(u64),
-    /// The key exists.
-    Exists,
-    /// The key does not exist.
-    Absent,
-}
-
-/// The lease under which a client writes. The write fails if the lease was granted to somebody else
-/// since.
-#[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Guard {
-    /// The name of the lease.
-    pub lease: String,
-    /// The fencing token of the grant.
-    pub token: u64,
 }
 
 /// A command, and what its bytes say besides.
@@ -301,7 +278,7 @@ impl Operation {
                 out.put_u8(0);
                 put_text(out, key);
                 put_bytes(value, out);
-                condition.encode(out);
+                put_condition(out, *condition);
                 put_guard(out, guard.as_ref());
             }
             Self::Delete {
@@ -311,7 +288,7 @@ impl Operation {
             } => {
                 out.put_u8(1);
                 put_text(out, key);
-                condition.encode(out);
+                put_condition(out, *condition);
                 put_guard(out, guard.as_ref());
             }
             Self::Add {
@@ -410,12 +387,12 @@ impl Operation {
             0 => Self::Put {
                 key: read_name(reader)?,
                 value: source.slice_ref(read_bytes(reader, "the value", MAX_VALUE_BYTES)?),
-                condition: Condition::decode(reader)?,
+                condition: take_condition(reader)?,
                 guard: read_guard(reader)?,
             },
             1 => Self::Delete {
                 key: read_name(reader)?,
-                condition: Condition::decode(reader)?,
+                condition: take_condition(reader)?,
                 guard: read_guard(reader)?,
             },
             2 => Self::Add {
@@ -456,29 +433,27 @@ impl Operation {
     }
 }
 
-impl Condition {
-    fn encode(self, out: &mut BytesMut) {
-        match self {
-            Self::Always => out.put_u8(0),
-            Self::Revision(revision) => {
-                out.put_u8(1);
-                out.put_u64_le(revision);
-            }
-            Self::Exists => out.put_u8(2),
-            Self::Absent => out.put_u8(3),
+fn put_condition(out: &mut BytesMut, condition: Condition) {
+    match condition {
+        Condition::Always => out.put_u8(0),
+        Condition::Revision(revision) => {
+            out.put_u8(1);
+            out.put_u64_le(revision);
         }
+        Condition::Exists => out.put_u8(2),
+        Condition::Absent => out.put_u8(3),
     }
+}
 
-    fn decode(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
-        match reader.u8()? {
-            0 => Ok(Self::Always),
-            1 => Ok(Self::Revision(reader.u64()?)),
-            2 => Ok(Self::Exists),
-            3 => Ok(Self::Absent),
-            kind => Err(CodecError::invalid(format!(
-                "unknown condition: kind {kind}"
-            ))),
-        }
+fn take_condition(reader: &mut Reader<'_>) -> Result<Condition, CodecError> {
+    match reader.u8()? {
+        0 => Ok(Condition::Always),
+        1 => Ok(Condition::Revision(reader.u64()?)),
+        2 => Ok(Condition::Exists),
+        3 => Ok(Condition::Absent),
+        kind => Err(CodecError::invalid(format!(
+            "unknown condition: kind {kind}"
+        ))),
     }
 }
 

@@ -3,7 +3,7 @@ use std::path::PathBuf;
 use clap::Parser;
 
 use super::{ClientArgs, RaftArgs};
-use crate::client::normalize;
+use crate::client::seam::normalize;
 use crate::commands::backup::numbering::MAX_START;
 
 /// Save all keys and counters of a running cluster in a file.

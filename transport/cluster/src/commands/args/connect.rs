@@ -4,7 +4,7 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 
-use crate::client::normalize;
+use crate::client::seam::normalize;
 
 /// The options of all commands that ask a running cluster.
 #[derive(Args, Clone, Debug)]

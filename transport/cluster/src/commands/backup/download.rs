@@ -8,11 +8,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
 use tokio::sync::mpsc;
 
 use super::target::{Sink, detached};
-use crate::client::cause;
+use crate::client::seam::{Body, cause};
 use crate::service::backup_file::{self, Entry, FormatError, Header};
 
 /// A complete backup, which is written and synced.
@@ -33,7 +32,7 @@ pub(super) enum DownloadError {
 
 /// Fails if nothing arrives for the time `patience`. Hands the sink back for another attempt.
 pub(super) async fn download(
-    body: Incoming,
+    body: Body,
     patience: Duration,
     sink: Sink,
 ) -> io::Result<(Sink, Result<Downloaded, DownloadError>)> {
@@ -54,7 +53,7 @@ pub(super) async fn download(
     .await
 }
 
-async fn receive(mut body: Incoming, patience: Duration, pieces: mpsc::Sender<io::Result<Bytes>>) {
+async fn receive(mut body: Body, patience: Duration, pieces: mpsc::Sender<io::Result<Bytes>>) {
     let failure = loop {
         match tokio::time::timeout(patience, body.frame()).await {
             Ok(None) => return,

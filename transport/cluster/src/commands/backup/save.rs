@@ -8,7 +8,8 @@ use super::source::{self, Source};
 use super::target::Target;
 use super::{BackupError, is_dash};
 use crate::commands::args::BackupArgs;
-use crate::commands::{Embedded, Session, say};
+use crate::commands::connect::connect;
+use crate::commands::{Embedded, say};
 use crate::interrupts::Interrupts;
 use crate::numbers::grouped;
 use crate::terminal::{note, print, visible};
@@ -37,7 +38,7 @@ async fn run(args: &BackupArgs) -> Result<(), BackupError> {
         return super::raft::run(args, cluster).await;
     }
     let unwritable = |error| BackupError::write(&args.file, error);
-    let mut session = Session::connect(&args.servers, args.timeout, &args.client)?;
+    let mut client = connect(&args.servers, args.timeout, &args.client)?;
     let mut target = Target::of(&args.file).map_err(unwritable)?;
     let mut sink = target.open().await.map_err(unwritable)?;
     let mut attempts = 0;
@@ -47,7 +48,7 @@ async fn run(args: &BackupArgs) -> Result<(), BackupError> {
             body,
             stale,
             unapplied,
-        } = source::open(&mut session, args.allow_stale).await?;
+        } = source::open(&mut client, args.allow_stale).await?;
         let downloading = download(body, Duration::from_secs(args.timeout), sink);
         let downloaded;
         (sink, downloaded) = downloading.await.map_err(unwritable)?;
@@ -60,10 +61,10 @@ async fn run(args: &BackupArgs) -> Result<(), BackupError> {
             Err(DownloadError::Write(error)) => return Err(unwritable(error)),
             Err(DownloadError::Broken { what, has_written }) => {
                 // Bytes that were written to a stream cannot be removed for another attempt.
-                if attempts >= session.client.nodes() || (has_written && target.is_stream()) {
+                if attempts >= client.nodes() || (has_written && target.is_stream()) {
                     return Err(BackupError::Node { node, what });
                 }
-                session.client.leave_node_at(&node);
+                client.leave_node();
                 target.begin_again().map_err(unwritable)?;
             }
         }

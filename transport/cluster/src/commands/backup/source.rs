@@ -4,18 +4,19 @@ use std::cmp::Reverse;
 
 use futures_util::future::join_all;
 use hyper::Response;
-use hyper::body::Incoming;
 
 use super::BackupError;
 use crate::api::{ProblemKind, header as names};
-use crate::client::Route;
-use crate::commands::{CommandError, Session};
+use crate::client::seam::Body;
+use crate::client::{Client, Route};
+use crate::commands::CommandError;
+use crate::commands::connect::answer;
 use crate::service::backup_file::Stale;
 
 /// A node that has begun to send a backup.
 pub(super) struct Source {
     pub(super) node: String,
-    pub(super) body: Incoming,
+    pub(super) body: Body,
     /// `None` if the backup is current.
     pub(super) stale: Option<Stale>,
     /// The entries at the end of the node's log that a stale backup lacks. They may have been
@@ -23,10 +24,9 @@ pub(super) struct Source {
     pub(super) unapplied: u64,
 }
 
-/// Asks for a current backup for as long as the session retries, and only then for a stale one.
-pub(super) async fn open(session: &mut Session, allow_stale: bool) -> Result<Source, BackupError> {
-    let current = session.read(async |client| client.open("/v1/backup", Route::Leader).await);
-    match current.await {
+/// Asks for a current backup for as long as the client retries, and only then for a stale one.
+pub(super) async fn open(client: &mut Client, allow_stale: bool) -> Result<Source, BackupError> {
+    match answer(client.open("/v1/backup", Route::Leader).await) {
         Ok((node, answer)) => Ok(Source {
             node,
             body: answer.into_body(),
@@ -34,7 +34,7 @@ pub(super) async fn open(session: &mut Session, allow_stale: bool) -> Result<Sou
             unapplied: 0,
         }),
         Err(error @ CommandError::NoAnswer { .. }) if allow_stale => {
-            newest(session).await.unwrap_or(Err(error.into()))
+            newest(client).await.unwrap_or(Err(error.into()))
         }
         Err(error) if lacks_a_leader(&error) => Err(BackupError::NotCurrent(error)),
         Err(error) => Err(error.into()),
@@ -47,9 +47,9 @@ fn lacks_a_leader(error: &CommandError) -> bool {
 }
 
 /// Asks the node that has applied the most entries. `None` if no node answers.
-async fn newest(session: &mut Session) -> Option<Result<Source, BackupError>> {
-    let asked = (0..session.client.nodes()).map(|position| {
-        let mut client = session.client.clone();
+async fn newest(client: &mut Client) -> Option<Result<Source, BackupError>> {
+    let asked = (0..client.nodes()).map(|position| {
+        let mut client = client.clone();
         async move { Some((position, client.status(position).await.ok()?)) }
     });
     let mut nodes: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
@@ -64,7 +64,7 @@ async fn newest(session: &mut Session) -> Option<Result<Source, BackupError>> {
             }));
         }
         let path = "/v1/backup?consistency=eventual";
-        let opened = session.client.open(path, Route::Only(position)).await;
+        let opened = client.open(path, Route::Only(position)).await;
         if let Some((node, answer)) = opened.ok() {
             return Some(Ok(Source {
                 node,
@@ -78,7 +78,7 @@ async fn newest(session: &mut Session) -> Option<Result<Source, BackupError>> {
 }
 
 /// Older nodes tell the age only in this header.
-fn staleness(answer: &Response<Incoming>) -> Stale {
+fn staleness(answer: &Response<Body>) -> Stale {
     let header = answer.headers().get(names::STALENESS_MS);
     let max_age_ms = header.and_then(|header| header.to_str().ok()?.parse().ok());
     Stale { max_age_ms }

@@ -10,9 +10,11 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use crate::api::{AddMember, Member, MemberRole, Members, RecoverWithout, Recovery};
-use crate::client::{Client, Outcome, Route, normalize};
+use crate::client::seam::{PAUSE, normalize};
+use crate::client::{Outcome, Route};
 use crate::commands::args::{MembersArgs, MembersCommand};
-use crate::commands::{CommandError, Embedded, PAUSE, Session, indented, say};
+use crate::commands::connect::{answer, connect};
+use crate::commands::{CommandError, Embedded, indented, say};
 use crate::terminal::{Table, print};
 
 /// The time that the leader has for a change. Longer than the default `--request-timeout-ms` of a
@@ -86,77 +88,51 @@ async fn ask_service(
         })
     });
     let servers = servers.collect::<Result<Vec<_>, _>>()?;
-    let mut session = Session::connect(&servers, args.timeout, &args.client)?;
+    let client = connect(&servers, args.timeout, &args.client)?;
     let timeout = Duration::from_secs(args.timeout);
-    let client = session.client.clone();
-    let members = match command {
-        MembersCommand::List => session.read(list).await,
-        MembersCommand::Add { id, address, http } => {
-            let member = AddMember { id, address, http };
-            change(session, deadline, async |client| {
-                client.add_member(&member).await
-            })
-            .await
-        }
-        MembersCommand::Promote { id } => {
-            change(session, deadline, async |client| {
-                client.promote_member(id, None).await
-            })
-            .await
-        }
-        MembersCommand::Remove { id } => {
-            change(session, deadline, async |client| {
-                client.remove_member(id).await
-            })
-            .await
-        }
-        MembersCommand::Replace { old, new } => {
-            let replace = async |client: &mut Client| client.promote_member(new, Some(old)).await;
-            change(session, deadline, replace).await
-        }
+    let mut asking = client.clone();
+    match command {
         MembersCommand::Transfer { .. }
         | MembersCommand::Verify
-        | MembersCommand::UpgradeEncoding => Err(CommandError::Input(
-            "this command is for a program on quorate-raft. Add --raft HOST:PORT".to_owned(),
-        )),
-        MembersCommand::Recover { .. } if servers.len() > 1 => Err(CommandError::Input(format!(
-            "only one node can recover the cluster, but --server names {}. Name the one with the newest data",
-            servers.len()
-        ))),
+        | MembersCommand::UpgradeEncoding => {
+            let why = "this command is for a program on quorate-raft. Add --raft HOST:PORT";
+            return Err(CommandError::Input(why.to_owned()));
+        }
+        MembersCommand::Recover { .. } if servers.len() > 1 => {
+            return Err(CommandError::Input(format!(
+                "only one node can recover the cluster, but --server names {}. Name the one with the newest data",
+                servers.len()
+            )));
+        }
+        _ => {}
+    }
+    // A change may take long, so it goes to a node that has just answered.
+    let listed = answer(asking.members(Route::Leader).await)?;
+    (asking.timeout, asking.patience) = (CHANGE, Some(deadline - Instant::now()));
+    let members = answer(match command {
+        MembersCommand::Add { id, address, http } => {
+            asking.add_member(&AddMember { id, address, http }).await
+        }
+        MembersCommand::Promote { id } => asking.promote_member(id, None).await,
+        MembersCommand::Remove { id } => asking.remove_member(id).await,
+        MembersCommand::Replace { old, new } => asking.promote_member(new, Some(old)).await,
         MembersCommand::Recover { accept_data_loss } => {
             let request = RecoverWithout {
                 accept_data_loss,
                 lost: args.lost.clone(),
             };
-            let recover = async |client: &mut Client| client.recover_without(0, &request).await;
-            // The node may have been started a moment ago.
-            session.read(list).await?;
-            session.send_once(timeout.max(RECOVERY), recover).await
+            asking.timeout = timeout.max(RECOVERY);
+            asking.recover_without(0, &request).await
         }
-    };
-    let members = members?;
+        _ => Outcome::Ok(listed),
+    })?;
     let ask = async |address: &String| {
         let mut client = client.only_for(address)?;
-        client.set_timeout(SILENCE);
+        client.timeout = SILENCE;
         let answer = client.members(Route::Only(0)).await.ok();
         Some(answer.filter(|answer| answer.cluster == members.cluster))
     };
     Ok(await_leader(ask, |it| &it.http, &servers, &members, deadline).await)
-}
-
-async fn list(client: &mut Client) -> Outcome<Members> {
-    client.members(Route::Leader).await
-}
-
-/// A change may take long, so it goes to a node that has just answered.
-async fn change(
-    mut session: Session,
-    deadline: Instant,
-    ask: impl AsyncFnMut(&mut Client) -> Outcome<Members>,
-) -> Result<Members, CommandError> {
-    session.read(list).await?;
-    session.set_patience(deadline - Instant::now());
-    session.with_attempts(CHANGE).write(ask).await
 }
 
 /// Returns the members as the leader knows them, with their progress. Waits for the end of an
@@ -241,7 +217,7 @@ fn table(members: &Members, silent: &[u64]) -> String {
     for member in &members.members {
         let role = match member.role {
             MemberRole::Voter => "voter",
-            MemberRole::Learner => "learner",
+            _ => "learner",
         };
         let or_unknown = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
         rows.push([

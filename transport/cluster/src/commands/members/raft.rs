@@ -2,9 +2,10 @@
 
 use quorate_raft::NodeId;
 
-use crate::api::{Members, Recovery};
+use crate::api::Members;
 use crate::commands::args::MembersCommand;
 use crate::commands::{CommandError, Embedded, say};
+use crate::serve::report::recovery_of;
 
 /// Runs the command, and returns the members after it.
 pub(super) async fn run(
@@ -45,15 +46,13 @@ pub(super) async fn run(
         }
         MembersCommand::Recover { .. } => {
             let lost = lost.map(|lost| Vec::from_iter(lost.into_iter().map(NodeId)));
-            recovery = Some(Recovery::of(&admin.recover(lost.as_deref()).await?));
+            recovery = Some(recovery_of(&admin.recover(lost.as_deref()).await?));
         }
     }
     // The change is done, also if it has removed the only member that can be reached from here.
     let report = admin.status().await;
     let report = report.inspect_err(|_| say("members", "done, but this list is from before"));
-    let members = report.map_or_else(|_| cluster.first.clone(), |it| cluster.view(&it));
-    Ok(Members {
-        recovery,
-        ..members
-    })
+    let mut members = report.map_or_else(|_| cluster.first.clone(), |it| cluster.view(&it));
+    members.recovery = recovery;
+    Ok(members)
 }

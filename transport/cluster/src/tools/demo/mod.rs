@@ -47,6 +47,6 @@ mod workload;
 pub use drive::{run, run_and_draw};
 pub use holder::hold;
 
-pub(crate) use plan::Phase;
-pub(crate) use record::{Action, Addition, Change, GuardedWrite, Op, Span};
+pub(crate) use record::{Action, Addition, Change, GuardedWrite, Op};
 pub(crate) use verdict::first_violation;
+pub(crate) use workload::{Detail, Records, Session};

@@ -136,12 +136,7 @@ impl Item {
     }
 
     async fn read_until(&self, client: &mut Client, deadline: Instant) -> Option<Content> {
-        loop {
-            let content = self.read(client, Level::Linearizable, Route::Leader).await;
-            if content.is_some() || Instant::now() >= deadline {
-                return content;
-            }
-            sleep(POLL_INTERVAL).await;
-        }
+        client.patience = Some(deadline - Instant::now());
+        self.read(client, Level::Linearizable, Route::Leader).await
     }
 }

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::process::Output;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use axum::Router;
@@ -11,6 +12,7 @@ use axum::response::{IntoResponse, Response};
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
+use quorate::api::{Problem, ProblemKind};
 use quorate_test_kit::{free_address, until};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
@@ -271,4 +273,56 @@ async fn a_closed_standard_error_keeps_the_exit_code() {
             .await;
         assert_eq!(ended.unwrap().code(), Some(1));
     }
+}
+
+#[tokio::test]
+async fn a_refusal_after_an_attempt_that_can_still_run_is_an_unknown_outcome() {
+    for (command, kind, codes) in [
+        (
+            &["kv", "put", "a", "1"][..],
+            ProblemKind::StorageFull,
+            [4, 1],
+        ),
+        (&["lease", "acquire", "a"], ProblemKind::LeaseHeld, [4, 1]),
+        // In neither case has the job run.
+        (
+            &["lease", "run", "a", "true"],
+            ProblemKind::LeaseHeld,
+            [124, 124],
+        ),
+    ] {
+        let has_failed = Arc::new(AtomicBool::new(false));
+        let proxy = Mock::start(None, move |request| {
+            if request.method() == "GET" || !has_failed.swap(true, Ordering::Relaxed) {
+                return StatusCode::GATEWAY_TIMEOUT.into_response();
+            }
+            let body = serde_json::to_string(&Problem::new(kind, "because")).unwrap();
+            (StatusCode::from_u16(kind.status()).unwrap(), body).into_response()
+        })
+        .await;
+        for code in codes {
+            ends(&proxy.url, command, code).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_job_keeps_its_lease_when_the_only_named_node_is_gone() {
+    let dir = directory();
+    let node = single(dir.path()).await;
+    let members = node.http.get("/v1/members").await.body;
+    let granted = node
+        .http
+        .post("/v1/leases/job", r#"{"owner":"me","ttl_ms":600000}"#)
+        .await
+        .body;
+    // It stands for a leader that grants the lease, and stops.
+    let named = Mock::start(None, move |request| match request.method().as_str() {
+        "GET" => members.clone().into_response(),
+        "POST" => granted.clone().into_response(),
+        _ => StatusCode::BAD_GATEWAY.into_response(),
+    })
+    .await;
+    let job = ["lease", "run", "job", "--ttl", "60", "echo", "renewed"];
+    assert_eq!(ends(&named.url, &job, 0).await, "renewed\n");
 }

@@ -2,21 +2,23 @@
 
 use std::io::{self, BufRead, Write};
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::lines::{Line, RELEASE, machine_nanos};
-use crate::api::{AcquireLease, LeaseGranted, ProblemKind, ReleaseLease, RenewLease, Written};
+use crate::api::{AcquireLease, LeaseGranted, ReleaseLease, RenewLease, Written};
+use crate::client::seam::Observer;
 use crate::client::{Client, Outcome, WriteOptions};
 use crate::tools::demo::args::HolderArgs;
-use crate::tools::demo::workload::{REQUEST_TIMEOUT, VALUES_PER_SESSION, is_settled};
+use crate::tools::demo::workload::REQUEST_TIMEOUT;
 
 /// Time between two writes.
 const PAUSE: Duration = Duration::from_millis(10);
-/// Time to wait after a request without an answer.
-const AFTER_FAILURE: Duration = Duration::from_millis(20);
+/// Each holder writes its own range of this many values. The other clients share the first range.
+const VALUES_PER_SESSION: u64 = 1 << 32;
 /// Maximum time to wait before the next request for a lease that another holder has.
 const MAX_RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Renews the lease after this many writes. It does not use the clock: see [`hold()`].
@@ -44,8 +46,10 @@ pub async fn hold(args: HolderArgs) -> ExitCode {
             };
         }
     });
+    let mut client = Client::new(&args.http, REQUEST_TIMEOUT).with_retries(Duration::MAX);
+    client.observer = Some(Arc::new(Attempts));
     let mut holding = Holding {
-        client: Client::new(args.http.clone(), REQUEST_TIMEOUT),
+        client,
         args,
         order,
         next: 0,
@@ -107,8 +111,7 @@ impl Holding {
             // The lease counts from the first attempt, because a retry gets the first answer.
             let call_ns = machine_nanos();
             let lease = &self.args.lease;
-            let outcome =
-                until_settled(async || self.client.acquire(lease, &asked, &options).await).await?;
+            let outcome = self.client.acquire(lease, &asked, &options).await;
             match outcome {
                 Outcome::Ok(LeaseGranted { token, .. }) => {
                     say(&Line::Granted {
@@ -122,20 +125,18 @@ impl Holding {
                     let wait = problem.remaining_ms.map(Duration::from_millis);
                     sleep(wait.unwrap_or(MAX_RETRY_PAUSE).min(MAX_RETRY_PAUSE)).await;
                 }
-                Outcome::Unknown(_) | Outcome::Failed(_) => sleep(AFTER_FAILURE).await,
+                Outcome::Unknown(_) | Outcome::Failed(_) => sleep(MAX_RETRY_PAUSE).await,
             }
         }
     }
 
-    /// Asks once for more time. Continues without an answer or after a refusal, because the service
-    /// must refuse late writes.
+    /// Asks for more time. Continues after a refusal, because the service must refuse late writes.
     async fn renew(&mut self, token: u64) -> Result<(), Disconnected> {
         let ttl_ms = self.args.ttl_ms;
         let options = self.once();
         let call_ns = machine_nanos();
         let asked = RenewLease { token, ttl_ms };
         let outcome = self.client.renew(&self.args.lease, &asked, &options).await;
-        attempted(call_ns, &outcome)?;
         match outcome {
             Outcome::Ok(_) => say(&Line::Renewed { call_ns }),
             _ => Ok(()),
@@ -146,7 +147,7 @@ impl Holding {
         let options = self.once();
         let (lease, asked) = (&self.args.lease, ReleaseLease { token });
         // A refusal means that the lease has ended already.
-        let _ = until_settled(async || self.client.release(lease, &asked, &options).await).await?;
+        let _ = self.client.release(lease, &asked, &options).await;
         say(&Line::Released)
     }
 
@@ -157,8 +158,7 @@ impl Holding {
         let value = self.args.number * VALUES_PER_SESSION + self.next;
         let call_ns = machine_nanos();
         say(&Line::Writing { call_ns, value })?;
-        let outcome =
-            until_settled(async || self.client.put(key, value.to_string(), &options).await).await?;
+        let outcome = self.client.put(key, value.to_string(), &options).await;
         let return_ns = machine_nanos();
         if let Outcome::Ok(Written { revision }) = outcome {
             say(&Line::Written {
@@ -167,11 +167,10 @@ impl Holding {
             })?;
             return Ok(true);
         }
-        let problem = outcome
-            .refusal()
-            .map_or("unknown", ProblemKind::name)
-            .to_owned();
-        say(&Line::Refused { return_ns, problem })?;
+        // Without this line, the demo records the write as unknown.
+        if let Some(problem) = outcome.refusal().map(|kind| kind.name().to_owned()) {
+            say(&Line::Refused { return_ns, problem })?;
+        }
         Ok(false)
     }
 
@@ -186,27 +185,20 @@ impl Holding {
     }
 }
 
-/// Retries a write until its result is known, and reports each attempt.
-async fn until_settled<T>(
-    mut send: impl AsyncFnMut() -> Outcome<T>,
-) -> Result<Outcome<T>, Disconnected> {
-    loop {
-        let call_ns = machine_nanos();
-        let outcome = send().await;
-        attempted(call_ns, &outcome)?;
-        if is_settled(&outcome) {
-            return Ok(outcome);
-        }
-        sleep(AFTER_FAILURE).await;
-    }
-}
+/// Reports each attempt.
+#[derive(Debug)]
+struct Attempts;
 
-fn attempted<T>(call_ns: u64, outcome: &Outcome<T>) -> Result<(), Disconnected> {
-    say(&Line::Attempt {
-        call_ns,
-        return_ns: machine_nanos(),
-        answered: outcome.is_definite(),
-    })
+impl Observer for Attempts {
+    fn attempted(&self, took: Duration, answered: bool) {
+        let return_ns = machine_nanos();
+        // The next step notices a closed output.
+        let _ = say(&Line::Attempt {
+            call_ns: return_ns - took.as_nanos() as u64,
+            return_ns,
+            answered,
+        });
+    }
 }
 
 fn say(line: &Line) -> Result<(), Disconnected> {

@@ -1,14 +1,9 @@
 //! The clients. Each one is a session that sends one request at a time over HTTP. Lease holders are
 //! separate processes.
 
-mod counters;
 mod holders;
-mod mirror;
-mod nomad;
-mod readers;
-mod registers;
-mod request;
 mod session;
+mod turns;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,16 +13,19 @@ use quorate_clocks::SystemClock;
 use tokio::task::JoinSet;
 
 use super::plan::Phase;
-use super::record::{MAX_OPERATIONS, Recorder};
-pub(super) use registers::BOUND;
-use session::Session;
-pub(super) use session::{VALUES_PER_SESSION, is_settled, seen};
+use super::random;
+use super::record::{Addition, MAX_OPERATIONS, Op, Recorder, Span};
+use super::tally::Row;
+use crate::client::{Client, Level};
+pub(super) use session::{BOUND, seen};
+pub(crate) use session::{Detail, Records, Session};
 
 /// Clients that read and write the shared keys.
 const REGISTER_CLIENTS: u64 = 4;
 /// Clients that increment the shared counters.
 const COUNTER_CLIENTS: u64 = 3;
-/// The clients of [`mirror`] and [`nomad`], and one writing lease holder per [`holders::Lane`].
+/// The clients of [`Role::Mirror`] and [`Role::Nomad`], and one writing lease holder per
+/// [`holders::Lane`].
 const OTHER_CLIENTS: u64 = 4;
 const COUNTERS: u64 = 2;
 /// Number of shared keys in each phase.
@@ -35,7 +33,9 @@ const KEYS: u64 = 3;
 /// The shortest mean pause between two requests of a client.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(3);
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_millis(600);
-/// After the end of the run, clients retry their last request for this time.
+/// The pause after a turn that failed, so that clients do not overload the service after an outage.
+const AFTER_FAILURE: Duration = Duration::from_millis(20);
+/// Clients retry a write for this time, also after the end of the run.
 pub(super) const LAST_ANSWERS: Duration = Duration::from_secs(15);
 
 #[derive(Clone, Debug)]
@@ -91,7 +91,12 @@ pub(super) fn shared_key(phase: Phase, key: u64) -> Arc<str> {
     format!("shared-{}-{key}", phase as usize).into()
 }
 
-pub(super) fn counter_name(counter: u64) -> Arc<str> {
+/// A key that only one client writes.
+fn own_key(client: &str, phase: Phase) -> Arc<str> {
+    format!("{client}-{}", phase as usize).into()
+}
+
+fn counter_name(counter: u64) -> Arc<str> {
     format!("counter-{counter}").into()
 }
 
@@ -100,9 +105,9 @@ pub(super) fn all_keys() -> Vec<Arc<str>> {
     let shared = Phase::ALL
         .into_iter()
         .flat_map(|phase| (0..KEYS).map(move |key| shared_key(phase, key)));
-    let others = Phase::ALL
-        .into_iter()
-        .flat_map(|phase| holders::keys(phase).chain([mirror::key(phase), nomad::key(phase)]));
+    let others = Phase::ALL.into_iter().flat_map(|phase| {
+        holders::keys(phase).chain([own_key("mirror", phase), own_key("nomad", phase)])
+    });
     shared.chain(others).collect()
 }
 
@@ -114,27 +119,96 @@ pub(super) fn all_counters() -> Vec<Arc<str>> {
 /// Starts all clients. They end soon after the end of the run.
 pub(super) fn start(context: &Context) -> JoinSet<()> {
     let mut clients = JoinSet::new();
-    let mut number = 0;
-    let mut session = || {
-        number += 1;
-        Session::new(context.clone(), number)
-    };
-    for _ in 0..REGISTER_CLIENTS {
-        clients.spawn(registers::run(session()));
+    let records = Arc::new(Recording(context.recorder.clone(), AtomicU64::new(1)));
+    let roles = (0..REGISTER_CLIENTS)
+        .map(|_| Role::Registers)
+        .chain((0..context.addresses.len()).map(Role::Reader))
+        .chain((0..COUNTER_CLIENTS).map(|_| Role::Counters))
+        .chain([Role::Mirror, Role::Nomad]);
+    for (number, role) in (1..).zip(roles) {
+        let client = Client::new(&context.addresses, REQUEST_TIMEOUT).with_retries(LAST_ANSWERS);
+        let random = random::stream(context.seed, number);
+        let session = Session::new(client, records.clone(), number, random);
+        clients.spawn(run(context.clone(), session, role));
     }
-    for node in 0..context.addresses.len() {
-        clients.spawn(readers::run(session(), node));
-    }
-    for _ in 0..COUNTER_CLIENTS {
-        clients.spawn(counters::run(session()));
-    }
-    clients.spawn(mirror::run(session()));
-    clients.spawn(nomad::run(session()));
-    let numbers = holders::Numbers::new(AtomicU64::new(number + 1));
+    let numbers = holders::Numbers::new(AtomicU64::new(clients.len() as u64 + 1));
     for lane in holders::Lane::ALL {
         clients.spawn(holders::run(context.clone(), lane, numbers.clone()));
     }
     clients
+}
+
+/// The kind of turn that a client repeats.
+enum Role {
+    Registers,
+    Reader(usize),
+    Counters,
+    Mirror,
+    Nomad,
+}
+
+async fn run(context: Context, mut session: Session, role: Role) {
+    let mut unanswered = None;
+    while !context.end.has_come() {
+        let phase = context.recorder.phase();
+        let key = shared_key(phase, session.random.below(KEYS));
+        let counter = counter_name(session.random.below(COUNTERS));
+        let has_failed = match role {
+            Role::Registers => session.use_register(&key).await.is_none(),
+            Role::Counters => session.increment(counter).await.is_none(),
+            Role::Mirror => session.mirror(&own_key("mirror", phase)).await.is_none(),
+            Role::Nomad => session.roam(&own_key("nomad", phase)).await.is_none(),
+            // A single client for each node cannot overload the service.
+            Role::Reader(node) => {
+                unanswered = session.read_at(&key, node, unanswered).await;
+                false
+            }
+        };
+        let mean = context.pause.as_micros() as u64;
+        let pause = Duration::from_micros(mean / 2 + session.random.below(mean + 1));
+        tokio::time::sleep(pause + AFTER_FAILURE * u32::from(has_failed)).await;
+    }
+}
+
+/// The records of the demo, and the next fresh number.
+#[derive(Debug)]
+struct Recording(Recorder, AtomicU64);
+
+impl Records for Recording {
+    fn now(&self) -> u64 {
+        self.0.now()
+    }
+
+    fn fresh_number(&self) -> u64 {
+        self.1.fetch_add(1, Ordering::Relaxed)
+    }
+
+    fn phase_at(&self, nanos: u64) -> Phase {
+        self.0.phase_at(nanos)
+    }
+
+    fn aim(&self, session: u64, key: &Arc<str>, level: Level, node: usize) -> bool {
+        self.0.count_trial(session, key, level, node);
+        self.0.is_victim(node)
+    }
+
+    fn attempt(&self, level: Option<Level>, span: Span, answered: bool, at_victim: bool) {
+        let (phase, row) = (self.phase_at(span.call), level.as_ref().map(Row::of));
+        self.0
+            .attempt(phase, row.unwrap_or(Row::Write), span, answered, at_victim);
+    }
+
+    fn op(&self, op: Op, _: Detail) {
+        self.0.op(op);
+    }
+
+    fn addition(&self, addition: Addition) {
+        self.0.addition(addition);
+    }
+
+    fn unexpected(&self, answer: String) {
+        tracing::error!(answer, "a client got an unexpected answer");
+    }
 }
 
 #[cfg(test)]

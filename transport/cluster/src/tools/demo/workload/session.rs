@@ -1,241 +1,221 @@
-//! One client: its connection, its random choices, and its records.
+//! One client of the demo or of `quorate sim --real`: its requests and their records.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use quorate_clocks::SplitMix64;
 use quorate_consistency::Level;
-use tokio::time::sleep;
 
-use super::request::{Changed, Put, Request};
-use super::{Context, REQUEST_TIMEOUT};
-use crate::api::ProblemKind;
-use crate::client::{Client, Outcome, Read, Route, WriteOptions};
+use crate::api::ProblemKind::{self, RevisionMismatch, StaleToken, StorageFull};
+use crate::client::seam::Observer;
+use crate::client::{Client, Condition, Failure, Outcome, Read, Route, WriteOptions};
 use crate::tools::demo::plan::Phase;
-use crate::tools::demo::random;
-use crate::tools::demo::record::{Action, Change, GARBAGE, Op, Recorder, Span};
-use crate::tools::demo::tally::Row;
+use crate::tools::demo::record::{Action, Addition, Change, GARBAGE, Op, Span};
 
-/// The pause after a request without an answer, so that clients do not overload the service after
-/// an outage.
-const AFTER_FAILURE: Duration = Duration::from_millis(20);
-/// Each client writes its own range of this many values.
-pub(in crate::tools::demo) const VALUES_PER_SESSION: u64 = 1 << 32;
-
-pub(super) struct Session {
-    pub(super) client: Client,
-    pub(super) random: SplitMix64,
-    pub(super) recorder: Recorder,
-    /// The number of this client in the records.
-    pub(super) number: u64,
-    context: Context,
-    next: u64,
+/// Where the clients of a run record what they see.
+pub(crate) trait Records: std::fmt::Debug + Send + Sync {
+    /// Nanoseconds since the start of the run.
+    fn now(&self) -> u64;
+    /// A positive number that no other call returns.
+    fn fresh_number(&self) -> u64;
+    fn phase_at(&self, _nanos: u64) -> Phase {
+        Phase::Healthy
+    }
+    /// A read is about to go to this node. Returns whether the node is under attack.
+    fn aim(&self, _session: u64, _key: &Arc<str>, _level: Level, _node: usize) -> bool {
+        false
+    }
+    /// A request was sent once. `level` is `None` for a write.
+    fn attempt(&self, _level: Option<Level>, _span: Span, _answered: bool, _at_victim: bool) {}
+    fn op(&self, op: Op, detail: Detail);
+    fn addition(&self, addition: Addition);
+    /// No correct node gives this answer.
+    fn unexpected(&self, answer: String);
 }
 
-/// A value and its revision. `None` if the key was absent.
-pub(super) type Seen = Option<(u64, u64)>;
+/// What an answer tells beyond its [`Op`].
+pub(crate) enum Detail {
+    None,
+    Staleness(Duration),
+    /// A deletion has found the key.
+    Existed,
+}
+
+pub(crate) struct Session {
+    pub(crate) client: Client,
+    pub(crate) random: SplitMix64,
+    /// The number of this client in the records.
+    pub(crate) number: u64,
+    /// The bound of bounded reads.
+    pub(crate) bound: Duration,
+    /// Whether writes get an idempotency key.
+    pub(crate) uses_keys: bool,
+    pub(super) records: Arc<dyn Records>,
+    attempts: Arc<Attempts>,
+}
+
+/// Records and counts the attempts of writes.
+#[derive(Debug)]
+struct Attempts(Arc<dyn Records>, AtomicU32);
+
+impl Observer for Attempts {
+    fn attempted(&self, took: Duration, is_answered: bool) {
+        let ret = self.0.now();
+        let call = ret.saturating_sub(took.as_nanos() as u64);
+        self.0.attempt(None, Span { call, ret }, is_answered, false);
+        self.1.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+/// The bound of the demo's bounded reads.
+pub(in crate::tools::demo) const BOUND: Duration = Duration::from_millis(500);
 
 impl Session {
-    pub(super) fn new(context: Context, number: u64) -> Self {
+    pub(crate) fn new(
+        mut client: Client,
+        records: Arc<dyn Records>,
+        number: u64,
+        random: SplitMix64,
+    ) -> Self {
+        let attempts = Arc::new(Attempts(records.clone(), AtomicU32::new(0)));
+        client.observer = Some(attempts.clone());
         Self {
-            client: Client::new(context.addresses.clone(), REQUEST_TIMEOUT),
-            random: random::stream(context.seed, number),
-            recorder: context.recorder.clone(),
+            client,
+            random,
             number,
-            context,
-            next: 0,
+            bound: BOUND,
+            uses_keys: true,
+            records,
+            attempts,
         }
     }
 
-    /// Whether to start no new request.
-    pub(super) fn is_at_end(&self) -> bool {
-        self.context.end.has_come()
-    }
-
-    /// Whether to give up on requests without an answer.
-    pub(super) fn is_over(&self) -> bool {
-        self.context.end.is_over(self.recorder.clock())
-    }
-
-    /// Waits between two requests.
-    pub(super) async fn think(&mut self) {
-        let mean = self.context.pause.as_micros() as u64;
-        let micros = mean / 2 + self.random.below(mean + 1);
-        sleep(Duration::from_micros(micros)).await;
-    }
-
-    /// Waits after a request without an answer.
-    pub(super) async fn recover(&mut self) {
-        sleep(AFTER_FAILURE).await;
-    }
-
-    /// A value that is written only once in the run.
-    pub(super) fn fresh_value(&mut self) -> u64 {
-        self.next += 1;
-        self.number * VALUES_PER_SESSION + self.next
-    }
-
-    /// Options with a fresh idempotency key, so that a retry takes effect only once.
-    pub(super) fn once(&mut self) -> WriteOptions {
-        self.next += 1;
-        let key = format!("demo-{:x}-{}-{}", self.context.seed, self.number, self.next);
-        WriteOptions::default().idempotency_key(key)
-    }
-
-    pub(super) fn any_node(&mut self) -> usize {
-        self.random.index(self.client.nodes())
-    }
-
-    /// Reads a key, and records the answer. Returns `None` if there was no answer.
-    pub(super) async fn read(
-        &mut self,
-        key: &Arc<str>,
-        level: Level,
-        route: Route,
-    ) -> Option<Seen> {
-        let phase = self.recorder.phase();
-        let call = self.recorder.now();
-        let mut at_victim = false;
-        if let Route::Node(node) | Route::Only(node) = route {
-            self.recorder.count_trial(self.number, key, level, node);
-            at_victim = self.recorder.is_victim(node);
+    /// The options of the next write.
+    pub(crate) fn options(&self) -> WriteOptions {
+        let key = || format!("demo-{}", self.records.fresh_number());
+        WriteOptions {
+            idempotency_key: self.uses_keys.then(key),
+            ..WriteOptions::default()
         }
+    }
+
+    /// The number of attempts of all writes.
+    pub(super) fn attempts(&self) -> u32 {
+        self.attempts.1.load(Ordering::Relaxed)
+    }
+
+    /// Reads a key, without retries. Returns its revision, which is 0 if the key does not exist.
+    pub(crate) async fn read(&mut self, key: &Arc<str>, level: Level, route: Route) -> Option<u64> {
+        let call = self.records.now();
+        let at_victim = matches!(route, Route::Node(node) | Route::Only(node) if self.records.aim(self.number, key, level, node));
+        let patience = self.client.patience.take();
         let outcome = self.client.get(key, level, route).await;
-        let span = self.recorder.since(call);
-        let answered = outcome.is_definite();
-        self.recorder
-            .attempt(phase, Row::of(&level), span, answered, at_victim);
-        let Outcome::Ok(read) = outcome else {
-            return None;
-        };
-        let seen = seen(&read);
+        self.client.patience = patience;
+        self.records.attempt(
+            Some(level),
+            self.since(call),
+            outcome.is_definite(),
+            at_victim,
+        );
+        let read = self.expect(outcome, &[]).ok()?;
+        let (value, revision) = seen(&read).unzip();
+        let revision = revision.unwrap_or_default();
         let action = Action::Read {
             level,
             served: read.served,
-            value: seen.map(|(value, _)| value),
-            revision: seen.map_or(0, |(_, revision)| revision),
+            value,
+            revision,
             node: read.node,
         };
-        self.record(phase, span, key, action);
-        Some(seen)
+        let detail = read.staleness.map_or(Detail::None, Detail::Staleness);
+        self.record(call, key, action, detail);
+        Some(revision)
     }
 
-    /// Writes a fresh value to a key. Returns whether the change has a known result.
-    pub(super) async fn put(&mut self, key: &Arc<str>) -> bool {
-        let value = self.fresh_value();
-        let options = self.once();
-        let put = Put {
-            key,
-            value,
-            options,
+    /// Writes a new value, and returns its revision.
+    pub(crate) async fn put(&mut self, key: &Arc<str>, options: WriteOptions) -> Option<u64> {
+        let (call, value) = (self.records.now(), self.records.fresh_number());
+        let outcome = self.client.put(key, value.to_string(), &options).await;
+        let (expected, refusal) = match options.condition {
+            Condition::Revision(revision) => (Some(revision), Some(RevisionMismatch)),
+            Condition::Absent => (Some(0), Some(RevisionMismatch)),
+            _ => (None, options.guard.map(|_| StaleToken)),
         };
-        self.change(key, &put, |result| Action::Put { value, result })
-            .await
-    }
-
-    /// Sends a change of a key until its result is known, and records it. Returns false if it
-    /// failed, or if the result stays unknown at the end of the run.
-    pub(super) async fn change<R: Request<Answer: Changed>>(
-        &mut self,
-        key: &Arc<str>,
-        request: &R,
-        action: impl FnOnce(Change) -> Action,
-    ) -> bool {
-        let phase = self.recorder.phase();
-        let call = self.recorder.now();
-        let (outcome, _) = self.until_settled(request).await;
-        self.record_change(phase, call, key, &outcome, action)
-    }
-
-    /// Records a change that was sent at `call`. Returns whether the change has a known result.
-    pub(super) fn record_change<T: Changed>(
-        &self,
-        phase: Phase,
-        call: u64,
-        key: &Arc<str>,
-        outcome: &Outcome<T>,
-        action: impl FnOnce(Change) -> Action,
-    ) -> bool {
-        let span = self.recorder.since(call);
-        let Some(result) = result_of(outcome) else {
-            return false;
+        let outcome = self.expect(outcome.map(|it| it.revision), refusal.as_slice());
+        let result = result_of(&outcome)?;
+        let action = match expected {
+            Some(expected) => Action::Swap {
+                expected,
+                value,
+                result,
+            },
+            None => Action::Put { value, result },
         };
-        self.record(phase, span, key, action(result));
-        result != Change::Unknown
+        self.record(call, key, action, Detail::None);
+        outcome.ok()
     }
 
-    /// Sends a write once, and counts it as answered if the answer is definite.
-    pub(super) async fn attempt<R: Request>(&mut self, request: &R) -> Outcome<R::Answer> {
-        let phase = self.recorder.phase();
-        let call = self.recorder.now();
-        let outcome = request.send(&mut self.client).await;
-        let span = self.recorder.since(call);
-        self.recorder
-            .attempt(phase, Row::Write, span, outcome.is_definite(), false);
+    /// Returns the revision of the deletion.
+    pub(crate) async fn delete(&mut self, key: &Arc<str>) -> Option<u64> {
+        let call = self.records.now();
+        let outcome = self.client.delete(key, &self.options()).await;
+        let detail = match &outcome {
+            Outcome::Ok(deleted) if deleted.existed => Detail::Existed,
+            _ => Detail::None,
+        };
+        let outcome = self.expect(outcome.map(|it| it.revision), &[]);
+        let result = result_of(&outcome)?;
+        self.record(call, key, Action::Delete { result }, detail);
+        outcome.ok()
+    }
+
+    /// Reports an answer that cannot be read, or a refusal other than these.
+    pub(crate) fn expect<T>(&self, outcome: Outcome<T>, refusals: &[ProblemKind]) -> Outcome<T> {
+        let is_expected = |kind| kind == StorageFull || refusals.contains(&kind);
+        match &outcome {
+            Outcome::Refused(problem) if !problem.kind().is_some_and(is_expected) => {
+                self.records.unexpected(problem.detail.clone());
+            }
+            Outcome::Unknown(failure) | Outcome::Failed(failure)
+                if matches!(failure, Failure::Unintelligible { .. }) =>
+            {
+                self.records.unexpected(failure.to_string());
+            }
+            _ => {}
+        }
         outcome
     }
 
-    /// Retries a write until its result is known or the run ends. The write must have an
-    /// idempotency key. Also returns the number of attempts.
-    pub(super) async fn until_settled<R: Request>(
-        &mut self,
-        request: &R,
-    ) -> (Outcome<R::Answer>, u32) {
-        let mut attempts = 0;
-        let mut in_doubt = false;
-        loop {
-            let outcome = self.attempt(request).await;
-            attempts += 1;
-            if is_settled(&outcome) {
-                return (outcome, attempts);
-            }
-            // If this attempt certainly failed, an earlier one may still have succeeded.
-            in_doubt |= !matches!(outcome, Outcome::Failed(_));
-            if self.is_over() {
-                let outcome = match outcome {
-                    Outcome::Failed(failure) if in_doubt => Outcome::Unknown(failure),
-                    other => other,
-                };
-                return (outcome, attempts);
-            }
-            self.recover().await;
-        }
+    pub(super) fn since(&self, call: u64) -> Span {
+        let ret = self.records.now();
+        Span { call, ret }
     }
 
-    fn record(&self, phase: Phase, span: Span, key: &Arc<str>, action: Action) {
-        self.recorder.op(Op {
+    fn record(&self, call: u64, key: &Arc<str>, action: Action, detail: Detail) {
+        let op = Op {
             session: self.number,
-            phase,
-            span,
+            phase: self.records.phase_at(call),
+            span: self.since(call),
             key: key.clone(),
             action,
-        });
+        };
+        self.records.op(op, detail);
     }
-}
-
-/// Whether the result of a write is known. It is not while an earlier attempt with the same key
-/// still runs.
-pub(in crate::tools::demo) fn is_settled<T>(outcome: &Outcome<T>) -> bool {
-    outcome.is_definite() && outcome.refusal() != Some(ProblemKind::KeyInFlight)
 }
 
 /// The result of a change. `None` if it certainly was not made.
-fn result_of<T: Changed>(outcome: &Outcome<T>) -> Option<Change> {
+fn result_of(outcome: &Outcome<u64>) -> Option<Change> {
     match outcome {
-        Outcome::Ok(made) => Some(Change::Made(made.revision())),
-        Outcome::Refused(problem) => match problem.kind() {
-            Some(ProblemKind::RevisionMismatch) => {
-                Some(Change::Mismatch(problem.revision.unwrap_or_default()))
-            }
-            Some(ProblemKind::KeyInFlight) => Some(Change::Unknown),
-            _ => None,
-        },
+        Outcome::Ok(revision) => Some(Change::Made(*revision)),
+        Outcome::Refused(problem) => problem.revision.map(Change::Mismatch),
         Outcome::Unknown(_) => Some(Change::Unknown),
         Outcome::Failed(_) => None,
     }
 }
 
-pub(in crate::tools::demo) fn seen(read: &Read) -> Seen {
+/// A value and its revision. `None` if the key was absent.
+pub(in crate::tools::demo) fn seen(read: &Read) -> Option<(u64, u64)> {
     let found = read.found.as_ref()?;
     let text = std::str::from_utf8(&found.value).ok();
     let value = text.and_then(|text| text.parse().ok()).unwrap_or(GARBAGE);

@@ -3,42 +3,41 @@
 use std::path::Path;
 use std::time::Duration;
 
-use axum::http::Method;
 use quorate_clocks::NodeId;
 use quorate_raft_core::Status;
 use quorate_raft_log::files::Operation;
 use quorate_raft_sim::real::{Ailment, Lab};
 use quorate_sim::Failure;
 
-use super::client::{Call, Client, Ended};
 use super::node::Nodes;
 use super::script::{begin, finish, write};
-use super::user::KEYS;
+use super::user::{KEYS, User};
+use crate::client::WriteOptions;
 
 /// Parts of the names of threads. The empty one means all.
 const POOLS: [&str; 6] = ["disk", "disk", "", "apply", "snapshot", "history"];
 /// Without one of these files, a member does not know what it has promised.
 const BEYOND_REPAIR: [&str; 2] = ["end", "disk"];
 
-pub(super) fn run(lab: &mut Lab<Nodes>, client: Client, leader: &Status) -> Result<(), Failure> {
-    let bad = client.pick(&[leader.id, client.pick(leader.membership.members())]);
-    if client.one_in(2) {
-        return damage(lab, client, leader.membership.members(), bad);
+pub(super) fn run(lab: &mut Lab<Nodes>, user: User, leader: &Status) -> Result<(), Failure> {
+    let bad = user.pick(&[leader.id, user.pick(leader.membership.members())]);
+    if user.one_in(2) {
+        return damage(lab, user, leader.membership.members(), bad);
     }
-    let (pools, hangs) = (client.pick(&POOLS), !client.one_in(3));
+    let (pools, hangs) = (user.pick(&POOLS), !user.one_in(3));
     lab.afflict(bad, Some(Ailment { pools, hangs }));
-    let ended = begin(lab, Box::pin(go_on(client, bad, pools, hangs)));
+    let ended = begin(lab, Box::pin(go_on(user, bad, pools, hangs)));
     finish(lab, "a node does not report its stall", ended)?;
     lab.afflict(bad, None);
     Ok(())
 }
 
 /// Demands progress while the machine stays bad. Ends when a node that hangs has said so.
-async fn go_on(mut client: Client, bad: NodeId, pools: &str, hangs: bool) {
-    let computer = client.computer.clone();
+async fn go_on(mut user: User, bad: NodeId, pools: &str, hangs: bool) {
+    let computer = user.computer.clone();
     let limit = Duration::from_secs(if pools == "apply" { 10 } else { 3 });
     for _ in 0..3 {
-        let written = write(Client::new(&client.cluster, &computer), 1);
+        let written = write(User::new(&user.cluster, &computer), 1);
         if computer.timeout(limit, written).await.is_none() {
             computer.fail(format!("bad machine: {bad} stops writes for {limit:?}"));
         }
@@ -49,12 +48,10 @@ async fn go_on(mut client: Client, bad: NodeId, pools: &str, hangs: bool) {
         "apply" if hangs => "its state machine hangs",
         _ => return,
     };
-    client.node = bad;
+    let node = user.turn_to(bad);
     for (path, words) in [("/readyz", stall), ("/v1/status", "durable")] {
-        while !matches!(client.attempt(&Call::new(Method::GET, path)).await,
-            Ended::Answered(answer) if String::from_utf8_lossy(&answer.body).contains(words))
-        {
-            client.pause(Duration::from_secs(1)).await;
+        while !format!("{:?}", user.client().text(path, node).await).contains(words) {
+            user.pause(Duration::from_secs(1)).await;
         }
     }
 }
@@ -63,18 +60,20 @@ async fn go_on(mut client: Client, bad: NodeId, pools: &str, hangs: bool) {
 /// that write are a majority, and run alone for a while. The last reads must still find the write.
 fn damage(
     lab: &mut Lab<Nodes>,
-    mut client: Client,
+    mut user: User,
     members: &[NodeId],
     bad: NodeId,
 ) -> Result<(), Failure> {
     let others = Vec::from_iter(members.iter().copied().filter(|id| *id != bad));
     let (lagging, intact) = others.split_at(others.len() / 2);
-    let (cluster, word) = (client.cluster.clone(), client.pick(&["segment", "", ""]));
-    let mut dies_at = client.one_in(2).then_some("identity");
+    let (cluster, word) = (user.cluster.clone(), user.pick(&["segment", "", ""]));
+    let mut dies_at = user.one_in(2).then_some("identity");
     lagging.iter().for_each(|id| lab.kill(*id));
     let written = async move {
-        write(Client::new(&client.cluster, &client.computer), 1).await;
-        client.put(KEYS[0], None, None).await;
+        write(User::new(&user.cluster, &user.computer), 1).await;
+        user.session
+            .put(&KEYS[0].into(), WriteOptions::default())
+            .await;
     };
     let ended = begin(lab, Box::pin(written));
     finish(lab, "a bare majority commits no write", ended)?;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::Request;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::Response;
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
@@ -21,7 +21,6 @@ use quorate_sim::Fault;
 use tokio::sync::{mpsc, oneshot};
 
 use super::observations::Observations;
-use crate::api::{Problem, ProblemKind};
 use crate::serve::{
     MemberOptions, PeerAddresses, Replica, Routes, ServeError, ServeOptions, Settings,
 };
@@ -66,18 +65,9 @@ pub(super) enum Order {
 /// The node accepts requests until this is dropped.
 pub(super) struct Listening<'a>(&'a Cluster, NodeId);
 
-/// The answer to a request.
-#[derive(Debug)]
-pub(super) struct Answer {
-    pub(super) status: StatusCode,
-    pub(super) headers: HeaderMap,
-    pub(super) body: Bytes,
-    /// `None` after a success.
-    pub(super) problem: Option<Problem>,
-    /// The body of a stream, in pieces. The node sends the next one only after the client has taken
-    /// the one before.
-    pub(super) stream: Option<mpsc::Receiver<Bytes>>,
-}
+/// An answer with its whole body, or with the pieces of a stream. The node sends the next piece only
+/// after the client has taken the one before.
+pub(super) type Answer = Response<(Bytes, mpsc::Receiver<Bytes>)>;
 
 impl Cluster {
     pub(super) fn new(seed: u64, plan: &Plan) -> Self {
@@ -172,40 +162,21 @@ impl Listener {
             tokio::select! {
                 biased;
                 () = reply.closed() => {}
-                response = answering => {
-                    let (head, body) = response.into_parts();
-                    deliver(head.status, head.headers, body, reply).await;
-                }
+                response = answering => deliver(response, reply).await,
             }
         });
         answer
     }
 }
 
-async fn deliver(
-    status: StatusCode,
-    headers: HeaderMap,
-    mut body: Body,
-    reply: oneshot::Sender<Answer>,
-) {
-    let mut answer = Answer {
-        status,
-        headers,
-        body: Bytes::new(),
-        problem: None,
-        stream: None,
-    };
-    if body.size_hint().exact().is_some() {
-        answer.body = next_piece(&mut body).await.unwrap_or_default();
-        if !status.is_success() {
-            answer.problem = Some(serde_json::from_slice(&answer.body).unwrap_or_default());
-        }
-        let _ = reply.send(answer);
-        return;
-    }
+async fn deliver(response: Response<Body>, reply: oneshot::Sender<Answer>) {
+    let (head, mut body) = response.into_parts();
     let (pieces, stream) = mpsc::channel(1);
-    answer.stream = Some(stream);
-    let _ = reply.send(answer);
+    let whole = match body.size_hint().exact() {
+        Some(_) => next_piece(&mut body).await.unwrap_or_default(),
+        None => Bytes::new(),
+    };
+    let _ = reply.send(Answer::from_parts(head, (whole, stream)));
     while let Ok(room) = pieces.reserve().await {
         tokio::select! {
             biased;
@@ -222,20 +193,16 @@ async fn next_piece(body: &mut Body) -> Option<Bytes> {
     body.frame().await?.ok()?.into_data().ok()
 }
 
-impl Answer {
-    /// `None` after a success, or if the kind is unknown.
-    pub(super) fn kind(&self) -> Option<ProblemKind> {
-        self.problem.as_ref()?.kind()
-    }
-
-    pub(super) fn header<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
-        self.headers.get(name)?.to_str().ok()?.parse().ok()
-    }
-}
-
 /// No socket has these addresses.
 pub(super) fn http_address(id: NodeId) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], 8100 + id.0 as u16))
+}
+
+pub(super) fn node_at(http_address: &str) -> NodeId {
+    let address: SocketAddr = http_address
+        .parse()
+        .expect("nodes tell only these addresses");
+    NodeId(u64::from(address.port()) - 8100)
 }
 
 fn raft_address(id: NodeId) -> SocketAddr {

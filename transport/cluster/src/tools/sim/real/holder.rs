@@ -3,86 +3,74 @@
 
 use std::time::Duration;
 
-use axum::http::Method;
-
-use super::client::{Call, Client, Ended};
 use super::observations::{Hold, Wait};
-use super::user::KEYS;
-use crate::api::{
-    AcquireLease, LeaseGranted, LeaseReleased, ProblemKind, RenewLease, header as names,
-};
-use crate::tools::demo::GuardedWrite;
+use super::user::{KEYS, User};
+use crate::api::ProblemKind::{LeaseHeld, LeaseLost};
+use crate::api::{AcquireLease, LeaseGranted, ReleaseLease, RenewLease};
+use crate::client::{Outcome, WriteOptions};
+use crate::tools::demo::{GuardedWrite, Records};
 
 /// All protect the same key, so that its fence is needed.
 const LEASES: [&str; 3] = ["disk", "disk", "tape"];
 const RETRIES: u32 = 20;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-pub(super) async fn run(mut client: Client) {
-    while client.next_turn(client.cluster.pause).await {
-        let (name, ttl_ms) = (client.pick(&LEASES), client.pick(&[100, 400, 1_200]));
-        let owner = format!("client {}", client.number);
+pub(super) async fn run(mut user: User) {
+    let learning = user.client().learn_members();
+    user.computer.spawn(learning);
+    while user.next_turn(user.cluster.pause).await {
+        let (name, ttl_ms) = (user.pick(&LEASES), user.pick(&[100, 400, 1_200]));
+        let owner = format!("client {}", user.number);
         let asked = AcquireLease { owner, ttl_ms };
-        let sent = client.now();
-        let waits = client.one_in(2);
-        let (call, ended) = if waits {
-            wait(&mut client, name, &asked).await
+        let sent = user.now();
+        let outcome = if user.one_in(2) {
+            wait(&mut user, name, &asked).await
         } else {
-            let call = Call::new(Method::POST, format!("/v1/leases/{name}"));
-            client.write(call.json(&asked)).await
+            let options = user.session.options();
+            user.client().acquire(name, &asked, &options).await
         };
-        let Ended::Answered(answer) = ended else {
-            continue;
-        };
-        if answer.kind() == Some(ProblemKind::LeaseLost) {
-            // The lease was granted to this request, and has ended before its retry.
-            continue;
-        }
-        if let Some(remaining_ms) = answer.problem.as_ref().and_then(|held| held.remaining_ms) {
+        // A lease can be granted to a request, and end before its retry.
+        let outcome = user.session.expect(outcome, &[LeaseHeld, LeaseLost]);
+        if let Outcome::Refused(problem) = &outcome
+            && let Some(remaining_ms) = problem.remaining_ms
+        {
             // It asks again before the end, to get a lease that ends early.
-            client.pause(Duration::from_millis(remaining_ms)).await;
-        } else if let Some(grant) = client.body::<LeaseGranted>(&call, &answer) {
+            user.pause(Duration::from_millis(remaining_ms)).await;
+        } else if let Some(grant) = outcome.ok() {
             let mut hold = Hold {
                 name,
                 token: grant.token,
                 revision: grant.revision,
                 asked: sent,
-                from: client.now(),
+                from: user.now(),
                 until: safe_until(sent, &grant),
                 writes: Vec::new(),
             };
-            work(&mut client, &mut hold, ttl_ms).await;
-            client.cluster.observations().holds.push(hold);
+            work(&mut user, &mut hold, ttl_ms).await;
+            user.cluster.observations().holds.push(hold);
         }
     }
 }
 
 /// Waits in the queue for some retries. Sometimes it stops without leaving the queue.
-async fn wait(client: &mut Client, name: &'static str, asked: &AcquireLease) -> (Call, Ended) {
-    let key = client.cluster.observations().number();
-    let call = |query| {
-        let call = Call::new(Method::POST, format!("/v1/leases/{name}{query}"));
-        call.header(names::IDEMPOTENCY_KEY, key)
-            .json(asked)
-            .repeatable()
-    };
-    let (queue, began) = (call("?queue=true"), client.now());
+async fn wait(user: &mut User, name: &'static str, asked: &AcquireLease) -> Outcome<LeaseGranted> {
+    let options = WriteOptions::default().idempotency_key(user.fresh_number().to_string());
+    let began = user.now();
     let mut placed = None;
     for _ in 0..RETRIES {
         // Before the first command of version 4, a request gets no place.
-        let has_queues = client.cluster.observations().has_queues;
-        let ended = client.call(&queue).await;
-        let Ended::Answered(answer) = &ended else {
-            continue;
+        let has_queues = user.cluster.observations().has_queues;
+        let outcome = user.client().queue(name, asked, &options).await;
+        let refusal = match &outcome {
+            Outcome::Unknown(failure) if failure.problem() == Some(LeaseHeld) => Some(LeaseHeld),
+            Outcome::Unknown(_) | Outcome::Failed(_) => continue,
+            answered => answered.refusal(),
         };
-        if answer.kind() != Some(ProblemKind::LeaseHeld) {
-            if answer.problem.is_none()
-                && let Some(placed) = placed
-                && let Some(grant) = client.body::<LeaseGranted>(&queue, answer)
-            {
-                client.computer.count("a waiter gets its turn");
-                let (token, served) = (grant.token, client.now());
-                client.cluster.observations().waits.push(Wait {
+        if refusal != Some(LeaseHeld) {
+            if let (Outcome::Ok(grant), Some(placed)) = (&outcome, placed) {
+                user.computer.count("a waiter gets its turn");
+                let (token, served) = (grant.token, user.now());
+                user.cluster.observations().waits.push(Wait {
                     name,
                     token,
                     began,
@@ -90,39 +78,36 @@ async fn wait(client: &mut Client, name: &'static str, asked: &AcquireLease) -> 
                     served,
                 });
             }
-            return (queue, ended);
+            return outcome;
         }
         if has_queues {
-            placed = placed.or_else(|| Some(client.now()));
+            placed = placed.or_else(|| Some(user.now()));
         }
-        if client.computer.is_calm() || client.one_in(50) {
-            return (queue, ended);
+        if user.computer.is_calm() || user.one_in(50) {
+            return outcome;
         }
-        client.pause(RETRY_PAUSE).await;
+        user.pause(RETRY_PAUSE).await;
     }
-    let leave = call("");
-    let ended = client.call(&leave).await;
-    (leave, ended)
+    user.client().acquire(name, asked, &options).await
 }
 
-async fn work(client: &mut Client, hold: &mut Hold, ttl_ms: u64) {
+async fn work(user: &mut User, hold: &mut Hold, ttl_ms: u64) {
     let (name, token, ttl) = (hold.name, hold.token, Duration::from_millis(ttl_ms));
-    for _ in 0..client.computer.below(5) {
-        client
-            .pause(if client.one_in(4) { ttl * 3 } else { ttl / 2 })
+    for _ in 0..user.computer.below(5) {
+        user.pause(if user.one_in(4) { ttl * 3 } else { ttl / 2 })
             .await;
-        if client.computer.is_calm() {
+        if user.computer.is_calm() {
             return;
         }
-        if client.one_in(2) {
-            let key = KEYS[KEYS.len() - 1];
-            if let Some(revision) = client
-                .put(key, None, Some(&format!("{name}:{token}")))
-                .await
-            {
+        let options = user.session.options();
+        if user.one_in(2) {
+            let (key, options) = (
+                KEYS[KEYS.len() - 1].into(),
+                options.under_lease(name, token),
+            );
+            if let Some(revision) = user.session.put(&key, options).await {
                 hold.writes.push(revision);
-                let key = key.into();
-                client.cluster.observations().guarded.push(GuardedWrite {
+                user.cluster.observations().guarded.push(GuardedWrite {
                     key,
                     token,
                     revision,
@@ -130,31 +115,25 @@ async fn work(client: &mut Client, hold: &mut Hold, ttl_ms: u64) {
             }
             continue;
         }
-        let sent = client.now();
-        let call = Call::new(Method::PUT, format!("/v1/leases/{name}"))
-            .json(&RenewLease { token, ttl_ms });
-        let (call, Ended::Answered(answer)) = client.write(call).await else {
-            continue;
-        };
-        if answer.kind() == Some(ProblemKind::LeaseLost) {
-            if client.now() < hold.until && client.cluster.has_steady_clocks {
-                client.computer.fail(format!(
+        let sent = user.now();
+        let asked = RenewLease { token, ttl_ms };
+        let outcome = user.client().renew(name, &asked, &options).await;
+        if outcome.refusal() == Some(LeaseLost) {
+            if user.now() < hold.until && user.cluster.has_steady_clocks {
+                user.computer.fail(format!(
                     "leases: {name} with token {token} has ended before its time"
                 ));
             }
-        } else if let Some(grant) = client.body(&call, &answer) {
-            client.computer.count("a lease is renewed");
+        } else if let Some(grant) = user.session.expect(outcome, &[]).ok() {
+            user.computer.count("a lease is renewed");
             hold.until = hold.until.max(safe_until(sent, &grant));
         }
     }
-    if client.one_in(2) {
-        hold.until = hold.until.min(client.now());
-        let call = Call::new(Method::DELETE, format!("/v1/leases/{name}?token={token}"));
-        if let (call, Ended::Answered(answer)) = client.write(call).await
-            && answer.kind() != Some(ProblemKind::LeaseLost)
-        {
-            client.body::<LeaseReleased>(&call, &answer);
-        }
+    if user.one_in(2) {
+        hold.until = hold.until.min(user.now());
+        let (asked, options) = (ReleaseLease { token }, user.session.options());
+        let outcome = user.client().release(name, &asked, &options).await;
+        let _ = user.session.expect(outcome, &[LeaseLost]);
     }
 }
 

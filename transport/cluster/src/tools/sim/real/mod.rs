@@ -2,7 +2,6 @@
 //! what is checked.
 
 mod bad_machine;
-mod client;
 mod cluster;
 mod holder;
 mod node;
@@ -11,6 +10,7 @@ mod operator;
 mod script;
 mod user;
 mod watcher;
+mod wire;
 
 use std::sync::Arc;
 

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::Method;
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Message, Rejection};
 use quorate_raft_log::OpenError;
@@ -12,10 +11,10 @@ use quorate_raft_node::{Counters, Node, ReadLevel, StartError, StateMachine};
 use quorate_raft_sim::real::{Computer, Network, Program};
 use tokio::sync::mpsc;
 
-use super::client::{Call, Client, Ended};
 use super::cluster::{Cluster, Listener, Order};
+use super::user::User;
 use crate::api::Join;
-use crate::serve::{AnyTransport, Links, Member, Replica, ServeError};
+use crate::serve::{AnyTransport, Links, Member, Replica, ServeError, Settings, join_with};
 
 /// How often the state of a node is examined.
 const LOOK_EVERY: Duration = Duration::from_millis(300);
@@ -66,13 +65,13 @@ async fn serve(
     let (id, env) = (computer.id(), computer.env());
     let settings = cluster.settings(id)?;
     if let Some(request) = settings.request_to_join(&*env)? {
-        join(Client::new(cluster, computer), &request).await;
+        join(cluster, computer, &settings, &request).await;
     }
     let prepared = match settings.clone().open(env.clone()) {
         Ok(prepared) => prepared,
         Err(error) => {
             let request = settings.request_to_replace(error)?;
-            join(Client::new(cluster, computer), &request).await;
+            join(cluster, computer, &settings, &request).await;
             computer.count("a node replaces itself");
             settings.open_empty(env.clone())?
         }
@@ -113,17 +112,15 @@ async fn serve(
     failure.map_or(stopped, Err)
 }
 
-async fn join(mut client: Client, request: &Join) {
-    let call = Call::new(Method::POST, "/v1/members")
-        .json(request)
-        .repeatable();
+/// A node that gives up is started again, with the addresses of today's computers.
+async fn join(cluster: &Arc<Cluster>, computer: &Computer, settings: &Settings, request: &Join) {
     loop {
-        match client.call(&call).await {
-            Ended::Answered(answer) if answer.problem.is_none() => {
-                return client.computer.count("a node joins");
-            }
-            Ended::Answered(answer) => client.unexpected(&call, &answer),
-            Ended::Failed | Ended::Unknown => {}
+        let mut client = User::new(cluster, computer).session.client;
+        client.patience = None;
+        match join_with(client, settings, request).await {
+            Ok(_) => return computer.count("a node joins"),
+            Err(ServeError::JoinUnanswered { .. }) => {}
+            Err(error) => computer.fail(format!("unexpected answer: {error}")),
         }
     }
 }

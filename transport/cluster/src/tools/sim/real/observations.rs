@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use hyper::header::HeaderValue;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::Index;
 use quorate_raft_node::NodeStatus;
@@ -20,6 +22,8 @@ pub(super) struct Observations {
     last_number: u64,
     /// The checksum of all answers, for the fingerprint of the run.
     pub(super) answers: crc32fast::Hasher,
+    /// By idempotency key, the answer that each retry must get.
+    pub(super) stored: BTreeMap<HeaderValue, Bytes>,
 
     /// The computers that the operator has started and not removed.
     pub(super) computers: BTreeSet<NodeId>,
@@ -119,17 +123,6 @@ impl Observations {
     pub(super) fn number(&mut self) -> u64 {
         self.last_number += 1;
         self.last_number
-    }
-
-    /// Records a change that its writer was told of.
-    pub(super) fn acknowledge(
-        &mut self,
-        revision: u64,
-        key: &str,
-        value: Option<u64>,
-    ) -> Result<(), String> {
-        self.newest = self.newest.max(revision);
-        self.saw(revision, key, value)
     }
 
     /// Records a change that any client was told of.

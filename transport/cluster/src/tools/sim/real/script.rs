@@ -5,7 +5,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::Method;
 use quorate_clocks::NodeId;
 use quorate_consistency::Level;
 use quorate_raft_core::{Role, Status};
@@ -15,12 +14,11 @@ use quorate_raft_sim::real::Lab;
 use quorate_sim::{Failure, Faults};
 use tokio::sync::oneshot;
 
-use super::client::{Call, Client, Ended};
 use super::cluster::{Cluster, DATA};
 use super::node::Nodes;
-use super::user::{COUNTERS, KEYS};
+use super::user::{COUNTERS, KEYS, User};
 use super::{bad_machine, holder, operator, user, watcher};
-use crate::api::CounterValue;
+use crate::client::{Route, WriteOptions};
 
 /// Far longer than a change takes without faults, and shorter than the pause between the heartbeats
 /// of a watch.
@@ -32,15 +30,15 @@ pub(super) fn run(
     plan: &Plan,
 ) -> Result<(), Failure> {
     let outside = lab.outside();
-    let client = || Client::new(cluster, &outside);
-    let mut tasks: Vec<Task> = vec![Box::pin(user::run(client()))];
+    let user = || User::new(cluster, &outside);
+    let mut tasks: Vec<Task> = vec![Box::pin(user::run(user()))];
     for _ in 0..2 {
-        tasks.push(Box::pin(user::run(client())));
-        tasks.push(Box::pin(holder::run(client())));
-        tasks.push(Box::pin(watcher::run(client())));
+        tasks.push(Box::pin(user::run(user())));
+        tasks.push(Box::pin(holder::run(user())));
+        tasks.push(Box::pin(watcher::run(user())));
     }
     if plan.operated {
-        tasks.push(Box::pin(operator::run(client())));
+        tasks.push(Box::pin(operator::run(user())));
     }
     let clients: Vec<_> = tasks.into_iter().map(|task| begin(lab, task)).collect();
     lab.pass(plan.safety)?;
@@ -49,7 +47,7 @@ pub(super) fn run(
         finish(lab, "a request never ends", ended)?;
     }
 
-    let members = settle(lab, client(), 1)?.membership.members().to_vec();
+    let members = settle(lab, user(), 1)?.membership.members().to_vec();
     cluster
         .observations()
         .computers
@@ -60,16 +58,16 @@ pub(super) fn run(
     cluster.observations().statuses.clear();
     members.iter().for_each(|id| lab.switch_on(*id));
     if members.len() >= 3 && plan.faults != Faults::NONE {
-        let leader = settle(lab, client(), 1)?;
-        bad_machine::run(lab, client(), &leader)?;
-        settle(lab, client(), 1)?;
+        let leader = settle(lab, user(), 1)?;
+        bad_machine::run(lab, user(), &leader)?;
+        settle(lab, user(), 1)?;
     }
-    let leader = settle(lab, client(), cluster.snapshot_every + 1)?.id;
+    let leader = settle(lab, user(), cluster.snapshot_every + 1)?.id;
     lab.wait_for(|lab| members.iter().try_for_each(|id| is_tidy(lab, cluster, *id)))?;
 
-    let ended = begin(lab, Box::pin(read_all(client())));
+    let ended = begin(lab, Box::pin(read_all(user())));
     finish(lab, "the keys and counters cannot be read", ended)?;
-    let ended = begin(lab, Box::pin(watch_all(client(), members.clone())));
+    let ended = begin(lab, Box::pin(watch_all(user(), members.clone())));
     finish(lab, "a watch does not begin", ended)?;
     let checked = cluster.observations().check(cluster.has_steady_clocks);
     checked.map_err(|what| lab.failure(what))?;
@@ -85,7 +83,7 @@ pub(super) fn run(
     {
         lab.switch_off(id);
     }
-    let ended = begin(lab, Box::pin(write(client(), 1)));
+    let ended = begin(lab, Box::pin(write(user(), 1)));
     finish(lab, "a bare majority commits no write", ended)?;
     outside.count("the cluster works with a bare majority");
     Ok(())
@@ -114,9 +112,9 @@ pub(super) fn finish(
 
 /// Commits `count` writes, and waits until all members vote and have the same state. Returns the
 /// status of the leader.
-fn settle(lab: &mut Lab<Nodes>, client: Client, count: u64) -> Result<Status, Failure> {
-    let cluster = client.cluster.clone();
-    let ended = begin(lab, Box::pin(write(client, count)));
+fn settle(lab: &mut Lab<Nodes>, user: User, count: u64) -> Result<Status, Failure> {
+    let cluster = user.cluster.clone();
+    let ended = begin(lab, Box::pin(write(user, count)));
     finish(lab, "no write commits", ended)?;
     cluster.observations().statuses.clear();
     lab.wait_for(|_| settled(&cluster).map(drop))?;
@@ -193,65 +191,60 @@ fn is_tidy(lab: &Lab<Nodes>, cluster: &Cluster, id: NodeId) -> Result<(), String
 }
 
 /// A deletion without an idempotency key also commits if the service is full.
-pub(super) async fn write(mut client: Client, count: u64) {
-    let call = Call::new(Method::DELETE, "/v1/kv/nothing");
+pub(super) async fn write(mut user: User, count: u64) {
+    let (client, options) = (user.client(), WriteOptions::default());
     for _ in 0..count {
-        while !matches!(client.call(&call).await, Ended::Answered(answer) if answer.problem.is_none())
-        {
-        }
+        while client.delete("nothing", &options).await.ok().is_none() {}
     }
 }
 
-async fn read_all(mut client: Client) {
-    for key in KEYS {
-        while client.get(key, Level::Linearizable).await.is_none() {}
+async fn read_all(mut user: User) {
+    let (level, route) = (Level::Linearizable, Route::Leader);
+    for key in KEYS.map(Arc::from) {
+        while user.session.read(&key, level, route).await.is_none() {}
     }
     for name in COUNTERS {
-        let call = Call::new(Method::GET, format!("/v1/counters/{name}"));
-        let counter: CounterValue = loop {
-            if let Ended::Answered(answer) = client.call(&call).await
-                && let Some(counter) = client.body(&call, &answer)
-            {
+        let counter = loop {
+            let read = user.client().counter(name, level, route).await.ok();
+            if let Some(counter) = read.and_then(|read| read.found) {
                 break counter;
             }
         };
-        client
-            .cluster
-            .observations()
-            .counters
-            .insert(name.into(), counter.value);
+        let counters = &mut user.cluster.observations().counters;
+        counters.insert(name.into(), counter.value);
     }
 }
 
 /// During the faults, watchers reconnect when they hear nothing. That would hide a stream that is
 /// stuck.
-async fn watch_all(mut client: Client, members: Vec<NodeId>) {
+async fn watch_all(mut user: User, members: Vec<NodeId>) {
+    user.client().patience = None;
     let mut streams = Vec::new();
     for id in members {
         streams.push(loop {
-            client.node = id;
-            if let Ok(stream) = client.watch("", None).await {
+            user.turn_to(id);
+            if let Ok(stream) = user.watch("", None).await {
                 break stream;
             }
         });
     }
     // A full service still deletes keys, and an empty one has room for a key.
-    let before = client.cluster.observations().newest;
-    while client.cluster.observations().newest == before {
-        let key = client.pick(&KEYS);
-        client.delete(key).await;
-        client.put(key, None, None).await;
+    let before = user.cluster.observations().newest;
+    while user.cluster.observations().newest == before {
+        let key = user.pick(&KEYS).into();
+        user.session.delete(&key).await;
+        user.session.put(&key, WriteOptions::default()).await;
     }
-    let newest = Some(client.cluster.observations().newest);
+    let newest = Some(user.cluster.observations().newest);
     for mut stream in streams {
         while stream.position() < newest {
-            let read = client.computer.timeout(WATCH_DELAY, stream.read(&client));
+            let read = user.computer.timeout(WATCH_DELAY, stream.read(&user));
             if read.await != Some(true) {
-                return client
+                return user
                     .computer
                     .fail("watches: a healthy member does not send the next change");
             }
         }
-        stream.close(&client);
+        stream.close(&user);
     }
 }

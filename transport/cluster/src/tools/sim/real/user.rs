@@ -1,200 +1,193 @@
-//! A client that writes and reads keys, and adds to counters.
+//! A user of the simulated service. It has the client that ships, and runs the workload of the demo.
 
+use std::ops::Deref;
+use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::Method;
-use quorate_consistency::Level;
+use quorate_clocks::{NodeId, SplitMix64};
+use quorate_raft_sim::real::Computer;
 
-use super::client::{Call, Client, Ended};
-use crate::api::{Add, CounterValue, Deleted, ProblemKind, Written, header as names};
-use crate::tools::demo::{Action, Addition, Change, Op, Phase};
+use super::cluster::{Cluster, REQUEST_TIMEOUT, http_address};
+use super::wire::Wire;
+use crate::client::{Client, Level, Route};
+use crate::tools::demo::{Action, Addition, Change, Detail, Op, Records, Session};
 
 /// Holders of leases write to the last one, and others only read it.
 pub(super) const KEYS: [&str; 5] = ["a/1", "a/2", "b/1", "b/2", "b/fenced"];
 pub(super) const COUNTERS: [&str; 2] = ["x", "y"];
 
-pub(super) async fn run(mut client: Client) {
-    let bounded = |millis| Level::Bounded(Duration::from_millis(millis));
-    let levels = [
-        Level::Linearizable,
-        Level::Session,
-        Level::Session,
-        Level::Eventual,
-        Level::Lease,
-        bounded(100),
-        bounded(400),
-    ];
-    let levels = &levels[..if client.cluster.has_steady_clocks {
-        levels.len()
-    } else {
-        4
-    }];
-    while client.next_turn(client.cluster.pause).await {
-        let key = client.pick(&KEYS[..4]);
-        match client.computer.below(10) {
-            0..=1 => drop(client.put(key, None, None).await),
-            2 => {
-                if let Some(revision) = client.get(key, client.pick(levels)).await {
-                    client.pause(client.cluster.pause).await;
-                    client.put(key, Some(revision), None).await;
-                }
-            }
-            3 => drop(client.delete(key).await),
-            4..=5 => client.add(client.pick(&COUNTERS)).await,
+pub(super) struct User {
+    wire: Arc<Wire>,
+    pub(super) session: Session,
+}
+
+pub(super) async fn run(mut user: User) {
+    while user.next_turn(user.cluster.pause).await {
+        let (key, any_key) = (user.pick(&KEYS[..4]).into(), user.pick(&KEYS).into());
+        user.session.bound = Duration::from_millis(user.pick(&[100, 400]));
+        match user.computer.below(10) {
+            0..=4 => _ = user.session.use_register(&key).await,
+            5 => _ = user.session.mirror(&key).await,
+            6 => _ = user.session.roam(&key).await,
+            7..=8 => _ = user.session.increment(user.pick(&COUNTERS).into()).await,
             _ => {
-                // A node that is cut off is most likely to answer wrongly.
-                client.choose_node();
-                client.get(client.pick(&KEYS), client.pick(levels)).await;
+                let node = user.choose_node();
+                user.session.read_at(&any_key, node, None).await;
+            }
+        }
+    }
+    // A client that has lived through the faults must still be served.
+    while user
+        .client()
+        .counter("x", Level::Session, Route::Leader)
+        .await
+        .ok()
+        .is_none()
+    {
+        user.choose_node();
+    }
+}
+
+impl Deref for User {
+    type Target = Wire;
+
+    fn deref(&self) -> &Wire {
+        &self.wire
+    }
+}
+
+impl User {
+    /// A user who knows the addresses of today's computers.
+    pub(super) fn new(cluster: &Arc<Cluster>, computer: &Computer) -> Self {
+        let number = cluster.observations().number();
+        let wire = Arc::new(Wire {
+            cluster: cluster.clone(),
+            computer: computer.clone(),
+            number,
+        });
+        let ids = cluster.observations().computers.clone().into_iter();
+        let addresses = ids.map(|id| http_address(id).to_string());
+        let mut client = Client::new(addresses, REQUEST_TIMEOUT * 3 / 2)
+            .discovering_nodes()
+            .with_retries(REQUEST_TIMEOUT * 2);
+        client.env = wire.clone();
+        let random = SplitMix64::new(computer.below(u64::MAX));
+        let session = Session::new(client, wire.clone(), number, random);
+        let mut user = Self { wire, session };
+        user.choose_node();
+        user
+    }
+
+    pub(super) fn client(&mut self) -> &mut Client {
+        &mut self.session.client
+    }
+
+    /// Lets a random node get the next request. Returns its position for a route.
+    pub(super) fn choose_node(&mut self) -> usize {
+        let ids = Vec::from_iter(self.cluster.observations().computers.clone());
+        self.turn_to(self.pick(&ids))
+    }
+
+    pub(super) fn turn_to(&mut self, node: NodeId) -> usize {
+        self.client().turn_to(http_address(node).to_string())
+    }
+
+    pub(super) fn pick<T: Copy>(&self, choices: &[T]) -> T {
+        choices[self.computer.below(choices.len() as u64) as usize]
+    }
+
+    /// Pauses until the user may begin an operation. Returns false when the faults have ended.
+    pub(super) async fn next_turn(&mut self, most: Duration) -> bool {
+        self.session.uses_keys = !self.one_in(4);
+        loop {
+            self.pause(most).await;
+            if self.computer.may_act() || self.computer.is_calm() {
+                return !self.computer.is_calm();
             }
         }
     }
 }
 
-impl Client {
-    /// Returns the revision of the key, which is 0 if the key does not exist.
-    pub(super) async fn get(&mut self, key: &str, level: Level) -> Option<u64> {
-        let (sent, call) = (
-            self.now(),
-            Call::new(Method::GET, format!("/v1/kv/{key}?consistency={level}")),
-        );
-        let Ended::Answered(answer) = self.call(&call).await else {
-            return None;
-        };
-        let value = match answer.kind() {
-            Some(ProblemKind::NotFound) => None,
-            _ => Some(self.body(&call, &answer)?),
-        };
-        let revision = answer.header(names::REVISION).unwrap_or_default();
-        let served = answer.header(names::CONSISTENCY_SERVED);
-        if served == Some(Level::Lease) {
-            self.computer.count("a read is served on a lease");
+impl Wire {
+    /// Records a change that a client was told of.
+    pub(super) fn saw(&self, revision: u64, key: &str, value: Option<u64>) {
+        if let Err(what) = self.cluster.observations().saw(revision, key, value) {
+            self.computer.fail(what);
         }
-        // The answer promises more than the request has asked for.
-        let staleness = answer
-            .header(names::STALENESS_MS)
-            .map(Duration::from_millis);
-        let (level, served) = match (level, staleness.filter(|_| self.cluster.has_steady_clocks)) {
-            (Level::Bounded(bound), Some(staleness)) => {
-                (Level::Bounded(bound.min(staleness)), None)
+    }
+
+    /// Records a change that its writer was told of.
+    fn acknowledge(&self, result: Change, key: &str, value: Option<u64>) {
+        if let Change::Made(revision) = result {
+            self.computer.count("a key is written");
+            self.saw(revision, key, value);
+            let newest = &mut self.cluster.observations().newest;
+            *newest = revision.max(*newest);
+        }
+    }
+
+    /// The level that the checks demand of a read, if it differs from the requested one.
+    fn demanded(&self, level: Level, detail: &Detail) -> Option<Level> {
+        match (level, detail) {
+            (Level::Linearizable | Level::Session, _) => None,
+            _ if !self.cluster.has_steady_clocks => Some(Level::Eventual),
+            // The answer promises more than the request has asked for.
+            (Level::Bounded(bound), Detail::Staleness(age)) => {
+                Some(Level::Bounded(bound.min(*age)))
             }
-            (Level::Eventual, Some(staleness)) => (Level::Bounded(staleness), None),
-            _ => (level, served),
-        };
-        let node = answer.header(names::NODE);
-        self.record(
-            key,
-            sent,
-            Action::Read {
-                level,
-                served,
-                value,
-                revision,
-                node,
-            },
-        );
-        if value.is_some() {
-            self.check(self.cluster.observations().saw(revision, key, value));
+            (Level::Eventual, Detail::Staleness(age)) => Some(Level::Bounded(*age)),
+            _ => None,
         }
-        Some(revision)
+    }
+}
+
+impl Records for Wire {
+    fn now(&self) -> u64 {
+        self.computer.true_now().as_nanos()
     }
 
-    /// Writes a new value, and returns its revision. `expected` is a revision, or 0 for a key that
-    /// does not exist. `guard` is a `Fencing-Token`.
-    pub(super) async fn put(
-        &mut self,
-        key: &str,
-        expected: Option<u64>,
-        guard: Option<&str>,
-    ) -> Option<u64> {
-        let (sent, value) = (self.now(), self.cluster.observations().number());
-        let call = Call::new(Method::PUT, format!("/v1/kv/{key}")).json(&value);
-        let call = match (expected, guard) {
-            (Some(0), _) => call.header(names::IF_NONE_MATCH, "*"),
-            (Some(revision), _) => call.header(names::IF_MATCH, revision),
-            (None, Some(guard)) => call.header(names::FENCING_TOKEN, guard),
-            (None, None) => call,
-        };
-        let result = match self.write(call).await {
-            (_, Ended::Failed) => return None,
-            (_, Ended::Unknown) => Change::Unknown,
-            (call, Ended::Answered(answer)) => match answer.kind() {
-                Some(ProblemKind::StaleToken) if guard.is_some() => return None,
-                Some(ProblemKind::RevisionMismatch) if expected.is_some() => {
-                    Change::Mismatch(answer.problem?.revision?)
+    fn fresh_number(&self) -> u64 {
+        self.cluster.observations().number()
+    }
+
+    fn op(&self, mut op: Op, detail: Detail) {
+        match (&mut op.action, &detail) {
+            (
+                Action::Read {
+                    level,
+                    served,
+                    value,
+                    revision,
+                    ..
+                },
+                _,
+            ) => {
+                if *served == Some(Level::Lease) {
+                    self.computer.count("a read is served on a lease");
                 }
-                _ => Change::Made(self.body::<Written>(&call, &answer)?.revision),
-            },
-        };
-        let action = match expected {
-            Some(expected) => Action::Swap {
-                expected,
-                value,
-                result,
-            },
-            None => Action::Put { value, result },
-        };
-        self.record(key, sent, action);
-        let Change::Made(revision) = result else {
-            return None;
-        };
-        self.computer.count("a key is written");
-        self.check(
-            self.cluster
-                .observations()
-                .acknowledge(revision, key, Some(value)),
-        );
-        Some(revision)
-    }
-
-    /// Returns the revision of the deletion.
-    pub(super) async fn delete(&mut self, key: &str) -> Option<u64> {
-        let sent = self.now();
-        let deleted: Option<Deleted> = match self
-            .write(Call::new(Method::DELETE, format!("/v1/kv/{key}")))
-            .await
-        {
-            (_, Ended::Failed) => return None,
-            (_, Ended::Unknown) => None,
-            (call, Ended::Answered(answer)) => Some(self.body(&call, &answer)?),
-        };
-        let result = deleted.map_or(Change::Unknown, |deleted| Change::Made(deleted.revision));
-        self.record(key, sent, Action::Delete { result });
-        let Deleted { revision, existed } = deleted?;
-        if existed {
-            self.check(self.cluster.observations().acknowledge(revision, key, None));
+                if let Some(demanded) = self.demanded(*level, &detail) {
+                    (*level, *served) = (demanded, None);
+                }
+                if value.is_some() {
+                    self.saw(*revision, &op.key, *value);
+                }
+            }
+            (Action::Put { value, result } | Action::Swap { value, result, .. }, _) => {
+                self.acknowledge(*result, &op.key, Some(*value))
+            }
+            (Action::Delete { result }, Detail::Existed) => {
+                self.acknowledge(*result, &op.key, None)
+            }
+            (Action::Delete { .. }, _) => {}
         }
-        Some(revision)
+        self.cluster.observations().ops.push(op);
     }
 
-    async fn add(&mut self, counter: &str) {
-        let (sent, amount) = (self.now(), self.pick(&[1, 10, 100]));
-        let call =
-            Call::new(Method::POST, format!("/v1/counters/{counter}")).json(&Add { add: amount });
-        let added: Option<CounterValue> = match self.write(call).await {
-            (_, Ended::Failed) => return,
-            (_, Ended::Unknown) => None,
-            (call, Ended::Answered(answer)) => self.body(&call, &answer),
-        };
-        let addition = Addition {
-            session: self.number,
-            span: self.span_from(sent),
-            counter: counter.into(),
-            amount,
-            acknowledged: added.map(|added| (added.value, added.revision)),
-            attempts: 1,
-            replay: None,
-        };
+    fn addition(&self, addition: Addition) {
         self.cluster.observations().additions.push(addition);
     }
 
-    fn record(&self, key: &str, sent: u64, action: Action) {
-        let op = Op {
-            session: self.number,
-            phase: Phase::Healthy,
-            span: self.span_from(sent),
-            key: key.into(),
-            action,
-        };
-        self.cluster.observations().ops.push(op);
+    fn unexpected(&self, answer: String) {
+        self.computer.fail(format!("unexpected answer: {answer}"));
     }
 }

@@ -2,49 +2,54 @@
 
 use bytes::Bytes;
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
 use hyper::header::HeaderMap;
 use hyper::{Response, StatusCode};
 
-use super::outcome::{Failure, Outcome};
 use crate::api::{Problem, ProblemKind, header as names};
+use crate::env::Body;
+use crate::outcome::{Failure, Outcome};
 
-/// A whole answer.
-pub(super) struct Answer {
-    pub(super) node: String,
-    pub(super) status: StatusCode,
-    pub(super) headers: HeaderMap,
-    pub(super) body: Bytes,
+pub(crate) struct Answer {
+    pub(crate) node: String,
+    pub(crate) status: StatusCode,
+    pub(crate) headers: HeaderMap,
+    pub(crate) body: Bytes,
+    /// The part of the body that has not been read.
+    pub(crate) stream: Body,
 }
 
 impl Answer {
-    /// Waits for the body.
-    pub(super) async fn collect(node: String, response: Response<Incoming>) -> Outcome<Self> {
-        let (parts, body) = response.into_parts();
-        match body.collect().await {
-            Ok(body) => Outcome::Ok(Self {
-                node,
-                status: parts.status,
-                headers: parts.headers,
-                body: body.to_bytes(),
-            }),
-            Err(source) => {
-                let source = source.into();
-                Outcome::Unknown(Failure::ConnectionLost { node, source })
-            }
+    pub(crate) fn new(node: String, response: Response<Body>) -> Self {
+        let (parts, stream) = response.into_parts();
+        Self {
+            node,
+            status: parts.status,
+            headers: parts.headers,
+            body: Bytes::new(),
+            stream,
         }
+    }
+
+    /// Waits for the whole body.
+    pub(crate) async fn collect(&mut self) -> Result<(), Failure> {
+        let lost = |source: hyper::Error| Failure::ConnectionLost {
+            node: self.node.clone(),
+            source: source.into(),
+        };
+        self.body = (&mut self.stream).collect().await.map_err(lost)?.to_bytes();
+        Ok(())
     }
 
     /// Whether a node has read its state, and has not found the key or the lease.
     ///
     /// An unknown route has the same status and the same kind of problem. Only the answer to a read
     /// names its consistency level.
-    pub(super) fn is_absent(&self) -> bool {
+    pub(crate) fn is_absent(&self) -> bool {
         self.status == StatusCode::NOT_FOUND && self.headers.contains_key(names::CONSISTENCY_SERVED)
     }
 
     /// Decides whether the request for `path` has run, if the status is no success.
-    pub(super) fn error<T>(&self, path: &str) -> Outcome<T> {
+    pub(crate) fn error<T>(&self, path: &str) -> Outcome<T> {
         let problem = serde_json::from_slice::<Problem>(&self.body).ok();
         let problem = problem.filter(|problem| problem.problem_type.starts_with("urn:quorate:"));
         // Apart from reads, only the routes of one member answer 404 for something that does not
@@ -88,7 +93,7 @@ impl Answer {
         })
     }
 
-    pub(super) fn unintelligible(&self, detail: impl ToString) -> Failure {
+    pub(crate) fn unintelligible(&self, detail: impl ToString) -> Failure {
         Failure::Unintelligible {
             node: self.node.clone(),
             status: self.status.as_u16(),

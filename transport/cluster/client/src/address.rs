@@ -9,13 +9,13 @@ use hyper::Uri;
 
 /// Returns the normal form of an address, or what is wrong with it. A final `/v1` is dropped,
 /// because each route begins with it.
-pub(crate) fn normalize(text: &str) -> Result<String, &'static str> {
+pub fn normalize(text: &str) -> Result<String, &'static str> {
     let text = text.trim().trim_end_matches('/');
     parse(text.trim_end_matches("/v1"))
 }
 
 /// The node to which a request for `path` was redirected.
-pub(super) fn of_redirect(location: &str, path: &str) -> Option<String> {
+pub(crate) fn of_redirect(location: &str, path: &str) -> Option<String> {
     // A proxy may have encoded the path in another way.
     let node = location.strip_suffix(path);
     let node = node.or_else(|| Some(location.split_once("/v1/")?.0))?;
@@ -23,7 +23,7 @@ pub(super) fn of_redirect(location: &str, path: &str) -> Option<String> {
 }
 
 /// The URL of `path` at an address in normal form.
-pub(super) fn url(address: &str, path: &str) -> String {
+pub(crate) fn url(address: &str, path: &str) -> String {
     if address.contains("://") {
         format!("{address}{path}")
     } else {
@@ -31,7 +31,7 @@ pub(super) fn url(address: &str, path: &str) -> String {
     }
 }
 
-pub(super) fn is_https(address: &str) -> bool {
+pub(crate) fn is_https(address: &str) -> bool {
     address.starts_with("https://")
 }
 

@@ -57,7 +57,8 @@ pub use members::{
     AddMember, LogEntry, Member, MemberProgress, MemberRole, Members, PromoteMember, Recover,
     Recovery,
 };
-pub(crate) use members::{Join, RecoverWithout};
+#[doc(hidden)]
+pub use members::{Join, RecoverWithout};
 pub use problem::{Problem, ProblemKind};
 pub use status::{PeerProgress, Status};
 

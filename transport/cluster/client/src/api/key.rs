@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// In JSON, the value is the text `value`, or `value_base64` if it is not UTF-8.
 ///
 /// ```
-/// use quorate::api::KeyEntry;
+/// use quorate_client::api::KeyEntry;
 ///
 /// let entry = KeyEntry { key: "a".into(), revision: 7, value: Some(vec![0, 255].into()) };
 /// let json = serde_json::to_string(&entry)?;
@@ -34,7 +34,7 @@ pub struct KeyEntry {
 /// In JSON, the value is as in [`KeyEntry`], and a deletion has `"deleted":true` instead.
 ///
 /// ```
-/// use quorate::api::KeyChange;
+/// use quorate_client::api::KeyChange;
 ///
 /// let deletion = r#"{"key":"a","revision":8,"deleted":true}"#;
 /// let change: KeyChange = serde_json::from_str(deletion)?;

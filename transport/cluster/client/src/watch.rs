@@ -1,18 +1,21 @@
 //! Follows the changes of keys.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
 use hyper::header::CONTENT_TYPE;
 use serde_json::from_slice;
 
-use super::connection::{Client, Route};
-use super::options::percent_encoded;
-use super::outcome::{Failure, Outcome};
+use crate::answer::Answer;
 use crate::api::{KeyChange, Problem, ProblemKind};
+use crate::client::{Client, Route};
+use crate::env::{Body, Env};
+use crate::exchange::Call;
+use crate::options::percent_encoded;
+use crate::outcome::{Failure, Outcome};
 
 /// A node sends something every 15 s.
 const MAX_SILENCE: Duration = Duration::from_secs(40);
@@ -26,7 +29,8 @@ const MAX_SILENCE: Duration = Duration::from_secs(40);
 #[derive(Debug)]
 pub struct Watch {
     node: String,
-    body: Incoming,
+    env: Arc<dyn Env>,
+    body: Body,
     received: BytesMut,
     revision: Option<u64>,
 }
@@ -39,33 +43,27 @@ impl Client {
         if let Some(since) = since {
             path.push_str(&format!("&since={since}"));
         }
-        let opened = self.open(&path, Route::Leader).await;
-        opened.and_then(|(node, response)| {
-            let media_type = response.headers().get(CONTENT_TYPE);
+        let mut call = Call::get(&path, Route::Leader);
+        call.streams = true;
+        let env = self.env.clone();
+        let opened = |answer: Answer| {
+            let media_type = answer.headers.get(CONTENT_TYPE);
             if !media_type.is_some_and(|text| text.as_bytes().starts_with(b"text/event-stream")) {
-                self.leave_node();
-                return Outcome::Failed(Failure::Unintelligible {
-                    node,
-                    status: response.status().as_u16(),
-                    detail: "the body is no stream of events".to_owned(),
-                });
+                return Outcome::Failed(answer.unintelligible("the body is no stream of events"));
             }
             Outcome::Ok(Watch {
-                node,
-                body: response.into_body(),
+                node: answer.node,
+                env: env.clone(),
+                body: answer.stream,
                 received: BytesMut::new(),
                 revision: since,
             })
-        })
+        };
+        self.call(call, opened).await
     }
 }
 
 impl Watch {
-    /// The address of the node that sends the changes.
-    pub(crate) fn node(&self) -> &str {
-        &self.node
-    }
-
     /// The watcher has got all changes up to this revision. `None` if the node has not said yet
     /// where it begins.
     pub fn revision(&self) -> Option<u64> {
@@ -76,34 +74,38 @@ impl Watch {
     /// watch needs. Then list the keys again, and watch since the revision of the list.
     pub async fn next(&mut self) -> Outcome<KeyChange> {
         loop {
+            if let Some(change) = self.next_event().await {
+                return change;
+            }
+        }
+    }
+
+    /// Like [`next`](Self::next), but returns `None` for an event that only tells the revision.
+    #[doc(hidden)]
+    pub async fn next_event(&mut self) -> Option<Outcome<KeyChange>> {
+        loop {
             let end = self.received.windows(2).position(|end| end == b"\n\n");
             if let Some(end) = end {
                 let event = self.received.split_to(end + 2);
-                if let Some(change) = self.read(&event) {
-                    return change;
-                }
-                continue;
+                return self.read(&event);
             }
-            let frame = tokio::time::timeout(MAX_SILENCE, self.body.frame()).await;
+            let frame = self.env.timeout(MAX_SILENCE, self.body.frame()).await;
             let source = match frame {
-                Ok(Some(Ok(frame))) => {
+                Some(Some(Ok(frame))) => {
                     // Trailers have no data.
                     self.received
                         .extend_from_slice(frame.data_ref().map_or(&[], |data| data));
                     continue;
                 }
-                Ok(Some(Err(error))) => error.into(),
-                Ok(None) => io::Error::from(io::ErrorKind::UnexpectedEof).into(),
-                Err(_) => return Outcome::Failed(Failure::Timeout(MAX_SILENCE)),
+                Some(Some(Err(error))) => error.into(),
+                Some(None) => io::Error::from(io::ErrorKind::UnexpectedEof).into(),
+                None => return Some(Outcome::Failed(Failure::Timeout(MAX_SILENCE))),
             };
-            return Outcome::Failed(Failure::ConnectionLost {
-                node: self.node.clone(),
-                source,
-            });
+            let node = self.node.clone();
+            return Some(Outcome::Failed(Failure::ConnectionLost { node, source }));
         }
     }
 
-    /// Returns `None` if the event only tells the revision.
     fn read(&mut self, event: &[u8]) -> Option<Outcome<KeyChange>> {
         let mut data = None;
         let mut is_problem = false;

@@ -3,12 +3,35 @@
 use hyper::http::request::Builder;
 
 use crate::api::header as names;
-use crate::service::{Condition, Guard};
+
+/// The revision that a key must have for a write to happen.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+pub enum Condition {
+    /// No condition.
+    #[default]
+    Always,
+    /// The key is at this revision. No key is at revision 0.
+    Revision(u64),
+    /// The key exists.
+    Exists,
+    /// The key does not exist.
+    Absent,
+}
+
+/// The lease under which a client writes. The write fails if the lease was granted to somebody else
+/// since.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub struct Guard {
+    /// The name of the lease.
+    pub lease: String,
+    /// The fencing token of the grant.
+    pub token: u64,
+}
 
 /// Conditions and guarantees for a write. Default: none.
 ///
 /// ```
-/// use quorate::client::WriteOptions;
+/// use quorate_client::WriteOptions;
 ///
 /// let options = WriteOptions::default()
 ///     .idempotency_key("order-17")
@@ -55,7 +78,7 @@ impl WriteOptions {
         self
     }
 
-    pub(super) fn apply(&self, mut request: Builder) -> Builder {
+    pub(crate) fn apply(&self, mut request: Builder) -> Builder {
         request = match self.condition {
             Condition::Always => request,
             Condition::Revision(revision) => {
@@ -81,7 +104,7 @@ fn quoted(text: &str) -> String {
 }
 
 /// Encodes a name as one segment of a path: all but the unreserved characters of RFC 3986.
-pub(super) fn percent_encoded(name: &str) -> String {
+pub(crate) fn percent_encoded(name: &str) -> String {
     let mut encoded = String::with_capacity(name.len());
     for byte in name.bytes() {
         if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {

@@ -3,27 +3,28 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper::Method;
-use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
-use quorate_consistency::Level;
-use serde::Serialize;
+use hyper::header::HeaderMap;
+use hyper::{Method, Response};
+use quorate_session::Level;
 use serde::de::DeserializeOwned;
 
-use super::answer::Answer;
-use super::connection::{Client, Route};
-use super::options::{WriteOptions, percent_encoded};
-use super::outcome::Outcome;
+use crate::answer::Answer;
 use crate::api::{
     AcquireLease, Add, AddMember, CounterValue, Deleted, Faults, Join, KeyEntry, LeaseGranted,
     LeaseReleased, LeaseState, List, Members, PromoteMember, RecoverWithout, ReleaseLease,
     RenewLease, Status, Written, header as names,
 };
+use crate::client::{Client, Route};
+use crate::env::Body;
+use crate::exchange::Call;
+use crate::options::{WriteOptions, percent_encoded};
+use crate::outcome::Outcome;
 
 /// The result of a read, and how fresh it is.
 ///
 /// ```
-/// use quorate::client::{Found, Read};
-/// use quorate_consistency::Level;
+/// use quorate_client::{Found, Read};
+/// use quorate_client::Level;
 ///
 /// let read = Read { found: None, served: Some(Level::Eventual), staleness: None, node: Some(2) };
 /// assert!(read.found.map(|found: Found| found.value).is_none());
@@ -53,7 +54,7 @@ pub struct Found {
 /// A page of a list.
 ///
 /// ```
-/// use quorate::client::Page;
+/// use quorate_client::Page;
 ///
 /// let mut page = Page { prefix: "users/".to_owned(), ..Page::default() };
 /// page.after = "users/bob".to_owned(); // `next` of the answer
@@ -73,10 +74,10 @@ impl Client {
     pub async fn get(&mut self, key: &str, level: Level, route: Route) -> Outcome<Read> {
         let path = format!("/v1/kv/{}?consistency={level}", percent_encoded(key));
         self.found(&path, route, |answer| {
-            let Some(revision) = number(&answer.headers, names::REVISION) else {
+            let Some(revision) = header(&answer.headers, names::REVISION) else {
                 return Outcome::Unknown(answer.unintelligible("the Revision header is missing"));
             };
-            let value = answer.body.clone();
+            let value = answer.body;
             Outcome::Ok(Found { value, revision })
         })
         .await
@@ -137,15 +138,16 @@ impl Client {
         options: &WriteOptions,
     ) -> Outcome<Written> {
         let path = format!("/v1/kv/{}", percent_encoded(key));
-        self.write(Method::PUT, &path, value.into(), None, options)
-            .await
+        let mut call = Call::once(Method::PUT, &path, options);
+        call.body = value.into();
+        self.call(call, json).await
     }
 
     /// Deletes a key.
     pub async fn delete(&mut self, key: &str, options: &WriteOptions) -> Outcome<Deleted> {
         let path = format!("/v1/kv/{}", percent_encoded(key));
-        self.write(Method::DELETE, &path, Bytes::new(), None, options)
-            .await
+        let call = Call::once(Method::DELETE, &path, options);
+        self.call(call, json).await
     }
 
     /// Adds to a counter.
@@ -156,8 +158,8 @@ impl Client {
         options: &WriteOptions,
     ) -> Outcome<CounterValue> {
         let path = format!("/v1/counters/{}", percent_encoded(name));
-        let body = Add { add: amount };
-        self.write_json(Method::POST, &path, &body, options).await
+        let call = Call::once(Method::POST, &path, options).json(&Add { add: amount });
+        self.call(call, json).await
     }
 
     /// Acquires a lease.
@@ -168,11 +170,12 @@ impl Client {
         options: &WriteOptions,
     ) -> Outcome<LeaseGranted> {
         let path = format!("/v1/leases/{}", percent_encoded(name));
-        self.write_json(Method::POST, &path, asked, options).await
+        let call = Call::once(Method::POST, &path, options).json(asked);
+        self.call(call, json).await
     }
 
     /// Like [`acquire`](Self::acquire), but joins the queue of a lease that is held. Repeat the
-    /// call with the same idempotency key within [`PLACE_TTL`](crate::service::PLACE_TTL) until it
+    /// call with the same idempotency key within 5 s until it
     /// succeeds. `acquire` with this key leaves the queue.
     pub async fn queue(
         &mut self,
@@ -181,7 +184,8 @@ impl Client {
         options: &WriteOptions,
     ) -> Outcome<LeaseGranted> {
         let path = format!("/v1/leases/{}?queue=true", percent_encoded(name));
-        self.write_json(Method::POST, &path, asked, options).await
+        let call = Call::harmless(Method::POST, &path, Some(options)).json(asked);
+        self.call(call, json).await
     }
 
     /// Extends a lease.
@@ -192,7 +196,8 @@ impl Client {
         options: &WriteOptions,
     ) -> Outcome<LeaseGranted> {
         let path = format!("/v1/leases/{}", percent_encoded(name));
-        self.write_json(Method::PUT, &path, asked, options).await
+        let call = Call::harmless(Method::PUT, &path, Some(options)).json(asked);
+        self.call(call, json).await
     }
 
     /// Ends a lease early.
@@ -203,7 +208,8 @@ impl Client {
         options: &WriteOptions,
     ) -> Outcome<LeaseReleased> {
         let path = format!("/v1/leases/{}", percent_encoded(name));
-        self.write_json(Method::DELETE, &path, asked, options).await
+        let call = Call::harmless(Method::DELETE, &path, Some(options)).json(asked);
+        self.call(call, json).await
     }
 
     /// The status of a node. `node` is its position in the list of [`Client::new`].
@@ -217,9 +223,10 @@ impl Client {
         self.text("/v1/explain", node).await
     }
 
-    pub(crate) async fn text(&mut self, path: &str, node: usize) -> Outcome<String> {
-        let answer = self.ask(path, Route::Only(node)).await;
-        answer.map(|answer| String::from_utf8_lossy(&answer.body).into_owned())
+    #[doc(hidden)]
+    pub async fn text(&mut self, path: &str, node: usize) -> Outcome<String> {
+        let text = |answer: Answer| Outcome::Ok(String::from_utf8_lossy(&answer.body).into_owned());
+        self.call(Call::get(path, Route::Only(node)), text).await
     }
 
     /// The members of the cluster, as a node knows them. Only the leader knows their progress.
@@ -229,93 +236,78 @@ impl Client {
 
     /// Adds a learner. The leader makes it a voter when it has caught up.
     pub async fn add_member(&mut self, member: &AddMember) -> Outcome<Members> {
-        self.write_json(
-            Method::POST,
-            "/v1/members",
-            member,
-            &WriteOptions::default(),
-        )
-        .await
+        let call = Call::harmless(Method::POST, "/v1/members", None).json(member);
+        self.call(call, json).await
     }
 
-    pub(crate) async fn join(&mut self, request: &Join) -> Outcome<Members> {
-        let options = WriteOptions::default();
-        self.write_json(Method::POST, "/v1/members", request, &options)
-            .await
+    #[doc(hidden)]
+    pub async fn join(&mut self, request: &Join) -> Outcome<Members> {
+        let call = Call::harmless(Method::POST, "/v1/members", None).json(request);
+        self.call(call, json).await
     }
 
     /// Waits until a learner has caught up and votes. `replaces` is the id of a member to remove in
     /// the same step.
     pub async fn promote_member(&mut self, id: u64, replaces: Option<u64>) -> Outcome<Members> {
         let path = format!("/v1/members/{id}");
-        let body = PromoteMember { replaces };
-        self.write_json(Method::POST, &path, &body, &WriteOptions::default())
-            .await
+        let call = Call::harmless(Method::POST, &path, None).json(&PromoteMember { replaces });
+        self.call(call, json).await
     }
 
     /// Removes a member.
     pub async fn remove_member(&mut self, id: u64) -> Outcome<Members> {
         let path = format!("/v1/members/{id}");
-        let options = WriteOptions::default();
-        self.write(Method::DELETE, &path, Bytes::new(), None, &options)
-            .await
+        let call = Call::harmless(Method::DELETE, &path, None);
+        self.call(call, json).await
     }
 
     /// Lets a node go on with the members that answer, when a majority is lost for good. **Writes
     /// that only the lost members had are lost.** `node` is its position in the list of
     /// [`Client::new`].
     pub async fn recover(&mut self, node: usize, accept_data_loss: bool) -> Outcome<Members> {
-        let lost = None;
-        self.recover_without(
-            node,
-            &RecoverWithout {
-                accept_data_loss,
-                lost,
-            },
-        )
-        .await
+        let request = RecoverWithout {
+            accept_data_loss,
+            lost: None,
+        };
+        self.recover_without(node, &request).await
     }
 
-    pub(crate) async fn recover_without(
+    #[doc(hidden)]
+    pub async fn recover_without(
         &mut self,
         node: usize,
         request: &RecoverWithout,
     ) -> Outcome<Members> {
-        let body = serde_json::to_vec(request).unwrap_or_default();
-        self.exchange(
-            Method::POST,
-            "/v1/recover",
-            body.into(),
-            Route::Only(node),
-            |request| request.header(CONTENT_TYPE, "application/json"),
-        )
-        .await
-        .and_then(|answer| json(&answer))
+        let options = WriteOptions::default();
+        let mut call = Call::once(Method::POST, "/v1/recover", &options).json(request);
+        call.route = Route::Only(node);
+        self.call(call, json).await
     }
 
     /// Replaces the network faults of a node. `node` is its position in the list of
     /// [`Client::new`].
     pub async fn set_faults(&mut self, node: usize, faults: &Faults) -> Outcome<Faults> {
-        let body = serde_json::to_vec(faults).unwrap_or_default();
-        self.exchange(
-            Method::PUT,
-            "/v1/faults",
-            body.into(),
-            Route::Only(node),
-            |request| request.header(CONTENT_TYPE, "application/json"),
-        )
-        .await
-        .and_then(|answer| json(&answer))
+        let mut call = Call::harmless(Method::PUT, "/v1/faults", None).json(faults);
+        call.route = Route::Only(node);
+        self.call(call, json).await
     }
 
-    async fn ask(&mut self, path: &str, route: Route) -> Outcome<Answer> {
-        self.exchange(Method::GET, path, Bytes::new(), route, |request| request)
-            .await
+    /// Sends a `GET`, and returns the address of the node with its successful answer. The timeout
+    /// ends before the body.
+    #[doc(hidden)]
+    pub async fn open(&mut self, path: &str, route: Route) -> Outcome<(String, Response<Body>)> {
+        let mut call = Call::get(path, route);
+        call.streams = true;
+        let opened = |answer: Answer| {
+            let mut response = Response::new(answer.stream);
+            *response.headers_mut() = answer.headers;
+            Outcome::Ok((answer.node, response))
+        };
+        self.call(call, opened).await
     }
 
     async fn read<T: DeserializeOwned>(&mut self, path: &str, route: Route) -> Outcome<T> {
-        let answer = self.ask(path, route).await;
-        answer.and_then(|answer| json(&answer))
+        self.call(Call::get(path, route), json).await
     }
 
     /// Reads something that may not exist.
@@ -323,52 +315,25 @@ impl Client {
         &mut self,
         path: &str,
         route: Route,
-        read: impl FnOnce(&Answer) -> Outcome<T>,
+        parse: fn(Answer) -> Outcome<T>,
     ) -> Outcome<Read<T>> {
-        let answer = self.ask(path, route).await;
-        answer.and_then(|answer| {
+        let found = |answer: Answer| {
+            let read = Read {
+                found: None,
+                served: header(&answer.headers, names::CONSISTENCY_SERVED),
+                staleness: header(&answer.headers, names::STALENESS_MS).map(Duration::from_millis),
+                node: header(&answer.headers, names::NODE),
+            };
             if answer.is_absent() {
-                return Outcome::Ok(seen(&answer.headers, None));
+                return Outcome::Ok(read);
             }
-            read(&answer).map(|found| seen(&answer.headers, Some(found)))
-        })
-    }
-
-    async fn write_json<T: DeserializeOwned>(
-        &mut self,
-        method: Method,
-        path: &str,
-        body: &impl Serialize,
-        options: &WriteOptions,
-    ) -> Outcome<T> {
-        // Cannot fail: the bodies have only numbers and text.
-        let body = serde_json::to_vec(body).unwrap_or_default();
-        let json = HeaderValue::from_static("application/json");
-        self.write(method, path, body.into(), Some(json), options)
-            .await
-    }
-
-    async fn write<T: DeserializeOwned>(
-        &mut self,
-        method: Method,
-        path: &str,
-        body: Bytes,
-        content_type: Option<HeaderValue>,
-        options: &WriteOptions,
-    ) -> Outcome<T> {
-        self.exchange(method, path, body, Route::Leader, |request| {
-            let request = options.apply(request);
-            match &content_type {
-                Some(content_type) => request.header(CONTENT_TYPE, content_type),
-                None => request,
-            }
-        })
-        .await
-        .and_then(|answer| json(&answer))
+            parse(answer).map(Some).map(|found| Read { found, ..read })
+        };
+        self.call(Call::get(path, route), found).await
     }
 }
 
-fn json<T: DeserializeOwned>(answer: &Answer) -> Outcome<T> {
+fn json<T: DeserializeOwned>(answer: Answer) -> Outcome<T> {
     match serde_json::from_slice(&answer.body) {
         Ok(value) => Outcome::Ok(value),
         // The request has run, but the caller cannot learn its result.
@@ -376,16 +341,6 @@ fn json<T: DeserializeOwned>(answer: &Answer) -> Outcome<T> {
     }
 }
 
-fn seen<T>(headers: &HeaderMap, found: Option<T>) -> Read<T> {
-    let served = headers.get(names::CONSISTENCY_SERVED);
-    Read {
-        found,
-        served: served.and_then(|level| level.to_str().ok()?.parse().ok()),
-        staleness: number(headers, names::STALENESS_MS).map(Duration::from_millis),
-        node: number(headers, names::NODE),
-    }
-}
-
-fn number(headers: &HeaderMap, name: &str) -> Option<u64> {
+fn header<T: std::str::FromStr>(headers: &HeaderMap, name: &str) -> Option<T> {
     headers.get(name)?.to_str().ok()?.parse().ok()
 }

@@ -7,7 +7,7 @@ use crate::api::{Problem, ProblemKind};
 /// The result of a request, as far as the client can know it.
 ///
 /// ```
-/// use quorate::client::{Failure, Outcome};
+/// use quorate_client::{Failure, Outcome};
 /// use std::time::Duration;
 ///
 /// let lost: Outcome<u64> = Outcome::Unknown(Failure::Timeout(Duration::from_secs(1)));
@@ -121,7 +121,8 @@ pub enum Failure {
 
 impl Failure {
     /// Whether TLS has failed without a cure in the text. A cure follows a semicolon.
-    pub(crate) fn needs_tls_advice(&self) -> bool {
+    #[doc(hidden)]
+    pub fn needs_tls_advice(&self) -> bool {
         matches!(self, Self::Tls { detail, .. } if !detail.contains(';'))
     }
 
@@ -136,7 +137,7 @@ impl Failure {
 
 /// The first cause, such as "Connection refused". The errors above it only name the layers of the
 /// HTTP client.
-pub(crate) fn cause(error: &dyn std::error::Error) -> &dyn std::error::Error {
+pub fn cause(error: &dyn std::error::Error) -> &dyn std::error::Error {
     std::iter::successors(Some(error), |error| error.source())
         .last()
         .unwrap_or(error)

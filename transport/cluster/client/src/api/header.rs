@@ -62,4 +62,5 @@ pub const NODE: &str = "quorate-node";
 /// the request.
 pub const CLUSTER_ID: &str = "quorate-cluster-id";
 /// In the answer of `/healthz`: `true` if the node has neither a cluster nor entries.
-pub(crate) const EMPTY: &str = "quorate-empty";
+#[doc(hidden)]
+pub const EMPTY: &str = "quorate-empty";

@@ -9,13 +9,13 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get, put};
-use quorate_consistency::Level;
+use quorate_session::Level;
 use quorate_test_kit::{PATIENCE, free_address};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
-use super::{Client, Failure, Outcome, Route, WriteOptions};
 use crate::api::{Problem, ProblemKind, header as names};
+use crate::{Client, Failure, Outcome, Route, WriteOptions};
 
 /// Serves a router on a free port. Returns its `host:port`.
 async fn serve(router: Router) -> String {

@@ -7,10 +7,10 @@ use quorate_cells::{
     BoxFuture, CellError, CellStore, Entry, Seen, Source, Swap, Swapped, Version, WriteId,
     check_key,
 };
-use quorate_consistency::Level;
+use quorate_session::Level;
 
-use super::{Client, Failure, Outcome, Route, WriteOptions};
 use crate::api::{MAX_NAME_BYTES, MAX_VALUE_BYTES, ProblemKind};
+use crate::{Client, Failure, Outcome, Route, WriteOptions};
 
 /// The size of the write id, which comes before the value of the cell.
 const WRITE_ID_BYTES: usize = 16;
@@ -25,7 +25,7 @@ const IMPOSSIBLE: u64 = 0;
 /// [idempotency key](WriteOptions::idempotency_key).
 ///
 /// ```no_run
-/// use quorate::client::{Client, QuorateCells};
+/// use quorate_client::{Client, QuorateCells};
 /// use quorate_cells::{CellStore, Swap, Swapped};
 /// use std::time::Duration;
 ///

@@ -6,26 +6,28 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::Full;
-use hyper::body::Incoming;
+use http_body_util::{BodyExt, Full};
 use hyper::{Request, Response};
 use hyper_rustls::HttpsConnector;
 use hyper_util::client::legacy::Client as Pool;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use quorate_tcp::loader::{advice, provider};
+use tokio::time::Instant;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 
-use super::address::is_https;
-use super::outcome::Failure;
+use crate::address::is_https;
+use crate::env::{Body, Env, Pending};
+use crate::outcome::Failure;
 
 type HttpsPool = Pool<HttpsConnector<HttpConnector>, Full<Bytes>>;
 
 /// Clones share their connections.
 #[derive(Clone, Debug)]
-pub(super) struct Pools {
+pub(crate) struct Pools {
+    created: Instant,
     connector: HttpConnector,
     http: Pool<HttpConnector, Full<Bytes>>,
     /// Made at its first use, because reading the system's authorities takes time.
@@ -34,13 +36,14 @@ pub(super) struct Pools {
 }
 
 impl Pools {
-    pub(super) fn new(connect_timeout: Duration) -> Self {
+    pub(crate) fn new(connect_timeout: Duration) -> Self {
         let mut connector = HttpConnector::new();
         connector.set_nodelay(true);
         connector.set_connect_timeout(Some(connect_timeout));
         connector.enforce_http(false);
         Self {
             http: Pool::builder(TokioExecutor::new()).build(connector.clone()),
+            created: Instant::now(),
             connector,
             https: Arc::default(),
             private_authorities: Arc::new(RootCertStore::empty()),
@@ -48,7 +51,7 @@ impl Pools {
     }
 
     /// Also trusts the authorities in this PEM text.
-    pub(super) fn trust(&mut self, pem: &[u8]) -> Result<(), String> {
+    pub(crate) fn trust(&mut self, pem: &[u8]) -> Result<(), String> {
         let pem = pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(pem);
         let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
         let certificates =
@@ -66,31 +69,7 @@ impl Pools {
         Ok(())
     }
 
-    pub(super) async fn send(
-        &self,
-        node: &str,
-        request: Request<Full<Bytes>>,
-    ) -> Result<Response<Incoming>, Failure> {
-        let response = if is_https(node) {
-            self.https().request(request)
-        } else {
-            self.http.request(request)
-        };
-        response.await.map_err(|source| {
-            let node = node.to_owned();
-            if !source.is_connect() {
-                let source = source.into();
-                return Failure::ConnectionLost { node, source };
-            }
-            let explain = |error| advice(error).unwrap_or_else(|| error.to_string());
-            match tls_error(&source).map(explain) {
-                Some(detail) => Failure::Tls { node, detail },
-                None => Failure::Connect { node, source },
-            }
-        })
-    }
-
-    pub(super) fn https(&self) -> &HttpsPool {
+    pub(crate) fn https(&self) -> &HttpsPool {
         self.https.get_or_init(|| self.https_pool())
     }
 
@@ -105,6 +84,43 @@ impl Pools {
             .with_no_client_auth();
         let connector = HttpsConnector::from((self.connector.clone(), config));
         Pool::builder(TokioExecutor::new()).build(connector)
+    }
+}
+
+impl Env for Pools {
+    fn now(&self) -> Duration {
+        self.created.elapsed()
+    }
+
+    fn sleep(&self, span: Duration) -> Pending<'_, ()> {
+        Box::pin(tokio::time::sleep(span))
+    }
+
+    fn send(
+        &self,
+        node: String,
+        request: Request<Bytes>,
+    ) -> Pending<'_, Result<Response<Body>, Failure>> {
+        let response = if is_https(&node) {
+            self.https().request(request.map(Full::new))
+        } else {
+            self.http.request(request.map(Full::new))
+        };
+        Box::pin(async move {
+            let source = match response.await {
+                Ok(response) => return Ok(response.map(BodyExt::boxed)),
+                Err(source) => source,
+            };
+            if !source.is_connect() {
+                let source = source.into();
+                return Err(Failure::ConnectionLost { node, source });
+            }
+            let explain = |error| advice(error).unwrap_or_else(|| error.to_string());
+            Err(match tls_error(&source).map(explain) {
+                Some(detail) => Failure::Tls { node, detail },
+                None => Failure::Connect { node, source },
+            })
+        })
     }
 }
 

@@ -152,6 +152,18 @@ impl ProblemKind {
         }
     }
 
+    /// Whether each copy of a write with an idempotency key gets this refusal: the service stores
+    /// it, or it depends on the request alone.
+    #[doc(hidden)]
+    pub fn is_final(self) -> bool {
+        use ProblemKind::*;
+        let is_stored = matches!(
+            self,
+            RevisionMismatch | StaleToken | UnknownToken | LeaseLost | CounterOverflow
+        );
+        is_stored || matches!(self, KeyReused | BadName | ValueTooLarge)
+    }
+
     /// The kind with this `type`.
     pub fn from_type(problem_type: &str) -> Option<Self> {
         let name = problem_type.strip_prefix(TYPE_PREFIX)?;
@@ -162,7 +174,7 @@ impl ProblemKind {
 /// The JSON body of an error.
 ///
 /// ```
-/// use quorate::api::{Problem, ProblemKind};
+/// use quorate_client::api::{Problem, ProblemKind};
 ///
 /// let problem = Problem::new(ProblemKind::NoLeader, "no leader is known; retry");
 /// let json = serde_json::to_string(&problem)?;
@@ -215,6 +227,12 @@ impl Problem {
         }
     }
 
+    /// Whether a node or a proxy does not accept the token.
+    #[doc(hidden)]
+    pub fn is_denial(&self) -> bool {
+        matches!(self.status, 401 | 403) && self.kind() != Some(ProblemKind::FaultsNotAllowed)
+    }
+
     /// The kind, or `None` if this version does not know it.
     pub fn kind(&self) -> Option<ProblemKind> {
         ProblemKind::from_type(&self.problem_type)
@@ -231,7 +249,7 @@ mod tests {
             assert_eq!(kind.name(), name);
             assert_eq!(kind.status(), status);
             let row = format!("| {status} | `{name}` |");
-            assert!(include_str!("../../API.md").contains(&row), "{row}");
+            assert!(include_str!("../../../API.md").contains(&row), "{row}");
             let problem = Problem::new(kind, "x");
             assert_eq!(problem.kind(), Some(kind));
         }

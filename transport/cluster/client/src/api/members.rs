@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::ops::Not;
 
-use quorate_raft::{Position, Report};
 use serde::{Deserialize, Serialize};
 
 /// The answer to all requests at `/v1/members`: the members after the change.
@@ -40,40 +39,9 @@ pub struct Members {
 }
 
 impl Members {
-    /// The members in a node's report, without their HTTP addresses.
-    pub(crate) fn of(cluster: &str, report: &Report) -> Self {
-        let members = report.members.iter().map(|seat| Member {
-            id: seat.id.0,
-            role: if seat.is_learner {
-                MemberRole::Learner
-            } else {
-                MemberRole::Voter
-            },
-            address: seat.address.clone(),
-            http: None,
-            progress: seat.behind.map(|behind| MemberProgress {
-                active: seat.is_active,
-                behind,
-                diverged_at: seat.diverged_at.map(|index| index.0),
-            }),
-        });
-        let open_seats = report.members.iter().filter(|seat| seat.is_open);
-        Self {
-            cluster: cluster.to_owned(),
-            leader: report.leader.map(|leader| leader.0),
-            members: members.collect(),
-            last_entry: log_entry(report.last),
-            cluster_id: report.cluster_id.clone(),
-            paused_by: report.paused_by.map(|id| id.0),
-            open_seats: open_seats.map(|seat| seat.id.0).collect(),
-            stall: report.stall.clone(),
-            healing: report.is_healing,
-            recovery: None,
-        }
-    }
-
     /// What is wrong with the answering node, as the rest of a sentence about it.
-    pub(crate) fn ailment(&self) -> Option<String> {
+    #[doc(hidden)]
+    pub fn ailment(&self) -> Option<String> {
         let healing = "is healing: its log was damaged, and it waits for the lost entries";
         match &self.stall {
             Some(part) => Some(format!("stalls: its {part} hangs or is too slow")),
@@ -93,16 +61,6 @@ pub struct Recovery {
     pub dropped: BTreeMap<u64, LogEntry>,
 }
 
-impl Recovery {
-    pub(crate) fn of(recovery: &quorate_raft::Recovery) -> Self {
-        let dropped = recovery.dropped.iter();
-        Self {
-            lost: recovery.lost.iter().map(|id| id.0).collect(),
-            dropped: dropped.map(|(id, last)| (id.0, log_entry(*last))).collect(),
-        }
-    }
-}
-
 /// A position in the log. An entry with a higher term is newer, whatever its index.
 #[derive(
     Clone, Copy, Debug, Default, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize,
@@ -111,11 +69,6 @@ impl Recovery {
 pub struct LogEntry {
     pub term: u64,
     pub index: u64,
-}
-
-fn log_entry(position: Position) -> LogEntry {
-    let (term, index) = (position.term.0, position.index.0);
-    LogEntry { term, index }
 }
 
 /// A member of the cluster.
@@ -133,6 +86,19 @@ pub struct Member {
     pub progress: Option<MemberProgress>,
 }
 
+#[doc(hidden)]
+impl Member {
+    pub fn voter(id: u64, address: Option<String>, progress: Option<MemberProgress>) -> Self {
+        Self {
+            id,
+            role: MemberRole::Voter,
+            address,
+            http: None,
+            progress,
+        }
+    }
+}
+
 /// What a member may do.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -146,7 +112,7 @@ pub enum MemberRole {
 }
 
 /// What the leader knows about a member.
-#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct MemberProgress {
     /// Whether the member has answered within the last election timeout.
@@ -175,12 +141,13 @@ pub struct AddMember {
 /// An [`AddMember`] that can replace a member with the same id.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Join {
-    pub(crate) id: u64,
-    pub(crate) address: String,
-    pub(crate) http: Option<String>,
+#[doc(hidden)]
+pub struct Join {
+    pub id: u64,
+    pub address: String,
+    pub http: Option<String>,
     #[serde(default, skip_serializing_if = "Not::not")]
-    pub(crate) replaces_itself: bool,
+    pub replaces_itself: bool,
 }
 
 /// A request to make a learner a voter.
@@ -203,8 +170,9 @@ pub struct Recover {
 /// A [`Recover`] that can name the lost members.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct RecoverWithout {
-    pub(crate) accept_data_loss: bool,
+#[doc(hidden)]
+pub struct RecoverWithout {
+    pub accept_data_loss: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) lost: Option<Vec<u64>>,
+    pub lost: Option<Vec<u64>>,
 }

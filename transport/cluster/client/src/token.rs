@@ -12,11 +12,12 @@ const SCHEME: &str = "Bearer ";
 
 /// A secret that a client sends as `Authorization: Bearer <token>`. `Debug` does not show it.
 #[derive(Clone, Debug)]
-pub(crate) struct Token(HeaderValue);
+pub struct Token(HeaderValue);
 
 /// Why a text is no token. Never quotes the text.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum TokenError {
+#[allow(missing_docs)]
+pub enum TokenError {
     #[error("{0}")]
     Unreadable(#[from] io::Error),
     #[error("the token is empty. Make one with `openssl rand -hex 32`")]
@@ -29,7 +30,7 @@ pub(crate) enum TokenError {
 
 impl Token {
     /// Ignores a byte order mark, and white space around the token.
-    pub(crate) fn new(text: &[u8]) -> Result<Self, TokenError> {
+    pub fn new(text: &[u8]) -> Result<Self, TokenError> {
         if text.len() > MAX_BYTES {
             return Err(TokenError::TooLong);
         }
@@ -48,7 +49,7 @@ impl Token {
     }
 
     /// Reads a file that has only the token. The caller adds the path and the option to the error.
-    pub(crate) fn read(path: &Path) -> Result<Self, TokenError> {
+    pub fn read(path: &Path) -> Result<Self, TokenError> {
         let mut text = Vec::new();
         let mut file = File::open(path)?.take(MAX_BYTES as u64 + 1);
         file.read_to_end(&mut text)?;
@@ -56,13 +57,13 @@ impl Token {
     }
 
     /// The value of the `Authorization` header.
-    pub(crate) fn header(&self) -> &HeaderValue {
+    pub fn header(&self) -> &HeaderValue {
         &self.0
     }
 
     /// Whether an `Authorization` header has this token. The time of the comparison tells nothing
     /// about the token.
-    pub(crate) fn is_in(&self, authorization: &HeaderValue) -> bool {
+    pub fn is_in(&self, authorization: &HeaderValue) -> bool {
         let Some((scheme, token)) = authorization.as_bytes().split_at_checked(SCHEME.len()) else {
             return false;
         };

@@ -1,0 +1,260 @@
+//! The settings of a client, and what it knows about the cluster.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::header::HeaderValue;
+use tokio::sync::watch;
+
+use crate::address::{is_https, normalize};
+use crate::env::{Env, Observer};
+use crate::pools::Pools;
+use crate::token::Token;
+
+/// The node to ask. The numbers are positions in the list of [`Client::new`].
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum Route {
+    /// The last known leader.
+    Leader,
+    /// This node, or the node to which it redirects.
+    Node(usize),
+    /// Only this node. A redirect is [`Outcome::Failed`].
+    Only(usize),
+}
+
+/// A session with the cluster. It sends one request at a time.
+///
+/// It remembers the leader, and sends the session token of each answer with the next request. So
+/// reads at level `session` see all earlier writes of this client. A clone begins with what this
+/// client has seen, and then has a session of its own. Clones share their connections.
+///
+/// A client and its clones stay with the first cluster that answers, also through its recovery.
+/// Requests to a node of another cluster fail with
+/// [`OtherCluster`](crate::api::ProblemKind::OtherCluster), and the next one goes to the next node.
+/// A restored cluster is another cluster, and needs a new client.
+///
+/// It sends each request once, unless it has [`with_retries`](Self::with_retries).
+#[derive(Clone, Debug)]
+pub struct Client {
+    pools: Pools,
+    #[doc(hidden)]
+    pub env: Arc<dyn Env>,
+    #[doc(hidden)]
+    pub observer: Option<Arc<dyn Observer>>,
+    /// The time for one attempt with its redirects.
+    #[doc(hidden)]
+    pub timeout: Duration,
+    /// How long a request is retried. `None` disables retries.
+    #[doc(hidden)]
+    pub patience: Option<Duration>,
+    /// A shorter patience while no node has ever accepted a connection.
+    #[doc(hidden)]
+    pub startup_patience: Option<Duration>,
+    /// Whether the last answer was the stored one of an earlier request.
+    #[doc(hidden)]
+    pub was_replayed: bool,
+    /// In normal form, unless they are invalid.
+    pub(crate) nodes: Vec<String>,
+    /// The first this many `nodes` are from the caller. The others are from the cluster.
+    pub(crate) named: usize,
+    /// The addresses that [`learn_members`](Self::learn_members) has found.
+    pub(crate) learned: Option<watch::Receiver<Vec<String>>>,
+    pub(crate) discovers_nodes: bool,
+    pub(crate) leader: usize,
+    pub(crate) session: Option<HeaderValue>,
+    /// The id of the only cluster that may answer. Clones share it.
+    pub(crate) pin: watch::Sender<Option<HeaderValue>>,
+    pub(crate) token: Option<Token>,
+    token_file: Option<PathBuf>,
+    /// Whether a node of the service has answered at a route that it knows.
+    pub(crate) has_reached_a_node: bool,
+    /// Whether the service has ever accepted the token.
+    pub(crate) was_admitted: bool,
+}
+
+/// Why a [`Client`] cannot use a token, a certificate or a cluster id. Never quotes the token.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct CredentialsError(String);
+
+impl Client {
+    /// A session with the nodes at these addresses. `timeout` is the maximum time for one request
+    /// with its redirects.
+    ///
+    /// An address is `host:port`, or a URL with `http://` or `https://`, which may have the path of
+    /// a proxy. HTTPS needs TLS 1.3, and trusts the authorities of the system. Requests to an
+    /// invalid address fail with [`Failure::Address`].
+    pub fn new<N: Into<String>>(nodes: impl IntoIterator<Item = N>, timeout: Duration) -> Self {
+        let nodes = nodes.into_iter().map(Into::into);
+        let nodes = nodes.map(|node: String| normalize(&node).unwrap_or(node));
+        let nodes: Vec<_> = nodes.collect();
+        let pools = Pools::new(timeout);
+        Self {
+            env: Arc::new(pools.clone()),
+            pools,
+            observer: None,
+            patience: None,
+            startup_patience: None,
+            learned: None,
+            token_file: None,
+            was_admitted: false,
+            named: nodes.len(),
+            nodes,
+            discovers_nodes: false,
+            leader: 0,
+            timeout,
+            session: None,
+            pin: watch::Sender::default(),
+            token: None,
+            has_reached_a_node: false,
+            was_replayed: false,
+        }
+    }
+
+    /// Retries each request for the leader at one node after another, for about `patience`. The
+    /// timeout of [`new`](Self::new) is then for one attempt, and doubles when all nodes miss it.
+    ///
+    /// A write that may have run is repeated only if that is harmless, or if it has an
+    /// [idempotency key](crate::WriteOptions::idempotency_key). The outcome covers all attempts: it
+    /// is `Unknown` while any of them can still run, even if a later one was refused.
+    #[must_use = "this returns the changed client"]
+    pub fn with_retries(mut self, patience: Duration) -> Self {
+        self.patience = Some(patience);
+        self
+    }
+
+    /// Sends `Authorization: Bearer <token>` with each request. The client then follows no redirect
+    /// from HTTPS to HTTP.
+    ///
+    /// Ignores white space around the token. Fails unless the rest is printable ASCII without
+    /// spaces.
+    pub fn with_token(self, token: &str) -> Result<Self, CredentialsError> {
+        match Token::new(token.as_bytes()) {
+            Ok(token) => Ok(self.with_bearer(token)),
+            Err(error) => Err(CredentialsError(error.to_string())),
+        }
+    }
+
+    /// Like [`with_token`](Self::with_token), with the first token in a file. The client reads the
+    /// file again whenever a node denies access.
+    pub fn with_token_file(mut self, path: impl Into<PathBuf>) -> Result<Self, CredentialsError> {
+        let path = self.token_file.insert(path.into());
+        self.token = Some(Token::read(path).map_err(|error| CredentialsError(error.to_string()))?);
+        Ok(self)
+    }
+
+    /// Also trusts the authorities in this PEM text for HTTPS. Fails if it has no certificate, or a
+    /// damaged one.
+    pub fn with_authorities(mut self, pem: &[u8]) -> Result<Self, CredentialsError> {
+        self.pools.trust(pem).map_err(CredentialsError)?;
+        self.env = Arc::new(self.pools.clone());
+        Ok(self)
+    }
+
+    /// Uses only the cluster with this [id](crate::api::Members::cluster_id), in place of the first
+    /// that answers. Nodes of 0.1.0 do not check it. Fails unless the id has 8 hexadecimal digits.
+    pub fn with_cluster_id(mut self, id: &str) -> Result<Self, CredentialsError> {
+        if id.len() != 8 || !id.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+            return Err(CredentialsError(format!(
+                "{id:?} is not a cluster id of 8 hexadecimal digits. `quorate status` shows the id"
+            )));
+        }
+        self.pin = watch::Sender::new(id.to_ascii_lowercase().try_into().ok());
+        Ok(self)
+    }
+
+    /// Also follows redirects to nodes that are not in the list, and adds them to it. Use this if
+    /// nodes can join the cluster.
+    #[must_use = "this returns the changed client"]
+    pub fn discovering_nodes(mut self) -> Self {
+        self.discovers_nodes = true;
+        self
+    }
+
+    /// The number of nodes.
+    pub fn nodes(&self) -> usize {
+        self.nodes.len()
+    }
+
+    /// The session token for the next request.
+    pub fn session_token(&self) -> Option<&str> {
+        self.session.as_ref()?.to_str().ok()
+    }
+
+    /// Returns whether the file has another token now.
+    pub(crate) fn reload_token(&mut self) -> bool {
+        // A pipe can be read only once. A file may be empty while it is replaced.
+        let file = self.token_file.as_deref().filter(|path| path.is_file());
+        let new = file.and_then(|path| Token::read(path).ok());
+        let new = new.filter(|new| Some(new.header()) != self.token.as_ref().map(Token::header));
+        new.map(|new| self.token = Some(new)).is_some()
+    }
+
+    pub(crate) fn exposes_token(&self, from: &str, to: &str) -> bool {
+        self.token.is_some() && is_https(from) && !is_https(to)
+    }
+
+    /// The position of a node in the list. Adds the node if it is new.
+    pub(crate) fn position(&mut self, node: String) -> usize {
+        let known = self.nodes.iter().position(|known| *known == node);
+        known.unwrap_or_else(|| {
+            self.nodes.push(node);
+            self.nodes.len() - 1
+        })
+    }
+}
+
+/// For the crate `quorate`.
+#[doc(hidden)]
+impl Client {
+    pub fn with_bearer(mut self, token: Token) -> Self {
+        (self.token, self.token_file) = (Some(token), None);
+        self
+    }
+
+    /// Reads the authorities of the system now, so that no request waits for a disk.
+    pub fn load_authorities(&self) {
+        if self.nodes.iter().any(|node| is_https(node)) {
+            self.pools.https();
+        }
+    }
+
+    /// Forgets the cluster. Earlier clones keep it.
+    pub fn unpinned(mut self) -> Self {
+        self.pin = watch::Sender::default();
+        self
+    }
+
+    /// A client with the same credentials for one address that the cluster has told. `None` if the
+    /// address is invalid, or would take the token from HTTPS to HTTP.
+    pub fn only_for(&self, address: &str) -> Option<Self> {
+        let node = normalize(address).ok()?;
+        let exposes_token = self.nodes.iter().any(|own| self.exposes_token(own, &node));
+        (self.nodes.contains(&node) || !exposes_token).then(|| Self {
+            nodes: vec![node],
+            named: 1,
+            leader: 0,
+            learned: None,
+            ..self.clone()
+        })
+    }
+
+    /// Takes this node for the leader, and returns its position.
+    pub fn turn_to(&mut self, node: String) -> usize {
+        self.leader = self.position(node);
+        self.leader
+    }
+
+    /// Asks the next node from now on, which knows the new leader or is it.
+    pub fn leave_node(&mut self) {
+        let learned = self.learned.as_ref().map(|nodes| nodes.borrow().clone());
+        if let Some(learned) = learned.filter(|nodes| !nodes.is_empty()) {
+            self.nodes.truncate(self.named);
+            for node in learned {
+                self.position(node);
+            }
+        }
+        self.leader = (self.leader + 1) % self.nodes.len().max(1);
+    }
+}

@@ -1,0 +1,54 @@
+//! The network and the clock of a client. A simulation replaces them.
+
+use std::fmt::Debug;
+use std::pin::Pin;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::combinators::BoxBody;
+use hyper::{Request, Response};
+
+use crate::outcome::Failure;
+
+/// The body of an answer.
+pub type Body = BoxBody<Bytes, hyper::Error>;
+/// A result that an [`Env`] gives later.
+pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + Sync + 'a>>;
+
+/// All I/O of a client, apart from its files.
+pub trait Env: Debug + Send + Sync {
+    /// The time since any fixed moment.
+    fn now(&self) -> Duration;
+
+    /// Pauses the client.
+    fn sleep(&self, span: Duration) -> Pending<'_, ()>;
+
+    /// Ends when a request with this timeout is given up.
+    fn expiry(&self, timeout: Duration) -> Pending<'_, ()> {
+        self.sleep(timeout)
+    }
+
+    /// Only after [`Failure::ConnectionLost`] may a request without an answer have arrived.
+    fn send(
+        &self,
+        node: String,
+        request: Request<Bytes>,
+    ) -> Pending<'_, Result<Response<Body>, Failure>>;
+}
+
+impl dyn Env {
+    /// `None` if the future has not ended in time.
+    pub async fn timeout<F: Future>(&self, timeout: Duration, future: F) -> Option<F::Output> {
+        tokio::select! {
+            biased;
+            output = future => Some(output),
+            () = self.expiry(timeout) => None,
+        }
+    }
+}
+
+/// Is told of each attempt of a request that the client may retry.
+pub trait Observer: Debug + Send + Sync {
+    /// The attempt has just ended.
+    fn attempted(&self, took: Duration, is_answered: bool);
+}

@@ -1,0 +1,40 @@
+#![doc = include_str!("../README.md")]
+// why: this package is a driver. It opens sockets and files, and reads the clock.
+#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
+
+pub mod api;
+
+mod address;
+mod answer;
+mod calls;
+mod cells;
+mod client;
+mod discovery;
+mod env;
+mod exchange;
+mod options;
+mod outcome;
+mod pools;
+mod retry;
+#[cfg(test)]
+mod tests;
+mod token;
+mod watch;
+
+pub use calls::{Found, Page, Read};
+pub use cells::QuorateCells;
+pub use client::{Client, CredentialsError, Route};
+pub use options::{Condition, Guard, WriteOptions};
+pub use outcome::{Failure, Outcome};
+pub use quorate_session::Level;
+pub use watch::Watch;
+
+/// For the crate `quorate`. It can change in any version.
+#[doc(hidden)]
+pub mod seam {
+    pub use crate::address::normalize;
+    pub use crate::env::{Body, Env, Observer, Pending};
+    pub use crate::outcome::cause;
+    pub use crate::retry::{PAUSE, Repeat, Retries};
+    pub use crate::token::{Token, TokenError};
+}

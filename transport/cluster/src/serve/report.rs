@@ -1,0 +1,47 @@
+//! The reports of `quorate-raft` as the bodies of the HTTP API.
+
+use quorate_raft::{Position, Report};
+
+use crate::api::{LogEntry, Member, MemberProgress, MemberRole, Members, Recovery};
+
+/// The members in a node's report, without their HTTP addresses.
+pub(crate) fn members_of(cluster: &str, report: &Report) -> Members {
+    let mut body = Members::default();
+    for seat in &report.members {
+        let progress = seat.behind.map(|behind| {
+            let mut progress = MemberProgress::default();
+            progress.active = seat.is_active;
+            progress.behind = behind;
+            progress.diverged_at = seat.diverged_at.map(|index| index.0);
+            progress
+        });
+        let mut member = Member::voter(seat.id.0, seat.address.clone(), progress);
+        if seat.is_learner {
+            member.role = MemberRole::Learner;
+        }
+        body.open_seats.extend(seat.is_open.then_some(member.id));
+        body.members.push(member);
+    }
+    body.cluster = cluster.to_owned();
+    body.leader = report.leader.map(|leader| leader.0);
+    body.last_entry = log_entry(report.last);
+    body.cluster_id = report.cluster_id.clone();
+    body.paused_by = report.paused_by.map(|id| id.0);
+    body.stall = report.stall.clone();
+    body.healing = report.is_healing;
+    body
+}
+
+pub(crate) fn recovery_of(recovery: &quorate_raft::Recovery) -> Recovery {
+    let mut body = Recovery::default();
+    body.lost = recovery.lost.iter().map(|id| id.0).collect();
+    for (id, last) in &recovery.dropped {
+        body.dropped.insert(id.0, log_entry(*last));
+    }
+    body
+}
+
+fn log_entry(position: Position) -> LogEntry {
+    let (term, index) = (position.term.0, position.index.0);
+    LogEntry { term, index }
+}
