@@ -126,3 +126,15 @@ fn pure_crates_link_few_packages_and_none_that_does_io() {
         assert!(linked.len() <= MAX_PURE_TREE, "{name} links {linked:#?}");
     }
 }
+
+#[test]
+fn the_client_compiles_no_simulator_checker_consensus_clap_or_allocator() {
+    for line in tree("--edges normal,build --all-features --package quorate-client") {
+        let (name, _) = line.split_once(' ').unwrap();
+        let is_allowed = match member(name) {
+            Some(ours) => layer(ours) < Layer::Tool && primitive(ours) != "raft-core",
+            None => !name.starts_with("clap") && !name.contains("malloc"),
+        };
+        assert!(is_allowed, "quorate-client must not compile {name}");
+    }
+}
