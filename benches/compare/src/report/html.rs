@@ -144,7 +144,7 @@ fn with_code(text: &str) -> String {
         if at % 2 == 1 {
             format!("<code>{part}</code>")
         } else {
-            part
+            part.to_string()
         }
     });
     parts.collect()
