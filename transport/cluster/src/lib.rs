@@ -34,7 +34,7 @@
 //! | add, replace and remove nodes | `quorate serve --join` and `quorate members`, see [`members`] |
 //! | save the data of a running cluster, and begin a new one with it | `quorate backup` and `quorate restore`, see [`backup`] |
 //! | send requests from a terminal or a script | `quorate kv`, `quorate lease` and `quorate status`, see [`commands`] |
-//! | send requests from Rust | [`Client`](client::Client) |
+//! | send requests from Rust | [`Client`](client::Client), which is also the small crate `quorate-client` |
 //! | send requests from other languages | the HTTP [`api`] |
 //! | attack a cluster, and check what its clients saw | `quorate demo`, see [`demo`] |
 //! | check a recorded history of any store, or the isolation of its transactions | `quorate check`, see [`check`] |

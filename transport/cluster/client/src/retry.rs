@@ -75,8 +75,8 @@ impl Retries {
         self.timeout.min(left.max(LAST_ATTEMPT))
     }
 
-    /// Takes the outcome of an attempt. Returns that of the request, or `None` when the next attempt
-    /// is due.
+    /// Takes the outcome of an attempt. Returns that of the request, or `None` when the next
+    /// attempt is due.
     pub async fn judge<T>(&mut self, client: &Client, outcome: Outcome<T>) -> Option<Outcome<T>> {
         if let Some(observer) = &client.observer {
             observer.attempted(client.env.now() - self.sent, outcome.is_definite());

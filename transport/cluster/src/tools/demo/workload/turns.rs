@@ -67,8 +67,8 @@ impl Session {
 
     /// Writes, and then reads from random nodes, like a browser behind a load balancer.
     ///
-    /// A node that is cut off has missed the write. So it must not answer at level `session`, nor at
-    /// level `bounded` after the bound has passed.
+    /// A node that is cut off has missed the write. So it must not answer at level `session`, nor
+    /// at level `bounded` after the bound has passed.
     pub(crate) async fn roam(&mut self, key: &Arc<str>) -> Option<u64> {
         let revision = self.put(key, self.options()).await?;
         for level in [Level::Session, Bounded(self.bound), Bounded(self.bound)] {

@@ -65,8 +65,8 @@ pub(super) enum Order {
 /// The node accepts requests until this is dropped.
 pub(super) struct Listening<'a>(&'a Cluster, NodeId);
 
-/// An answer with its whole body, or with the pieces of a stream. The node sends the next piece only
-/// after the client has taken the one before.
+/// An answer with its whole body, or with the pieces of a stream. The node sends the next piece
+/// only after the client has taken the one before.
 pub(super) type Answer = Response<(Bytes, mpsc::Receiver<Bytes>)>;
 
 impl Cluster {

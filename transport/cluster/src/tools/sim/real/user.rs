@@ -1,4 +1,5 @@
-//! A user of the simulated service. It has the client that ships, and runs the workload of the demo.
+//! A user of the simulated service. It has the client that ships, and runs the workload of the
+//! demo.
 
 use std::ops::Deref;
 use std::sync::Arc;
