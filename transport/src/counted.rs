@@ -95,25 +95,7 @@ impl<T: Transport> Transport for Counted<T> {
 
     const GUARANTEES: Guarantees = T::GUARANTEES;
 
-    fn max_message_bytes(&self) -> usize {
-        self.inner.max_message_bytes()
-    }
-
-    fn connect(&mut self, peer: NodeId, address: &str) {
-        self.inner.connect(peer, address);
-    }
-
-    fn disconnect(&mut self, peer: NodeId) {
-        self.inner.disconnect(peer);
-    }
-
-    fn accept_strangers(&mut self) {
-        self.inner.accept_strangers();
-    }
-
-    fn report_new_connections(&mut self) {
-        self.inner.report_new_connections();
-    }
+    crate::forward_to!(inner);
 
     fn send(&mut self, transmit: Transmit<T::Message>) -> Result<(), Refused<T::Message>> {
         let bytes = (self.measure)(&transmit.message);
@@ -145,10 +127,6 @@ impl<T: Transport> Transport for Counted<T> {
             }
         }
         polled
-    }
-
-    fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        self.inner.poll_close(cx)
     }
 }
 

@@ -157,25 +157,7 @@ impl<T: Transport<Message: Clone>> Faulty<T> {
 impl<T: Transport<Message: Clone>> Transport for Faulty<T> {
     type Message = T::Message;
 
-    fn max_message_bytes(&self) -> usize {
-        self.inner.max_message_bytes()
-    }
-
-    fn connect(&mut self, peer: NodeId, address: &str) {
-        self.inner.connect(peer, address);
-    }
-
-    fn disconnect(&mut self, peer: NodeId) {
-        self.inner.disconnect(peer);
-    }
-
-    fn accept_strangers(&mut self) {
-        self.inner.accept_strangers();
-    }
-
-    fn report_new_connections(&mut self) {
-        self.inner.report_new_connections();
-    }
+    crate::forward_to!(inner, except poll_close);
 
     fn send(&mut self, transmit: Transmit<T::Message>) -> Result<(), Refused<T::Message>> {
         self.inner.send(transmit)

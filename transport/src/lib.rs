@@ -35,6 +35,8 @@ pub mod mux;
 pub mod recorded;
 mod transport;
 mod wire;
+#[doc(hidden)]
+pub mod wrap;
 
 pub use backoff::Backoff;
 pub use machine::{Machine, Receipt, Transmit, Write};

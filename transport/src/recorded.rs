@@ -73,25 +73,7 @@ impl<T: Transport<Message: fmt::Debug>> Transport for Recorded<T> {
 
     const GUARANTEES: Guarantees = T::GUARANTEES;
 
-    fn max_message_bytes(&self) -> usize {
-        self.inner.max_message_bytes()
-    }
-
-    fn connect(&mut self, peer: NodeId, address: &str) {
-        self.inner.connect(peer, address);
-    }
-
-    fn disconnect(&mut self, peer: NodeId) {
-        self.inner.disconnect(peer);
-    }
-
-    fn accept_strangers(&mut self) {
-        self.inner.accept_strangers();
-    }
-
-    fn report_new_connections(&mut self) {
-        self.inner.report_new_connections();
-    }
+    crate::forward_to!(inner, except poll_close);
 
     fn send(&mut self, transmit: Transmit<T::Message>) -> Result<(), Refused<T::Message>> {
         let (to, lane) = (transmit.to, transmit.lane);

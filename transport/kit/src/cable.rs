@@ -2,7 +2,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::task::{Context, Poll, ready};
 
-use quorate_clocks::NodeId;
 use quorate_transport::{Received, Refused, Transmit, Transport};
 
 /// Cuts and mends [`Cable`]s. Clones are the same switch.
@@ -42,9 +41,7 @@ impl<T> Cable<T> {
 impl<T: Transport> Transport for Cable<T> {
     type Message = T::Message;
 
-    fn max_message_bytes(&self) -> usize {
-        self.inner.max_message_bytes()
-    }
+    quorate_transport::forward_to!(inner);
 
     fn send(&mut self, transmit: Transmit<T::Message>) -> Result<(), Refused<T::Message>> {
         if self.switch.is_cut() {
@@ -60,25 +57,5 @@ impl<T: Transport> Transport for Cable<T> {
                 return Poll::Ready(received);
             }
         }
-    }
-
-    fn connect(&mut self, peer: NodeId, address: &str) {
-        self.inner.connect(peer, address);
-    }
-
-    fn disconnect(&mut self, peer: NodeId) {
-        self.inner.disconnect(peer);
-    }
-
-    fn accept_strangers(&mut self) {
-        self.inner.accept_strangers();
-    }
-
-    fn report_new_connections(&mut self) {
-        self.inner.report_new_connections();
-    }
-
-    fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        self.inner.poll_close(cx)
     }
 }

@@ -172,9 +172,7 @@ pub(crate) struct Gated<T> {
 impl<T: Transport<Message = Message>> Transport for Gated<T> {
     type Message = Message;
 
-    fn max_message_bytes(&self) -> usize {
-        self.transport.max_message_bytes()
-    }
+    quorate_transport::forward_to!(transport);
 
     fn send(&mut self, transmit: Transmit<Message>) -> Result<(), Refused<Message>> {
         self.transport.send(transmit)
@@ -187,25 +185,5 @@ impl<T: Transport<Message = Message>> Transport for Gated<T> {
                 return Poll::Ready(received);
             }
         }
-    }
-
-    fn connect(&mut self, peer: NodeId, address: &str) {
-        self.transport.connect(peer, address);
-    }
-
-    fn disconnect(&mut self, peer: NodeId) {
-        self.transport.disconnect(peer);
-    }
-
-    fn accept_strangers(&mut self) {
-        self.transport.accept_strangers();
-    }
-
-    fn report_new_connections(&mut self) {
-        self.transport.report_new_connections();
-    }
-
-    fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        self.transport.poll_close(cx)
     }
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::Message;
 use quorate_raft_core::multi::{GroupId, Parcel};
+use quorate_transport::wrap::AnyTransport;
 use quorate_transport::{Lane, Received, Refused, Transmit, Transport, Wire};
 
 use crate::addresses::{AddressBook, Clue};
@@ -25,34 +26,8 @@ const RETRY_AFTER: Duration = Duration::from_millis(1);
 /// Maximum bytes of the messages of one kind that wait for one node.
 const MAX_WAITING_BYTES: usize = 32 << 20;
 
-/// A [`Transport`] as a trait object.
-trait Parcels: Send {
-    fn send(&mut self, transmit: Transmit<Parcel>) -> Result<(), Refused<Parcel>>;
-    fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<Parcel>>;
-    fn connect(&mut self, peer: NodeId, address: &str);
-    fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()>;
-}
-
-impl<T: Transport<Message = Parcel> + Send> Parcels for T {
-    fn send(&mut self, transmit: Transmit<Parcel>) -> Result<(), Refused<Parcel>> {
-        Transport::send(self, transmit)
-    }
-
-    fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<Parcel>> {
-        Transport::poll_recv(self, cx)
-    }
-
-    fn connect(&mut self, peer: NodeId, address: &str) {
-        Transport::connect(self, peer, address);
-    }
-
-    fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        Transport::poll_close(self, cx)
-    }
-}
-
 pub(super) struct Switch {
-    transport: Box<dyn Parcels>,
+    transport: AnyTransport<Parcel>,
     book: AddressBook,
     /// No queue is empty.
     backlog: BTreeMap<(Kind, NodeId), Waiting>,
@@ -98,7 +73,7 @@ impl Switch {
         election_timeout: Duration,
     ) -> Self {
         Self {
-            transport: Box::new(transport),
+            transport: AnyTransport::new(transport),
             book: AddressBook::new(election_timeout),
             backlog: BTreeMap::new(),
         }

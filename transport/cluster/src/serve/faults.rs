@@ -119,29 +119,7 @@ impl<T: Transport> Faulty<T> {
 impl<T: Transport> Transport for Faulty<T> {
     type Message = T::Message;
 
-    fn max_message_bytes(&self) -> usize {
-        self.inner.max_message_bytes()
-    }
-
-    fn connect(&mut self, peer: NodeId, address: &str) {
-        self.inner.connect(peer, address);
-    }
-
-    fn disconnect(&mut self, peer: NodeId) {
-        self.inner.disconnect(peer);
-    }
-
-    fn accept_strangers(&mut self) {
-        self.inner.accept_strangers();
-    }
-
-    fn report_new_connections(&mut self) {
-        self.inner.report_new_connections();
-    }
-
-    fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        self.inner.poll_close(cx)
-    }
+    quorate_transport::forward_to!(inner);
 
     fn send(&mut self, transmit: Transmit<T::Message>) -> Result<(), Refused<T::Message>> {
         match self.switch.link(transmit.to) {

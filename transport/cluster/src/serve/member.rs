@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use quorate_raft::seam::handle::{hand_over, removed};
 use quorate_raft::seam::steps::promote_learners;
-use quorate_raft_core::Rejection;
+use quorate_raft_core::{Message, Rejection};
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{Fault, Node};
 use quorate_tcp::TcpStats;
+use quorate_transport::wrap::AnyTransport;
 use tokio::sync::{Semaphore, watch};
 
 use super::addresses::Addresses;
-use super::any_transport::AnyTransport;
 use super::app::App;
 use super::changes::Archive;
 use super::list::MAX_SENT_BYTES;
@@ -33,7 +33,7 @@ const GRACE: Duration = Duration::from_secs(5);
 
 /// What connects a node to the other nodes and to its clients.
 pub(crate) struct Links {
-    pub(crate) transport: AnyTransport,
+    pub(crate) transport: AnyTransport<Message>,
     /// `None` if the transport is not TCP.
     pub(crate) tcp: Option<TcpStats>,
     /// `None` without `--allow-faults`.
