@@ -249,8 +249,8 @@ mod machine;
 mod mailbox;
 mod many;
 mod membership;
-#[cfg(feature = "metrics")]
-mod metrics;
+#[doc(hidden)]
+pub mod metrics;
 mod node;
 mod options;
 mod published;

@@ -1,18 +1,19 @@
-//! The feature `metrics`: reports each published status through the `metrics` facade.
+//! The metrics of a node, for the feature `metrics` and for `quorate serve`.
 
-use metrics::{Unit, counter, gauge, histogram, labels};
+#[cfg(feature = "metrics")]
+pub(crate) mod facade;
+
 use quorate_raft_core::Role;
-use tokio::sync::watch;
 
 use crate::{Histogram, NodeStatus, Stall};
 
 /// The name of a metric, its description, and its value.
-type Metric<T> = (&'static str, &'static str, fn(&NodeStatus) -> T);
+pub type Metric<T> = (&'static str, &'static str, fn(&NodeStatus) -> T);
 
-const GAUGES: [Metric<u64>; 15] = [
+pub const GAUGES: [Metric<u64>; 15] = [
     (
         "quorate_disk_stalled",
-        "1 while the disk stalls, otherwise 0.",
+        "1 while the disk hangs or is too slow, otherwise 0.",
         |node| u64::from(node.stall == Some(Stall::Disk)),
     ),
     (
@@ -77,7 +78,7 @@ const GAUGES: [Metric<u64>; 15] = [
     ),
 ];
 
-const COUNTERS: [Metric<u64>; 20] = [
+pub const COUNTERS: [Metric<u64>; 20] = [
     ("quorate_proposals_total", "Accepted proposals.", |node| {
         node.counters.proposals
     }),
@@ -148,7 +149,7 @@ const COUNTERS: [Metric<u64>; 20] = [
     ),
     (
         "quorate_elections_won_total",
-        "Elections that this node won.",
+        "Elections that this node won. The sum over all nodes is the number of leader changes.",
         |node| node.counters.elections_won,
     ),
     (
@@ -179,7 +180,7 @@ const COUNTERS: [Metric<u64>; 20] = [
 ];
 
 /// In seconds.
-const HISTOGRAMS: [Metric<Histogram>; 5] = [
+pub const HISTOGRAMS: [Metric<Histogram>; 5] = [
     (
         "quorate_log_sync_duration_seconds",
         "Time to sync the log.",
@@ -206,47 +207,3 @@ const HISTOGRAMS: [Metric<Histogram>; 5] = [
         |node| node.times.save.clone(),
     ),
 ];
-
-/// Reports each status until the node has stopped. Call it before the node runs.
-///
-/// Counters only get the difference to the last status: a program may start a node again, and then
-/// they go on.
-pub(crate) fn report(mut published: watch::Receiver<NodeStatus>) -> impl Future<Output = ()> {
-    let mut reported = published.borrow().clone();
-    let labels = labels!("node" => reported.raft.id.0.to_string());
-    async move {
-        while published.changed().await.is_ok() {
-            let status = published.borrow_and_update().clone();
-            // These macros ask for the recorder each time, so a program may install it after it has
-            // started the node.
-            for (name, help, value) in GAUGES {
-                gauge!(description: help, name, &labels).set(value(&status) as f64);
-            }
-            for (name, help, value) in COUNTERS {
-                let new = value(&status).saturating_sub(value(&reported));
-                counter!(description: help, name, &labels).increment(new);
-            }
-            for (name, help, value) in HISTOGRAMS {
-                let histogram = histogram!(description: help, unit: Unit::Seconds, name, &labels);
-                for (took, count) in value(&status).since(&value(&reported)).buckets() {
-                    histogram.record_many(took.as_secs_f64(), count as usize);
-                }
-            }
-            report_peers(&reported, &status);
-            reported = status;
-        }
-    }
-}
-
-/// The facade cannot remove a series. So a peer that this node no longer leads gets 0.
-fn report_peers(before: &NodeStatus, now: &NodeStatus) {
-    let help = "On the leader, the entries of its log that the peer has not acknowledged.";
-    let last = now.raft.last.index.0;
-    let peers = before.raft.peers.iter().chain(&now.raft.peers);
-    for id in peers.map(|peer| peer.id) {
-        let led = now.raft.peers.iter().find(|it| it.id == id && !now.stopped);
-        let lag = led.map_or(0, |peer| last.saturating_sub(peer.matched.0));
-        let labels = labels!("node" => now.raft.id.0.to_string(), "peer" => id.0.to_string());
-        gauge!(description: help, "quorate_peer_lag_entries", &labels).set(lag as f64);
-    }
-}

@@ -214,7 +214,7 @@ where
     });
     let node = Node::new(parts.handle);
     #[cfg(feature = "metrics")]
-    env.spawn(Box::pin(crate::metrics::report(node.subscribe())));
+    env.spawn(Box::pin(crate::metrics::facade::report(node.subscribe())));
     env.spawn(Box::pin(alone.run(parts.log)));
     Ok(node)
 }
