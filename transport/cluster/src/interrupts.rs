@@ -1,12 +1,9 @@
 //! The signals that end a process, for commands that must clean up first.
 
 use std::io;
-#[cfg(unix)]
 use std::task::Poll;
 
-#[cfg(unix)]
 use rustix::process::Signal;
-#[cfg(unix)]
 use tokio::signal::unix::{self, SignalKind};
 
 /// Catches the signals that would end this process, except for those that report a crash. They stay
@@ -14,11 +11,9 @@ use tokio::signal::unix::{self, SignalKind};
 ///
 /// A SIGHUP that was ignored at the start, as under `nohup`, stays ignored.
 pub(crate) struct Interrupts {
-    #[cfg(unix)]
     signals: Vec<(i32, unix::Signal)>,
 }
 
-#[cfg(unix)]
 impl Interrupts {
     pub(crate) fn new() -> io::Result<Self> {
         Self::except_ignored(&[Signal::HUP])
@@ -68,19 +63,6 @@ impl Interrupts {
     }
 }
 
-#[cfg(not(unix))]
-impl Interrupts {
-    pub(crate) fn new() -> io::Result<Self> {
-        Ok(Self {})
-    }
-
-    /// Waits for Ctrl-C, and returns the number of SIGINT.
-    pub(crate) async fn next(&mut self) -> i32 {
-        let _ = tokio::signal::ctrl_c().await;
-        2
-    }
-}
-
 #[cfg(target_os = "linux")]
 fn only_on_linux() -> Vec<i32> {
     let named = [Signal::IO, Signal::POWER].map(Signal::as_raw);
@@ -88,12 +70,11 @@ fn only_on_linux() -> Vec<i32> {
     named.into_iter().chain(real_time).collect()
 }
 
-#[cfg(all(unix, not(target_os = "linux")))]
+#[cfg(not(target_os = "linux"))]
 fn only_on_linux() -> Vec<i32> {
     Vec::new()
 }
 
-#[cfg(unix)]
 fn is_ignored(signal: Signal) -> bool {
     let number = signal.as_raw();
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
@@ -109,7 +90,7 @@ fn is_ignored(signal: Signal) -> bool {
     ended.is_ok_and(|ended| ended.success())
 }
 
-#[cfg(all(test, unix))]
+#[cfg(test)]
 mod tests {
     use std::process::Command;
 

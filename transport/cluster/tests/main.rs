@@ -17,6 +17,7 @@ mod check_refusals;
 mod check_transactions;
 mod check_words;
 mod demo;
+mod layers;
 mod must_use;
 mod pages;
 mod replay;

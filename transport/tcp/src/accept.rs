@@ -53,7 +53,7 @@ pub(crate) struct Inbound<M> {
 }
 
 /// Whether the error concerns only one connection, so that the next one can be accepted at once.
-fn of_one_connection(error: &io::Error) -> bool {
+fn is_connection_error(error: &io::Error) -> bool {
     use io::ErrorKind::{
         ConnectionAborted, ConnectionRefused, ConnectionReset, HostUnreachable, Interrupted,
         NetworkDown, NetworkUnreachable, TimedOut,
@@ -84,7 +84,7 @@ impl<M: Wire + Send + 'static> Acceptor<M> {
                 Some(_) = connections.join_next() => continue,
                 accepted = self.listener.accept() => match accepted {
                     Ok(accepted) => accepted,
-                    Err(error) if of_one_connection(&error) => {
+                    Err(error) if is_connection_error(&error) => {
                         debug!(%error, "an incoming connection ended before it was accepted");
                         continue;
                     }
@@ -265,7 +265,7 @@ impl<M: Wire> Inbound<M> {
                 return Ok(false);
             };
             if LaneGroup::of(frame.lane) != group {
-                return Err(BadFrame::Astray {
+                return Err(BadFrame::WrongLane {
                     lane: frame.lane.to_byte(),
                     group,
                 });
@@ -274,7 +274,7 @@ impl<M: Wire> Inbound<M> {
             let (channel, version, kind) = (frame.channel, frame.version, frame.kind);
             match frame.decode() {
                 Ok(message) => arrived.push(Arrived { message, bytes }),
-                Err(error) => self.pass_over(channel, version, kind, error)?,
+                Err(error) => self.skip_unknown(channel, version, kind, error)?,
             }
         }
         Ok(true)
@@ -283,7 +283,7 @@ impl<M: Wire> Inbound<M> {
     /// Ignores a frame for a machine that this node does not have, because a newer peer may send
     /// it. Fails for all others.
     #[cold]
-    fn pass_over(
+    fn skip_unknown(
         &self,
         channel: u8,
         version: u8,
@@ -314,7 +314,7 @@ enum BadFrame {
     #[error("{0}")]
     Frame(#[from] FrameError),
     #[error("a frame of lane {lane} arrived on the connection of the {group} lanes")]
-    Astray { lane: u8, group: LaneGroup },
+    WrongLane { lane: u8, group: LaneGroup },
     #[error(
         "cannot decode a message of channel {channel}, version {version} and kind {kind}: {source}"
     )]
@@ -334,7 +334,7 @@ mod tests {
 
     #[test]
     fn accepting_pauses_only_if_the_system_lacks_resources() {
-        let of_one = |errno: Errno| of_one_connection(&errno.into());
+        let of_one = |errno: Errno| is_connection_error(&errno.into());
         for errno in [
             Errno::CONNABORTED,
             Errno::CONNRESET,

@@ -48,7 +48,7 @@ impl Identity {
         peer: NodeId,
         group: LaneGroup,
     ) -> Result<(u8, Incarnation), HandshakeError> {
-        say(stream, &self.hello(peer, group).encode()).await?;
+        write_hello(stream, &self.hello(peer, group).encode()).await?;
         let answer = Hello::decode(&read_hello(stream).await?)?;
         let version = answer.verify(&self.expected(Some(peer)))?;
         Ok((version, answer.incarnation))
@@ -75,7 +75,7 @@ impl Identity {
         stream: &mut Stream,
         hello: &Hello,
     ) -> Result<(), HandshakeError> {
-        say(stream, &self.hello(hello.node, hello.group).encode()).await
+        write_hello(stream, &self.hello(hello.node, hello.group).encode()).await
     }
 }
 
@@ -148,7 +148,7 @@ fn network_advice(error: &io::Error) -> &'static str {
 
 impl HandshakeError {
     /// Explains an error of a stream, which may come from the system or from TLS.
-    pub(crate) fn of(error: io::Error) -> Self {
+    pub(crate) fn from_io(error: io::Error) -> Self {
         #[cfg(feature = "tls-no-provider")]
         if let Some(fault) = crate::tls::fault(&error) {
             return Self::Tls(fault);
@@ -157,13 +157,15 @@ impl HandshakeError {
     }
 }
 
-pub(crate) async fn say(
+pub(crate) async fn write_hello(
     stream: &mut Stream,
     hello: &[u8; HELLO_BYTES],
 ) -> Result<(), HandshakeError> {
-    let written = stream.write_all(hello).await;
-    written.map_err(HandshakeError::of)?;
-    stream.flush().await.map_err(HandshakeError::of)
+    stream
+        .write_all(hello)
+        .await
+        .map_err(HandshakeError::from_io)?;
+    stream.flush().await.map_err(HandshakeError::from_io)
 }
 
 /// The first bytes of TLS: a handshake record, or an alert in answer to a plain hello.
@@ -175,7 +177,7 @@ pub(crate) async fn read_hello(stream: &mut Stream) -> Result<[u8; HELLO_BYTES],
     while let Some(rest) = bytes.get_mut(filled..)
         && !rest.is_empty()
     {
-        match stream.read(rest).await.map_err(HandshakeError::of)? {
+        match stream.read(rest).await.map_err(HandshakeError::from_io)? {
             0 => return Err(HandshakeError::Closed(filled)),
             read => filled += read,
         }

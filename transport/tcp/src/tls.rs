@@ -374,7 +374,7 @@ impl Ends {
 fn cut_short(error: io::Error) -> HandshakeError {
     match error.kind() {
         io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => HandshakeError::TlsClosed,
-        _ => HandshakeError::of(error),
+        _ => HandshakeError::from_io(error),
     }
 }
 

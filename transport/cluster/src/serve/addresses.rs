@@ -96,6 +96,16 @@ pub(super) fn url(text: &str) -> Result<String, String> {
     }
 }
 
+/// What the options of a node say about the sockets of the other members.
+#[derive(Clone, Debug)]
+pub(super) struct Hints {
+    /// The addresses of `--join`, or those of the peers with `--replaces-itself`.
+    pub(super) joined_through: Vec<String>,
+    /// The port on which this node listens for clients. Members on different machines usually have
+    /// the same one.
+    pub(super) port: u16,
+}
+
 /// The addresses of all nodes, as this node knows them.
 #[derive(Debug)]
 pub(super) struct Addresses {
@@ -110,31 +120,31 @@ pub(super) struct Addresses {
 impl Addresses {
     /// `host:port` for other nodes.
     pub(super) fn raft(&self, members: &Membership, id: NodeId) -> Option<String> {
-        let told = if id == self.id {
+        let advertised = if id == self.id {
             Some(&self.own.raft)
         } else {
             members.contact(id).map(|contact| &contact.address)
         };
-        let told = told.filter(|told| !told.is_empty());
-        let address = told.or_else(|| Some(&self.peers.get(&id)?.raft));
+        let advertised = advertised.filter(|advertised| !advertised.is_empty());
+        let address = advertised.or_else(|| Some(&self.peers.get(&id)?.raft));
         address.cloned()
     }
 
     /// `host:port` or a URL for clients.
     pub(super) fn http(&self, members: &Membership, id: NodeId) -> Option<String> {
-        let told = if id == self.id {
+        let advertised = if id == self.id {
             Some(&self.own.http)
         } else {
             members.contact(id).map(|contact| &contact.client_address)
         };
-        let told = told.filter(|told| !told.is_empty());
+        let advertised = advertised.filter(|advertised| !advertised.is_empty());
         let peer = self.peers.get(&id).and_then(|peer| peer.http.as_ref());
-        let address = match (told, peer) {
+        let address = match (advertised, peer) {
             (Some(url), Some(peer)) if is_name_for(url, peer) => format!("https://{peer}"),
             (Some(url), _) if url.contains("://") => url.clone(),
             // Another node with HTTPS would have told a URL.
             (None, Some(peer)) if self.is_https => format!("https://{peer}"),
-            _ => peer.or(told)?.clone(),
+            _ => peer.or(advertised)?.clone(),
         };
         Some(address.trim_start_matches("http://").to_owned())
     }
@@ -159,9 +169,10 @@ impl Addresses {
 /// Whether `url` is an IP address with HTTPS, and `peer` is a host name with the same port.
 /// Certificates usually have only the name.
 fn is_name_for(url: &str, peer: &str) -> bool {
-    let told = url.strip_prefix("https://").map(str::parse::<SocketAddr>);
-    let has_port = |told: SocketAddr| peer.ends_with(&format!(":{}", told.port()));
-    told.is_some_and(|told| told.is_ok_and(has_port)) && peer.parse::<SocketAddr>().is_err()
+    let advertised = url.strip_prefix("https://").map(str::parse::<SocketAddr>);
+    let has_port = |advertised: SocketAddr| peer.ends_with(&format!(":{}", advertised.port()));
+    advertised.is_some_and(|advertised| advertised.is_ok_and(has_port))
+        && peer.parse::<SocketAddr>().is_err()
 }
 
 #[cfg(test)]
@@ -175,13 +186,13 @@ mod tests {
         http: &str,
     ) -> Result<(String, String), String> {
         let (raft, http) = (raft.parse().unwrap(), http.parse().unwrap());
-        let told = Advertised::new(advertise, advertise_http, raft, http, true)?;
-        Ok((told.raft, told.http))
+        let advertised = Advertised::new(advertise, advertise_http, raft, http, true)?;
+        Ok((advertised.raft, advertised.http))
     }
 
     #[test]
     fn a_node_never_tells_an_unspecified_address() {
-        for (advertise, advertise_http, raft, http, told) in [
+        for (advertise, advertise_http, raft, http, advertised) in [
             (
                 None,
                 None,
@@ -215,7 +226,7 @@ mod tests {
             ),
         ] {
             let found = advertised(advertise, advertise_http, raft, http).unwrap();
-            assert_eq!((&found.0[..], &found.1[..]), told);
+            assert_eq!((&found.0[..], &found.1[..]), advertised);
         }
         for wrong in [
             "0.0.0.0:7101",

@@ -9,24 +9,15 @@ use axum::http::HeaderValue;
 use quorate_clocks::NodeId;
 use quorate_raft::Report;
 use quorate_raft::seam::handle::{NotReady, catch_up};
-use quorate_raft_node::{Index, NodeStatus};
+use quorate_raft_node::NodeStatus;
 
 use super::answer::{Answered, json, typed};
-use super::app::App;
+use super::app::{App, Usage};
 use super::members::members;
 use super::{Failure, request};
 use crate::api::{Faults, MAX_FAULT_DELAY_MS, PeerProgress, ProblemKind, Status, header as names};
-use crate::service::{Limits, Sizes};
+use crate::service::Sizes;
 use crate::sync::lock;
-
-/// How much the state holds at an index, and may hold.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Usage {
-    applied: Index,
-    pub(super) sizes: Sizes,
-    pub(super) limits: Limits,
-    pub(super) waiters: u64,
-}
 
 pub(super) async fn status(State(app): State<Arc<App>>) -> Answered {
     let (node, Usage { sizes, .. }) = inspect(&app).await?;
@@ -35,16 +26,14 @@ pub(super) async fn status(State(app): State<Arc<App>>) -> Answered {
 
 /// Fails if the Raft node has stopped. If the state machine does not answer, the usage is old.
 pub(super) async fn inspect(app: &App) -> Result<(NodeStatus, Usage), Failure> {
-    let usage = app.look(|service, applied| Usage {
+    let usage = app.read_local(|service, applied| Usage {
         applied,
         sizes: service.sizes(),
         limits: service.limits(),
         waiters: service.all_waiters(),
     });
     let usage = usage.await;
-    // `Node::status` may be some milliseconds old.
-    let node = app.node.fresh_status().await;
-    let mut node = node.map_err(|_| Failure::stopped())?;
+    let mut node = app.fresh_status().await?;
     let mut last = lock(&app.usage);
     if let Ok(usage) = usage {
         (node.applied, *last) = (usage.applied, usage);
@@ -95,15 +84,13 @@ pub(super) async fn explain(State(app): State<Arc<App>>) -> Answered {
 /// fact has a line.
 pub(super) async fn explanation(app: &App) -> Result<String, Failure> {
     let of_raft = app.node.explain().await.map_err(|_| Failure::stopped())?;
-    let node = app.node.fresh_status().await;
-    let node = node.map_err(|_| Failure::stopped())?;
+    let node = app.fresh_status().await?;
     Ok(Report::explain(&of_raft, &node))
 }
 
 pub(super) async fn health(State(app): State<Arc<App>>) -> Answered {
-    app.look(|_, _| ()).await?;
-    let node = app.node.fresh_status().await;
-    let raft = node.map_err(|_| Failure::stopped())?.raft;
+    app.read_local(|_, _| ()).await?;
+    let raft = app.fresh_status().await?.raft;
     let mut answer = typed("text/plain; charset=utf-8", "ok\n");
     // A restored node has entries before it has a cluster id.
     if raft.cluster.is_none() && raft.last.index.0 == 0 {
@@ -126,7 +113,7 @@ pub(super) async fn ready(State(app): State<Arc<App>>) -> Answered {
     }
     match catch_up(&app.node, &*app.env, 2 * app.election_timeout).await {
         Ok(()) => Ok(typed("text/plain; charset=utf-8", "ok\n")),
-        Err(NotReady::Read(failed)) => Err(Failure::of_read(&failed)),
+        Err(NotReady::Read(failed)) => Err(Failure::from_read(&failed)),
         Err(why) => Err(not_ready(why.to_string())),
     }
 }
@@ -147,8 +134,7 @@ pub(super) async fn put_faults(State(app): State<Arc<App>>, body: Body) -> Answe
         return Err(not_allowed());
     };
     let faults: Faults = request::json(&app, body).await?;
-    let node = app.node.fresh_status().await;
-    let members = node.map_err(|_| Failure::stopped())?.raft.membership;
+    let members = app.fresh_status().await?.raft.membership;
     for id in faults.cut.iter().chain(faults.delay_ms.keys()) {
         if *id == app.id.0 || !members.contains(NodeId(*id)) {
             return Err(Failure::malformed(format!(

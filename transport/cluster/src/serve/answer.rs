@@ -47,7 +47,7 @@ pub(super) fn set_revision(headers: &mut HeaderMap, revision: u64) {
 }
 
 /// The answer to a write. It depends on the outcome alone, so a retry gets the same bytes.
-pub(super) fn to_outcome(outcome: Outcome) -> Answered {
+pub(super) fn from_outcome(outcome: Outcome) -> Answered {
     let problem = match outcome {
         Outcome::Written { revision } => {
             return Ok(at_revision(revision, json(&Written { revision })));
@@ -147,7 +147,7 @@ pub(super) fn to_outcome(outcome: Outcome) -> Answered {
             ProblemKind::CounterOverflow,
             "the sum does not fit 64 bits. The counter is unchanged",
         ),
-        // The caller names the limit: see `App::full`.
+        // The caller names the limit: see `App::storage_full`.
         Outcome::Full => Problem::new(
             ProblemKind::StorageFull,
             "a limit of the service is reached",

@@ -6,26 +6,24 @@ use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
 use bytes::Bytes;
-use quorate_clocks::{Incarnation, NodeId};
+use quorate_clocks::{Incarnation, Instant, NodeId};
 use quorate_consistency::session::Session;
 use quorate_raft_core::ClusterId;
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{Applied, Index, Node, NodeStatus, ProposeFailed, ReadAt, ReadLevel, Term};
 use quorate_tcp::TcpStats;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Mutex, Semaphore, watch};
 
-use super::addresses::Addresses;
-use super::admin::Usage;
+use super::addresses::{Addresses, Hints};
 use super::changes::Archive;
 use super::credentials::Credentials;
-use super::direct::Hints;
 use super::faults::FaultSwitch;
-use super::limits::WantedLimits;
-use super::metrics::Requests;
+use super::latencies::Latencies;
+use super::options::WantedLimits;
 use super::permits::{Permit, Permits, RunningKeys};
-use super::{Failure, Replica, page};
-use crate::api::{Problem, ProblemKind, header as names};
-use crate::service::{Answer, Command, LogClock, Operation, Service};
+use super::{Failure, Replica};
+use crate::api::{Faults, Problem, ProblemKind, header as names};
+use crate::service::{Answer, Command, Limits, LogClock, Operation, Service, Sizes};
 use crate::sync::Lock;
 
 /// The only shard in session tokens: the cluster is one Raft group.
@@ -33,7 +31,7 @@ pub(super) const SHARD: u64 = 0;
 /// Maximum length of a session token in an answer. Many servers and proxies accept only 8 KiB of
 /// headers.
 const MAX_TOKEN_BYTES: usize = 4 << 10;
-/// How long [`App::look`] waits on a node that stalls.
+/// How long [`App::read_local`] waits on a node that stalls.
 const STALLED_WAIT: Duration = Duration::from_millis(250);
 
 pub(super) struct App {
@@ -64,7 +62,7 @@ pub(super) struct App {
     pub(super) session_wait: Duration,
     /// `None` without `--allow-faults`.
     pub(super) faults: Option<FaultSwitch>,
-    pub(super) metrics: Requests,
+    pub(super) latencies: Latencies,
     pub(super) tcp: Option<TcpStats>,
     /// Limits the open reads and writes. The requests of operators need no permit.
     pub(super) requests: Permits,
@@ -82,7 +80,7 @@ pub(super) struct App {
     /// Limits the connections of clients.
     pub(super) connections: Arc<Semaphore>,
     pub(super) max_connections: usize,
-    pub(super) page: page::Cache,
+    pub(super) page: Mutex<Option<CachedPage>>,
     pub(super) wanted_limits: WantedLimits,
     /// Logs once that the limits cannot change yet.
     pub(super) limits_wait: Once,
@@ -90,7 +88,33 @@ pub(super) struct App {
     pub(super) backup: Arc<Semaphore>,
 }
 
+/// How much the state holds at an index, and may hold.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Usage {
+    pub(super) applied: Index,
+    pub(super) sizes: Sizes,
+    pub(super) limits: Limits,
+    pub(super) waiters: u64,
+}
+
+/// The last answer to `GET /v1/live`.
+pub(super) struct CachedPage {
+    pub(super) made: Instant,
+    /// The faults in the cached answer. A change of them invalidates the cache, so that the page
+    /// shows it at once.
+    pub(super) faults: Option<Faults>,
+    pub(super) body: Bytes,
+}
+
 impl App {
+    /// Unlike `Node::status`, this is current. Fails if the Raft node has stopped.
+    pub(super) async fn fresh_status(&self) -> Result<NodeStatus, Failure> {
+        self.node
+            .fresh_status()
+            .await
+            .map_err(|_| Failure::stopped())
+    }
+
     /// Starts a read or write. Call this when the whole request has arrived, so that a slow client
     /// does not keep a permit.
     pub(super) fn admit(&self) -> Result<Permit<'_>, Failure> {
@@ -105,7 +129,7 @@ impl App {
 
     /// Reads the state of this node, with its index. Gives up soon on a node that stalls, so that
     /// the node can still report the stall.
-    pub(super) async fn look<R: Send + 'static>(
+    pub(super) async fn read_local<R: Send + 'static>(
         &self,
         view: impl FnOnce(&Service, Index) -> R + Send + 'static,
     ) -> Result<R, Failure> {
@@ -118,7 +142,7 @@ impl App {
         let stuck = "the state machine of this node does not answer. Use another node";
         tokio::select! {
             biased;
-            read = self.node.read(ReadLevel::Local, view) => read.map_err(|failed| Failure::of_read(&failed)),
+            read = self.node.read(ReadLevel::Local, view) => read.map_err(|failed| Failure::from_read(&failed)),
             () = stalled => Err(Failure::new(ProblemKind::NotReady, stuck)),
         }
     }

@@ -10,7 +10,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::args::{LogFormat, MemberArgs, ServeArgs};
-use super::log_lines::{PATIENCE, flush};
+use super::log_lines::{FLUSH_TIMEOUT, flush};
 use super::{MemberOptions, ServeError, Server};
 use crate::terminal::print;
 
@@ -65,7 +65,7 @@ async fn run_until_signal(
         format!("ready id={id} raft={raft} http={http}")
     };
     flush("").await;
-    let _ = timeout(PATIENCE, spawn_blocking(|| print(line + "\n"))).await;
+    let _ = timeout(FLUSH_TIMEOUT, spawn_blocking(|| print(line + "\n"))).await;
     let reload = server.reloader();
     let reloads = async move {
         loop {

@@ -11,8 +11,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
+use axum::response::Response;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -23,7 +26,6 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 
-use super::Routes;
 use super::socket::{self, Stream};
 use crate::sync::{Lock, lock};
 
@@ -41,6 +43,9 @@ const PAUSE: Duration = Duration::from_millis(20);
 const RESERVED_DESCRIPTORS: usize = 256;
 /// Each connection takes some KiB of memory.
 const MAX_CONNECTIONS: usize = 16_384;
+
+/// Answers the requests of clients.
+pub(crate) type Routes = Arc<dyn Fn(Request) -> BoxFuture<'static, Response> + Send + Sync>;
 
 /// How many clients may be connected at the same time. The limit of file descriptors may allow
 /// fewer than usual.
@@ -79,7 +84,7 @@ pub(super) async fn serve(
         let client = Arc::new(Client::new(waiting.clone()));
         let (tls, router, stopping) = (tls(), router.clone(), stopping.clone());
         tokio::spawn(async move {
-            attend(stream, tls, router, client, stopping).await;
+            serve_connection(stream, tls, router, client, stopping).await;
             drop(permit);
         });
     }
@@ -120,7 +125,7 @@ async fn make_room(free: &Arc<Semaphore>, waiting: &Lock<Waiting>) -> Option<Own
 }
 
 /// Serves one connection from its handshake to its end.
-async fn attend(
+async fn serve_connection(
     mut socket: TcpStream,
     tls: Option<TlsAcceptor>,
     router: Routes,
@@ -128,7 +133,7 @@ async fn attend(
     mut stopping: watch::Receiver<bool>,
 ) {
     let opening = socket::open(&mut socket, tls);
-    let was_dismissed = match client.unless_dismissed(opening, &mut stopping).await {
+    let was_closed = match client.unless_closed(opening, &mut stopping).await {
         Ok(Ok(stream)) => answer(stream, router, &client, &mut stopping)
             .await
             .is_err(),
@@ -138,17 +143,17 @@ async fn attend(
         }
         Err(_) => true,
     };
-    if !was_dismissed {
+    if !was_closed {
         client.wait(false);
         let lingering = socket::linger(&mut socket);
-        let _ = client.unless_dismissed(lingering, &mut stopping).await;
+        let _ = client.unless_closed(lingering, &mut stopping).await;
     }
 }
 
 /// Why the node closes a connection.
 #[derive(Clone, Copy, PartialEq)]
-enum Dismissal {
-    MakesRoom,
+enum CloseReason {
+    Evicted,
     Stop,
 }
 
@@ -158,7 +163,7 @@ async fn answer(
     router: Routes,
     client: &Arc<Client>,
     stopping: &mut watch::Receiver<bool>,
-) -> Result<(), Dismissal> {
+) -> Result<(), CloseReason> {
     let service = service_fn(|request| {
         client.work();
         let response = router(request.map(|body| {
@@ -186,17 +191,16 @@ async fn answer(
             .half_close(true)
             .serve_connection(TokioIo::new(stream), service)
     );
-    let Err(dismissal) = client.unless_dismissed(connection.as_mut(), stopping).await else {
+    let Err(reason) = client.unless_closed(connection.as_mut(), stopping).await else {
         return Ok(());
     };
     // Hyper would wait for the rest of the first head, or of a body.
-    let is_stalled =
-        dismissal == Dismissal::MakesRoom && client.is_uploading.load(Ordering::Relaxed);
-    if client.has_asked.load(Ordering::Relaxed) && !is_stalled {
+    let is_stalled = reason == CloseReason::Evicted && client.is_uploading.load(Ordering::Relaxed);
+    if client.has_sent_request.load(Ordering::Relaxed) && !is_stalled {
         connection.as_mut().graceful_shutdown();
         let _ = connection.await;
     }
-    Err(dismissal)
+    Err(reason)
 }
 
 /// The connections that wait for their clients. The one that has waited longest is the first.
@@ -227,7 +231,7 @@ struct Client {
     waiting: Arc<Lock<Waiting>>,
     /// Its key in [`Waiting::clients`].
     place: AtomicU64,
-    has_asked: AtomicBool,
+    has_sent_request: AtomicBool,
     /// Whether it waits for a part of a body.
     is_uploading: AtomicBool,
     /// Closes this connection, to make room for a new one.
@@ -239,7 +243,7 @@ impl Client {
         let client = Self {
             waiting,
             place: AtomicU64::new(0),
-            has_asked: AtomicBool::new(false),
+            has_sent_request: AtomicBool::new(false),
             is_uploading: AtomicBool::new(false),
             leave: Arc::default(),
         };
@@ -247,17 +251,17 @@ impl Client {
         client
     }
 
-    async fn unless_dismissed<T>(
+    async fn unless_closed<T>(
         &self,
         work: impl Future<Output = T>,
         stopping: &mut watch::Receiver<bool>,
-    ) -> Result<T, Dismissal> {
+    ) -> Result<T, CloseReason> {
         tokio::select! {
             // A request that has arrived is answered before the client has to leave.
             biased;
             done = work => Ok(done),
-            () = self.leave.notified() => Err(Dismissal::MakesRoom),
-            _ = stopping.wait_for(|stop| *stop) => Err(Dismissal::Stop),
+            () = self.leave.notified() => Err(CloseReason::Evicted),
+            _ = stopping.wait_for(|stop| *stop) => Err(CloseReason::Stop),
         }
     }
 
@@ -281,7 +285,7 @@ impl Client {
     }
 
     fn work(&self) {
-        self.has_asked.store(true, Ordering::Relaxed);
+        self.has_sent_request.store(true, Ordering::Relaxed);
         self.is_uploading.store(false, Ordering::Relaxed);
         let place = self.place.load(Ordering::Relaxed);
         lock(&self.waiting).clients.remove(&place);

@@ -24,16 +24,6 @@ const MAX_BYTES: usize = 64 << 10;
 /// How long the body of that answer may take.
 const BODY_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What the options of a node say about the sockets of the other members.
-#[derive(Clone, Debug)]
-pub(super) struct Hints {
-    /// The addresses of `--join`, or those of the peers with `--replaces-itself`.
-    pub(super) joined_through: Vec<String>,
-    /// The port on which this node listens for clients. Members on different machines usually have
-    /// the same one.
-    pub(super) port: u16,
-}
-
 #[derive(Deserialize, Serialize)]
 struct Candidates {
     addresses: Vec<String>,

@@ -35,7 +35,7 @@ impl Failure {
         )
     }
 
-    pub(super) fn of_read(failed: &ReadFailed) -> Self {
+    pub(super) fn from_read(failed: &ReadFailed) -> Self {
         let detail = match failed {
             ReadFailed::Stopped => return Self::stopped(),
             ReadFailed::Overloaded => "too many reads wait on this node. Retry later".to_owned(),

@@ -34,11 +34,11 @@ impl Leftover {
         }
         // Such a client sends its body only after it is told to continue, which happens when the
         // body is read.
-        let asks_first = request.headers().contains_key(header::EXPECT);
+        let expects_continue = request.headers().contains_key(header::EXPECT);
         let rest = Arc::default();
-        *request.body_mut() = Body::new(Lent {
+        *request.body_mut() = Body::new(ReturnedOnDrop {
             body: std::mem::take(request.body_mut()),
-            was_read: !asks_first,
+            was_read: !expects_continue,
             rest: Arc::clone(&rest),
         });
         Some(Self(rest))
@@ -64,13 +64,13 @@ async fn discard(mut body: Body) {
 }
 
 /// A body that is given back when it is dropped.
-struct Lent {
+struct ReturnedOnDrop {
     body: Body,
     was_read: bool,
     rest: Arc<Lock<Option<Body>>>,
 }
 
-impl HttpBody for Lent {
+impl HttpBody for ReturnedOnDrop {
     type Data = Bytes;
     type Error = axum::Error;
 
@@ -91,7 +91,7 @@ impl HttpBody for Lent {
     }
 }
 
-impl Drop for Lent {
+impl Drop for ReturnedOnDrop {
     fn drop(&mut self) {
         if self.was_read && !self.body.is_end_stream() {
             *lock(&self.rest) = Some(std::mem::take(&mut self.body));

@@ -5,34 +5,17 @@ use std::time::Duration;
 use quorate_raft::seam::steps::all_read;
 use quorate_raft_node::NodeStatus;
 
+use super::Failure;
 use super::app::App;
-use super::{Failure, MemberOptions};
+use super::options::WantedLimits;
 use crate::api::ProblemKind;
 use crate::numbers::grouped;
 use crate::service::{Command, Limits, MAX_GONE_FENCES, Operation, RETENTION};
 
-/// The limits in the options of this node. `None` leaves a limit as it is.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct WantedLimits {
-    pub(super) bytes: Option<u64>,
-    pub(super) leases: Option<u32>,
-    pub(super) idempotency_keys: Option<u32>,
-}
-
-impl WantedLimits {
-    pub(super) fn of(options: &MemberOptions) -> Self {
-        Self {
-            bytes: options.max_data,
-            leases: options.max_leases,
-            idempotency_keys: options.max_idempotency_keys,
-        }
-    }
-}
-
 impl App {
     /// The limits of the cluster, as this node knows them.
     async fn limits(&self) -> Result<Limits, Failure> {
-        self.look(|service, _| service.limits()).await
+        self.read_local(|service, _| service.limits()).await
     }
 
     /// Makes the limits of this node those of the cluster, once all members can read the command.
@@ -70,7 +53,7 @@ impl App {
     }
 
     /// The refusal of a write for which there is no room.
-    pub(super) async fn full(&self, is_lease: bool) -> Failure {
+    pub(super) async fn storage_full(&self, is_lease: bool) -> Failure {
         let limits = self.limits().await.unwrap_or_default();
         let detail = if is_lease {
             format!(

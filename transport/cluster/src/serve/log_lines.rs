@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 /// Maximum number of lines that wait. Further ones are dropped.
 const MAX_LINES: usize = 1_024;
 /// How long the start and the end of the process wait for a reader of its output.
-pub(super) const PATIENCE: Duration = Duration::from_secs(2);
+pub(super) const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A line, and a sender that is dropped when the line is written.
 type Line = (Vec<u8>, Option<oneshot::Sender<()>>);
@@ -36,14 +36,14 @@ impl Write for LogLines {
     }
 }
 
-/// Waits at most [`PATIENCE`] until all earlier lines and `last` are written.
+/// Waits at most [`FLUSH_TIMEOUT`] until all earlier lines and `last` are written.
 pub(super) async fn flush(last: &str) {
     let (done, written) = oneshot::channel();
     let flushed = async {
         let _ = queue().send((last.into(), Some(done))).await;
         written.await
     };
-    let _ = tokio::time::timeout(PATIENCE, flushed).await;
+    let _ = tokio::time::timeout(FLUSH_TIMEOUT, flushed).await;
 }
 
 fn queue() -> &'static mpsc::Sender<Line> {

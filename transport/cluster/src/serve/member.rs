@@ -18,9 +18,10 @@ use tokio::sync::{Semaphore, watch};
 use super::addresses::Addresses;
 use super::app::App;
 use super::changes::Archive;
+use super::connections::Routes;
 use super::list::MAX_SENT_BYTES;
 use super::permits::Permits;
-use super::router::{Routes, router};
+use super::router::router;
 use super::start::Prepared;
 use super::watch::check_age;
 use super::write::tick;
@@ -111,7 +112,7 @@ impl Member {
             election_timeout: options.election_timeout,
             session_wait: options.session_wait,
             faults: links.faults,
-            metrics: Default::default(),
+            latencies: Default::default(),
             tcp: links.tcp,
             requests: Permits::new(options.max_requests),
             bodies: Permits::new(options.max_bodies.saturating_mul(MAX_VALUE_BYTES)),

@@ -22,8 +22,7 @@ use crate::serve::report::members_of;
 type IdInPath = Result<Path<u64>, PathRejection>;
 
 pub(super) async fn list(State(app): State<Arc<App>>) -> Answered {
-    let node = app.node.fresh_status().await;
-    let node = node.map_err(|_| Failure::stopped())?;
+    let node = app.fresh_status().await?;
     Ok(json(&members(&app, &node)))
 }
 

@@ -2,8 +2,6 @@
 
 mod limits;
 mod process;
-mod requests;
-mod text;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,12 +10,11 @@ use axum::extract::State;
 use quorate_raft_node::metrics::{COUNTERS, GAUGES, HISTOGRAMS};
 use quorate_tcp::TcpStats;
 
-pub(super) use self::requests::{Durations, Requests};
-use self::text::Text;
 use super::admin::{inspect, status_of};
 use super::answer::{Answered, typed};
 use super::app::App;
 use super::log_lines::DROPPED;
+use super::prometheus::Text;
 
 pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
     let (node, usage) = inspect(&app).await?;
@@ -97,7 +94,7 @@ pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
         text.sample(name, &format!("peer=\"{}\"", peer.id), peer.matched);
     }
     limits::render(&mut text, &app, &usage);
-    app.metrics.render(&mut text);
+    app.latencies.render(&mut text);
     process::render(&mut text);
     Ok(typed("text/plain; version=0.0.4; charset=utf-8", text.0))
 }

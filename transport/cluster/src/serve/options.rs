@@ -376,6 +376,24 @@ impl ServeOptions {
     }
 }
 
+/// The limits in the options of this node. `None` leaves a limit as it is.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct WantedLimits {
+    pub(super) bytes: Option<u64>,
+    pub(super) leases: Option<u32>,
+    pub(super) idempotency_keys: Option<u32>,
+}
+
+impl WantedLimits {
+    pub(super) fn of(options: &MemberOptions) -> Self {
+        Self {
+            bytes: options.max_data,
+            leases: options.max_leases,
+            idempotency_keys: options.max_idempotency_keys,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

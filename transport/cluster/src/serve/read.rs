@@ -212,7 +212,7 @@ async fn read_here<R: Send + 'static>(
         .read(level, move |replica, at| (view(replica.service()), at));
     read.await.map_err(|failed| match failed {
         ReadFailed::NotLeader { leader } => app.redirect(leader, &head.uri),
-        other => Failure::of_read(&other),
+        other => Failure::from_read(&other),
     })
 }
 

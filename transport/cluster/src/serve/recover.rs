@@ -16,7 +16,7 @@ use crate::serve::report::recovery_of;
 use crate::service::{Command, Operation};
 
 /// How long the survivors may take to answer and to vote, in election timeouts.
-const SURVEY: u32 = 10;
+const TIMEOUT_IN_ELECTIONS: u32 = 10;
 
 pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered {
     let RecoverWithout {
@@ -32,7 +32,7 @@ pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered
     // The lost members may have granted leases. Like a restore, continue at the calendar time in
     // microseconds.
     let next = app.env.wall().as_nanos() / 1_000;
-    let newest = app.look(|service, _| service.contents().last_token);
+    let newest = app.read_local(|service, _| service.contents().last_token);
     let newest = newest.await?;
     if next <= newest {
         return Err(conflict(format!(
@@ -46,13 +46,12 @@ pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered
         operation: Operation::RaiseTokens { next },
     };
     let recovered = app.node.recover_with(lost, Some(raise.encode()));
-    let limit = app.election_timeout * SURVEY + app.request_timeout;
+    let limit = app.election_timeout * TIMEOUT_IN_ELECTIONS + app.request_timeout;
     let recovered = app.env.timeout(limit, recovered).await;
     let recovered = recovered
         .unwrap_or(Err(RecoverFailed::Unknown))
         .map_err(failure)?;
-    let node = app.node.fresh_status().await;
-    let mut members = members(&app, &node.map_err(|_| Failure::stopped())?);
+    let mut members = members(&app, &app.fresh_status().await?);
     members.recovery = Some(recovery_of(&recovered));
     Ok(json(&members))
 }

@@ -8,13 +8,13 @@ use axum::handler::Handler;
 use axum::http::{HeaderName, HeaderValue, Method, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, MethodRouter, on};
-use futures_util::future::BoxFuture;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
 
 use super::access::Needs;
 use super::answer::Answered;
 use super::app::App;
+use super::connections::Routes;
 use super::leftover::Leftover;
 use super::request::{Head, Name, header_lines};
 use super::{
@@ -58,14 +58,11 @@ fn routes() -> Vec<Route> {
         route(Method::PUT,    "/v1/faults/freeze",    Admin,   Refused, page::freeze),
         route(Method::GET,    "/healthz",             Nothing, Ignored, admin::health),
         route(Method::GET,    "/readyz",              Nothing, Ignored, admin::ready),
-        route(Method::GET,    "/",                    Nothing, Ignored, page::page),
+        route(Method::GET,    "/",                    Nothing, Ignored, |headers| page::page(headers, listing)),
         route(Method::GET,    "/page.css",            Nothing, Ignored, page::style),
         route(Method::GET,    "/page.js",             Nothing, Ignored, page::script),
     ]
 }
-
-/// Answers the requests of clients.
-pub(crate) type Routes = Arc<dyn Fn(Request) -> BoxFuture<'static, Response> + Send + Sync>;
 
 pub(super) fn router(app: Arc<App>) -> Routes {
     let add = |router: Router<_>, route: Route| router.route(route.path, route.handler);
@@ -101,7 +98,7 @@ async fn put(app: &Arc<App>, key: Name, request: Request) -> Answered {
 }
 
 /// A line with the method and the path of each route.
-pub(super) fn listing() -> String {
+fn listing() -> String {
     let line = |route: Route| format!("{} {}\n", route.method, route.path.replace('*', ""));
     routes().into_iter().map(line).collect()
 }
@@ -210,7 +207,7 @@ async fn observe(app: Arc<App>, mut request: Request, all: Routes) -> Response {
         const { HeaderValue::from_static("no-store") },
     );
     let took = app.env.now().since(start);
-    app.metrics
+    app.latencies
         .record(route, method, response.status().as_u16(), took);
     response
 }

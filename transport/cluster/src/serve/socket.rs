@@ -37,7 +37,7 @@ pub(super) async fn open(
         tracing::debug!(%error, "cannot disable Nagle's algorithm; answers may be delayed");
     }
     let Some(tls) = tls else {
-        return Ok(Box::new(impatient(socket)));
+        return Ok(Box::new(with_write_timeout(socket)));
     };
     let handshake = async move {
         let mut first = [0];
@@ -46,12 +46,12 @@ pub(super) async fn open(
             socket.write_all(use_https().as_bytes()).await?;
             return Err(io::Error::other("the client does not speak TLS"));
         }
-        tls.accept(impatient(socket)).await
+        tls.accept(with_write_timeout(socket)).await
     };
     Ok(Box::new(timeout(MAX_HANDSHAKE, handshake).await??))
 }
 
-fn impatient(socket: &mut TcpStream) -> impl Stream {
+fn with_write_timeout(socket: &mut TcpStream) -> impl Stream {
     let mut stream = TimeoutStream::new(socket);
     stream.set_write_timeout(Some(MAX_STALL));
     Box::pin(stream)

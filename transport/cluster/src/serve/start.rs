@@ -17,13 +17,12 @@ use quorate_raft_log::{ClaimError, Log, LogOptions, OpenError, Opened, WriteErro
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{FlightRecorder, NodeOptions};
 
-use super::addresses::Advertised;
+use super::addresses::{Advertised, Hints};
 use super::args::SNAPSHOT_EVERY;
 use super::changes::{ChangeLimits, remove_history};
 use super::credentials::Credentials;
-use super::direct::Hints;
 use super::identity::{Identity, LOG_DIRECTORY};
-use super::limits::WantedLimits;
+use super::options::WantedLimits;
 use super::{IdentityError, MemberOptions, ServeError, ServeOptions};
 use crate::api::Join;
 use crate::service::{COMMAND_VERSION, MAX_COMMAND_BYTES};

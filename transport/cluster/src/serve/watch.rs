@@ -112,7 +112,7 @@ async fn begin(app: &App, since: Option<u64>) -> Result<u64, Failure> {
     let Position {
         applied, forgotten, ..
     } = state.map_err(|failed| match failed {
-        ReadFailed::Overloaded => Failure::of_read(&failed),
+        ReadFailed::Overloaded => Failure::from_read(&failed),
         _ => Failure::stopped(),
     })?;
     match since {

@@ -16,7 +16,7 @@ use quorate_raft_node::{NodeStatus, ProposeFailed, ReadLevel};
 use serde::Deserialize;
 
 use super::Failure;
-use super::answer::{Answered, to_outcome};
+use super::answer::{Answered, from_outcome};
 use super::app::{App, SHARD, set_session};
 use super::members::all_read_v2;
 use super::request::{self, Head, Name};
@@ -213,7 +213,7 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
         }
     };
     let (outcome, is_replayed) = match applied.response {
-        Answer::Ran(Outcome::Full) => return Err(app.full(is_lease).await),
+        Answer::Ran(Outcome::Full) => return Err(app.storage_full(is_lease).await),
         Answer::Ran(outcome) => (outcome, false),
         Answer::Replayed(outcome) => (outcome, true),
         Answer::KeyReused => {
@@ -233,7 +233,7 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
         Some(revision) => session.observe_write(SHARD, revision),
         None => session.observe_read(SHARD, applied.position.index.0),
     }
-    let mut response = to_outcome(outcome).into_response();
+    let mut response = from_outcome(outcome).into_response();
     let headers = response.headers_mut();
     set_session(headers, session);
     if is_replayed {
@@ -257,7 +257,9 @@ fn encoding(leader: &NodeStatus) -> fn(&Command) -> Bytes {
 }
 
 async fn has_seen_v4(app: &App) -> Option<bool> {
-    app.look(|service, _| service.has_seen_v4()).await.ok()
+    app.read_local(|service, _| service.has_seen_v4())
+        .await
+        .ok()
 }
 
 /// Whether this node may propose an [`Operation::Queue`]. After an election, the leader may not

@@ -15,7 +15,7 @@ use super::hello::{CallHello, Verdict};
 use super::limits::{ANSWER_BYTES, Budget, CALL_BYTES, Charge, Limits};
 use super::message::{self, End, Kind, Reader, Writer};
 use crate::counters::count;
-use crate::handshake::{HandshakeError, say};
+use crate::handshake::{HandshakeError, write_hello};
 use crate::setup::{Setup, closed};
 use crate::stream::Stream;
 
@@ -65,7 +65,7 @@ impl CallListener {
         let proved = match proved {
             Ok(proved) => proved,
             Err(error) => {
-                let _ = say(&mut stream, &answer(Verdict::Forbidden).encode()).await;
+                let _ = write_hello(&mut stream, &answer(Verdict::Forbidden).encode()).await;
                 return Err(error);
             }
         };
@@ -82,7 +82,7 @@ impl CallListener {
             // The caller reports it. A warning here could flood the log.
             Err(verdict) => {
                 count(&setup.counters.connections_refused, 1);
-                let _ = say(&mut stream, &answer(verdict).encode()).await;
+                let _ = write_hello(&mut stream, &answer(verdict).encode()).await;
             }
         }
         Ok(())
@@ -168,7 +168,7 @@ impl Admitted {
         } = self;
         stream.move_to_this_runtime()?;
         // The send buffer is empty, so this does not wait for the caller.
-        let said = say(&mut stream, &hello.encode()).await;
+        let said = write_hello(&mut stream, &hello.encode()).await;
         said.or(Err(End::Closed))?;
 
         let (reader, writer) = message::split(stream, limits.write_timeout);

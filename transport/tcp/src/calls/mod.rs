@@ -44,12 +44,12 @@ use outgoing::{Dialer, Pool};
 #[derive(Clone)]
 pub struct TcpCalls {
     pool: Arc<Pool>,
-    /// `None` in a process that is no node.
+    /// `None` in a client process.
     transport: Option<Arc<Setup>>,
 }
 
 impl TcpCalls {
-    /// For a process that is no node, and calls the nodes of `cluster` without TLS. Works outside
+    /// For a client process that calls the nodes of `cluster` without TLS. Works outside
     /// of a runtime.
     pub fn new(cluster: u128) -> Self {
         Self::client(cluster, Security::default(), Limits::DEFAULT)
@@ -151,7 +151,7 @@ pub enum Origin {
     Client,
 }
 
-/// Why a call has no answer. Each variant has the whole message.
+/// Why a call has no answer. Each variant holds the text of the error.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError {

@@ -18,7 +18,7 @@ use super::hello::{CallHello, Verdict};
 use super::limits::{Budget, Charge, Limits, REQUEST_BYTES};
 use super::message::{self, End, Kind, Reader, Writer};
 use crate::dial;
-use crate::handshake::{HandshakeError, read_hello, say};
+use crate::handshake::{HandshakeError, read_hello, write_hello};
 use crate::security::Security;
 use crate::stream::Stream;
 
@@ -196,7 +196,7 @@ impl Dialer {
         let addresses = dial::look_up(address.to_owned()).await?;
         let stream = dial::open(addresses, attempts, self.limits.write_timeout).await?;
         let mut stream = self.security.dial_any(stream).await?;
-        say(&mut stream, &self.hello.encode()).await?;
+        write_hello(&mut stream, &self.hello.encode()).await?;
         let bytes = read_hello(&mut stream).await?;
         let Some(answer) = CallHello::decode(&bytes) else {
             Hello::decode(&bytes)?;

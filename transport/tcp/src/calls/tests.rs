@@ -16,7 +16,7 @@ use super::hello::Verdict;
 use super::limits::{CALL_BYTES, REQUEST_BYTES};
 use super::message::{Kind, split};
 use super::*;
-use crate::handshake::{read_hello, say};
+use crate::handshake::{read_hello, write_hello};
 use crate::stream::Stream;
 use crate::{TcpOptions, TcpTransport};
 
@@ -98,7 +98,7 @@ impl Server {
     async fn connect(&self) -> Stream {
         let mut stream = Stream::Plain(TcpStream::connect(&self.address).await.unwrap());
         let hello = CallHello::new(7, Origin::Client).encode();
-        say(&mut stream, &hello).await.unwrap();
+        write_hello(&mut stream, &hello).await.unwrap();
         read_hello(&mut stream).await.unwrap();
         stream
     }
@@ -197,7 +197,7 @@ async fn a_node_ends_an_idle_connection_but_not_one_with_an_open_call() {
     // The request waits behind the hello, so the connection is never idle before it.
     let mut busy = Stream::Plain(TcpStream::connect(&server.address).await.unwrap());
     let hello = CallHello::new(7, Origin::Client).encode();
-    say(&mut busy, &hello).await.unwrap();
+    write_hello(&mut busy, &hello).await.unwrap();
     let (_reader, mut writer) = split(busy, PATIENCE);
     writer.put(1, Kind::Request, &"hold".into());
     writer.write().await.unwrap();
@@ -234,7 +234,7 @@ async fn a_node_that_never_reads_fails_the_written_call_and_not_the_queued_one()
     let node = async {
         let mut stream = Stream::Plain(listener.accept().await.unwrap().0);
         let hello = CallHello::answer(7, Verdict::Accepted).encode();
-        say(&mut stream, &hello).await.unwrap();
+        write_hello(&mut stream, &hello).await.unwrap();
         stream
     };
     let large = Bytes::from(vec![0; REQUEST_BYTES]);

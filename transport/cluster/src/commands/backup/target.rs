@@ -135,7 +135,6 @@ fn directory_of(path: &Path) -> &Path {
 
 /// Whether the path is a link to standard output. It may be a socket, or the pipe of another user,
 /// which cannot be opened again.
-#[cfg(unix)]
 fn is_stdout(path: &Path) -> bool {
     use std::os::fd::AsFd;
     use std::os::unix::fs::MetadataExt;
@@ -146,11 +145,6 @@ fn is_stdout(path: &Path) -> bool {
         return false;
     };
     path.is_symlink() && (own.dev(), own.ino()) == (named.dev(), named.ino())
-}
-
-#[cfg(not(unix))]
-fn is_stdout(_: &Path) -> bool {
-    false
 }
 
 /// Runs blocking work so that the caller can stop waiting for it. With `spawn_blocking`, the

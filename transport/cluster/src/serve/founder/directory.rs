@@ -97,11 +97,7 @@ impl Directory {
     fn empty_log(&self) -> io::Result<()> {
         let files = files_in(&self.log())?;
         for file in &files {
-            if file.symlink_metadata()?.is_dir() {
-                fs::remove_dir_all(file)?;
-            } else {
-                fs::remove_file(file)?;
-            }
+            FILES.remove(file)?;
         }
         if files.is_empty() {
             return Ok(());
@@ -159,7 +155,6 @@ fn files_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
 
 /// If root restores for another user, gives `path` and all below it to the owner of `directory`.
 /// Follows no link at `path` or below.
-#[cfg(unix)]
 fn give_to_owner_of(directory: &Path, path: &Path) -> io::Result<()> {
     use std::os::unix::fs::{MetadataExt, lchown};
 
@@ -181,9 +176,4 @@ fn give_to_owner_of(directory: &Path, path: &Path) -> io::Result<()> {
         }
         changed => changed,
     }
-}
-
-#[cfg(not(unix))]
-fn give_to_owner_of(_: &Path, _: &Path) -> io::Result<()> {
-    Ok(())
 }

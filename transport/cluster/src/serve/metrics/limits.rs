@@ -1,9 +1,8 @@
 //! Each limit beside its use, and when certificates expire.
 
-use super::text::Text;
-use crate::serve::admin::Usage;
-use crate::serve::app::App;
+use crate::serve::app::{App, Usage};
 use crate::serve::list::MAX_SENT_BYTES;
+use crate::serve::prometheus::Text;
 use crate::service::MAX_WAITERS;
 
 pub(super) fn render(text: &mut Text, app: &App, usage: &Usage) {

@@ -4,7 +4,7 @@ use std::fs;
 
 use rustix::process::{Resource, getrlimit};
 
-use super::text::Text;
+use crate::serve::prometheus::Text;
 
 pub(super) fn render(text: &mut Text) {
     if let Ok(open) = fs::read_dir("/dev/fd") {

@@ -16,7 +16,7 @@ use crate::serve::{Failure, admin, request};
 
 const MAX_SECONDS: u64 = 60;
 /// The time in which the answer reaches the client.
-const ANSWER: Duration = Duration::from_millis(100);
+const FREEZE_DELAY: Duration = Duration::from_millis(100);
 
 /// A stopped process cannot continue itself, so a shell does it. It begins when its standard input
 /// ends.
@@ -59,7 +59,7 @@ pub(in crate::serve) async fn freeze(State(app): State<Arc<App>>, body: Body) ->
     })?;
     tracing::warn!(seconds, "PUT /v1/faults/freeze freezes this node");
     tokio::spawn(async move {
-        tokio::time::sleep(ANSWER).await;
+        tokio::time::sleep(FREEZE_DELAY).await;
         // This also closes its standard input.
         let _ = shell.wait().await;
     });

@@ -4,15 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::State;
-use bytes::Bytes;
 use quorate_clocks::Instant;
 use serde::Serialize;
-use tokio::sync::Mutex;
 
 use crate::api::{Faults, LeaseState, Members, Status};
 use crate::serve::answer::{Answered, typed};
-use crate::serve::app::App;
-use crate::serve::metrics::Durations;
+use crate::serve::app::{App, CachedPage};
+use crate::serve::latencies::Durations;
 use crate::serve::read::{lease_state, log_time_now};
 use crate::serve::{Failure, FaultSwitch, admin, members};
 
@@ -21,17 +19,6 @@ use crate::serve::{Failure, FaultSwitch, admin, members};
 const MAX_AGE: Duration = Duration::from_millis(500);
 /// Maximum number of leases shown, in the order of their names.
 const SHOWN_LEASES: usize = 50;
-
-#[derive(Default)]
-pub(in crate::serve) struct Cache(Mutex<Option<Cached>>);
-
-struct Cached {
-    made: Instant,
-    /// The faults in the cached answer. A change of them invalidates the cache, so that the page
-    /// shows it at once.
-    faults: Option<Faults>,
-    body: Bytes,
-}
 
 /// The answer to `GET /v1/live`. Only the page of the same version reads it.
 #[derive(Serialize)]
@@ -49,33 +36,20 @@ struct Live {
 }
 
 pub(in crate::serve) async fn live(State(app): State<Arc<App>>) -> Answered {
-    app.page.answer(&app).await
-}
-
-impl Cache {
-    async fn answer(&self, app: &App) -> Answered {
-        // Requests that come meanwhile wait for the same answer.
-        let mut cached = self.0.lock().await;
-        let now = app.env.now();
-        let faults = app.faults.as_ref().map(FaultSwitch::get);
-        let is_new = |one: &&Cached| now.since(one.made) < MAX_AGE && one.faults == faults;
-        let body = match cached.as_ref().filter(is_new) {
-            Some(cached) => cached.body.clone(),
-            None => {
-                // Cannot fail: it has only text and numbers.
-                let body =
-                    serde_json::to_vec(&gather(app, faults.clone()).await?).unwrap_or_default();
-                let body = Bytes::from(body);
-                *cached = Some(Cached {
-                    made: now,
-                    faults,
-                    body: body.clone(),
-                });
-                body
-            }
-        };
-        Ok(typed("application/json", body))
-    }
+    // Requests that come meanwhile wait for the same answer.
+    let mut cached = app.page.lock().await;
+    let made = app.env.now();
+    let faults = app.faults.as_ref().map(FaultSwitch::get);
+    let page = match cached.take() {
+        Some(page) if made.since(page.made) < MAX_AGE && page.faults == faults => page,
+        _ => {
+            let live = gather(&app, faults.clone()).await?;
+            // Cannot fail: it has only text and numbers.
+            let body = serde_json::to_vec(&live).unwrap_or_default().into();
+            CachedPage { made, faults, body }
+        }
+    };
+    Ok(typed("application/json", cached.insert(page).body.clone()))
 }
 
 async fn gather(app: &App, faults: Option<Faults>) -> Result<Live, Failure> {
@@ -90,13 +64,13 @@ async fn gather(app: &App, faults: Option<Faults>) -> Result<Live, Failure> {
         explanation: explanation.lines().map(str::to_owned).collect(),
         leases: leases(app).await.unwrap_or_default(),
         faults,
-        requests: app.metrics.durations(),
+        requests: app.latencies.durations(),
     })
 }
 
 async fn leases(app: &App) -> Result<Vec<LeaseState>, Failure> {
     let asked_at = log_time_now(app, Instant::ORIGIN);
-    let read = app.look(move |service, _| {
+    let read = app.read_local(move |service, _| {
         let now = service.now().max(asked_at);
         let leases = service.leases("", "").take(SHOWN_LEASES);
         leases

@@ -10,9 +10,8 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use axum::response::Response;
 
 pub(super) use self::freeze::freeze;
-pub(super) use self::live::{Cache, live};
+pub(super) use self::live::live;
 use super::answer::typed;
-use super::router::listing;
 
 /// Only files of this node, and no frames on other sites, whose visitors could be led to click on a
 /// button.
@@ -20,7 +19,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// Browsers get the page. Others get the list of routes.
-pub(super) async fn page(headers: HeaderMap) -> Response {
+pub(super) async fn page(headers: HeaderMap, listing: fn() -> String) -> Response {
     let accepts = headers.get_all(header::ACCEPT).iter();
     let mut accepts = accepts.filter_map(|value| value.to_str().ok());
     if !accepts.any(|value| value.contains("text/html")) {

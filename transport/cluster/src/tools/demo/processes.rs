@@ -215,7 +215,6 @@ impl Cluster {
             .kill_on_drop(true);
         // With its own process group, a node does not get the control-C of the terminal. The demo
         // first reads its last data, and then stops it.
-        #[cfg(unix)]
         command.process_group(0);
         member.child = Some(command.spawn().map_err(failed)?);
         member.frozen = false;

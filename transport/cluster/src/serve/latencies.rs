@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::text::{BOUNDS_MICROS, Text};
+use super::prometheus::{BOUNDS_MICROS, Text};
 use crate::sync::{Lock, lock};
 
 /// One series for each route, method and status. There are few of each, so memory is bounded.
 #[derive(Debug, Default)]
-pub(in crate::serve) struct Requests {
+pub(super) struct Latencies {
     series: Lock<BTreeMap<(&'static str, &'static str, u16), Series>>,
 }
 
@@ -19,7 +19,7 @@ type Buckets = [u64; BOUNDS_MICROS.len() + 1];
 
 /// How many reads and writes took how long since the node was started.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub(in crate::serve) struct Durations {
+pub(super) struct Durations {
     bounds_micros: [u64; BOUNDS_MICROS.len()],
     reads: Buckets,
     writes: Buckets,
@@ -31,8 +31,8 @@ struct Series {
     buckets: Buckets,
 }
 
-impl Requests {
-    pub(in crate::serve) fn record(
+impl Latencies {
+    pub(super) fn record(
         &self,
         route: &'static str,
         method: &'static str,
@@ -48,7 +48,7 @@ impl Requests {
     }
 
     /// The durations of reads and writes, for the plots of the page.
-    pub(in crate::serve) fn durations(&self) -> Durations {
+    pub(super) fn durations(&self) -> Durations {
         let mut durations = Durations {
             bounds_micros: BOUNDS_MICROS,
             reads: Buckets::default(),
