@@ -4,7 +4,7 @@ use alloc::collections::VecDeque;
 use core::fmt;
 use core::task::{Context, Poll};
 
-use quorate_clocks::{NodeId, SplitMix64};
+use quorate_clocks::SplitMix64;
 
 use crate::{Received, Refused, Transmit, Transport};
 

@@ -135,8 +135,12 @@ struct Greeted {
 }
 
 impl<M: Wire> Inbound<M> {
-    /// Returns `None` for a connection for calls, which runs elsewhere.
+    /// Returns `None` for a connection for calls, which runs elsewhere, and for a probe.
     async fn greet(&self, stream: TcpStream) -> Result<Option<Greeted>, HandshakeError> {
+        // Health checks connect, and then close or reset the connection without a byte.
+        if stream.peek(&mut [0]).await.unwrap_or(0) == 0 {
+            return Ok(None);
+        }
         let setup = &*self.setup;
         // This side sends nothing after its hello, so only the kernel can notice that a silent peer
         // is gone.

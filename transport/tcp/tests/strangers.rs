@@ -148,6 +148,18 @@ async fn garbage_is_turned_away_before_the_timeout() {
 }
 
 #[tokio::test]
+async fn a_probe_without_a_byte_is_no_refusal() {
+    let one = Ports::new(1).node(1).await;
+    for sent in [&b""[..], b"q"] {
+        let mut probe = TcpStream::connect(one.local_addr()).await.unwrap();
+        probe.write_all(sent).await.unwrap();
+        probe.shutdown().await.unwrap();
+        closed(&mut probe).await;
+        assert_eq!(one.stats().counts().connections_refused, sent.len() as u64);
+    }
+}
+
+#[tokio::test]
 async fn the_silent_and_the_slow_are_closed_at_the_handshake_timeout() {
     let mut ports = Ports::new(2);
     let mut options = ports.options(1);
