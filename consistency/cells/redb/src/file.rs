@@ -32,6 +32,7 @@ impl CellFile {
         }
         // Also accepts an empty file, and a symbolic link without a target.
         if !path.try_exists()? || path.metadata()?.len() == 0 {
+            create_private(&path)?;
             Database::create(&path)?;
         }
         let database = open_checked(&path)?;
@@ -123,13 +124,21 @@ fn create(path: &Path) -> Result<(), Error> {
     lock.lock().or_else(ignore_unsupported)?;
     if !is_taken(path) {
         // Empties what an interrupted creation has left.
-        File::create(&unfinished)?;
+        create_private(&unfinished)?.set_len(0)?;
         tables::create(&Database::create(&unfinished)?)?;
         fs::rename(&unfinished, path)?;
     }
     // Once the file exists, nobody needs the lock. Another process may have removed it first.
     let _ = fs::remove_file(&lock_path);
     Ok(())
+}
+
+/// An existing file keeps its content and its permissions.
+fn create_private(path: &Path) -> io::Result<File> {
+    let mut options = File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options.write(true).create(true).truncate(false).open(path)
 }
 
 /// redb also works where files have no locks.

@@ -53,7 +53,7 @@ impl RedbCells {
     pub const MAX_VALUE_BYTES: usize = 4 << 20;
 
     /// Opens the file at `path`, or creates it. Reads the whole file to check it, and blocks
-    /// meanwhile.
+    /// meanwhile. On Unix, only its owner can read a new file.
     ///
     /// # Errors
     ///

@@ -73,3 +73,19 @@ async fn a_file_of_the_release_keeps_everything() {
     assert_eq!(keys("cells"), written.map(|(key, ..)| key));
     assert!(matches!(&keys("expiry")[..], [key] if key.ends_with(b"expires")));
 }
+
+#[cfg(unix)]
+#[test]
+fn only_a_new_file_becomes_private() {
+    use std::os::unix::fs::{PermissionsExt, symlink};
+
+    let directory = tempfile::tempdir().unwrap();
+    let [new, link, old] = ["new", "link", "old"].map(|name| directory.path().join(name));
+    symlink("missing", &link).unwrap();
+    write_format_1(&old).unwrap();
+    fs::set_permissions(&old, PermissionsExt::from_mode(0o640)).unwrap();
+    for (path, mode) in [(new, 0o600), (link, 0o600), (old, 0o640)] {
+        RedbCells::open(&path).unwrap();
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, mode);
+    }
+}

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::{fs, io};
 
 use quorate_raft_core::Payload;
+use quorate_raft_log::files::create_directory;
 use quorate_raft_log::{Log, LogOptions};
 use quorate_raft_node::{StateMachine, restore_snapshot};
 
@@ -22,9 +23,10 @@ const PIECE_BYTES: usize = 4 << 20;
 
 /// Works on a temporary copy in `scratch`, so that no node can start on the shortened log.
 pub(super) fn salvage(data: &Path, scratch: &Path) -> Result<(Header, Service), Box<dyn Error>> {
-    let copied = tempfile::tempdir_in(scratch)?;
-    copy(&data.join(LOG_DIRECTORY), copied.path())?;
-    let (log, opened) = Log::salvage(copied.path(), LogOptions::default())?;
+    let scratch = tempfile::tempdir_in(scratch)?;
+    let copied = scratch.path().join(LOG_DIRECTORY);
+    copy(&data.join(LOG_DIRECTORY), &copied)?;
+    let (log, opened) = Log::salvage(&copied, LogOptions::default())?;
     let mut replica = Replica::default();
     if let Some(snapshot) = &opened.snapshot {
         restore_snapshot(&log, snapshot, &mut replica)?;
@@ -51,7 +53,7 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
     if from.is_file() {
         return fs::copy(from, to).map(drop);
     }
-    fs::create_dir_all(to)?;
+    create_directory(to)?;
     for entry in fs::read_dir(from)? {
         let name = entry?.file_name();
         // Without the file `disk`, the copy belongs to no cluster, so any damage can be cut off.
