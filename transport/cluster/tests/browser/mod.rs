@@ -99,7 +99,16 @@ async fn a_cluster_is_watched_and_attacked_from_its_page() {
     browser.click("#alarm a").await;
     browser.wait_for("Node 2 of quorate").await;
     the_page_asks_for_tokens(&browser).await;
+    node_0_can_lead(&browser).await;
     browser.end().await;
+}
+
+async fn node_0_can_lead(browser: &Browser) {
+    let cluster = Cluster::steady();
+    let (_leader, follower) = (cluster.start(0, &[]), cluster.join(1, 0));
+    browser.open(&follower.url("/")).await;
+    browser.wait_for("Follows node 0").await;
+    browser.wait_for("only the leader, node 0, knows").await;
 }
 
 async fn the_page_asks_for_tokens(browser: &Browser) {

@@ -104,7 +104,7 @@ function withNodeNames(line) {
 
 function role({ role, term, leader }) {
   if (role === "leader") return `Leads in term ${term}`;
-  if (leader) return `Follows node ${leader} in term ${term}`;
+  if (leader != null) return `Follows node ${leader} in term ${term}`;
   return role === "follower" ? `Knows no leader in term ${term}` : `Stands for election in term ${term}`;
 }
 
@@ -174,7 +174,7 @@ function showMember(row, { id, role, http, progress }, status, leader, cut, faul
 /// Only the leader knows the logs of the others.
 function memberState(isHere, progress, leader, last) {
   if (isHere) return `log up to entry ${count(last)}; serves this page`;
-  if (!progress) return leader ? `only the leader, node ${leader}, knows its log` : "no answer";
+  if (!progress) return leader != null ? `only the leader, node ${leader}, knows its log` : "no answer";
   const behind = progress.behind ? `${count(progress.behind)} behind` : "up to date";
   const log = `log up to entry ${count(last - progress.behind)}, ${behind}`;
   return progress.active ? log : `does not answer; ${log}`;
