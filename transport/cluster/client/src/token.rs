@@ -48,12 +48,9 @@ impl Token {
         }
     }
 
-    /// Reads a file that has only the token. The caller adds the path and the option to the error.
+    /// The first token of a file, which is the one to send.
     pub fn read(path: &Path) -> Result<Self, TokenError> {
-        let mut text = Vec::new();
-        let mut file = File::open(path)?.take(MAX_BYTES as u64 + 1);
-        file.read_to_end(&mut text)?;
-        Self::new(&text)
+        Ok(read_all(path)?.swap_remove(0))
     }
 
     /// The value of the `Authorization` header.
@@ -70,6 +67,22 @@ impl Token {
         // Hashes of `blake3` are compared in constant time.
         scheme.eq_ignore_ascii_case(SCHEME.as_bytes())
             && blake3::hash(token.trim_ascii()) == blake3::hash(&self.0.as_bytes()[SCHEME.len()..])
+    }
+}
+
+/// Reads a file with one token on each line, and returns at least one. The caller adds the path and
+/// the option to the error.
+pub fn read_all(path: &Path) -> Result<Vec<Token>, TokenError> {
+    let mut text = Vec::new();
+    let mut file = File::open(path)?.take(MAX_BYTES as u64 + 1);
+    if file.read_to_end(&mut text)? > MAX_BYTES {
+        return Err(TokenError::TooLong);
+    }
+    let lines = text.split(|byte| *byte == b'\n').map(Token::new);
+    let tokens = lines.filter(|token| !matches!(token, Err(TokenError::Empty)));
+    match tokens.collect::<Result<Vec<_>, _>>()? {
+        tokens if tokens.is_empty() => Err(TokenError::Empty),
+        tokens => Ok(tokens),
     }
 }
 

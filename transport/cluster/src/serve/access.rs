@@ -6,7 +6,7 @@ use axum::http::{HeaderMap, HeaderValue, header};
 
 use super::{Failure, MemberOptions, ServeError};
 use crate::api::ProblemKind;
-use crate::client::seam::Token;
+use crate::client::seam::{Token, read_all};
 use crate::sync::{Lock, lock};
 
 /// What a route asks of its clients.
@@ -29,7 +29,8 @@ pub(super) struct Tokens {
 pub(super) struct TokenFile {
     pub(super) option: &'static str,
     path: PathBuf,
-    token: Lock<Token>,
+    /// Never empty.
+    tokens: Lock<Vec<Token>>,
 }
 
 impl Tokens {
@@ -67,7 +68,7 @@ impl Tokens {
                 "this request needs the token in the node's {option}. Send it in the header Authorization: Bearer TOKEN"
             )));
         };
-        let is_shown = |file: &TokenFile| file.token().is_in(shown);
+        let is_shown = |file: &TokenFile| lock(&file.tokens).iter().any(|token| token.is_in(shown));
         if is_shown(required) || self.admin.as_ref().is_some_and(is_shown) {
             return Ok(());
         }
@@ -93,22 +94,23 @@ impl TokenFile {
         Ok(Self {
             option,
             path: path.to_owned(),
-            token: Lock::new(read(option, path)?),
+            tokens: Lock::new(read(option, path)?),
         })
     }
 
+    /// The token that this node sends to others.
     pub(super) fn token(&self) -> Token {
-        lock(&self.token).clone()
+        lock(&self.tokens)[0].clone()
     }
 
-    /// After an error, the old token stays.
+    /// After an error, the old tokens stay.
     pub(super) fn reload(&self) -> Result<(), ServeError> {
-        let token = read(self.option, &self.path)?;
-        *lock(&self.token) = token;
+        let tokens = read(self.option, &self.path)?;
+        *lock(&self.tokens) = tokens;
         Ok(())
     }
 }
 
-fn read(option: &str, path: &Path) -> Result<Token, ServeError> {
-    Token::read(path).map_err(|error| ServeError::file(option, path, error))
+fn read(option: &str, path: &Path) -> Result<Vec<Token>, ServeError> {
+    read_all(path).map_err(|error| ServeError::file(option, path, error))
 }

@@ -114,13 +114,13 @@ pub struct MemberArgs {
     #[arg(long, value_name = "FILE")]
     pub http_ca: Option<PathBuf>,
     /// A file with the token that clients need for data, status and metrics, the same on all nodes.
-    /// Clients send it as `Authorization: Bearer TOKEN`. SIGHUP reloads it. Default: no token is
-    /// needed.
+    /// Clients send it as `Authorization: Bearer TOKEN`. For a rotation, the file can have several
+    /// tokens, one on each line. SIGHUP reloads it. Default: no token is needed.
     #[arg(long, value_name = "FILE")]
     pub data_token_file: Option<PathBuf>,
     /// A file with the token for backups, recovery, faults and changes of the members, the same on
-    /// all nodes. It also works for data, and --join sends it. SIGHUP reloads it. Default: the
-    /// token of --data-token-file.
+    /// all nodes. It also works for data, and --join sends it. Further lines can have more tokens.
+    /// SIGHUP reloads it. Default: the token of --data-token-file.
     #[arg(long, value_name = "FILE")]
     pub admin_token_file: Option<PathBuf>,
     /// By how many percent the clock rate of each node may be wrong. If one is further off, reads

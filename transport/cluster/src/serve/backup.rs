@@ -1,16 +1,17 @@
 //! `GET /v1/backup`: all keys and counters at one moment.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::State;
+use axum::http::HeaderMap;
 use futures_util::stream;
 use quorate_consistency::Level;
 use quorate_raft_node::ReadLevel;
 
 use super::Failure;
+use super::access::Needs;
 use super::answer::{Answered, typed};
 use super::app::App;
 use super::read::read;
@@ -19,7 +20,11 @@ use crate::api::ProblemKind;
 use crate::service::backup_file::{self, Stale};
 use crate::service::{Service, millis_up};
 
-pub(super) async fn get_backup(State(app): State<Arc<App>>, head: Head) -> Answered {
+pub(super) async fn get_backup(
+    State(app): State<Arc<App>>,
+    headers: HeaderMap,
+    head: Head,
+) -> Answered {
     // Each backup keeps the values in memory that are replaced meanwhile.
     let turn = app.backup.clone().try_acquire_owned().map_err(|_| {
         Failure::new(
@@ -42,7 +47,9 @@ pub(super) async fn get_backup(State(app): State<Arc<App>>, head: Head) -> Answe
     let pieces = backup_file::write(app.cluster.clone(), freshness.applied.0, stale, &contents);
     let pieces = pieces.map(move |piece| {
         let _until_the_last_piece = &turn;
-        Ok::<_, Infallible>(piece)
+        // A reload may have removed the token. The error aborts the connection.
+        let allowed = app.credentials.tokens.check(Needs::Admin, &headers);
+        allowed.map(|()| piece).map_err(|failure| failure.json())
     });
     let mut response = typed("application/jsonl", Body::from_stream(stream::iter(pieces)));
     freshness.set(response.headers_mut());

@@ -3,8 +3,10 @@
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
+use axum::http::HeaderMap;
 use quorate_tcp::Certificates;
 use quorate_tcp::loader::Loader;
+use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 
 use super::access::{Needs, Tokens};
@@ -17,6 +19,7 @@ pub(super) struct Credentials {
     pub(super) https: Option<Arc<Loader<Https>>>,
     /// For connections between nodes. Set when the transport runs.
     pub(super) tls: OnceLock<Certificates>,
+    reloads: watch::Sender<()>,
 }
 
 impl Credentials {
@@ -28,6 +31,7 @@ impl Credentials {
             tokens: Tokens::read(options)?,
             https: https.transpose()?,
             tls: OnceLock::new(),
+            reloads: watch::Sender::default(),
         })
     }
 
@@ -52,6 +56,7 @@ impl Credentials {
         for file in self.tokens.files() {
             results.push(("token", file.option, file.reload()));
         }
+        self.reloads.send_replace(());
         if results.is_empty() {
             tracing::info!("SIGHUP reloads the certificates and tokens, but this node has none");
         }
@@ -64,6 +69,12 @@ impl Credentials {
                 ),
             }
         }
+    }
+
+    /// Waits until a request with these headers may no longer read data.
+    pub(super) async fn revoked(self: Arc<Self>, headers: HeaderMap) {
+        let is_revoked = |_: &()| self.tokens.check(Needs::Data, &headers).is_err();
+        let _ = self.reloads.subscribe().wait_for(is_revoked).await;
     }
 
     /// The warning for a node that listens for clients on `http`, if other machines reach it

@@ -132,10 +132,10 @@ pub struct MemberOptions {
     /// The PEM file with the authorities that this node trusts when it [joins](Self::join) over
     /// HTTPS. The node also trusts those of the system.
     pub http_ca: Option<PathBuf>,
-    /// The file with the bearer token for reading and writing. Default: none, so the data is open
-    /// to all clients.
+    /// The file with the bearer tokens for reading and writing, one on each line. Default: none, so
+    /// the data is open to all clients.
     pub data_token_file: Option<PathBuf>,
-    /// The file with the bearer token for administration, which also works for data. Default: none,
+    /// The file with the bearer tokens for administration, which also work for data. Default: none,
     /// so administration needs the data token, if there is one.
     pub admin_token_file: Option<PathBuf>,
 }

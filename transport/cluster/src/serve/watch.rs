@@ -9,10 +9,11 @@ use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::IntoResponse;
 use bytes::Bytes;
-use futures_util::stream;
+use futures_util::{StreamExt, stream};
 use quorate_clocks::Instant;
 use quorate_raft_node::{ReadFailed, ReadLevel};
 use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::task::coop::unconstrained;
 
 use super::Failure;
 use super::answer::{Answered, typed};
@@ -41,7 +42,7 @@ pub(super) async fn watch_keys(
 ) -> Answered {
     let accepted = headers.get(header::ACCEPT);
     let is_event_source = accepted.is_some_and(|accepted| accepted == EVENTS);
-    let failure = match open(app, &head).await {
+    let failure = match open(app, &head, headers).await {
         Err(failure) if is_event_source => failure,
         answered => return answered,
     };
@@ -55,7 +56,7 @@ pub(super) async fn watch_keys(
     Ok(typed(EVENTS, format!("retry: 1000\n: {problem}\n\n")))
 }
 
-async fn open(app: Arc<App>, head: &Head) -> Answered {
+async fn open(app: Arc<App>, head: &Head, headers: HeaderMap) -> Answered {
     let (prefix, since) = head.watch()?;
     let place = app.watchers.clone().try_acquire_owned().map_err(|_| {
         Failure::new(
@@ -65,6 +66,9 @@ async fn open(app: Arc<App>, head: &Head) -> Answered {
     })?;
     let position = begin(&app, since).await?;
     let now = app.env.now();
+    // The client then connects again, and can go on with another token. A task that has used up
+    // its budget must notice a reload, too.
+    let revoked = unconstrained(app.credentials.clone().revoked(headers));
     let watcher = Watcher {
         stopping: app.stopping.clone(),
         checked: app.checked.subscribe(),
@@ -85,7 +89,7 @@ async fn open(app: Arc<App>, head: &Head) -> Answered {
             Err(failure) => Some((Ok(last_event(&failure)), None)),
         }
     });
-    let mut response = typed(EVENTS, Body::from_stream(events));
+    let mut response = typed(EVENTS, Body::from_stream(events.take_until(revoked)));
     // nginx would collect the events otherwise.
     response.headers_mut().insert(
         HeaderName::from_static("x-accel-buffering"),

@@ -1,6 +1,7 @@
 //! HTTPS and tokens for clients.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use super::processes::{Cluster, Node, quorate, serve};
-use super::support::{Http, STEADY, directory, options};
+use super::support::{Http, STEADY, directory, options, single};
 use super::tls::Authority;
 
 pub(crate) const DATA: &str = "s3cret-for-data";
@@ -318,4 +319,70 @@ async fn the_port_for_nodes_refuses_calls_with_and_without_tokens() {
         assert_eq!(members.members(), [server.id()]);
         server.shutdown().await.unwrap();
     }
+}
+
+#[tokio::test]
+async fn two_tokens_overlap_and_a_reload_ends_the_streams_of_the_removed_one() {
+    let (dir, secrets) = (directory(), Secrets::new());
+    secrets.write("data-token-file", "old\r\n\r\nnew\r\n");
+    let mut member = MemberOptions::from(options(1, dir.path()));
+    member.data_token_file = Some(secrets.path("data-token-file").into());
+    let server = Server::start(member).await.unwrap();
+    let http = Http::new(server.http_address());
+    http.ready().await;
+    let [old, new] = ["Bearer old", "Bearer new"].map(|token| [("authorization", token)]);
+    // JSON needs six bytes for each of these, so the backup is larger than the socket's buffers.
+    for key in 0..3 {
+        let path = format!("/v1/kv/large-{key}");
+        http.send(Method::PUT, &path, &old, vec![1; 1 << 20])
+            .await
+            .ok();
+    }
+    let mut revoked = http.watch("/v1/watch/kv", &old).await;
+    let mut kept = http.watch("/v1/watch/kv", &new).await;
+    assert!(revoked.next().await.is_some());
+    let mut backup = TcpStream::connect(http.address()).await.unwrap();
+    let request =
+        b"GET /v1/backup HTTP/1.1\r\nauthorization: Bearer old\r\nconnection: close\r\n\r\n";
+    backup.write_all(request).await.unwrap();
+    let mut status = [0; 12];
+    soon("the backup", backup.read_exact(&mut status))
+        .await
+        .unwrap();
+    assert_eq!(&status, b"HTTP/1.1 200");
+
+    secrets.write("data-token-file", "new\n");
+    server.reload();
+    let refused = http.send(Method::PUT, "/v1/kv/a", &old, "later").await;
+    refused.problem(ProblemKind::Unauthorized);
+    http.send(Method::PUT, "/v1/kv/a", &new, "later").await.ok();
+    while !kept.next().await.unwrap().data.contains("later") {}
+    while let Some(event) = revoked.next().await {
+        assert_eq!(event.data, "");
+    }
+    let mut rest = Vec::new();
+    let _ = soon("the end of the backup", backup.read_to_end(&mut rest)).await;
+    assert!(!rest.ends_with(b"\r\n0\r\n\r\n"), "the backup is complete");
+}
+
+#[tokio::test]
+async fn only_new_directories_become_private() {
+    let dir = directory();
+    let path = |name| dir.path().join(name);
+    fs::create_dir(path("old")).unwrap();
+    fs::set_permissions(path("old"), PermissionsExt::from_mode(0o750)).unwrap();
+    let backup = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/backup-format-1.jsonl");
+    let mut restore = quorate(&["restore", backup, "--id", "1", "--data"]);
+    assert!(
+        restore
+            .arg(path("restored"))
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
+    let _nodes = (single(&path("old")).await, single(&path("new")).await);
+    let mode = |name| path(name).metadata().unwrap().permissions().mode() & 0o777;
+    assert_eq!(["new", "restored", "old/log"].map(mode), [0o700; 3]);
+    assert_eq!(mode("old"), 0o750);
 }

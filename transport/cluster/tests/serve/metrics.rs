@@ -25,6 +25,7 @@ async fn requests_and_the_state_are_counted() {
         "quorate_http_requests_total{route=\"/v1/kv/{key}\",method=\"GET\",status=\"404\"} 1",
         "quorate_is_leader 1",
         "quorate_keys 1",
+        "quorate_proposals_refused_total 0",
         "quorate_max_state_bytes 536870912",
         "quorate_max_leases 100000",
         "quorate_max_lease_waiters 10000",
