@@ -1,10 +1,31 @@
 //! The signals that end a process, for commands that must clean up first.
 
 use std::io;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 
 use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind};
+
+static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
+
+/// Sets whether SIGINT is the reason why this process ends. [`Interrupts::next`] sets it, too.
+pub(crate) fn set_interrupted(is_interrupted: bool) {
+    IS_INTERRUPTED.store(is_interrupted, Ordering::Relaxed);
+}
+
+/// Call this after the cleanup. After Ctrl-C, a shell ends its script only if the command has died
+/// of SIGINT. An exit code, even 130, means that the command has handled the signal.
+pub(crate) fn die_if_interrupted() {
+    if IS_INTERRUPTED.load(Ordering::Relaxed) {
+        // tokio cannot remove its handler, but `exec` does. The first process of a container
+        // survives the signal.
+        let script = "kill -INT $$; exit 130";
+        let _ = Command::new("/bin/sh").args(["-c", script]).exec();
+    }
+}
 
 /// Catches the signals that would end this process, except for those that report a crash. They stay
 /// caught after a drop.
@@ -54,6 +75,9 @@ impl Interrupts {
         std::future::poll_fn(|cx| {
             for (number, signal) in &mut self.signals {
                 if signal.poll_recv(cx).is_ready() {
+                    if *number == Signal::INT.as_raw() {
+                        set_interrupted(true);
+                    }
                     return Poll::Ready(*number);
                 }
             }
@@ -83,7 +107,7 @@ fn is_ignored(signal: Signal) -> bool {
             .is_ok_and(|mask| (mask >> (number - 1)) & 1 == 1);
     }
     // A child inherits ignored signals, so it survives its own.
-    let mut shell = std::process::Command::new("/bin/sh");
+    let mut shell = Command::new("/bin/sh");
     let ended = shell
         .args(["-c", &format!("ulimit -c 0; kill -{number} $$")])
         .status();
@@ -92,8 +116,6 @@ fn is_ignored(signal: Signal) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
-
     use quorate_test_kit::{soon, this_test};
     use rustix::process::{getpid, kill_process};
 

@@ -159,6 +159,7 @@ fn a_report_that_cannot_be_written_fails_before_the_run() {
 #[cfg(target_os = "linux")]
 mod children {
     use std::io::{self, BufRead, BufReader};
+    use std::os::unix::process::ExitStatusExt;
     use std::{fs, iter, thread};
 
     use quorate_test_kit::{Signal, block_for, block_until};
@@ -314,7 +315,7 @@ mod children {
             "{shown}"
         );
         assert!(shown.contains("linearizability"), "{shown}");
-        assert_eq!(ended.code(), Some(130), "{shown}");
+        assert_eq!(ended.signal(), Some(2), "{shown}");
 
         let left: Vec<_> = Stat::all().filter(is_in_session).collect();
         assert!(left.is_empty(), "{left:?}");

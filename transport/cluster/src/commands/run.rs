@@ -89,7 +89,17 @@ async fn hold(
     let kept_until = now() + Duration::from_secs(args.hold.unwrap_or(0));
     let mut renewal = Renewal::new(client.clone(), &granted, ttl);
     let lease = format!("{}:{}", granted.name, granted.token);
-    let mut exit = match supervise(&mut renewal, patience, command, lease, &mut interrupts).await {
+    let linger = args.linger.map(Duration::from_secs);
+    let mut exit = match supervise(
+        &mut renewal,
+        patience,
+        command,
+        lease,
+        linger,
+        &mut interrupts,
+    )
+    .await
+    {
         Ok(End::Exited(code)) if now() < kept_until => return Exit::silent(code),
         Ok(End::Exited(code)) => Exit::silent(code),
         Ok(End::NotStarted { code, why }) => Exit::saying(code, why),
@@ -149,6 +159,7 @@ async fn supervise(
     patience: Duration,
     command: &[OsString],
     lease: String,
+    linger: Option<Duration>,
     interrupts: &mut Interrupts,
 ) -> Result<End, Unstarted> {
     let grace = renewal.grace();
@@ -160,7 +171,7 @@ async fn supervise(
         () = &mut lost => return Err(Unstarted::NotRenewed),
         signal = interrupts.next() => return Err(Unstarted::Interrupted(exit_code(signal))),
     }
-    let job = Job::start(command, lease, *deadline.borrow(), grace);
+    let job = Job::start(command, lease, *deadline.borrow(), grace, linger);
     let mut job = job.map_err(|error| {
         Unstarted::Failed(format!("cannot start the watchdog of the command: {error}"))
     })?;

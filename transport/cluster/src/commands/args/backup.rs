@@ -21,7 +21,7 @@ use crate::commands::backup::numbering::MAX_START;
         quorate backup - | gzip > monday.jsonl.gz\n  \
         quorate backup --raft 127.0.0.1:7001 --cluster bank monday.backup\n\n\
         `quorate restore` begins a new cluster with the file.\n\n\
-        EXIT CODES: 0 done; 1 no complete backup (an older FILE is unchanged); 2 invalid option, or\naccess denied."
+        EXIT CODES: 0 done; 1 no complete backup (an older FILE is unchanged); 2 invalid option, or\naccess denied; 130 interrupted by Ctrl-C."
 )]
 #[non_exhaustive]
 pub struct BackupArgs {

@@ -56,11 +56,14 @@ pub enum LeaseCommand {
         level: LevelArgs,
     },
     /// Acquire a lease, and print it as NAME:TOKEN.
-    #[command(after_help = "EXAMPLE: write a key only while the lease is held\n  \
+    #[command(
+        after_help = "EXAMPLE: write a key only until somebody else gets the lease\n  \
         export QUORATE_LEASE=$(quorate lease acquire backup --ttl 60)\n  \
         quorate kv put last-backup monday\n  \
-        quorate lease release $QUORATE_LEASE")]
+        quorate lease release $QUORATE_LEASE"
+    )]
     #[command(mut_arg("hold", |hold| hold.hide(true)))]
+    #[command(mut_arg("linger", |linger| linger.hide(true)))]
     Acquire(AcquireArgs),
     /// Extend a lease.
     #[command(after_help = "EXAMPLE:\n  quorate lease renew backup:7 --ttl 60")]
@@ -83,7 +86,11 @@ pub enum LeaseCommand {
     ///
     /// The lease is renewed until the command and all that it has started have ended, and then
     /// released. The command finds the lease in QUORATE_LEASE, so its `quorate kv put` fails after
-    /// somebody else got the lease. Signals are passed on to all its processes.
+    /// somebody else got the lease.
+    ///
+    /// SIGINT, SIGTERM and SIGQUIT are passed on to all its processes. Other signals, such as
+    /// SIGHUP for a reload, go to the command alone, unless it has ended or dies of them. Under
+    /// systemd, set KillMode=mixed, or the processes get SIGTERM twice.
     ///
     /// A second process, lease-watchdog, ends these processes before the lease expires: if it
     /// cannot be renewed, or if `quorate` is killed or stopped. They get SIGTERM, and SIGKILL a
@@ -139,4 +146,8 @@ pub struct AcquireArgs {
     /// may run once on each machine.
     #[arg(long, value_name = "S", value_parser = clap::value_parser!(u64).range(1..=600))]
     pub hold: Option<u64>,
+    /// End the processes that outlive the command by this long, in seconds. They get SIGTERM, and
+    /// SIGKILL a fifth of --ttl later. Default: wait for them, and keep the lease.
+    #[arg(long, value_name = "S")]
+    pub linger: Option<u64>,
 }

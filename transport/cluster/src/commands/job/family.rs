@@ -27,7 +27,7 @@ impl Family {
     pub(super) fn signal(self, signal: Signal) {
         match self {
             Self::Descendants { group } => {
-                let (inside, outside): (Vec<_>, Vec<_>) = descendants()
+                let (inside, outside): (Vec<_>, Vec<_>) = descendants(getpid())
                     .into_iter()
                     .partition(|process| process.group == group);
                 // One call reaches a shell and its child together. The id of an empty group may
@@ -74,7 +74,10 @@ impl Family {
     /// Reaps the orphans that have ended.
     pub(super) fn reap_except(self, command: Pid) {
         if let Self::Descendants { .. } = self {
-            for process in descendants().iter().filter(|process| process.id != command) {
+            for process in descendants(getpid())
+                .iter()
+                .filter(|process| process.id != command)
+            {
                 Self::Process(process.id).next_change();
             }
         }
@@ -110,10 +113,17 @@ pub(super) fn adopt_orphans() -> bool {
 struct Process {
     id: Pid,
     group: Option<Pid>,
+    /// "id (name)"
+    label: String,
+}
+
+/// The ids and names of the descendants of `root`.
+pub(super) fn labels(root: Pid) -> Vec<String> {
+    Vec::from_iter(descendants(root).into_iter().map(|process| process.label))
 }
 
 /// Parents come before their children.
-fn descendants() -> Vec<Process> {
+fn descendants(root: Pid) -> Vec<Process> {
     let mut children: BTreeMap<i32, Vec<Process>> = BTreeMap::new();
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     for (parent, process) in
@@ -121,7 +131,7 @@ fn descendants() -> Vec<Process> {
     {
         children.entry(parent).or_default().push(process);
     }
-    let mut found = children.remove(&getpid().as_raw_pid()).unwrap_or_default();
+    let mut found = children.remove(&root.as_raw_pid()).unwrap_or_default();
     let mut next = 0;
     while let Some(process) = found.get(next) {
         found.extend(
@@ -139,9 +149,11 @@ fn read_process(id: i32) -> Option<(i32, Process)> {
     let stat = fs::read(format!("/proc/{id}/stat")).ok()?;
     // "id (name) state parent group ...", where the name may have any bytes.
     let stat = String::from_utf8_lossy(&stat);
-    let mut fields = stat.rsplit_once(") ")?.1.split(' ').skip(1);
+    let (start, fields) = stat.rsplit_once(") ")?;
+    let label = format!("{start})");
+    let mut fields = fields.split(' ').skip(1);
     let parent = fields.next()?.parse().ok()?;
     let group = Pid::from_raw(fields.next()?.parse::<i32>().ok()?.max(0));
     let id = Pid::from_raw(id)?;
-    Some((parent, Process { id, group }))
+    Some((parent, Process { id, group, label }))
 }

@@ -35,6 +35,8 @@ pub(super) enum Report {
     /// With the number of the signal.
     Stopped(i32),
     Continued,
+    /// The command has ended, maybe by a signal. Other processes of the job may still run.
+    Exited(Option<i32>),
     Ended(End),
 }
 

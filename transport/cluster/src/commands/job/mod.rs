@@ -35,6 +35,11 @@ use self::foreground::Terminal;
 pub(crate) use self::link::End;
 use self::link::{Link, Order, Report};
 pub use self::watchdog::enter_watchdog;
+use crate::interrupts::set_interrupted;
+use crate::terminal::say;
+
+/// Processes that outlive the command by this long are named on stderr.
+const NAME_AFTER: Duration = Duration::from_secs(2);
 
 /// The longest time between two looks at the clock. The timers of tokio stand still while the
 /// machine sleeps.
@@ -57,6 +62,12 @@ pub(crate) struct Job {
     /// Leads the process group of the job.
     command: Option<Pid>,
     grace: Duration,
+    /// How long processes may outlive the command. `None` for no limit.
+    linger: Option<Duration>,
+    /// When the command has ended.
+    exited: Option<Instant>,
+    /// Whether the remaining processes were named, or got SIGTERM.
+    has_warned: bool,
     is_stopped: bool,
     /// Whether the wrapper has passed on a SIGTSTP, and stops when the job has stopped.
     is_suspending: bool,
@@ -79,6 +90,7 @@ impl Job {
         lease: String,
         deadline: Instant,
         grace: Duration,
+        linger: Option<Duration>,
     ) -> io::Result<Self> {
         let (here, there) = UnixStream::pair()?;
         let watchdog = if watchdog::has_entry() {
@@ -106,6 +118,9 @@ impl Job {
             watchdog,
             command: None,
             grace,
+            linger,
+            exited: None,
+            has_warned: false,
             is_stopped: false,
             is_suspending: false,
         })
@@ -116,7 +131,7 @@ impl Job {
         self.link.send(&Order::Deadline(deadline.as_nanos()));
     }
 
-    /// Sends the signal with this number to all processes of the job.
+    /// Passes the signal with this number on. The watchdog chooses the processes.
     pub(crate) fn signal(&mut self, number: i32) {
         self.link.send(&Order::Signal(number));
     }
@@ -128,6 +143,7 @@ impl Job {
 
     /// Returns the end of the job, or `None` after at most a [`TICK`]. It may be cancelled.
     pub(crate) async fn step(&mut self) -> Option<End> {
+        self.handle_leftovers();
         let suspension = async {
             let watchdog = self.watchdog.as_mut()?;
             // Somebody may have stopped the watchdog.
@@ -142,6 +158,10 @@ impl Job {
                 }
                 Some(Report::Stopped(signal)) => self.handle_stop(signal),
                 Some(Report::Continued) => self.is_stopped = false,
+                Some(Report::Exited(signal)) => {
+                    self.exited = Some(now());
+                    set_interrupted(signal == Some(Signal::INT.as_raw()));
+                }
                 Some(Report::Ended(end)) => {
                     // The first process of a container may never reap it.
                     let _ = self.watchdog.as_mut().map(|watchdog| watchdog.process.wait());
@@ -159,6 +179,35 @@ impl Job {
             () = sleep(TICK) => {}
         }
         None
+    }
+
+    /// Ends or names the processes that outlive the command.
+    fn handle_leftovers(&mut self) {
+        let patience = self.linger.unwrap_or(NAME_AFTER);
+        let Some(late) = self
+            .exited
+            .and_then(|at| now().since(at).checked_sub(patience))
+        else {
+            return;
+        };
+        match (self.linger, std::mem::replace(&mut self.has_warned, true)) {
+            (Some(_), false) => self.signal(Signal::TERM.as_raw()),
+            (Some(_), true) if late >= self.grace => self.signal(Signal::KILL.as_raw()),
+            (None, false) => {
+                let root = self
+                    .watchdog
+                    .as_ref()
+                    .map(|it| Pid::from_child(&it.process));
+                let labels = root.map(family::labels).unwrap_or_default();
+                let message = format!(
+                    "the command has ended, but its remaining processes keep the lease [{}]. To end them, use --linger",
+                    labels.join(", ")
+                );
+                // A full stderr must not delay the renewals.
+                let _ = std::thread::Builder::new().spawn(|| say("lease", message));
+            }
+            _ => {}
+        }
     }
 
     fn terminal(&self) -> Option<(&Terminal, Pid)> {

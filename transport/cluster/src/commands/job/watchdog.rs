@@ -1,5 +1,6 @@
 //! Starts the command, and ends the job at its deadline. Nothing here blocks or writes to stderr.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::{self, ErrorKind};
 use std::os::fd::{AsFd, OwnedFd};
@@ -23,6 +24,16 @@ use crate::interrupts::Interrupts;
 /// The name of the process. It is not that of the wrapper, so that `killall quorate` does not hit
 /// both.
 const NAME: &str = "lease-watchdog";
+
+/// These end, stop or continue the whole job. Other signals often ask a server for a reload, and
+/// would kill its workers.
+const FOR_ALL: [Signal; 5] = [
+    Signal::INT,
+    Signal::TERM,
+    Signal::QUIT,
+    Signal::TSTP,
+    Signal::CONT,
+];
 
 static HAS_ENTRY: AtomicBool = AtomicBool::new(false);
 
@@ -116,8 +127,7 @@ pub(super) async fn watch(
         tokio::select! {
             order = link.receive(), if has_wrapper => match order {
                 Some(Order::Deadline(deadline)) => watched.set_deadline(Instant::from_nanos(deadline)),
-                // Real-time signals have no names.
-                Some(Order::Signal(number)) => watched.signal(Signal::from_named_raw(number).unwrap_or(Signal::TERM)),
+                Some(Order::Signal(number)) => watched.forward(number),
                 Some(Order::Start { .. }) | None => {
                     has_wrapper = false;
                     watched.set_deadline(now());
@@ -148,6 +158,8 @@ struct Watched {
     is_stopped: bool,
     /// The exit code of the command, once it has ended.
     code: Option<u8>,
+    /// The signals that only the command has got.
+    forwarded: BTreeSet<i32>,
 }
 
 impl Watched {
@@ -208,6 +220,7 @@ impl Watched {
             is_overdue: false,
             is_stopped: false,
             code: None,
+            forwarded: BTreeSet::new(),
         })
     }
 
@@ -234,6 +247,24 @@ impl Watched {
         }
         let next = if self.is_overdue { last } else { self.deadline };
         next.since(super::now()).min(TICK)
+    }
+
+    /// Passes on a signal that the wrapper has got.
+    fn forward(&mut self, number: i32) {
+        let named = Signal::from_named_raw(number);
+        if self.code.is_some() || named.is_some_and(|signal| FOR_ALL.contains(&signal)) {
+            return self.signal(named.unwrap_or(Signal::TERM));
+        }
+        self.forwarded.insert(number);
+        if let Some(signal) = named {
+            Family::Process(self.command).signal(signal);
+        } else {
+            // rustix has no safe way to send a real-time signal.
+            let script = format!("kill -{number} {}", self.command.as_raw_pid());
+            let kill = move || Command::new("/bin/sh").args(["-c", &script]).output();
+            let _ = std::thread::Builder::new().spawn(kill);
+        }
+        self.family.signal(Signal::CONT);
     }
 
     fn signal(&self, signal: Signal) {
@@ -265,7 +296,17 @@ impl Watched {
             let Some(status) = watched.next_change() else {
                 return;
             };
-            self.code = self.code.or_else(|| exit_code(status));
+            if let (None, Some(code)) = (self.code, exit_code(status)) {
+                self.code = Some(code);
+                let signal = status.terminating_signal();
+                link.send(&Report::Exited(signal));
+                // The command had no handler, so the signal was meant to end the job.
+                if let Some(signal) = signal.filter(|signal| self.forwarded.contains(signal))
+                    && !self.family.is_gone()
+                {
+                    self.forward(signal);
+                }
+            }
             let stop = status.stopping_signal();
             // The system forgets that a process has continued when it stops again, so each stop is
             // reported.

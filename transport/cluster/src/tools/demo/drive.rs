@@ -22,7 +22,7 @@ use super::settle::{Settled, settle};
 use super::timeline::Timeline;
 use super::verdict;
 use super::workload::{self, Context, End, LAST_ANSWERS};
-use crate::interrupts::Interrupts;
+use crate::interrupts::{Interrupts, die_if_interrupted, set_interrupted};
 
 /// Exit code: a promise was broken or not tested.
 const BROKEN: u8 = 1;
@@ -79,6 +79,7 @@ pub async fn run_and_draw(args: DemoArgs, pictures: PictureArgs) -> ExitCode {
     // Ignore a closed pipe: the exit code still tells the result.
     let _ = write!(io::stdout().lock(), "{report}");
     if report.is_bad() {
+        set_interrupted(false);
         ExitCode::from(BROKEN)
     } else if report.interrupted {
         ExitCode::from(INTERRUPTED)
@@ -124,6 +125,7 @@ async fn run_to_report(
         _ = interrupts.next() => {
             progress.clear();
             drop(cluster);
+            die_if_interrupted();
             std::process::exit(i32::from(INTERRUPTED))
         }
     };

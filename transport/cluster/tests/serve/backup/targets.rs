@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::os::unix::fs::{FileTypeExt, symlink};
+use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::Command;
 use std::thread;
@@ -108,7 +109,12 @@ async fn every_signal_removes_the_unfinished_file() {
         })
         .await;
         process.signal(signal);
-        assert_eq!(process.wait().code(), Some(1));
+        let ended = process.wait();
+        if signal == Signal::INT {
+            assert_eq!(ended.signal(), Some(2));
+        } else {
+            assert_eq!(ended.code(), Some(1));
+        }
         assert_eq!(names_in(dir.path()), [""; 0]);
     }
 }

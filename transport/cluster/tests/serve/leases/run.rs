@@ -1,8 +1,8 @@
 //! `quorate lease run` ties the lease to the life of its job. The tests signal only processes that
 //! they have started.
 
-use std::io::{PipeWriter, Write};
-use std::os::unix::process::CommandExt;
+use std::io::{BufRead, BufReader, PipeWriter, Write};
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Command, ExitCode, Stdio};
 use std::thread;
 
@@ -187,6 +187,60 @@ fn a_signal_reaches_a_stopped_job() {
     block_until("the stop", || state(shell) == Some('T'));
     wrapper.signal(Signal::INT);
     assert_eq!(wrapper.wait().code(), Some(9));
+}
+
+/// A shell ends its script after Ctrl-C only if the command has died of SIGINT.
+#[test]
+fn the_wrapper_dies_of_sigint_with_its_job_after_the_release() {
+    let dir = directory();
+    let node = start(dir.path(), &[]);
+    let job = |script| job(&node, "job", "600", script);
+    let (mut wrapper, _) = started(&mut job("echo $$; exec sleep 100"));
+    wrapper.signal(Signal::INT);
+    assert_eq!(wrapper.wait().signal(), Some(2));
+    // A job in the foreground of a terminal gets the signal alone.
+    assert_eq!(job("kill -INT $$").status().unwrap().signal(), Some(2));
+    assert_eq!(code(job("exit 130")), Some(130));
+}
+
+#[test]
+fn signals_for_a_reload_reach_only_the_command() {
+    let dir = directory();
+    let node = start(dir.path(), &[]);
+    let script = "for s in USR1 USR2 40; do trap \"echo $s\" $s; done; \
+        sh -c 'echo $$; exec sleep 100' & while kill -0 $!; do sleep 0.05; done";
+    let (mut wrapper, worker) = started(&mut job(&node, "job", "600", script));
+    for signal in ["USR1", "USR2", "40"] {
+        let kill = format!("kill -{signal} {}", wrapper.child().id());
+        Command::new("sh").args(["-c", &kill]).status().unwrap();
+        assert_eq!(wrapper.line().unwrap(), signal);
+        assert!(state(worker).is_some(), "{signal}");
+    }
+    // The command dies of this one, so its worker must end, too.
+    wrapper.signal(Signal::ALARM);
+    assert_eq!(wrapper.wait().code(), Some(142));
+}
+
+#[test]
+fn a_process_that_outlives_the_command_is_named_and_can_be_ended() {
+    let dir = directory();
+    let node = start(dir.path(), &[]);
+    let script = "trap '' TERM; setsid sleep 100 & echo $!; exit 7";
+    let (stderr, writer) = std::io::pipe().unwrap();
+    let (mut waiting, named) = started(job(&node, "waits", "600", script).stderr(writer));
+
+    let run = ["run", "ends", "--ttl=5", "--linger=0", "sh", "-c", script];
+    let (mut ending, helper) = started(&mut lease(&node, &run));
+    assert_eq!((ending.wait().code(), state(helper)), (Some(7), None));
+    assert_eq!(code(job(&node, "ends", "600", "true")), Some(0));
+
+    let said = BufReader::new(stderr).lines().next().unwrap().unwrap();
+    assert!(
+        said.contains(&format!("{} (sleep)", named.as_raw_pid())),
+        "{said}"
+    );
+    waiting.signal(Signal::USR1);
+    assert_eq!(waiting.wait().code(), Some(7));
 }
 
 /// In a container, the leaders of the session and of the process group may be outside.
