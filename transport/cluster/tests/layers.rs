@@ -22,6 +22,9 @@ fn assert_uses_none(path: &Path, above: &[&str]) {
         }
         return;
     }
+    if path.extension().is_none_or(|extension| extension != "rs") {
+        return;
+    }
     let text = fs::read_to_string(path).unwrap();
     let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
     let is_checked = |line: &&str| !line.trim().starts_with("//") && *line != RE_EXPORT;
