@@ -186,13 +186,13 @@ mod tests {
         http: &str,
     ) -> Result<(String, String), String> {
         let (raft, http) = (raft.parse().unwrap(), http.parse().unwrap());
-        let advertised = Advertised::new(advertise, advertise_http, raft, http, true)?;
-        Ok((advertised.raft, advertised.http))
+        let told = Advertised::new(advertise, advertise_http, raft, http, true)?;
+        Ok((told.raft, told.http))
     }
 
     #[test]
     fn a_node_never_tells_an_unspecified_address() {
-        for (advertise, advertise_http, raft, http, advertised) in [
+        for (advertise, advertise_http, raft, http, told) in [
             (
                 None,
                 None,
@@ -226,7 +226,7 @@ mod tests {
             ),
         ] {
             let found = advertised(advertise, advertise_http, raft, http).unwrap();
-            assert_eq!((&found.0[..], &found.1[..]), advertised);
+            assert_eq!((&found.0[..], &found.1[..]), told);
         }
         for wrong in [
             "0.0.0.0:7101",
