@@ -124,7 +124,7 @@ fn create(path: &Path) -> Result<(), Error> {
     lock.lock().or_else(ignore_unsupported)?;
     if !is_taken(path) {
         // Empties what an interrupted creation has left.
-        create_private(&unfinished)?.set_len(0)?;
+        create_private(unfinished.as_ref())?.set_len(0)?;
         tables::create(&Database::create(&unfinished)?)?;
         fs::rename(&unfinished, path)?;
     }
