@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use quorate_clocks::NodeId;
 
-use crate::progress::Unanswered;
+use crate::progress::Inflights;
 use crate::wire::{APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES, ENTRY_HEADER_BYTES, membership_len};
 use crate::{Founding, Membership, StartError, membership};
 
@@ -259,7 +259,7 @@ impl Config {
 
     /// Whether a follower must answer before it is sent more entries.
     #[inline]
-    pub(crate) fn is_window_full(&self, in_flight: &Unanswered) -> bool {
+    pub(crate) fn is_window_full(&self, in_flight: &Inflights) -> bool {
         in_flight.len() >= self.max_appends_in_flight
             || in_flight.bytes() >= self.max_bytes_in_flight
     }

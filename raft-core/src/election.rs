@@ -33,11 +33,11 @@ impl Raft {
             self.stand_when_admitted();
             return Ok(());
         }
-        if !self.may_stand() {
+        if !self.is_promotable() {
             let to = self.config.id;
             return Err(TransferError::CanNotLead { to });
         }
-        if self.config.leases && self.is_bound_to_a_leader() {
+        if self.config.leases && self.is_in_lease() {
             let heard = self.leader_heard.unwrap_or(Instant::ORIGIN);
             let free_at = self.no_vote_until.max(heard + self.config.election_timeout);
             self.election_at = self.election_at.min(free_at);
@@ -60,7 +60,7 @@ impl Raft {
         }
         self.leader = None;
         self.leader_heard = None;
-        self.change_standing(Cause::LeaderForgotten);
+        self.note_role_change(Cause::LeaderForgotten);
         self.report_role();
         true
     }
@@ -82,16 +82,16 @@ impl Raft {
         let term = self.hard_state.term.next();
         // The greatest term has no next one. A snapshot that is being installed is not yet a log to
         // win with.
-        if term == self.hard_state.term || self.restoring.is_some() || !self.may_stand() {
+        if term == self.hard_state.term || self.restoring.is_some() || !self.is_promotable() {
             if self.leader.take().is_some() {
-                self.change_standing(cause);
+                self.note_role_change(cause);
             }
             return;
         }
         self.leave_leadership();
         self.role = Role::PreCandidate;
         self.leader = None;
-        self.change_standing(cause);
+        self.note_role_change(cause);
         self.counters.0.pre_votes += 1;
         self.votes.clear();
         self.votes.insert(self.config.id, true);
@@ -111,7 +111,7 @@ impl Raft {
     /// (thesis §4.2.2). The node still needs the votes of the newest voters.
     ///
     /// A node whose disk has lost acknowledged entries may not stand until it has them again.
-    pub(crate) fn may_stand(&self) -> bool {
+    pub(crate) fn is_promotable(&self) -> bool {
         let me = self.config.id;
         // A member that joins replays the memberships of an earlier member with its id. Those have
         // another disk, or without seats, precede the entry that admitted this one.
@@ -129,7 +129,7 @@ impl Raft {
     /// Starts a new term, votes for itself, and requests votes.
     pub(crate) fn become_candidate(&mut self, cause: Cause) {
         let is_transfer = matches!(cause, Cause::HandedOver { .. });
-        self.change_standing(cause);
+        self.note_role_change(cause);
         self.counters.0.candidacies += 1;
         let term = self.hard_state.term.next();
         self.role = Role::Candidate;
@@ -179,11 +179,11 @@ impl Raft {
         self.role = Role::Leader;
         self.next_peer.0 = 0;
         self.leader = Some(self.config.id);
-        self.change_standing(cause);
+        self.note_role_change(cause);
         self.counters.0.elected += 1;
         self.votes.clear();
         self.peers.clear();
-        self.follow_members();
+        self.track_members();
         self.begin_admitting();
         self.disk_watch.begin_term();
         self.quorum_check_at = self.now + self.config.election_timeout;
@@ -197,11 +197,11 @@ impl Raft {
         if self.role == Role::Follower && term == self.hard_state.term {
             if self.leader != leader {
                 self.leader = leader;
-                self.change_standing(cause);
+                self.note_role_change(cause);
             }
             return;
         }
-        self.change_standing(cause);
+        self.note_role_change(cause);
         self.leave_leadership();
         if term > self.hard_state.term {
             self.set_hard_state(HardState { term, vote: None });
@@ -269,7 +269,7 @@ impl Raft {
         let granted = request.term > self.hard_state.term
             && self.is_up_to_date(request.last)
             && !self.is_older_copy(from)
-            && !self.is_bound_to_a_leader();
+            && !self.is_in_lease();
         // A refusal has this node's term, so that a pre-candidate with an old term catches up.
         let term = if granted {
             request.term
@@ -293,7 +293,7 @@ impl Raft {
         // ignored, because adopting it would depose that leader (thesis §4.2.3). The exception is
         // the successor in a leadership transfer: the leader has ended its lease before.
         let may_transfer = self.role != Role::Leader || self.transferring() == Some(from);
-        let is_bound = self.is_bound_to_a_leader() && !(request.is_transfer && may_transfer);
+        let is_bound = self.is_in_lease() && !(request.is_transfer && may_transfer);
         // Adopt a higher term before the checks below: that clears the vote of the old term.
         if request.term > self.hard_state.term && !is_bound {
             self.become_follower(request.term, None, Cause::HigherTerm { from });
@@ -311,7 +311,7 @@ impl Raft {
         if granted {
             if self.role != Role::Follower {
                 self.role = Role::Follower;
-                self.change_standing(Cause::Voted { whom: from });
+                self.note_role_change(Cause::Voted { whom: from });
             }
             // The reply waits for this write. Otherwise a restart could forget a vote that the
             // candidate has counted.
@@ -339,7 +339,7 @@ impl Raft {
 
     /// Whether this node must not vote, because a leader may still be alive or hold a lease (thesis
     /// §6.4.1).
-    pub(crate) fn is_bound_to_a_leader(&self) -> bool {
+    pub(crate) fn is_in_lease(&self) -> bool {
         let heard = self
             .leader_heard
             .is_some_and(|heard| self.now.since(heard) < self.config.election_timeout);
@@ -376,7 +376,7 @@ impl Raft {
             self.counters.0.dropped_messages += 1;
             return;
         }
-        self.take_vote(from, reply.granted);
+        self.record_vote(from, reply.granted);
         self.count_pre_votes();
     }
 
@@ -390,7 +390,7 @@ impl Raft {
             self.counters.0.dropped_messages += 1;
             return;
         }
-        self.take_vote(from, reply.granted);
+        self.record_vote(from, reply.granted);
         self.count_votes();
     }
 
@@ -402,7 +402,7 @@ impl Raft {
         }
     }
 
-    fn take_vote(&mut self, from: NodeId, granted: bool) {
+    fn record_vote(&mut self, from: NodeId, granted: bool) {
         if self.membership().is_voter(from) && !self.is_older_copy(from) {
             self.votes.insert(from, granted);
         } else {

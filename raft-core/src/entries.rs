@@ -145,7 +145,7 @@ impl Entries {
     /// Passes the batches to `take`, until it returns false. Faster than
     /// [`into_batches`](Self::into_batches) for one batch.
     #[inline]
-    pub(crate) fn give_batches(self, mut take: impl FnMut(Batch) -> bool) {
+    pub(crate) fn for_each_batch(self, mut take: impl FnMut(Batch) -> bool) {
         if let Some(first) = self.first
             && take(first)
             && let Some(rest) = self.rest

@@ -214,7 +214,7 @@ impl Raft {
                 heard_ago: self.leader_heard.map(|heard| now.since(heard)),
             },
             _ if self.log.last() < self.lost => lacks,
-            _ if !self.may_stand() => Leadership::CanNotLead,
+            _ if !self.is_promotable() => Leadership::CanNotLead,
             (Role::Follower, None) => Leadership::Waiting {
                 for_another: self.election_at.since(now),
                 is_bound: now < self.no_vote_until,

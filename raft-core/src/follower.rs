@@ -64,7 +64,7 @@ impl Raft {
                 hint,
             };
         }
-        entries.give_batches(|batch| self.take_batch(batch));
+        entries.for_each_batch(|batch| self.take_batch(batch));
         // A membership counts as soon as it is in the log (thesis §4.1). Handle it before
         // `commit_to`, which may complete the change.
         self.notice_members();
@@ -165,11 +165,11 @@ impl Raft {
         let is_followed = self.role == Role::Follower && self.leader == Some(from);
         // A second message in the same instant changes nothing.
         (is_followed && term == self.hard_state.term && self.leader_heard == Some(self.now))
-            || self.hear(from, term, is_followed)
+            || self.accept_leader(from, term, is_followed)
     }
 
     #[inline(never)]
-    fn hear(&mut self, from: NodeId, term: Term, is_followed: bool) -> bool {
+    fn accept_leader(&mut self, from: NodeId, term: Term, is_followed: bool) -> bool {
         if term == self.hard_state.term && !is_followed {
             // A term has at most one leader, and term zero has none (§5.2, figure 2).
             let has_other = self.leader.is_some_and(|leader| leader != from);

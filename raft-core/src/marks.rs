@@ -112,7 +112,7 @@ impl Marks {
         }
     }
 
-    pub(crate) fn go_on(
+    pub(crate) fn catch_up(
         &mut self,
         made: impl Iterator<Item = (u64, Instant)>,
         current: Option<(Instant, Index)>,
@@ -154,7 +154,7 @@ crate::saved::saved!(struct PeerMarks {
 });
 
 impl PeerMarks {
-    pub(crate) const fn go_on(
+    pub(crate) const fn catch_up(
         &mut self,
         newest: u64,
         held: Option<(u64, u64, Index)>,

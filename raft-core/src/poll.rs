@@ -42,7 +42,7 @@ impl Raft {
         if has_message {
             self.gate.poll_transmit()
         } else {
-            self.feed_peers()
+            self.next_append()
         }
     }
 
@@ -232,8 +232,8 @@ impl Raft {
     #[inline]
     pub(crate) fn has_event(&self) -> bool {
         let can_apply = self.applied < self.applicable();
-        let is_quiet = self.events.is_empty() && !self.reads.has_confirmed();
-        !is_quiet || can_apply || self.load_wanted.is_some()
+        let is_drained = self.events.is_empty() && !self.reads.has_confirmed();
+        !is_drained || can_apply || self.load_wanted.is_some()
     }
 
     fn next_event(&mut self) -> Option<Event> {

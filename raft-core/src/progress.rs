@@ -13,7 +13,7 @@ use crate::{Append, Commit, Entries, Index, Message, Position, Snapshot, Term};
 pub(crate) const ALL_SENT: usize = usize::MAX;
 
 /// Maximum time before a lost message is sent again, in heartbeat intervals.
-const MAX_PATIENCE: u32 = 32;
+const MAX_BACKOFF: u32 = 32;
 
 /// Up to this many unanswered appends, each entry leaves at once.
 const UNPACED_APPENDS: usize = 512;
@@ -34,7 +34,7 @@ pub(crate) struct Progress {
     /// A witness is sent no commands.
     pub(crate) is_witness: bool,
     /// The follower has lost acknowledged entries and must become a learner.
-    pub(crate) is_doubted: bool,
+    pub(crate) has_regressed: bool,
     /// The last entry that the follower is known to hold durably.
     pub(crate) matched: Index,
     /// The next entry to send.
@@ -51,11 +51,11 @@ pub(crate) struct Progress {
     /// has changed.
     pub(crate) still: Option<(Index, u64, Instant)>,
     /// After this many heartbeat intervals without progress, a message counts as lost.
-    pub(crate) patience: u32,
+    pub(crate) backoff: u32,
 }
 
 crate::saved::saved!(struct Progress {
-    id, counts, is_witness, is_doubted, matched, next, mode, sent_commit, answered, round, marks, still, patience
+    id, counts, is_witness, has_regressed, matched, next, mode, sent_commit, answered, round, marks, still, backoff
 });
 
 /// What a follower is being sent.
@@ -67,7 +67,7 @@ pub(crate) enum Mode {
         waiting: bool,
     },
     /// A stream of appends that does not wait for answers.
-    Replicate { in_flight: Unanswered },
+    Replicate { in_flight: Inflights },
     /// Nothing, until the driver provides a snapshot.
     AwaitSnapshot {
         /// The driver was asked.
@@ -101,7 +101,7 @@ impl Progress {
             id,
             counts: true,
             is_witness: false,
-            is_doubted: false,
+            has_regressed: false,
             matched: Index::ZERO,
             next,
             mode: Mode::Probe { waiting: false },
@@ -110,7 +110,7 @@ impl Progress {
             round: 0,
             marks: PeerMarks::default(),
             still: None,
-            patience: 1,
+            backoff: 1,
         }
     }
 
@@ -171,7 +171,7 @@ impl Progress {
                 // lost.
                 self.next = self.matched.next();
                 self.mode = Mode::Replicate {
-                    in_flight: Unanswered::new(),
+                    in_flight: Inflights::new(),
                 };
             }
         }
@@ -193,13 +193,13 @@ impl Progress {
     pub(crate) fn has_lost(&mut self, now: Instant, heartbeat_interval: Duration) -> bool {
         if !self.is_waiting() {
             self.still = None;
-            self.patience = 1;
+            self.backoff = 1;
             return false;
         }
         // A driver may need long to provide a snapshot, or may transfer it by other means.
-        let patience = match self.mode {
-            Mode::AwaitSnapshot { .. } => MAX_PATIENCE,
-            _ => self.patience,
+        let backoff = match self.mode {
+            Mode::AwaitSnapshot { .. } => MAX_BACKOFF,
+            _ => self.backoff,
         };
         let (matched, offset) = (self.matched, self.snapshot_offset());
         let still = self
@@ -207,12 +207,12 @@ impl Progress {
             .filter(|still| (still.0, still.1) == (matched, offset));
         match still {
             Some((_, _, since))
-                if now.since(since) < heartbeat_interval.saturating_mul(patience) =>
+                if now.since(since) < heartbeat_interval.saturating_mul(backoff) =>
             {
                 return false;
             }
-            Some(_) => self.patience = (self.patience * 2).min(MAX_PATIENCE),
-            None => self.patience = (self.patience / 2).max(1),
+            Some(_) => self.backoff = (self.backoff * 2).min(MAX_BACKOFF),
+            None => self.backoff = (self.backoff / 2).max(1),
         }
         self.still = Some((matched, offset, now));
         still.is_some()
@@ -236,7 +236,7 @@ impl Progress {
 
 /// The appends that a follower has not answered, oldest first.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
-pub(crate) struct Unanswered {
+pub(crate) struct Inflights {
     appends: Queue<Sent>,
     /// The encoded size of all entries in `appends`.
     bytes: usize,
@@ -248,10 +248,10 @@ struct Sent {
     bytes: usize,
 }
 
-crate::saved::saved!(struct Unanswered { appends, bytes });
+crate::saved::saved!(struct Inflights { appends, bytes });
 crate::saved::saved!(struct Sent { last, bytes });
 
-impl Unanswered {
+impl Inflights {
     pub(crate) const fn new() -> Self {
         Self {
             appends: Queue::new(),

@@ -132,7 +132,7 @@ pub struct Raft {
     /// The role, term and leader in the last [`Event::RoleChanged`].
     pub(crate) reported: (Role, Term, Option<NodeId>),
     /// The role, term or leader may differ from `reported`.
-    pub(crate) standing_changed: bool,
+    pub(crate) role_changed: bool,
     /// Why the role, term or leader last changed.
     pub(crate) cause: Cause,
     /// The clusters and disks of the members. Empty without an [`Identity`](crate::Identity): then
@@ -149,7 +149,7 @@ pub struct Raft {
 }
 
 crate::saved::saved!(struct Raft {
-    config, others, random, now, hard_state, hard_state_gate, log, gate, commit, applied, role, leader, leader_heard, no_vote_until, election_at, votes, peers, term_start, heartbeat_at, quorum_check_at, reads, permits_until, transfer, disk_watch, forwarded, proposals, marks, incoming, restoring, lost, loading, load_wanted, load_again_at, events, reported, standing_changed, cause, admission, is_paused, counters, lent, next_peer
+    config, others, random, now, hard_state, hard_state_gate, log, gate, commit, applied, role, leader, leader_heard, no_vote_until, election_at, votes, peers, term_start, heartbeat_at, quorum_check_at, reads, permits_until, transfer, disk_watch, forwarded, proposals, marks, incoming, restoring, lost, loading, load_wanted, load_again_at, events, reported, role_changed, cause, admission, is_paused, counters, lent, next_peer
 });
 
 impl Raft {
@@ -246,7 +246,7 @@ impl Raft {
             load_again_at: now,
             events: VecDeque::new(),
             reported: (Role::Follower, hard_state.term, None),
-            standing_changed: false,
+            role_changed: false,
             cause: Cause::Started,
             admission: Summarized::default(),
             is_paused: false,
@@ -335,7 +335,7 @@ impl Raft {
                 self.reads.want_round();
             }
             self.advance_transfer();
-            self.demote_doubted();
+            self.demote_regressed();
         } else if self.now >= self.election_at {
             self.stand_for_election(Cause::Timeout);
         }
@@ -412,26 +412,26 @@ impl Raft {
     }
 
     /// Call it whenever the role, the term or the leader changes, with the reason.
-    pub(crate) const fn change_standing(&mut self, cause: Cause) {
+    pub(crate) const fn note_role_change(&mut self, cause: Cause) {
         self.cause = cause;
-        self.standing_changed = true;
+        self.role_changed = true;
     }
 
     /// Emits [`Event::RoleChanged`] if the role, the term or the leader has changed.
     #[inline]
     pub(crate) fn report_role(&mut self) {
-        if self.standing_changed {
+        if self.role_changed {
             self.report_changed_role();
         }
         debug_assert!(
             self.reported == (self.role, self.hard_state.term, self.leader),
-            "every change calls `change_standing`"
+            "every change calls `note_role_change`"
         );
     }
 
     #[cold]
     fn report_changed_role(&mut self) {
-        self.standing_changed = false;
+        self.role_changed = false;
         let (role, term, leader) = (self.role, self.hard_state.term, self.leader);
         if self.reported == (role, term, leader) {
             return;

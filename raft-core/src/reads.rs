@@ -326,7 +326,7 @@ impl Reads {
     }
 
     /// Continues after rounds that were sent for this group by its node.
-    pub(crate) fn go_on(
+    pub(crate) fn catch_up(
         &mut self,
         round: u64,
         unanswered: Option<(u64, Instant)>,

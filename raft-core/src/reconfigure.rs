@@ -291,7 +291,7 @@ impl Raft {
         self.others = others.filter(|&id| id != me).collect();
         self.notice_membership();
         if self.role == Role::Leader {
-            self.follow_members();
+            self.track_members();
             if self
                 .transferring()
                 .is_some_and(|to| !membership.can_lead(to))
@@ -312,7 +312,7 @@ impl Raft {
 
     /// Adds a [`Progress`] for each new member. Removed members keep theirs until the removal is
     /// committed, so that they learn of it.
-    pub(crate) fn follow_members(&mut self) {
+    pub(crate) fn track_members(&mut self) {
         let membership = self.membership().clone();
         let next = self.log.last().index.next();
         for &id in &self.others {
@@ -345,7 +345,7 @@ impl Raft {
         let gone = |peer: &Progress| !membership.contains(peer.id);
         for at in 0..self.peers.len() {
             if self.peers.get(at).is_some_and(gone) {
-                self.tell_commit(at);
+                self.send_commit(at);
             }
         }
         self.peers.retain(|peer| !gone(peer));
@@ -367,7 +367,7 @@ impl Raft {
     /// Transfers the leadership of a removed leader to the voter with the longest log (thesis
     /// §4.2.2, §3.10).
     fn retire(&mut self) {
-        self.tell_commits();
+        self.broadcast_commit();
         if self.transferring().is_some() {
             return;
         }
@@ -389,18 +389,18 @@ impl Raft {
     /// Steps down after a removal. First sends the commit index to the others, because they may not
     /// learn of the change otherwise (thesis §4.2.2).
     pub(crate) fn step_down_removed(&mut self) {
-        self.tell_commits();
+        self.broadcast_commit();
         self.become_follower(self.hard_state.term, None, Cause::Removed);
     }
 
-    fn tell_commits(&mut self) {
+    fn broadcast_commit(&mut self) {
         for at in 0..self.peers.len() {
-            self.tell_commit(at);
+            self.send_commit(at);
         }
     }
 
     /// Sends the commit index to a follower, if it can use it.
-    fn tell_commit(&mut self, at: usize) {
+    fn send_commit(&mut self, at: usize) {
         let Some(peer) = self.peers.get_mut(at) else {
             return;
         };

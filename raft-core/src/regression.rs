@@ -120,14 +120,14 @@ impl Raft {
         self.counters.0.doubts += 1;
         peer.matched = peer.matched.min(agreed);
         peer.probe_from(agreed.next());
-        peer.is_doubted = true;
-        self.demote_doubted();
+        peer.has_regressed = true;
+        self.demote_regressed();
     }
 
     /// Makes a learner of a follower that has lost entries, as soon as a membership change is
     /// possible.
-    pub(crate) fn demote_doubted(&mut self) {
-        let Some(at) = self.peers.iter().position(|peer| peer.is_doubted) else {
+    pub(crate) fn demote_regressed(&mut self) {
+        let Some(at) = self.peers.iter().position(|peer| peer.has_regressed) else {
             return;
         };
         let Some(id) = self.peers.get(at).map(|peer| peer.id) else {
@@ -138,7 +138,7 @@ impl Raft {
         if (is_done || self.change_membership(&change, self.now).is_ok())
             && let Some(peer) = self.peers.get_mut(at)
         {
-            peer.is_doubted = false;
+            peer.has_regressed = false;
         }
     }
 }

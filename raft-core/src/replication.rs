@@ -13,14 +13,14 @@ use crate::{
 // possible and need no queue.
 impl Raft {
     /// The next message for a follower that can take one.
-    pub(crate) fn feed_peers(&mut self) -> Option<Transmit<Message>> {
+    pub(crate) fn next_append(&mut self) -> Option<Transmit<Message>> {
         self.close_proposals();
         let (term, last) = (self.hard_state.term, self.log.last().index);
         while let Some(peer) = self.peers.get_mut(self.next_peer.0) {
             let at = self.next_peer.0;
             self.next_peer.0 += 1;
             let Mode::Replicate { in_flight } = &peer.mode else {
-                let transmit = self.feed_lagging(at);
+                let transmit = self.next_for_lagging(at);
                 if transmit.is_some() {
                     return transmit;
                 }
@@ -60,7 +60,7 @@ impl Raft {
 
     /// The next message for a follower that is probed or needs a snapshot.
     #[inline(never)]
-    fn feed_lagging(&mut self, at: usize) -> Option<Transmit<Message>> {
+    fn next_for_lagging(&mut self, at: usize) -> Option<Transmit<Message>> {
         match self.peers.get(at)?.mode {
             Mode::Probe { waiting: false } => self.append_older(at),
             Mode::Probe { waiting: true } | Mode::Replicate { .. } => None,

@@ -119,12 +119,12 @@ impl Raft {
     #[inline]
     pub(crate) fn advance_transfer(&mut self) {
         if let Some(transfer) = self.transfer {
-            self.advance_this(transfer);
+            self.continue_transfer(transfer);
         }
     }
 
     #[inline(never)]
-    fn advance_this(&mut self, transfer: Transfer) {
+    fn continue_transfer(&mut self, transfer: Transfer) {
         if self.now >= transfer.until {
             if self.is_retiring() {
                 self.step_down_removed();
@@ -200,7 +200,7 @@ impl Raft {
         if !is_recent
             || !is_from_leader
             || timeout.last != self.log.last()
-            || !self.may_stand()
+            || !self.is_promotable()
             || self.restoring.is_some()
             || self.hard_state.term.next() == self.hard_state.term
         {

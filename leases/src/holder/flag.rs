@@ -50,7 +50,7 @@ use crate::sync::{Arc, AtomicU64, Ordering};
 /// ```
 #[derive(Clone, Debug)]
 pub struct LeaseFlag {
-    cell: Arc<Cell>,
+    cell: Arc<SharedFlag>,
 }
 
 /// The state that threads share. It has its own cache line, because the reference count beside it
@@ -61,7 +61,7 @@ pub struct LeaseFlag {
 /// deadline does not belong to a later stretch.
 #[derive(Debug)]
 #[repr(align(64))]
-struct Cell {
+struct SharedFlag {
     /// In nanoseconds. Zero if nothing is held.
     until: AtomicU64,
     token: AtomicU64,
@@ -103,7 +103,7 @@ impl LeaseFlag {
     /// A flag for a lease that is not held, and the only publisher that can change it.
     #[allow(clippy::new_ret_no_self)]
     pub fn new() -> (FlagPublisher, Self) {
-        let cell = Arc::new(Cell {
+        let cell = Arc::new(SharedFlag {
             until: AtomicU64::new(0),
             token: AtomicU64::new(FencingToken::NONE.0),
             stretch: AtomicU64::new(0),
@@ -156,7 +156,7 @@ impl LeaseFlag {
     #[inline]
     #[must_use = "the work must stop if this is `false`"]
     pub fn allows(&self, pass: &Pass, now: Instant) -> bool {
-        // The order matters: see `Cell`.
+        // The order matters: see `SharedFlag`.
         let until = self.cell.until.load(Ordering::Acquire);
         let number = self.cell.number.load(Ordering::Acquire);
         now.as_nanos() < until && number == pass.number
@@ -176,7 +176,7 @@ impl LeaseFlag {
 /// Changes a [`LeaseFlag`]. Dropping it ends the published stretch.
 #[derive(Debug)]
 pub struct FlagPublisher {
-    cell: Arc<Cell>,
+    cell: Arc<SharedFlag>,
     number: u64,
     last: Option<Published>,
 }
@@ -229,7 +229,7 @@ impl FlagPublisher {
         let cell = &*self.cell;
         self.number = self.number.saturating_add(1);
         // Clear the deadline first and set it last, so that no reader combines it with the token of
-        // another stretch. See `Cell`.
+        // another stretch. See `SharedFlag`.
         cell.until.swap(0, Ordering::AcqRel);
         cell.token.store(standing.token.0, Ordering::Release);
         cell.stretch.store(standing.stretch, Ordering::Release);

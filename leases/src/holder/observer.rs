@@ -42,11 +42,11 @@ use super::Drift;
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Observer<V> {
     drift: Drift,
-    seen: Option<Seen<V>>,
+    seen: Option<Observation<V>>,
 }
 
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
-struct Seen<V> {
+struct Observation<V> {
     version: V,
     ttl: Duration,
     since: Instant,
@@ -67,7 +67,7 @@ impl<V: Clone + Debug + Eq> Observer<V> {
             // If the same version has two times to live, the longer one is safe.
             Some(seen) if seen.version == version => seen.ttl = seen.ttl.max(ttl),
             _ => {
-                self.seen = Some(Seen {
+                self.seen = Some(Observation {
                     version,
                     ttl,
                     since: now,

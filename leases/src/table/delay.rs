@@ -7,7 +7,7 @@ use super::LeaseTable;
 impl LeaseTable {
     /// Blocks the name until `until`, unless a longer delay is running.
     pub(super) fn start_delay(&mut self, main: u32, until: Instant) {
-        let number = self.draw_number();
+        let number = self.next_number();
         let contention = self.records.contention_mut(main);
         if contention
             .delayed
@@ -32,7 +32,7 @@ impl LeaseTable {
     }
 
     /// Handles the alarm of a delay or of a request that waits.
-    pub(super) fn ring_alarm(&mut self, main: u32, number: u64, now: Instant) {
+    pub(super) fn handle_alarm(&mut self, main: u32, number: u64, now: Instant) {
         if let Some(contention) = self.records.contention.get_mut(&main)
             && contention.delayed.is_some_and(|(_, alarm)| alarm == number)
         {
@@ -44,7 +44,7 @@ impl LeaseTable {
     }
 
     /// Draws a number for an alarm. No two alarms have the same.
-    pub(super) fn draw_number(&mut self) -> u64 {
+    pub(super) fn next_number(&mut self) -> u64 {
         self.last_number = self.last_number.saturating_add(1);
         self.last_number
     }

@@ -9,7 +9,7 @@ use super::{Expired, LeaseTable};
 
 /// The most ended leases that one call of [`LeaseTable::expire`] forgets, so that its work is
 /// bounded. The others are forgotten later, or when the table needs their room.
-const FORGET_AT_ONCE: usize = 64;
+const MAX_FORGOTTEN: usize = 64;
 
 /// What [`LeaseTable::expire_step`] did.
 pub(super) enum Step {
@@ -137,11 +137,11 @@ impl LeaseTable {
         }
         if let Some((_, number, main)) = alarm {
             self.alarms.pop_first();
-            self.ring_alarm(main, number, now);
+            self.handle_alarm(main, number, now);
             return Step::Other;
         }
         // Nothing is due. Ended grants were kept to answer retries; free the oldest.
-        for _ in 0..FORGET_AT_ONCE {
+        for _ in 0..MAX_FORGOTTEN {
             self.records.forget_due(now);
         }
         Step::Nothing

@@ -147,7 +147,7 @@ impl LeaseTable {
             lock_delay: request.lock_delay,
             until: now.saturating_add(wait),
         };
-        let number = self.draw_number();
+        let number = self.next_number();
         let ahead = u32::try_from(self.queue_len(main)).unwrap_or(u32::MAX);
         self.insert_waiter(main, number, waiter);
         self.tell_queue_moved(main);

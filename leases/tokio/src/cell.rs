@@ -37,7 +37,7 @@ struct Granted {
 }
 
 /// The answer to a request that was executed.
-pub(crate) struct Answer {
+pub(crate) struct Executed {
     pub(crate) token: FencingToken,
     /// How long the grant lasts, counted from any moment before the request was sent.
     pub(crate) remaining: Duration,
@@ -114,7 +114,7 @@ impl TableCell {
 
     /// Executes a request of a holder, or fails after `within`. Writes nothing if the table refuses
     /// the request.
-    pub(crate) async fn ask(&mut self, ask: Ask, within: Duration) -> Result<Answer, Denied> {
+    pub(crate) async fn ask(&mut self, ask: Ask, within: Duration) -> Result<Executed, Denied> {
         // Taken, because the content of the cell is unknown after a failure or a cancellation.
         let written = self.written.take();
         // An outdated `written` is safe for a write, whose swap then conflicts. But a refusal
@@ -140,7 +140,7 @@ impl TableCell {
         let deadline = deadline_after(within);
         let changed = driver.change(&cell, known, deadline, decide).await?;
         let version = changed.known.version();
-        let Answer { token, remaining } = match changed.answer? {
+        let Executed { token, remaining } = match changed.answer? {
             Step::Executed(answer) => answer,
             Step::Doubtful(remaining) => {
                 return Err(Denied::Doubtful(Doubt { version, remaining }));
@@ -154,7 +154,7 @@ impl TableCell {
         // The table counted from `time.now`, an estimate of the store's clock that may be behind.
         // Others judge the grant by the real clock, so subtract the possible difference.
         let remaining = remaining.saturating_sub(changed.spent);
-        Ok(Answer { token, remaining })
+        Ok(Executed { token, remaining })
     }
 
     /// Watches a doubtful grant. Returns `false` after another write, and `true` when its time has
@@ -245,13 +245,13 @@ impl TableCell {
 type Decided = Result<Step, Denied>;
 
 enum Step {
-    Executed(Answer),
+    Executed(Executed),
     /// With the time that is left of the other grant.
     Doubtful(Duration),
 }
 
 const fn executed(token: FencingToken, remaining: Duration) -> Step {
-    Step::Executed(Answer { token, remaining })
+    Step::Executed(Executed { token, remaining })
 }
 
 /// The instant for a write. Without a store clock, the table's time catches up with the wall clock,

@@ -12,7 +12,7 @@ use quorate_leases::{
 use tokio::sync::{oneshot, watch};
 use tracing::warn;
 
-use crate::cell::{Answer, Denied, TableCell};
+use crate::cell::{Denied, Executed, TableCell};
 use crate::clock::sleep_until;
 use crate::events::Reported;
 use crate::lease::{Term, Until};
@@ -154,7 +154,7 @@ impl Keeper {
 
     /// Sends a request to the store. If the caller does not wait for the lease and the other holder
     /// may be dead, watches the cell to find out.
-    async fn ask(&mut self, ask: Ask) -> Result<Answer, Denied> {
+    async fn ask(&mut self, ask: Ask) -> Result<Executed, Denied> {
         // One slow call must not use up the time that is left for others.
         let within = self.holder.config().safe_time() / 3;
         match self.cell.ask(ask, within).await {
@@ -179,7 +179,7 @@ impl Keeper {
     fn handle(
         &mut self,
         HolderRequest { ticket, ask, .. }: HolderRequest,
-        answer: Result<Answer, Denied>,
+        answer: Result<Executed, Denied>,
         now: Instant,
     ) -> Result<bool, LeaseError> {
         if !matches!(answer, Err(Denied::Failed(_))) {
@@ -190,7 +190,7 @@ impl Keeper {
             self.place.handle_refused();
         }
         let refusal = match answer {
-            Ok(Answer { token, remaining }) => {
+            Ok(Executed { token, remaining }) => {
                 match ask {
                     Ask::Acquire { .. } => {
                         self.place.handle_granted();

@@ -9,7 +9,7 @@ use crate::App;
 use crate::codec::{self, Encoding};
 
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub(crate) enum Answer {
+pub(crate) enum Effect {
     /// The result of a write. Every attempt gets the same one.
     Settled(Outcome),
     /// The id of a new session, or the token of a leader. 0 for entries without a result.

@@ -17,7 +17,7 @@ use quorate_tcp::{CallError, TcpCalls};
 
 pub(crate) use self::feed::Feed;
 use crate::address::{cluster_number, host_and_port};
-use crate::answer::{Answer, Outcome};
+use crate::answer::{Effect, Outcome};
 use crate::calls::{Boxed, Link, Topic, is_too_new};
 use crate::entry::{Command, Entry, Purpose};
 use crate::serve::{Ask, Reply};
@@ -28,7 +28,7 @@ use crate::{App, Changes, Error, lock};
 /// How often a client that is in use asks for the addresses of the members.
 const REFRESH: Duration = Duration::from_secs(10);
 /// The timeout of a request for the addresses. A member answers it from memory.
-const REFRESH_PATIENCE: Duration = Duration::from_secs(1);
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 
 const OTHER_ANSWER: &str = "the member has sent another kind of answer";
 
@@ -280,8 +280,8 @@ impl Remote {
         let (since, command) = (command.since, command.bytes);
         Box::pin(async move {
             response(
-                match self.insist(&Ask::Read { since, command }, timeout).await? {
-                    Reply::Answer(Answer::Settled(outcome)) => Some(outcome),
+                match self.retry(&Ask::Read { since, command }, timeout).await? {
+                    Reply::Answer(Effect::Settled(outcome)) => Some(outcome),
                     _ => None,
                 },
             )
@@ -289,7 +289,7 @@ impl Remote {
     }
 
     /// Repeats a request without an effect, until a member answers or each has had its chance.
-    async fn insist(&self, ask: &Ask, timeout: Duration) -> Result<Reply, Error> {
+    async fn retry(&self, ask: &Ask, timeout: Duration) -> Result<Reply, Error> {
         let unable = &AtomicUsize::new(1);
         let attempt = |patience| async move {
             match self.ask(ask, patience).await? {
@@ -394,7 +394,7 @@ impl Remote {
             }
             known.refresh_at = now.saturating_add(REFRESH);
         }
-        let patience = patience.min(REFRESH_PATIENCE);
+        let patience = patience.min(REFRESH_TIMEOUT);
         let reply = self.call(address, &Ask::Members, patience).await;
         let mut known = lock(&self.known);
         match reply {
@@ -409,13 +409,13 @@ impl Remote {
                 }
             }
             // A new cluster has no addresses yet, or the member is down.
-            _ => known.refresh_at = now.saturating_add(REFRESH_PATIENCE),
+            _ => known.refresh_at = now.saturating_add(REFRESH_TIMEOUT),
         }
     }
 }
 
 impl Route for Remote {
-    async fn attempt(&self, entry: &Entry, patience: Duration) -> Result<Answer, Missed> {
+    async fn attempt(&self, entry: &Entry, patience: Duration) -> Result<Effect, Missed> {
         let ask = match entry {
             Entry::Open { key } => Ask::Open { key: *key },
             Entry::Write(ticket, command) => Ask::Write {

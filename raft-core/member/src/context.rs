@@ -8,7 +8,7 @@ use quorate_raft_node::Index;
 use serde::{Deserialize, Serialize};
 
 /// A stamp that is further behind the time than this shows that the time is ahead. In µs.
-const FAR: u64 = 10_000_000;
+const MAX_LAG: u64 = 10_000_000;
 /// The longest step while the time is ahead, in µs. It bounds the effect of a wrong stamp.
 const MAX_SLOW_STEP: u64 = 3_600_000_000;
 
@@ -75,7 +75,7 @@ pub(crate) struct Time {
 
 impl Time {
     pub(crate) fn advance(&mut self, stamp: u64) {
-        if stamp.saturating_add(FAR) >= self.now {
+        if stamp.saturating_add(MAX_LAG) >= self.now {
             (self.now, self.behind) = (self.now.max(stamp), 0);
             return;
         }

@@ -20,7 +20,7 @@ use quorate_raft_node::{NodeId, StoreError};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::agreement::Window;
-use crate::answer::{Answer, Failure, Outcome};
+use crate::answer::{Effect, Failure, Outcome};
 use crate::codec::{self, Encoding};
 use crate::context::Time;
 use crate::entry::{Command, Entry, Numbered, SessionLimits, Ticket};
@@ -137,7 +137,7 @@ impl ControlState {
         &mut self,
         entry: &Entry,
         run: impl FnOnce(&Bytes, u64, u64) -> Result<Outcome, StoreError>,
-    ) -> Result<Answer, StoreError> {
+    ) -> Result<Effect, StoreError> {
         match entry {
             Entry::Open { key } => return Ok(self.open(*key)),
             Entry::Write(ticket, command) => return self.write(ticket, command, run),
@@ -145,7 +145,7 @@ impl ControlState {
                 self.token = self.token.saturating_add(1).max(*floor);
                 self.sessions.set_limits(all_limits(*limits));
                 self.announced.clear();
-                return Ok(Answer::Number(self.token));
+                return Ok(Effect::Number(self.token));
             }
             Entry::Tick { elapsed } => {
                 let sessions = &mut self.sessions;
@@ -169,12 +169,12 @@ impl ControlState {
                 rules.time.advance(*stamp);
             }
         }
-        Ok(Answer::Number(0))
+        Ok(Effect::Number(0))
     }
 
     /// At the limit, other sessions end. Their callers open new ones, so short-lived clients cannot
     /// lock anybody out. In format 1, the oldest one ends.
-    fn open(&mut self, key: u64) -> Answer {
+    fn open(&mut self, key: u64) -> Effect {
         let mut now = self.sessions.now();
         if self.format_2.is_some() {
             self.close_idlest();
@@ -187,10 +187,10 @@ impl ControlState {
             let _ = self.sessions.close(now, SessionId(oldest));
         }
         let Ok(SessionId(id)) = self.sessions.open(now) else {
-            return Answer::Busy;
+            return Effect::Busy;
         };
         self.keys.insert(id, key);
-        Answer::Number(id)
+        Effect::Number(id)
     }
 
     /// Makes room for a session, and for a 64th of the limit, so that one sort serves many.
@@ -218,16 +218,16 @@ impl ControlState {
         ticket: &Ticket,
         command: &Command,
         run: impl FnOnce(&Bytes, u64, u64) -> Result<Outcome, StoreError>,
-    ) -> Result<Answer, StoreError> {
+    ) -> Result<Effect, StoreError> {
         // Without its session, nothing shows whether the command has run, so it must not run. The
         // key catches a session id that was reused after a recovery.
         if self.keys.get(&ticket.session.id) != Some(&ticket.session.key) {
-            return Ok(Answer::NoSession);
+            return Ok(Effect::NoSession);
         }
         match (&mut self.format_2, command.stamp) {
             (Some(rules), Some(stamp)) => rules.time.advance(stamp),
             // Its member has not seen the new format yet. The time may be hours old.
-            (Some(_), None) => return Ok(Answer::Busy),
+            (Some(_), None) => return Ok(Effect::Busy),
             (None, _) => {}
         }
         let (time, key) = (
@@ -259,13 +259,13 @@ impl ControlState {
             Ok(SessionBegin::Replay(outcome)) => Outcome(outcome),
             // The first attempt is settled, but the session had no room to keep its outcome.
             Ok(SessionBegin::AlreadyApplied) => Failure::Forgotten.into(),
-            Err(SessionBeginError::NoSession { .. }) => return Ok(Answer::NoSession),
+            Err(SessionBeginError::NoSession { .. }) => return Ok(Effect::NoSession),
             // Nobody waits for the answer to a number that is too old.
             Ok(SessionBegin::TooOld { .. } | SessionBegin::InProgress) | Err(_) => {
-                return Ok(Answer::Busy);
+                return Ok(Effect::Busy);
             }
         };
-        Ok(Answer::Settled(outcome))
+        Ok(Effect::Settled(outcome))
     }
 
     /// The outcome of a command that must not run.

@@ -10,7 +10,7 @@ use quorate_clocks::internal::{catch_panic, panic_message};
 use quorate_raft_node::{NodeStatus, ProposeFailed, ReadLevel, Role, Term};
 use tokio::sync::watch;
 
-use crate::answer::Answer;
+use crate::answer::Effect;
 use crate::any_node::on_node;
 use crate::calls::Boxed;
 use crate::codec::Encoding;
@@ -73,7 +73,7 @@ impl Leader<'_> {
         let floor = self.local.link.micros();
         // The marker follows all entries of earlier leaders. So the state is current when the
         // marker has been applied.
-        if let Some(Answer::Number(token)) = self.commit(&Entry::Lead { floor, limits }).await {
+        if let Some(Effect::Number(token)) = self.commit(&Entry::Lead { floor, limits }).await {
             self.local.token.send_replace(Some(token));
         }
         tokio::join!(
@@ -193,7 +193,7 @@ impl Leader<'_> {
     }
 
     /// Retries until the term ends, and with it this future. `None` if the entry is too large.
-    async fn commit(&self, entry: &Entry) -> Option<Answer> {
+    async fn commit(&self, entry: &Entry) -> Option<Effect> {
         loop {
             let bytes = entry.encode();
             match on_node!(&self.local.node, |node| node

@@ -13,7 +13,7 @@ use quorate_raft_node::{
 };
 use tokio::sync::watch;
 
-use crate::answer::{Answer, Failure, Outcome};
+use crate::answer::{Effect, Failure, Outcome};
 use crate::any_node::{AnyNode, on_node};
 use crate::calls::{Boxed, Link};
 use crate::codec::Encoding;
@@ -226,8 +226,8 @@ impl Local {
     /// Corrects what a refusal says about this member: the leader's list of versions can be
     /// outdated, and is empty while all members hold their version. An empty list makes the writer
     /// retry.
-    fn with_own_version(&self, answer: Answer, since: u32) -> Answer {
-        if let Answer::Settled(outcome) = &answer
+    fn with_own_version(&self, answer: Effect, since: u32) -> Effect {
+        if let Effect::Settled(outcome) = &answer
             && !outcome.is_response()
             && let Ok(Err(Failure::NeedsUpgrade(mut older))) = outcome.open()
         {
@@ -237,7 +237,7 @@ impl Local {
                 (false, true) => older.push((me, own)),
                 _ => {}
             }
-            return Answer::Settled(Failure::NeedsUpgrade(older).into());
+            return Effect::Settled(Failure::NeedsUpgrade(older).into());
         }
         answer
     }
@@ -259,7 +259,7 @@ impl Local {
         entry: &Entry,
         stamp: Option<u64>,
         patience: Duration,
-    ) -> Result<Applied<Answer>, Missed> {
+    ) -> Result<Applied<Effect>, Missed> {
         let env = &self.link.env;
         let proposed = pin!(async {
             on_node!(&self.node, |node| node
@@ -295,7 +295,7 @@ impl Local {
 }
 
 impl Route for Local {
-    async fn attempt(&self, entry: &Entry, patience: Duration) -> Result<Answer, Missed> {
+    async fn attempt(&self, entry: &Entry, patience: Duration) -> Result<Effect, Missed> {
         // A session before the first leader's entries would leave a new cluster in format 1.
         if !self.knows(Format::Released) {
             Box::pin(self.learn(ReadLevel::Local, patience)).await?;
@@ -317,7 +317,7 @@ impl Route for Local {
             since = command.since;
         }
         let answer = self.propose(entry, stamp, patience).await?.response;
-        if answer == Answer::Busy {
+        if answer == Effect::Busy {
             Box::pin(self.learn(ReadLevel::Local, patience)).await?;
         }
         Ok(self.with_own_version(answer, since))

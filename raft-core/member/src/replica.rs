@@ -22,7 +22,7 @@ use quorate_raft_node::{
 };
 
 use crate::agreement::{Hashes, MARKER, Window};
-use crate::answer::{Answer, Outcome};
+use crate::answer::{Effect, Outcome};
 use crate::app::{Unknown, WITHOUT_MIGRATION};
 use crate::changes::Subscribers;
 use crate::codec::Encoding;
@@ -34,7 +34,7 @@ use crate::notes::NoteLog;
 use crate::snapshot::ReadBack;
 use crate::{Context, Note, Settings, Stored, codec};
 
-const WAY_OUT: &str = "If the disk is sound, every member stops at this entry. Start them with a mended program; no entry can be skipped";
+const REPAIR_ADVICE: &str = "If the disk is sound, every member stops at this entry. Start them with a mended program; no entry can be skipped";
 
 /// A replica before its node has started.
 #[allow(clippy::large_enum_variant, reason = "it exists only during a start")]
@@ -151,8 +151,9 @@ impl Replica {
     fn migrate(&mut self, from: u32) -> Result<(), StoreError> {
         for to in from + 1..=self.control.version() {
             self.hashes.restart();
-            let failed =
-                |error| format!("`App::upgrade` to version {to} has failed: {error}. {WAY_OUT}");
+            let failed = |error| {
+                format!("`App::upgrade` to version {to} has failed: {error}. {REPAIR_ADVICE}")
+            };
             self.app.upgrade(to).map_err(failed)?;
             if WITHOUT_MIGRATION.take() != Some((*self.app).type_id()) {
                 self.end_streams();
@@ -166,7 +167,7 @@ impl Replica {
         self.history.get_mut().cut();
     }
 
-    fn apply_all(&mut self, batch: Batch<'_>, is_noted: bool) -> Result<Vec<Answer>, StoreError> {
+    fn apply_all(&mut self, batch: Batch<'_>, is_noted: bool) -> Result<Vec<Effect>, StoreError> {
         let commands = batch.commands();
         let mut answers = Vec::with_capacity(commands.size_hint().1.unwrap_or(0));
         for (index, bytes) in commands {
@@ -182,7 +183,7 @@ impl Replica {
         index: Index,
         bytes: &Bytes,
         is_noted: bool,
-    ) -> Result<Answer, StoreError> {
+    ) -> Result<Effect, StoreError> {
         let entry = Entry::decode(bytes).ok_or(
             "it is from another program, or from a newer quorate-raft. Upgrade this member",
         )?;
@@ -272,18 +273,18 @@ fn check_version(control: &ControlState, own: u32) -> Result<(), StoreError> {
 
 /// The node calls only `try_apply_batch`, `freeze` and `restore`, which can report errors.
 impl StateMachine for Replica {
-    type Response = Answer;
+    type Response = Effect;
 
     fn digest(&self) -> Option<u64> {
         self.hashes.digest()
     }
 
-    fn apply(&mut self, index: Index, command: &Bytes) -> Answer {
+    fn apply(&mut self, index: Index, command: &Bytes) -> Effect {
         let answer = self.apply_entry(index, command, false);
         answer.expect("the entry can be applied")
     }
 
-    fn try_apply_batch(&mut self, batch: Batch<'_>) -> Result<Vec<Answer>, StoreError> {
+    fn try_apply_batch(&mut self, batch: Batch<'_>) -> Result<Vec<Effect>, StoreError> {
         self.apply_all(batch, false)
     }
 
@@ -307,7 +308,7 @@ impl StateMachine for Replica {
 }
 
 impl DurableStateMachine for Replica {
-    type Response = Answer;
+    type Response = Effect;
 
     fn digest(&self) -> Option<u64> {
         self.hashes.digest()
@@ -317,7 +318,7 @@ impl DurableStateMachine for Replica {
         Ok(self.notes.applied)
     }
 
-    fn apply(&mut self, batch: Batch<'_>) -> Result<Vec<Answer>, StoreError> {
+    fn apply(&mut self, batch: Batch<'_>) -> Result<Vec<Effect>, StoreError> {
         let answers = self.apply_all(batch, true)?;
         self.notes.applied = batch.last();
         self.commit(false)?;
@@ -378,7 +379,7 @@ impl<A: Stored> AnyApp for A {
             )
         })?;
         let response = self.apply_in(command, context).map_err(|error| {
-            format!("{error}. {WAY_OUT}. `App::apply` must answer bad input with a response, and `App::check` can refuse it before the log")
+            format!("{error}. {REPAIR_ADVICE}. `App::apply` must answer bad input with a response, and `App::check` can refuse it before the log")
         })?;
         let hash = codec::hash(&(context.index().0, &response)).unwrap_or(0);
         Ok((Outcome::of(&response, encoding), hash))

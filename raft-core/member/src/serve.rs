@@ -11,7 +11,7 @@ use quorate_tcp::{CallError, Origin};
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
-use crate::answer::{Answer, Failure, Outcome};
+use crate::answer::{Effect, Failure, Outcome};
 use crate::any_node::on_node;
 use crate::calls::{Boxed, Request, Topic, reply};
 use crate::codec::Encoding;
@@ -61,12 +61,12 @@ pub(crate) enum Ask {
 #[derive(Deserialize, Serialize)]
 pub(crate) enum Reply {
     Members(Vec<String>),
-    Answer(Answer),
+    Answer(Effect),
     /// This member is older than the command, and has not proposed it.
     TooOld(NodeId),
     Card(Card),
     /// The answer to [`Ask::Pinned`], with the id of the cluster.
-    Pinned(u128, Answer),
+    Pinned(u128, Effect),
     /// This member belongs to the cluster with this id, and has ignored the request.
     OtherCluster(u128),
     /// The hash or the index of a state.
@@ -98,7 +98,7 @@ pub(crate) fn answer<'a>(
         }
         let (is_old, is_write) = (pin.is_none(), matches!(ask, Ask::Write { .. }));
         let send = |answer| match answer {
-            Reply::Answer(Answer::Settled(outcome)) if is_old => {
+            Reply::Answer(Effect::Settled(outcome)) if is_old => {
                 reply(&settled((local.program.in_first_encoding)(outcome)))
             }
             Reply::Answer(answer) => reply(&match pin.and_then(|_| local.roster.clusters()[0]) {
@@ -227,7 +227,7 @@ impl Local {
 }
 
 const fn settled(outcome: Outcome) -> Reply {
-    Reply::Answer(Answer::Settled(outcome))
+    Reply::Answer(Effect::Settled(outcome))
 }
 
 fn query(replica: &Replica, command: &[u8], encoding: Encoding) -> Result<Outcome, Reply> {

@@ -21,7 +21,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// The monotonic clock drifts, and can stop while a machine sleeps. So an older median is not used.
 const MAX_AGE: Duration = Duration::from_secs(600);
 /// Calendars within this many µs agree.
-const CLOSE: u64 = 1_000_000;
+const MAX_SKEW: u64 = 1_000_000;
 
 /// The answers of one round.
 pub(crate) struct Survey {
@@ -82,7 +82,7 @@ impl Survey {
     /// Whether further answers would hardly move the median.
     fn agrees(&self, members: &Membership) -> bool {
         let median = self.median(members).unwrap_or(0);
-        let is_close = |micros: &u64| micros.abs_diff(median) <= CLOSE;
+        let is_close = |micros: &u64| micros.abs_diff(median) <= MAX_SKEW;
         self.clocks.len() > 1 && members.is_quorum(|id| self.clocks.get(&id).is_some_and(is_close))
     }
 }

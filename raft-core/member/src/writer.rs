@@ -14,7 +14,7 @@ use quorate_clocks::Instant;
 use quorate_raft_node::NodeId;
 use serde::de::DeserializeOwned;
 
-use crate::answer::{Answer, Failure, Outcome};
+use crate::answer::{Effect, Failure, Outcome};
 use crate::calls::Link;
 use crate::control::{MAX_WRITERS, WINDOW};
 use crate::entry::{Command, Entry, Session, Ticket};
@@ -24,7 +24,7 @@ use crate::{Error, codec, lock};
 pub(crate) const MAX_OPEN_WRITES: usize = 4_096;
 /// How long the first attempt waits for its answer. Each attempt without an answer doubles the
 /// time.
-const FIRST_PATIENCE: Duration = Duration::from_secs(2);
+const FIRST_TIMEOUT: Duration = Duration::from_secs(2);
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
 const MAX_PAUSE: Duration = Duration::from_millis(200);
 
@@ -35,7 +35,7 @@ pub(crate) trait Route: Sync {
         &self,
         entry: &Entry,
         patience: Duration,
-    ) -> impl Future<Output = Result<Answer, Missed>> + Send;
+    ) -> impl Future<Output = Result<Effect, Missed>> + Send;
 }
 
 /// Why an attempt has no answer.
@@ -75,7 +75,7 @@ impl<'a> Retries<'a> {
             link,
             timeout,
             deadline: link.env.now().saturating_add(timeout),
-            patience: FIRST_PATIENCE,
+            patience: FIRST_TIMEOUT,
             pause: FIRST_PAUSE,
             is_in_doubt: false,
         }
@@ -219,9 +219,9 @@ impl Writer {
             };
             let entry = Entry::Write(ticket, command.clone());
             let why = match route.attempt(&entry, retries.patience()).await {
-                Ok(Answer::Settled(outcome)) => return Ok(outcome),
+                Ok(Effect::Settled(outcome)) => return Ok(outcome),
                 // Forget the session, unless another write has already replaced it.
-                Ok(Answer::NoSession) => {
+                Ok(Effect::NoSession) => {
                     lock(&self.state)
                         .session
                         .take_if(|current| *current == session);
@@ -236,7 +236,7 @@ impl Writer {
                     session = Box::pin(self.open(route, retries)).await?;
                     continue;
                 }
-                Ok(Answer::Busy | Answer::Number(_)) => "the sessions had no room".to_owned(),
+                Ok(Effect::Busy | Effect::Number(_)) => "the sessions had no room".to_owned(),
                 Err(Missed::NotDone(why)) => why,
                 Err(Missed::Unknown(why)) => {
                     // The entry may still be committed, also after later attempts were refused. So
@@ -281,7 +281,7 @@ impl Writer {
         let entry = &Entry::Open { key };
         let id = retries.repeat(|patience| async move {
             match route.attempt(entry, patience).await? {
-                Answer::Number(id) => Ok(id),
+                Effect::Number(id) => Ok(id),
                 _ => Err(Missed::NotDone("the sessions had no room".to_owned())),
             }
         });

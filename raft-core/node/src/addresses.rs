@@ -39,7 +39,7 @@ pub(crate) enum Clue<'a> {
     Silence,
     /// The transport has a connection, perhaps to another process with that id.
     Connection,
-    Answer,
+    ReadReply,
 }
 
 pub(crate) struct AddressBook {
@@ -88,7 +88,7 @@ impl AddressBook {
                 entry.silence = None;
                 None
             }
-            Clue::Answer => {
+            Clue::ReadReply => {
                 (entry.silence, entry.failures) = (None, 0);
                 None
             }
@@ -206,7 +206,7 @@ mod tests {
     fn short_silences_do_not_add_up() {
         let mut book = Book::with(&[(Peer, "told"), (Hearsay, "logged")]);
         assert!(book.silent_for(2).is_empty());
-        book.note(Clue::Answer);
+        book.note(Clue::ReadReply);
         assert!(book.silent_for(2).is_empty());
         book.1 += 60;
         assert!(book.silent_for(2).is_empty());

@@ -17,7 +17,7 @@ use crate::inbox::Inbox;
 use crate::read::ReadWork;
 use crate::replicated::Running;
 use crate::report::ApplyReport;
-use crate::snapshots::{Folder, SaveWhat};
+use crate::snapshots::{Folder, SnapshotJob};
 use crate::staleness::{Evidence, Proof};
 use crate::work::{Reported, Work};
 use crate::{Applied, Batch, Fault, ReadAt, ReadLevel, Replicated};
@@ -198,7 +198,7 @@ impl<S: Replicated> Apply<S> {
         }
     }
 
-    fn report_saved(&self, what: SaveWhat, begin: Instant) {
+    fn report_saved(&self, what: SnapshotJob, begin: Instant) {
         self.inbox.report(ApplyReport::Saved {
             position: self.state.applied(),
             what,

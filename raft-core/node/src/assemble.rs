@@ -8,7 +8,7 @@ use tokio::sync::Semaphore;
 
 use crate::apply::{Apply, ApplyJob};
 use crate::disk::OpenLog;
-use crate::driver::{AnyMember, Member, Parts, Standing};
+use crate::driver::{AnyMember, MemberState, Parts, Standing};
 use crate::inbox::Inbox;
 use crate::node::Handle;
 use crate::published::Published;
@@ -140,7 +140,7 @@ pub(crate) fn assemble<S: Replicated>(
     Ok(Assembled {
         handle,
         apply: jobs,
-        member: Member::new(parts, &raft, options),
+        member: MemberState::new(parts, &raft, options),
         raft,
         log,
     })

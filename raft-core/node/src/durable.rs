@@ -6,7 +6,7 @@ use std::path::Path;
 use quorate_raft_core::{Entry, Payload, Position, Snapshot};
 
 use crate::replicated::Running;
-use crate::snapshots::{Folder, SaveWhat, Stored, first_after};
+use crate::snapshots::{Folder, SnapshotData, SnapshotJob, first_after};
 use crate::{Batch, Fault, Pace, Replicated, StartError, StoreError};
 
 /// State that lives in a storage engine such as redb, SQLite or RocksDB. Pass it to a node as
@@ -133,13 +133,16 @@ impl<D: DurableStateMachine> Replicated for Durable<D> {
         OnDisk::start(self, folder, newest).map_err(failed)
     }
 
-    fn first(first: &mut D, folder: &Folder) -> Result<(Position, SaveWhat), StoreError> {
+    fn initial_snapshot(
+        state: &mut D,
+        folder: &Folder,
+    ) -> Result<(Position, SnapshotJob), StoreError> {
         // The copy must end at the position of its snapshot.
-        let position = first_after(first.applied()?.index);
+        let position = first_after(state.applied()?.index);
         let payload = Payload::Empty;
-        first.apply(Batch::new(&[Entry { position, payload }]))?;
-        let rest = first.copy(&folder.begin_copy(position)?)?;
-        Ok((position, SaveWhat::Copy(rest)))
+        state.apply(Batch::new(&[Entry { position, payload }]))?;
+        let rest = state.copy(&folder.begin_copy(position)?)?;
+        Ok((position, SnapshotJob::Copy(rest)))
     }
 }
 
@@ -171,13 +174,13 @@ impl<D: DurableStateMachine> OnDisk<D> {
         let Some(snapshot) = newest else {
             return Self::open(durable, folder, &folder.new_state()?, Position::ZERO);
         };
-        let (origin, directory) = match Stored::decode(&snapshot.data)? {
-            Stored::Alive { origin } => (origin, folder.state(origin)?),
-            Stored::Files(files) => {
+        let (origin, directory) = match SnapshotData::decode(&snapshot.data)? {
+            SnapshotData::InEngine { origin } => (origin, folder.state(origin)?),
+            SnapshotData::Files(files) => {
                 let directory = folder.adopt(snapshot.position, &files)?;
                 (snapshot.position, directory)
             }
-            Stored::Here(_) => {
+            SnapshotData::Inline(_) => {
                 return Err(
                     "the log has a snapshot of a state machine in memory. Start it with that one"
                         .into(),
@@ -216,7 +219,7 @@ impl<D: DurableStateMachine> OnDisk<D> {
 
     fn replace(&mut self, folder: &Folder, snapshot: &Snapshot) -> Result<(), StoreError> {
         let position = snapshot.position;
-        let Stored::Files(files) = Stored::decode(&snapshot.data)? else {
+        let SnapshotData::Files(files) = SnapshotData::decode(&snapshot.data)? else {
             return Err("the snapshot is not from a durable state machine".into());
         };
         let directory = folder.adopt(position, &files)?;
@@ -268,17 +271,17 @@ impl<D: DurableStateMachine> Running for OnDisk<D> {
         Ok((batch.len(), responses))
     }
 
-    fn save(&mut self) -> Result<SaveWhat, Fault> {
+    fn save(&mut self) -> Result<SnapshotJob, Fault> {
         self.sync()?;
         let origin = self.origin;
-        Ok(SaveWhat::Nothing(Stored::Alive { origin }))
+        Ok(SnapshotJob::MetadataOnly(SnapshotData::InEngine { origin }))
     }
 
-    fn copy(&mut self, folder: &Folder) -> SaveWhat {
+    fn copy(&mut self, folder: &Folder) -> SnapshotJob {
         let begun = folder.begin_copy(self.applied).map_err(StoreError::from);
         let copied = begun.and_then(|directory| self.state.copy(&directory));
         // The disk may be full. The node goes on without a copy, and tries again later.
-        SaveWhat::Copy(copied.unwrap_or_else(|error| Rest::new(|_| Err(error))))
+        SnapshotJob::Copy(copied.unwrap_or_else(|error| Rest::new(|_| Err(error))))
     }
 
     fn restore(&mut self, folder: &Folder, snapshot: &Snapshot) -> Result<(), Fault> {

@@ -87,12 +87,12 @@ pub struct ReadAt {
 }
 
 /// Sends the result of the closure to the caller, or the error.
-pub(crate) type Answer = Box<dyn FnOnce(Result<(), ReadFailed>) + Send>;
+pub(crate) type ReadReply = Box<dyn FnOnce(Result<(), ReadFailed>) + Send>;
 
 /// A read with its closure and its caller. Hides the type of the result.
 pub(crate) trait ReadWork<S>: Send {
     /// Runs the closure, and keeps the result until the read is confirmed.
-    fn run(self: Box<Self>, state: &mut S, at: ReadAt) -> Answer;
+    fn run(self: Box<Self>, state: &mut S, at: ReadAt) -> ReadReply;
 
     /// Ends the read without running the closure.
     fn fail(self: Box<Self>, error: ReadFailed);
@@ -112,7 +112,7 @@ where
     F: FnOnce(&mut S, ReadAt) -> R + Send,
     R: Send + 'static,
 {
-    fn run(self: Box<Self>, state: &mut S, at: ReadAt) -> Answer {
+    fn run(self: Box<Self>, state: &mut S, at: ReadAt) -> ReadReply {
         let Self { view, reply, place } = *self;
         // The closure only reads the state, so a panic leaves it intact.
         let value = catch_unwind(AssertUnwindSafe(|| view(state, at)));

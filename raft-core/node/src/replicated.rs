@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_raft_core::{Index, Position, Snapshot};
 
 use crate::env::Env;
-use crate::snapshots::{Folder, SaveWhat, first_after};
+use crate::snapshots::{Folder, SnapshotJob, first_after};
 use crate::{Batch, Fault, StartError, StateMachine, StoreError};
 
 /// The state of a [`Node`](crate::Node): every [`StateMachine`], and every
@@ -26,7 +26,10 @@ pub trait Replicated: Send + Sized + 'static {
 
     /// Prepares the first snapshot of a cluster that begins with the state `first`.
     #[doc(hidden)]
-    fn first(first: &mut Self::View, folder: &Folder) -> Result<(Position, SaveWhat), StoreError>;
+    fn initial_snapshot(
+        state: &mut Self::View,
+        folder: &Folder,
+    ) -> Result<(Position, SnapshotJob), StoreError>;
 }
 
 /// A state that applies commands.
@@ -45,9 +48,9 @@ pub trait Running: Send + 'static {
     /// Applies at least one entry, and returns how many, with the responses to their commands.
     fn apply(&mut self, batch: Batch<'_>) -> Result<(usize, Vec<Self::Response>), Fault>;
     /// Makes the state durable, or a view of it that can be written on another thread.
-    fn save(&mut self) -> Result<SaveWhat, Fault>;
+    fn save(&mut self) -> Result<SnapshotJob, Fault>;
     /// Copies the state for another member.
-    fn copy(&mut self, folder: &Folder) -> SaveWhat;
+    fn copy(&mut self, folder: &Folder) -> SnapshotJob;
     fn restore(&mut self, folder: &Folder, snapshot: &Snapshot) -> Result<(), Fault>;
     fn digest(&self) -> Option<u64>;
 }
@@ -77,8 +80,8 @@ impl<S: StateMachine> Replicated for S {
         })
     }
 
-    fn first(first: &mut S, _: &Folder) -> Result<(Position, SaveWhat), StoreError> {
-        Ok((first_after(Index::ZERO), SaveWhat::State(first.freeze())))
+    fn initial_snapshot(state: &mut S, _: &Folder) -> Result<(Position, SnapshotJob), StoreError> {
+        Ok((first_after(Index::ZERO), SnapshotJob::State(state.freeze())))
     }
 }
 
@@ -123,12 +126,12 @@ impl<S: StateMachine> Running for Volatile<S> {
         Ok((batch.len(), responses))
     }
 
-    fn save(&mut self) -> Result<SaveWhat, Fault> {
-        Ok(SaveWhat::State(self.state.freeze()))
+    fn save(&mut self) -> Result<SnapshotJob, Fault> {
+        Ok(SnapshotJob::State(self.state.freeze()))
     }
 
-    fn copy(&mut self, folder: &Folder) -> SaveWhat {
-        SaveWhat::copy_of(self.state.freeze(), folder, self.applied)
+    fn copy(&mut self, folder: &Folder) -> SnapshotJob {
+        SnapshotJob::copy_of(self.state.freeze(), folder, self.applied)
     }
 
     fn restore(&mut self, folder: &Folder, snapshot: &Snapshot) -> Result<(), Fault> {

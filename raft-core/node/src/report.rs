@@ -6,8 +6,8 @@ use std::time::Duration;
 use quorate_raft_core::{Index, Position};
 
 use crate::Fault;
-use crate::read::{Answer, ReadWork};
-use crate::snapshots::{SaveReport, SaveWhat, TransferReport};
+use crate::read::{ReadReply, ReadWork};
+use crate::snapshots::{SaveReport, SnapshotJob, TransferReport};
 use crate::work::Ended;
 
 pub(crate) enum Report<V> {
@@ -26,7 +26,7 @@ pub(crate) enum ApplyReport<V> {
     },
     Saved {
         position: Position,
-        what: SaveWhat,
+        what: SnapshotJob,
         took: Duration,
     },
     Digest {
@@ -36,7 +36,7 @@ pub(crate) enum ApplyReport<V> {
     /// The lease expired before the closure ran.
     LeaseExpiredBefore(Box<dyn ReadWork<V>>),
     /// The lease expired while the closure ran.
-    LeaseExpiredDuring(Answer),
+    LeaseExpiredDuring(ReadReply),
     /// The last report.
     Failed(Fault),
 }

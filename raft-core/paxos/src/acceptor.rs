@@ -58,7 +58,7 @@ impl Slot {
 }
 
 /// The maximum number of keys in [`Listed`].
-pub(crate) const LISTED: usize = 64;
+pub(crate) const MAX_LISTED_KEYS: usize = 64;
 
 /// A ballot this far above every known round counts as damaged. Following it could use up the
 /// rounds.
@@ -250,7 +250,7 @@ impl Paxos {
     fn list(&self, after: &Bytes) -> (Body, Receipt) {
         let mut keys = self.slots.keys_after(after);
         let listed = Listed {
-            keys: keys.by_ref().take(LISTED).cloned().collect(),
+            keys: keys.by_ref().take(MAX_LISTED_KEYS).cloned().collect(),
             has_more: keys.next().is_some(),
             floor: self.floor,
         };

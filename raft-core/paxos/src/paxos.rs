@@ -299,7 +299,7 @@ impl Paxos {
             | Body::Answer(_)
             | Body::Refused(_)
             | Body::Forgotten
-            | Body::Listed(_) => self.hear(from, &key, ballot, body),
+            | Body::Listed(_) => self.handle_answer(from, &key, ballot, body),
             Body::Behind if ballot.epoch == NO_EPOCH => self.handle_ping_reply(from, tag, ballot),
             Body::Tagged(..) => self.ignored += 1,
             Body::Behind => self.introduce(from, key, ballot),

@@ -26,7 +26,7 @@ use crate::task::{Answers, Asker, Attempt, Command, Duel, Operation, Phase, Task
 use crate::{Ballot, Body, Change, Event, Listed, Message, Outcome, Paxos, Read};
 
 /// The longest wait after a refusal, in multiples of `retry_interval`.
-const LONGEST_BACKOFF: u32 = 8;
+const MAX_BACKOFF: u32 = 8;
 
 impl Paxos {
     /// Begins an operation, or queues it behind the others of this node on the key.
@@ -61,11 +61,11 @@ impl Paxos {
     }
 
     /// Backs off before the next attempt.
-    fn rest(&mut self, key: &Bytes) {
+    fn back_off(&mut self, key: &Bytes) {
         let wait = self.backoff(Duration::ZERO);
         if let Some(task) = self.tasks.get_mut(key) {
             task.attempt.ballot = Ballot::ZERO;
-            task.attempt.phase = Phase::Resting;
+            task.attempt.phase = Phase::BackingOff;
         }
         self.set_due(key, wait);
     }
@@ -96,7 +96,7 @@ impl Paxos {
             && let Some(slot) = &mut slot
             && core::mem::take(&mut slot.is_contended)
         {
-            return self.rest(key);
+            return self.back_off(key);
         }
         let version = slot.as_ref().and_then(|slot| slot.version());
         // Promises end with their epoch.
@@ -216,7 +216,13 @@ impl Paxos {
 
     /// Handles an answer to the current attempt on a key. Answers with another ballot are late, and
     /// say nothing about this attempt.
-    pub(crate) fn hear(&mut self, from: NodeId, key: &Bytes, ballot: Ballot, answer: Body) {
+    pub(crate) fn handle_answer(
+        &mut self,
+        from: NodeId,
+        key: &Bytes,
+        ballot: Ballot,
+        answer: Body,
+    ) {
         let at = self.members.position(from);
         let task = self.tasks.get_mut(key);
         let task = task.filter(|task| task.attempt.ballot == ballot);
@@ -247,7 +253,7 @@ impl Paxos {
             Phase::Proposing { .. } => self.accepted(key, ballot, heard),
             Phase::Forgetting => self.forgotten(key, heard),
             Phase::Listing { .. } => self.listed(key),
-            Phase::Resting | Phase::Pinging => {}
+            Phase::BackingOff | Phase::Pinging => {}
         }
     }
 
@@ -269,7 +275,7 @@ impl Paxos {
                 duel.note_accepted(slot.change.accepted);
             }
             // With slow disks, a round trip is too short for another node to finish.
-            let longest = self.config.retry_interval.saturating_mul(LONGEST_BACKOFF);
+            let longest = self.config.retry_interval.saturating_mul(MAX_BACKOFF);
             let lasted = duel.note_refusal(self.now).min(longest);
             let wait = self.backoff(lasted);
             self.set_due(key, wait);
@@ -469,7 +475,7 @@ impl Paxos {
                 self.begin_preparing(key);
             }
             _ if attempt.is_refused => self.attempt(key, false),
-            Phase::Resting => self.attempt(key, false),
+            Phase::BackingOff => self.attempt(key, false),
             Phase::Pinging => self.ping_again(),
             _ => self.ask_missing(key),
         }

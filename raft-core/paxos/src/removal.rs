@@ -20,7 +20,7 @@ use crate::task::{Operation, Phase};
 use crate::{Ballot, Paxos};
 
 /// The maximum number of removals that begin in one `retry_interval`.
-const TOGETHER: usize = 64;
+const MAX_REMOVALS: usize = 64;
 
 impl Paxos {
     /// Whether this node removes deleted keys: only a voter does, and not in a joint epoch.
@@ -85,7 +85,7 @@ impl Paxos {
             .deleted
             .iter()
             .filter(|key| !self.tasks.contains_key(*key));
-        let some: Vec<Bytes> = idle.take(TOGETHER).cloned().collect();
+        let some: Vec<Bytes> = idle.take(MAX_REMOVALS).cloned().collect();
         for key in some {
             if self.slots.get(&key).is_some_and(Slot::is_deleted) {
                 self.begin(&key, Operation::REMOVAL);

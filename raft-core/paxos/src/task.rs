@@ -100,7 +100,7 @@ pub(crate) struct Attempt {
 pub(crate) enum Phase {
     /// Backs off.
     #[default]
-    Resting,
+    BackingOff,
     Querying(Answers),
     Preparing(Answers),
     Proposing {
@@ -120,7 +120,7 @@ pub(crate) enum Phase {
 impl Phase {
     pub(crate) fn question(&self) -> Option<Body> {
         match self {
-            Self::Resting => None,
+            Self::BackingOff => None,
             Self::Querying(_) | Self::Pinging => Some(Body::Query),
             Self::Preparing(_) => Some(Body::Prepare),
             Self::Proposing { change, and_next } => Some(Body::Accept {

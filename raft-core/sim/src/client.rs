@@ -10,7 +10,7 @@ use quorate_sim::{Knob, World};
 use crate::Plant;
 use crate::cluster::{Cluster, call_noted};
 use crate::label::quoted;
-use crate::record::{Seen, Ticket};
+use crate::record::{Fact, Ticket};
 
 pub(crate) const CLIENT: Knob = Knob::named("client");
 
@@ -75,7 +75,7 @@ pub(crate) fn propose(world: &mut World<Cluster>, id: NodeId, command: Bytes) ->
         let command = command.clone();
         cluster
             .record
-            .note(Seen::Acknowledged { position, command });
+            .note(Fact::Acknowledged { position, command });
     }
     cluster.opened(id, position, command);
     cluster.record.asked(id, Ticket::Proposal(position));
@@ -122,12 +122,12 @@ pub(crate) fn lease_read(world: &mut World<Cluster>, id: NodeId) {
     let shown = world.process().applied(id);
     if let Some((raft, clock)) = world.machine(id).zip(world.clock(id)) {
         let (node, term, until) = (id, raft.term(), clock.when(permit.until));
-        let permitted = Seen::Permitted { node, term, until };
+        let permitted = Fact::Permitted { node, term, until };
         world.process_mut().record.note(permitted);
     }
     world.note(|| format!("client: read index {shown} on a lease"));
     if shown >= permit.index && now < permit.until {
-        world.process_mut().record.note(Seen::Read {
+        world.process_mut().record.note(Fact::Read {
             node: id,
             level: "lease",
             acknowledged,

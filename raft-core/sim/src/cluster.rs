@@ -15,7 +15,7 @@ use quorate_transport::{Expected, FRAME_HEADER_BYTES, Hello, LaneGroup, Wire};
 use crate::by_node::ByNode;
 use crate::disk::Disk;
 use crate::identities::Identities;
-use crate::record::{Record, Seen, Ticket};
+use crate::record::{Fact, Record, Ticket};
 use crate::{Plant, label};
 
 /// Larger than any message of a simulation.
@@ -111,9 +111,9 @@ impl Cluster {
                 && self.plant != Plant::AcknowledgesEarly
             {
                 let position = entry.position;
-                self.record.note(Seen::Acknowledged { position, command });
+                self.record.note(Fact::Acknowledged { position, command });
             }
-            self.record.note(Seen::Applied {
+            self.record.note(Fact::Applied {
                 node: id,
                 known: machine.term(),
                 entry: entry.to_owned(),
@@ -151,7 +151,7 @@ impl Cluster {
         let record = &mut self.record;
         application.ready.retain(|(index, acknowledged)| {
             if *index <= shown {
-                record.note(Seen::Read {
+                record.note(Fact::Read {
                     node: id,
                     level: "linearizable",
                     acknowledged: *acknowledged,
@@ -288,7 +288,7 @@ impl Process for Cluster {
             application.applied = snapshot.position;
             application.state = snapshot.data.to_vec();
         }
-        self.record.note(Seen::Started {
+        self.record.note(Fact::Started {
             node: life.id,
             applied: application.applied.index,
         });
@@ -320,11 +320,11 @@ impl Process for Cluster {
 
     fn persist(&mut self, node: NodeId, disk: &mut Disk, write: &Persist) {
         if let Some(state) = write.hard_state {
-            self.record.note(Seen::Voted { node, state });
+            self.record.note(Fact::Voted { node, state });
         }
         let mut previous = disk.write(write);
         for entry in &write.entries {
-            self.record.note(Seen::Wrote {
+            self.record.note(Fact::Wrote {
                 node,
                 previous,
                 entry: entry.to_owned(),
@@ -358,7 +358,7 @@ impl Process for Cluster {
                 let application = self.applications.of(id);
                 application.applied = snapshot.position;
                 application.state = snapshot.data.to_vec();
-                self.record.note(Seen::Restored {
+                self.record.note(Fact::Restored {
                     node: id,
                     through: snapshot.position,
                     state: snapshot.data,
@@ -382,7 +382,7 @@ impl Process for Cluster {
                 let application = self.applications.of(id);
                 let command = application.open.remove(&position);
                 if let (Some(command), Fate::Replaced) = (command, fate) {
-                    self.record.note(Seen::Refuted { command });
+                    self.record.note(Fact::Refuted { command });
                 }
             }
             Event::ProposalPlaced { ticket, position } => {
@@ -397,7 +397,7 @@ impl Process for Cluster {
                 self.record.ended(id, Ticket::Request(ticket));
                 let application = self.applications.of(id);
                 if let Some(command) = application.requested.remove(&ticket) {
-                    self.record.note(Seen::Refuted { command });
+                    self.record.note(Fact::Refuted { command });
                 }
             }
             Event::ProposalUnanswered { ticket } => {
@@ -424,14 +424,14 @@ impl Process for Cluster {
                 let application = self.applications.of(id);
                 if self.plant == Plant::RefutesEarly && role != Role::Leader {
                     for (_, command) in core::mem::take(&mut application.open) {
-                        self.record.note(Seen::Refuted { command });
+                        self.record.note(Fact::Refuted { command });
                     }
                 }
                 if self.plant == Plant::AppliesUncommitted && role == Role::Leader {
                     let (from, to) = (application.applied.index.next(), disk.last().index);
                     for entry in disk.load(from, to, usize::MAX) {
                         let known = machine.term();
-                        self.record.note(Seen::Applied {
+                        self.record.note(Fact::Applied {
                             node: id,
                             known,
                             entry,
@@ -469,7 +469,7 @@ impl Process for Cluster {
     fn carry(&mut self, node: NodeId, to: NodeId, mut message: Message) -> Option<Message> {
         if let "vote" | "vote_reply" | "append_reply" = message.name() {
             let message = message.clone().untagged();
-            self.record.note(Seen::Said { node, to, message });
+            self.record.note(Fact::Said { node, to, message });
         }
         if self.plant != Plant::Nothing {
             self.tamper(to, &mut message);

@@ -25,7 +25,15 @@ enum Then {
     Resume(NodeId),
     /// Reads from the node as soon as it knows a leader, and once more. The number limits the
     /// attempts.
-    Ask(NodeId, u32),
+    Read(NodeId, u32),
+}
+
+/// The messages that isolated nodes lose.
+#[derive(Clone, Copy, PartialEq)]
+enum Block {
+    Incoming,
+    Outgoing,
+    Both,
 }
 
 #[derive(Clone)]
@@ -60,7 +68,7 @@ impl LeaderFaults {
             .is_some_and(|(_, raft)| raft.transferring().is_some() || raft.membership().is_joint());
         let every = if is_busy { every.min(4) } else { every };
         if every > 0 {
-            self.linger(world, |id| draws.chance(KNOB, 14, id.0, turn, 300_000));
+            self.read_from_deposed_leaders(world, |id| draws.chance(KNOB, 14, id.0, turn, 300_000));
         }
         if every == 0 || number(1, every) > 0 {
             return;
@@ -72,11 +80,11 @@ impl LeaderFaults {
         let has = |fault| world.faults().has(fault);
         let [cuts, crashes, pauses] = [Fault::Partitions, Fault::Crashes, Fault::Pauses].map(has);
         match number(5, 8) {
-            0..=3 if cuts => self.cut_off(world, turn, victim, lasts),
+            0..=3 if cuts => self.partition(world, turn, victim, lasts),
             4 if cuts && crashes && self.operated && anyone != victim => {
                 // Restart all others, so that they forget the leader, and start an election at
                 // once.
-                self.cut(world, &[victim], (false, false), lasts);
+                self.cut(world, &[victim], Block::Both, lasts);
                 for id in ids.into_iter().filter(|id| *id != victim) {
                     self.restart(world, id, Duration::ZERO);
                 }
@@ -103,16 +111,16 @@ impl LeaderFaults {
             Then::Mend(from, to) => world.mend(from, to),
             Then::Restart(id) => {
                 world.restart(id);
-                self.later(world, Duration::ZERO, Then::Ask(id, 20));
+                self.later(world, Duration::ZERO, Then::Read(id, 20));
             }
-            Then::Ask(id, tries) => match world.machine(id).map(|raft| raft.leader()) {
+            Then::Read(id, tries) => match world.machine(id).map(|raft| raft.leader()) {
                 Some(None) if tries > 0 => {
-                    self.later(world, Duration::ZERO, Then::Ask(id, tries - 1));
+                    self.later(world, Duration::ZERO, Then::Read(id, tries - 1));
                 }
                 _ => {
                     client::read_anywhere(world, id);
                     if tries > 0 {
-                        self.later(world, Duration::ZERO, Then::Ask(id, 0));
+                        self.later(world, Duration::ZERO, Then::Read(id, 0));
                     }
                 }
             },
@@ -142,7 +150,11 @@ impl LeaderFaults {
 
     /// Reads from old leaders while a newer term exists. Some old leaders are also cut off, so that
     /// they do not hear of it.
-    fn linger(&mut self, world: &mut World<Cluster>, is_deaf: impl Fn(NodeId) -> bool) {
+    fn read_from_deposed_leaders(
+        &mut self,
+        world: &mut World<Cluster>,
+        is_deaf: impl Fn(NodeId) -> bool,
+    ) {
         let newest = world.machines().map(|(_, raft)| raft.term()).max();
         let is_old = |raft: &Raft| raft.role() == Role::Leader && Some(raft.term()) < newest;
         let old = world.machines().filter(|(_, raft)| is_old(raft));
@@ -152,23 +164,29 @@ impl LeaderFaults {
                 client::lease_read(world, id);
             }
             if is_deaf(id) && world.faults().has(Fault::Partitions) {
-                self.cut(world, &[id], (false, true), Duration::from_millis(400));
+                self.cut(world, &[id], Block::Incoming, Duration::from_millis(400));
             }
         }
     }
 
     /// Isolates a node together with some others, and sometimes restarts one side.
-    fn cut_off(&mut self, world: &mut World<Cluster>, turn: u64, victim: NodeId, lasts: Duration) {
+    fn partition(
+        &mut self,
+        world: &mut World<Cluster>,
+        turn: u64,
+        victim: NodeId,
+        lasts: Duration,
+    ) {
         let draws = world.draws();
         let joins = |id: NodeId| draws.chance(KNOB, 10, id.0, turn, 250_000);
         let (with, without): (Vec<NodeId>, Vec<NodeId>) =
             world.ids().partition(|id| *id == victim || joins(*id));
-        let hears_and_is_heard = match draws.below(KNOB, 11, 11, turn, 6) {
-            0 => (true, false),
-            1 => (false, true),
-            _ => (false, false),
+        let block = match draws.below(KNOB, 11, 11, turn, 6) {
+            0 => Block::Outgoing,
+            1 => Block::Incoming,
+            _ => Block::Both,
         };
-        self.cut(world, &with, hears_and_is_heard, lasts);
+        self.cut(world, &with, block, lasts);
         let restarts = draws.below(KNOB, 12, 12, turn, 6);
         if restarts < 2 && world.faults().has(Fault::Crashes) {
             let side = if restarts == 0 { with } else { without };
@@ -179,14 +197,15 @@ impl LeaderFaults {
         }
     }
 
-    /// Isolates these nodes from all others. `hears` and `is_heard` keep one direction.
+    /// Isolates these nodes from all others.
     fn cut(
         &mut self,
         world: &mut World<Cluster>,
         inside: &[NodeId],
-        (hears, is_heard): (bool, bool),
+        block: Block,
         lasts: Duration,
     ) {
+        let (hears, is_heard) = (block == Block::Outgoing, block == Block::Incoming);
         for &one in inside {
             let outside = world.ids().filter(|id| !inside.contains(id));
             for other in outside.collect::<Vec<_>>() {

@@ -12,7 +12,7 @@ use quorate_raft_core::{Config, Role};
 use quorate_sim::{Faults, Link, Rate, Span, World};
 
 use crate::cluster::{Cluster, leading};
-use crate::record::Seen;
+use crate::record::Fact;
 use crate::{Plant, client};
 
 /// The delay in one direction, half of a round trip.
@@ -116,7 +116,7 @@ impl Load {
             step(&mut world);
             let now = world.now();
             for seen in world.process().record.since(&mut cursor) {
-                if let Seen::Acknowledged { command, .. } = seen
+                if let Fact::Acknowledged { command, .. } = seen
                     && let Some(then) = proposed.remove(command)
                 {
                     took.push(now.since(then).as_secs_f64() / (2.0 * DELAY.as_secs_f64()));

@@ -12,7 +12,7 @@ use crate::Outcome;
 
 /// An observation on a disk, in an application, or at a client.
 #[derive(Clone, Debug)]
-pub(crate) enum Seen {
+pub(crate) enum Fact {
     /// A node started. Its application contains all entries up to `applied`.
     Started {
         node: NodeId,
@@ -107,7 +107,7 @@ impl fmt::Display for Ticket {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Record {
-    seen: Vec<Seen>,
+    seen: Vec<Fact>,
     pub(crate) counts: Outcome,
     /// The last index that a client knows to be committed.
     pub(crate) acknowledged: Index,
@@ -126,18 +126,18 @@ impl Record {
         self.failed.clone().map_or(Ok(()), Err)
     }
 
-    pub(crate) fn note(&mut self, seen: Seen) {
+    pub(crate) fn note(&mut self, seen: Fact) {
         let counts = &mut self.counts;
         match &seen {
-            Seen::Acknowledged { position, .. } => {
+            Fact::Acknowledged { position, .. } => {
                 self.acknowledged = self.acknowledged.max(position.index);
                 counts.acknowledged += 1;
             }
-            Seen::Refuted { .. } => counts.refuted += 1,
-            Seen::Restored { .. } => counts.restored += 1,
-            Seen::Read { level: "lease", .. } => counts.lease_reads += 1,
-            Seen::Read { .. } => counts.reads += 1,
-            Seen::Applied { entry, .. } => {
+            Fact::Refuted { .. } => counts.refuted += 1,
+            Fact::Restored { .. } => counts.restored += 1,
+            Fact::Read { level: "lease", .. } => counts.lease_reads += 1,
+            Fact::Read { .. } => counts.reads += 1,
+            Fact::Applied { entry, .. } => {
                 let is_change = matches!(entry.payload, Payload::Membership(_));
                 counts.changes += u64::from(is_change);
             }
@@ -147,15 +147,15 @@ impl Record {
     }
 
     pub(crate) fn asked(&mut self, node: NodeId, ticket: Ticket) {
-        self.note(Seen::Asked { node, ticket });
+        self.note(Fact::Asked { node, ticket });
     }
 
     pub(crate) fn ended(&mut self, node: NodeId, ticket: Ticket) {
-        self.note(Seen::Ended { node, ticket });
+        self.note(Fact::Ended { node, ticket });
     }
 
     /// The observations since the last call with the same cursor.
-    pub(crate) fn since(&self, cursor: &mut usize) -> &[Seen] {
+    pub(crate) fn since(&self, cursor: &mut usize) -> &[Fact] {
         let new = &self.seen[*cursor..];
         *cursor = self.seen.len();
         new
@@ -173,7 +173,7 @@ impl Record {
     /// not freed yet.
     pub(crate) fn acknowledged_at(&self, command: &Bytes) -> Option<Index> {
         self.seen.iter().find_map(|seen| match seen {
-            Seen::Acknowledged {
+            Fact::Acknowledged {
                 position,
                 command: known,
             } if known == command => Some(position.index),

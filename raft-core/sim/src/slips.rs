@@ -5,7 +5,7 @@ use quorate_raft_core::{Founding, Raft};
 use quorate_sim::{Knob, World};
 
 use crate::cluster::Cluster;
-use crate::record::Seen;
+use crate::record::Fact;
 
 const IDENTITY: Knob = Knob::named("identity");
 
@@ -29,7 +29,7 @@ pub(crate) fn lose_disk(world: &mut World<Cluster>, id: NodeId, joins: bool) {
     let disk = world.disk(id).cloned().unwrap_or_default();
     world.replace_disk(id);
     let cluster = world.process_mut();
-    cluster.record.note(Seen::DiskLost { node: id });
+    cluster.record.note(Fact::DiskLost { node: id });
     if let Some(identities) = &mut cluster.identities {
         identities.lose(id, disk, joins);
     }
@@ -60,7 +60,7 @@ fn swap_disks(world: &mut World<Cluster>, at: usize) -> Option<()> {
     world.crash(id);
     let before = world.swap_disk(id, disk)?;
     let cluster = world.process_mut();
-    cluster.record.note(Seen::DiskLost { node: id });
+    cluster.record.note(Fact::DiskLost { node: id });
     cluster.identities.as_mut()?.swap(at, before);
     world.note(|| format!("operator: start {id} on its other disk"));
     world.restart(id);

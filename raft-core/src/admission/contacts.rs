@@ -82,7 +82,7 @@ impl Raft {
         if let Some(own) = self.admission.as_ref().filter(|_| id == self.config.id) {
             set_addresses(&mut contact, &own.address, &own.client_address);
         } else if let Some(peer) = self.peer(id)
-            && !peer.is_doubted
+            && !peer.has_regressed
             && peer.answers()
             && self.conflict(peer).is_none()
             // The last greeting for an open seat can be that of the predecessor.

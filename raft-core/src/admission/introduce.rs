@@ -30,7 +30,7 @@ impl Raft {
             && self.membership().contains(peer.id)
             && self.known_disk(peer.id).is_none();
         !self.sends_to(peer)
-            || peer.is_doubted
+            || peer.has_regressed
             || needs_disk
             || self.is_unseated(peer)
             || self.is_older_copy(peer.id)

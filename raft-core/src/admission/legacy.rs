@@ -185,7 +185,7 @@ impl Raft {
             return self.handle_unreachable(peer, now);
         }
         (known.said, known.cannot_greet) = (None, true);
-        (known.link, known.is_doubted) = (Link::Checked, false);
+        (known.link, known.has_regressed) = (Link::Checked, false);
         self.recount();
         self.report_conflict(peer);
         if self.lacks_id() {

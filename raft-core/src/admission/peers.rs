@@ -52,7 +52,7 @@ pub(super) struct Peer {
     /// The last message could not be sent.
     pub(super) is_unreachable: bool,
     /// A message has arrived that does not fit the last greeting.
-    pub(super) is_doubted: bool,
+    pub(super) has_regressed: bool,
     /// The number of times that it was asked since its last greeting.
     asked: u32,
     pub(super) link: Link,
@@ -64,7 +64,7 @@ pub(super) struct Peer {
 }
 
 crate::saved::saved!(struct Peer {
-    id, said, cannot_greet, address, client_address, is_unreachable, is_doubted, asked, link, question, reported, impostor
+    id, said, cannot_greet, address, client_address, is_unreachable, has_regressed, asked, link, question, reported, impostor
 });
 
 /// The content of a greeting.
@@ -215,7 +215,7 @@ impl Peers {
     /// Asks a node for a new greeting.
     pub(super) fn doubt(&mut self, id: NodeId, now: Instant) {
         if let Some(peer) = self.entry(id, now)
-            && !core::mem::replace(&mut peer.is_doubted, true)
+            && !core::mem::replace(&mut peer.has_regressed, true)
         {
             self.ask_soon(now);
         }
@@ -233,7 +233,7 @@ impl Peers {
         } else {
             Link::Heard
         };
-        (peer.cannot_greet, peer.is_unreachable, peer.is_doubted) = (false, false, false);
+        (peer.cannot_greet, peer.is_unreachable, peer.has_regressed) = (false, false, false);
         peer.asked = 0;
         peer.client_address = client_address.into();
     }

@@ -271,10 +271,7 @@ impl Raft {
     /// Votes without comparing logs, unlike §5.4.1. The candidate compares them, because they
     /// cannot change after the votes. A member that knows a leader refuses.
     fn vote_in_recovery(&mut self, candidate: NodeId, survey: Survey) {
-        if survey.vote_in > self.hard_state.term
-            && self.leader.is_none()
-            && !self.is_bound_to_a_leader()
-        {
+        if survey.vote_in > self.hard_state.term && self.leader.is_none() && !self.is_in_lease() {
             self.note_vote(survey.vote_in, candidate);
         }
     }

@@ -28,7 +28,7 @@ impl Raft {
     /// Whether nothing is decided without this member, as without one of two voters.
     pub(super) fn is_in_every_quorum(&self) -> bool {
         let me = self.config.id;
-        self.may_stand() && !self.membership().is_quorum(|id| id != me)
+        self.is_promotable() && !self.membership().is_quorum(|id| id != me)
     }
 
     /// The part of [`decide`](Self::decide) that may be sent to a node.

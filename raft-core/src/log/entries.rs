@@ -192,7 +192,7 @@ impl Log {
     }
 
     /// Removes every entry from memory that can be loaded again.
-    pub(crate) fn let_go(&mut self, durable: Index) {
+    pub(crate) fn evict_durable(&mut self, durable: Index) {
         self.shrink_window(0, durable);
         self.loaded = Entries::new();
     }

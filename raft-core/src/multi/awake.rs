@@ -56,25 +56,25 @@ impl Awake {
     }
 }
 
-/// Maximum number of [naps](super::nap) of a member in a heartbeat interval. Further ones would
-/// cost more than the heartbeat of an awake member.
-pub(super) const MAX_NAPS: u8 = 12;
+/// Maximum number of [early dozes](super::early_doze) of a member in a heartbeat interval. Further
+/// ones would cost more than the heartbeat of an awake member.
+pub(super) const MAX_EARLY_DOZES: u8 = 12;
 
-/// Counts the naps of a member in the current heartbeat interval.
+/// Counts the early dozes of a member in the current heartbeat interval.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Naps {
+pub(super) struct EarlyDozes {
     /// The low bits of the number of the interval.
     interval: u8,
     pub(super) count: u8,
 }
 
-impl Naps {
+impl EarlyDozes {
     /// Also resets the count if a new interval has begun.
-    pub(super) fn may_nap(&mut self, now: Instant, heartbeat_interval: Duration) -> bool {
+    pub(super) fn has_room(&mut self, now: Instant, heartbeat_interval: Duration) -> bool {
         let interval = (now.as_nanos() / (heartbeat_interval.as_nanos() as u64).max(1)) as u8;
         if self.interval != interval {
             *self = Self { interval, count: 0 };
         }
-        self.count < MAX_NAPS
+        self.count < MAX_EARLY_DOZES
     }
 }

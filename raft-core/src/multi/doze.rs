@@ -13,7 +13,7 @@ use quorate_clocks::{Instant, NodeId, SplitMix64, TimerId};
 
 use super::awake::Awake;
 use super::followers::{Absent, is_up_to_date};
-use super::frozen::{Frozen, Stored};
+use super::packed::{PackedRaft, Stored};
 use super::peers::Peers;
 use super::support::GrantedSupport;
 use super::{NOWHERE, Place};
@@ -226,14 +226,14 @@ impl DozingLeader {
     }
 
     /// Rebuilds the member as if it had been awake.
-    pub(super) fn thaw(self, template: &Config, now: Instant) -> Box<Raft> {
+    pub(super) fn unpack(self, template: &Config, now: Instant) -> Box<Raft> {
         let (is_answered, is_whole) = (self.is_answered(), self.stored.is_whole());
         let mut raft = self.stored.into_raft(template);
         raft.advance(now);
         raft.counters.0.rounds += self.round - raft.reads.round();
         let awaited = (!is_answered).then_some((self.awaited, self.sent_at));
         let confirmed_at = self.confirmed_at;
-        raft.reads.go_on(self.round, awaited, Some(confirmed_at));
+        raft.reads.catch_up(self.round, awaited, Some(confirmed_at));
         raft.quorum_check_at = if is_answered {
             self.sent_at + raft.config.election_timeout
         } else {
@@ -250,7 +250,7 @@ impl DozingLeader {
             }
             let held = (!is_answered).then_some((self.awaited, follower.held, self.last));
             let proved = (follower.proved, self.last);
-            peer.marks.go_on(follower.mark, held, proved);
+            peer.marks.catch_up(follower.mark, held, proved);
         }
         if is_whole && !is_answered && self.support_since == 0 {
             // A quorum renews the lease of a group that is in use, even if one follower is slow.
@@ -266,7 +266,7 @@ impl DozingLeader {
 /// The [`Peers`] know when its followers last answered.
 #[derive(Clone, Debug)]
 pub(super) struct SupportedLeader {
-    frozen: Frozen,
+    packed: PackedRaft,
     pub(super) term: Term,
     pub(super) absent: Absent,
     pub(super) used_at: Instant,
@@ -284,15 +284,15 @@ impl SupportedLeader {
         Self {
             term: raft.hard_state.term,
             absent,
-            frozen: Frozen::new(raft),
+            packed: PackedRaft::new(raft),
             used_at,
             sleep_timer,
         }
     }
 
     /// Rebuilds the member as if the support rounds had been its heartbeats.
-    pub(super) fn thaw(&self, template: &Config, peers: &Peers, now: Instant) -> Raft {
-        let mut raft = self.frozen.thaw(template);
+    pub(super) fn unpack(&self, template: &Config, peers: &Peers, now: Instant) -> Raft {
+        let mut raft = self.packed.unpack(template);
         raft.advance(now);
         let (mut confirmed_at, mut missed_since) = (now, now);
         for (at, peer) in raft.peers.iter_mut().enumerate() {
@@ -308,7 +308,7 @@ impl SupportedLeader {
             missed_since = missed_since.min(missed.unwrap_or(now));
         }
         let confirmed_at = raft.round_confirmed_at().max(Some(confirmed_at));
-        raft.reads.go_on(raft.reads.round(), None, confirmed_at);
+        raft.reads.catch_up(raft.reads.round(), None, confirmed_at);
         // Followers get time to answer the heartbeats that are sent from now on.
         let timeout = raft.config.election_timeout;
         raft.quorum_check_at = (missed_since + timeout).max(now + patience(&raft.config));
@@ -317,13 +317,13 @@ impl SupportedLeader {
 
     /// Whether a node has an absent follower.
     pub(super) fn lacks(&self, id: NodeId, template: &Config) -> bool {
-        let raft = (self.absent != Absent::default()).then(|| self.frozen.thaw(template));
+        let raft = (self.absent != Absent::default()).then(|| self.packed.unpack(template));
         raft.is_some_and(|raft| self.absent.absent(&raft.peers).any(|peer| peer.id == id))
     }
 
     /// Replaces the member after its log was compacted.
-    pub(super) fn replace(&mut self, frozen: Frozen) {
-        self.frozen = frozen;
+    pub(super) fn replace(&mut self, packed: PackedRaft) {
+        self.packed = packed;
     }
 }
 
@@ -361,7 +361,7 @@ impl DozingFollower {
         raft.role == Role::Follower
             && raft.leader_heard.is_some_and(is_recent)
             && known <= raft.commit
-            && raft.is_quiet()
+            && raft.is_idle()
     }
 
     /// Dozing must be [possible](Self::is_possible).
@@ -446,12 +446,12 @@ impl DozingFollower {
     }
 
     /// Rebuilds the member as if it had been awake.
-    pub(super) fn thaw(self, template: &Config, now: Instant) -> Box<Raft> {
+    pub(super) fn unpack(self, template: &Config, now: Instant) -> Box<Raft> {
         let mut raft = self.stored.into_raft(template);
         let made = self.made.into_iter().filter(|(mark, _)| *mark != NO_MARK);
         let is_known = self.current_at != Instant::ORIGIN;
         let current = is_known.then_some((self.current_at, self.last));
-        raft.marks.go_on(made, current);
+        raft.marks.catch_up(made, current);
         raft.wake(now, Some(self.heard));
         raft
     }

@@ -17,10 +17,10 @@ pub(super) fn is_up_to_date(raft: &Raft, peer: &Progress) -> bool {
 /// Whether neither a follower nor anything else on its node has been heard for an election timeout.
 pub(super) fn is_absent(raft: &Raft, peer: &Progress, peers: &Peers) -> bool {
     let timeout = raft.config.election_timeout;
-    let is_quiet = |heard| raft.now.since(heard) >= timeout;
+    let has_timed_out = |heard| raft.now.since(heard) >= timeout;
     // If groups watch the node, they must first be told that it is silent: it may lead them.
-    let is_gone = |node: &Peer| is_quiet(node.heard) && (node.is_silent || node.watching == 0);
-    is_quiet(peer.answered) && peers.find(peer.id).is_none_or(is_gone)
+    let is_gone = |node: &Peer| has_timed_out(node.heard) && (node.is_silent || node.watching == 0);
+    has_timed_out(peer.answered) && peers.find(peer.id).is_none_or(is_gone)
 }
 
 /// The absent followers of a leader, one bit for each by its position in [`Raft::peers`]. Followers

@@ -6,9 +6,9 @@ use alloc::vec::Vec;
 
 use quorate_clocks::NodeId;
 
-use super::awake::{Awake, Naps};
+use super::awake::{Awake, EarlyDozes};
 use super::doze::{DozingFollower, DozingLeader, SupportedLeader};
-use super::frozen::Frozen;
+use super::packed::PackedRaft;
 use super::{GroupId, NOWHERE, Place};
 
 /// Bits of [`Slot::queued`].
@@ -24,7 +24,7 @@ pub(super) struct Slot {
     pub(super) generation: u32,
     /// The queues of `MultiRaft` that contain the group.
     pub(super) queued: u8,
-    pub(super) naps: Naps,
+    pub(super) early_dozes: EarlyDozes,
     pub(super) state: State,
 }
 
@@ -35,7 +35,7 @@ pub(super) enum State {
     DozingLeader(Box<DozingLeader>),
     SupportedLeader(Box<SupportedLeader>),
     DozingFollower(Box<DozingFollower>),
-    Asleep(Frozen),
+    Asleep(PackedRaft),
 }
 
 #[derive(Clone, Debug, Default)]
@@ -126,7 +126,7 @@ impl Groups {
                     group,
                     generation: 0,
                     queued: 0,
-                    naps: Naps::default(),
+                    early_dozes: EarlyDozes::default(),
                     state: State::Empty,
                 });
                 self.slots.len() as Place - 1
@@ -184,11 +184,11 @@ fn hash(group: GroupId, len: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::multi::frozen::tests::leader;
+    use crate::multi::packed::tests::leader;
 
     #[test]
     fn groups_are_found_after_collisions_and_removals() {
-        let state = State::Asleep(Frozen::new(&mut leader(&[], 0)));
+        let state = State::Asleep(PackedRaft::new(&mut leader(&[], 0)));
         let mut groups = Groups::default();
         let mut random = quorate_clocks::SplitMix64::new(1);
         for _ in 0..2_000 {

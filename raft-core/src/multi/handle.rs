@@ -64,13 +64,13 @@ impl MultiRaft {
     ) -> Result<R, UnknownGroup> {
         self.advance(now);
         let place = self.groups.place(group).ok_or(UnknownGroup { group })?;
-        if self.is_napping(place) {
-            // Waking is cheaper than rebuilding a copy. The member naps again after the next
+        if self.dozes_early(place) {
+            // Waking is cheaper than rebuilding a copy. The member dozes again after the next
             // `poll_transmit`.
             self.wake(place);
         }
-        match self.thaw(place) {
-            Some(raft) => Ok(self.with_thawed(place, raft, what)),
+        match self.unpack(place) {
+            Some(raft) => Ok(self.with_unpacked(place, raft, what)),
             None => self.with_awake(place, what).ok_or(UnknownGroup { group }),
         }
     }
@@ -96,7 +96,7 @@ impl MultiRaft {
     }
 
     /// `raft` is the member as it would be if it woke now.
-    fn with_thawed<R>(
+    fn with_unpacked<R>(
         &mut self,
         place: Place,
         mut raft: Raft,
@@ -128,7 +128,7 @@ impl MultiRaft {
                 self.peers.add_wake(leader, slot.group, self.now);
             }
         } else if group.is_compacted {
-            self.replace_frozen(place, raft);
+            self.replace_packed(place, raft);
         }
         answer
     }

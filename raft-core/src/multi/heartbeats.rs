@@ -123,7 +123,7 @@ impl MultiRaft {
             State::SupportedLeader(leader) => (leader.term == beat.reply.term).then_some(NOWHERE),
             // The late or repeated reply of a follower that went to sleep, as this leader did.
             State::Asleep(_) if beat.sleeps => {
-                let raft = self.thaw(place)?;
+                let raft = self.unpack(place)?;
                 let leads = raft.leader == Some(raft.config.id);
                 (leads && raft.hard_state.term == beat.reply.term).then_some(NOWHERE)
             }
@@ -154,7 +154,7 @@ impl MultiRaft {
         }
         if DozingFollower::is_possible(&awake.raft, now) {
             self.begin_dozing_as_follower(place);
-            self.freeze_follower(place);
+            self.pack_follower(place);
         }
     }
 
@@ -166,10 +166,10 @@ impl MultiRaft {
         }
     }
 
-    /// Freezes a follower that naps.
-    pub(super) fn freeze_follower(&mut self, place: Place) {
+    /// Packs a dozing follower.
+    pub(super) fn pack_follower(&mut self, place: Place) {
         if let Some(State::DozingFollower(follower)) = self.groups.state_mut(place)
-            && follower.stored.freeze()
+            && follower.stored.pack()
         {
             self.counters.dozed += 1;
             self.free_idle_memory();
@@ -269,7 +269,7 @@ impl MultiRaft {
         if follower.stored.is_whole()
             && self.now.since(follower.used_at) >= self.config.groups.election_timeout
         {
-            self.freeze_follower(place);
+            self.pack_follower(place);
         }
         Some((reply, next))
     }

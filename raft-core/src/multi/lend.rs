@@ -109,10 +109,10 @@ impl MultiRaft {
 
     fn wake_with_leader(&mut self, place: Place) {
         if let Some(slot) = self.groups.slot(place)
-            && let State::Asleep(frozen) = &slot.state
-            && frozen.leader() != self.config.groups.id
+            && let State::Asleep(packed) = &slot.state
+            && packed.leader() != self.config.groups.id
         {
-            self.peers.add_wake(frozen.leader(), slot.group, self.now);
+            self.peers.add_wake(packed.leader(), slot.group, self.now);
         }
         self.wake(place);
     }
@@ -203,7 +203,7 @@ mod tests {
             while node.poll_transmit().is_some() {}
             while let Some(group) = node.poll_busy() {
                 let drain = |mut raft: Box<Raft>| {
-                    super::super::frozen::tests::drain(&mut raft, now);
+                    super::super::packed::tests::drain(&mut raft, now);
                     (raft, ())
                 };
                 node.lend(group, now, drain).unwrap();

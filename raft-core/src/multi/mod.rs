@@ -83,33 +83,32 @@
 // The states of one member of a group (`group::State`). All of them keep the term, the vote and the
 // log. They differ in their cost, and in the work that it takes to become awake again.
 //
-// | state     | when                           | its `Raft` is | heartbeats                  | file             |
-// |-----------|--------------------------------|---------------|-----------------------------|------------------|
-// | awake     | it has work                    | running       | its own                     | `awake.rs`       |
-// | napping   | it has no work at the moment   | stored whole  | its own, from a few numbers | `nap.rs`         |
-// | dozing    | unused for an election timeout | frozen        | its own, from a few numbers | `doze.rs`        |
-// | supported | dozing, and the nodes agree    | frozen        | one for all such groups     | `support.rs`     |
-// | asleep    | unused for `hibernate_after`   | frozen        | none                        | `hibernation.rs` |
+// | state     | when                        | heartbeats                  | file         |
+// |-----------|-----------------------------|-----------------------------|--------------|
+// | awake     | it has work                 | its own                     | `awake.rs`   |
+// | dozing    | it is idle                  | its own, from a few numbers | `doze.rs`    |
+// | supported | dozing, and the nodes agree | one for all such groups     | `support.rs` |
+// | asleep    | idle for `hibernate_after`  | none                        | `sleep.rs`   |
 //
-// *Frozen* is a format, not a state: the `Raft` packed into a few bytes (`frozen.rs`). A nap is the
-// first stage of dozing, and uses the same types. To hibernate is to be asleep.
+// The `Raft` of a member that is not awake is packed into a few bytes (`packed.rs`). Only a member
+// that was used within an election timeout keeps it whole (`early_doze.rs`).
 
 mod awake;
 mod doze;
+mod early_doze;
 mod followers;
-mod frozen;
 mod group;
 mod handle;
 mod heartbeats;
-mod hibernation;
 mod lend;
 mod memory;
-mod nap;
 mod node;
+mod packed;
 mod parcel;
 mod peers;
 mod schedule;
 mod settings;
+mod sleep;
 mod support;
 mod supporting;
 mod wire;

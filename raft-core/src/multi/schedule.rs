@@ -176,7 +176,7 @@ impl MultiRaft {
                     let round = reply.round;
                     let agrees = awake.sleep_request == SleepRequest::Accepted { round };
                     // The leader relies on this flag, so set it only if the follower can sleep now.
-                    let sleeps = agrees && awake.raft.is_quiet();
+                    let sleeps = agrees && awake.raft.is_idle();
                     may_sleep |= sleeps;
                     let reply = GroupReply {
                         tag,
@@ -205,7 +205,7 @@ impl MultiRaft {
             self.try_to_sleep(place);
         } else {
             self.doze_as_follower(place, self.config.groups.election_timeout);
-            self.nap(place);
+            self.doze_early(place);
         }
     }
 

@@ -1,4 +1,4 @@
-//! One heartbeat for all quiet groups that one node leads and another follows in.
+//! One heartbeat for all idle groups that one node leads and another follows in.
 //!
 //! Two nodes can share thousands of groups in which nothing happens. Their heartbeats would all say
 //! the same. So the node of the leaders asks the other node once for each group to *support* it.

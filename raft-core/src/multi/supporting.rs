@@ -45,8 +45,8 @@ impl MultiRaft {
                         .request_support(id, slot.group, leader.term, tag, now);
                 }
             } else {
-                // With support, the member is frozen when the support is granted.
-                leader.stored.freeze();
+                // With support, the member is packed when the support is granted.
+                leader.stored.pack();
             }
             return false;
         }
@@ -66,7 +66,7 @@ impl MultiRaft {
         if let Some(state) = self.groups.state_mut(place)
             && let State::DozingLeader(leader) = core::mem::replace(state, State::Empty)
         {
-            let mut raft = leader.thaw(&self.template, now);
+            let mut raft = leader.unpack(&self.template, now);
             let leader = SupportedLeader::new(&mut raft, absent, used_at, sleep_timer);
             *state = State::SupportedLeader(leader.into());
         }
@@ -147,7 +147,7 @@ impl MultiRaft {
                         leader.support_since != 0 && leader.followers().any(|id| id == of)
                     }
                     Some(State::SupportedLeader(leader)) => {
-                        let raft = leader.thaw(&self.template, &self.peers, self.now);
+                        let raft = leader.unpack(&self.template, &self.peers, self.now);
                         raft.others.contains(&of)
                     }
                     _ => false,
@@ -214,7 +214,7 @@ impl MultiRaft {
         let place = self.groups.place(group);
         if let Some(place) = place {
             self.doze_as_follower(place, Duration::ZERO);
-            self.freeze_follower(place);
+            self.pack_follower(place);
         }
         let state = place.and_then(|place| self.groups.state_mut(place));
         let timeout = self.config.groups.election_timeout;

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Admin, Ask, PAUSE, TRAVEL};
+use super::{Admin, Ask, PAUSE, ROUND_TRIP};
 use crate::backup::{Chunks, save};
 use crate::calls::Boxed;
 use crate::local::Local;
@@ -44,7 +44,7 @@ pub struct Download<'a> {
 impl Admin {
     /// Begins a current backup.
     pub async fn download(&self) -> Result<Download<'_>, Error> {
-        Ok(self.download_from(self.insist(Ask::Backup).await?))
+        Ok(self.download_from(self.retry(Ask::Backup).await?))
     }
 
     /// Begins a backup of the newest state that a member has. Needs no majority.
@@ -58,7 +58,9 @@ impl Admin {
             let why = "no member that answers has a snapshot, or has had a leader since its start. Start a majority, or recover the cluster";
             return Err(Error::NotDone(why.to_owned()));
         };
-        let key = self.call(&address, cluster, Ask::StaleBackup, TRAVEL).await;
+        let key = self
+            .call(&address, cluster, Ask::StaleBackup, ROUND_TRIP)
+            .await;
         Ok(self.download_from((address, key?)))
     }
 
@@ -80,7 +82,7 @@ impl Download<'_> {
     /// The next bytes of the file, unchecked. `None` at its end.
     pub async fn chunk(&mut self) -> Result<Option<Bytes>, Error> {
         let (link, (address, key)) = (&self.admin.link, &self.source);
-        let (mut heard_at, mut wait) = (link.env.now(), TRAVEL);
+        let (mut heard_at, mut wait) = (link.env.now(), ROUND_TRIP);
         let why = loop {
             let ask = Ask::Chunk(*key, self.received + 1);
             match self.admin.call(address, None, ask, wait).await {
@@ -133,7 +135,7 @@ pub(super) fn begin(local: &Arc<Local>, is_current: bool) -> Result<u64, Error> 
 
 pub(super) async fn chunk(local: &Local, key: u64, number: u64) -> Chunk {
     let orders = lock(&local.admin.0).get(&key).cloned();
-    let chunk = local.link.env.timeout(TRAVEL / 2, async {
+    let chunk = local.link.env.timeout(ROUND_TRIP / 2, async {
         let (reply, chunk) = oneshot::channel();
         orders?.send((number, reply)).await.ok()?;
         chunk.await.ok()

@@ -25,7 +25,7 @@ use crate::calls::{Link, Topic, is_too_new};
 use crate::{Backup, ClientSettings, Error, lock};
 
 /// How long a call may take in addition to the member's work.
-const TRAVEL: Duration = Duration::from_secs(2);
+const ROUND_TRIP: Duration = Duration::from_secs(2);
 /// The time between two attempts.
 const PAUSE: Duration = Duration::from_millis(100);
 /// The least time that a member has for a recovery.
@@ -79,7 +79,7 @@ impl Admin {
 
     /// The report of the first member that answers. Needs no majority.
     pub async fn status(&self) -> Result<Report, Error> {
-        Ok(self.insist(Ask::Status).await?.1)
+        Ok(self.retry(Ask::Status).await?.1)
     }
 
     /// Asks the member at `address` once, for at most 2 s. It may belong to another cluster with
@@ -98,24 +98,24 @@ impl Admin {
         remove: Option<NodeId>,
     ) -> Result<(), Error> {
         let add = add.map(|(id, address)| (id, address.to_owned()));
-        let (_, ()) = self.insist(Ask::Change { add, remove }).await?;
+        let (_, ()) = self.retry(Ask::Change { add, remove }).await?;
         Ok(())
     }
 
     /// Hands over the leadership, like [`Roster::transfer`](crate::Roster::transfer).
     pub async fn transfer(&self, to: Option<NodeId>) -> Result<NodeId, Error> {
-        let (_, from) = self.insist(Ask::Leader).await?;
-        Ok(self.insist(Ask::Transfer { from, to }).await?.1)
+        let (_, from) = self.retry(Ask::Leader).await?;
+        Ok(self.retry(Ask::Transfer { from, to }).await?.1)
     }
 
     /// Returns the members whose state differs, like [`Member::verify`](crate::Member::verify).
     pub async fn verify(&self) -> Result<Vec<NodeId>, Error> {
-        Ok(self.insist(Ask::Verify).await?.1)
+        Ok(self.retry(Ask::Verify).await?.1)
     }
 
     /// Like [`Member::upgrade_encoding`](crate::Member::upgrade_encoding).
     pub async fn upgrade_encoding(&self) -> Result<(), Error> {
-        self.insist(Ask::UpgradeEncoding).await.map(|it| it.1)
+        self.retry(Ask::UpgradeEncoding).await.map(|it| it.1)
     }
 
     /// Saves a backup on this machine, like [`Member::backup`](crate::Member::backup). Once it has
@@ -147,7 +147,7 @@ impl Admin {
     }
 
     /// Repeats a request at each member in turn. Returns the answer, and its sender's address.
-    async fn insist<R: DeserializeOwned>(&self, ask: Ask) -> Result<(String, R), Error> {
+    async fn retry<R: DeserializeOwned>(&self, ask: Ask) -> Result<(String, R), Error> {
         let (env, timeout) = (&self.link.env, self.link.timeout);
         let deadline = env.now().saturating_add(timeout);
         let mut is_in_doubt = false;
@@ -156,7 +156,7 @@ impl Admin {
             for address in self.addresses() {
                 // A request may take long, so it goes to a member that has just answered.
                 let met = self.meet(&address).await;
-                let (has_met, wait) = (met.is_ok(), deadline.since(env.now()).max(TRAVEL / 2));
+                let (has_met, wait) = (met.is_ok(), deadline.since(env.now()).max(ROUND_TRIP / 2));
                 let answer = async {
                     self.call(&address, met?.cluster_id, ask.clone(), wait)
                         .await
@@ -224,7 +224,10 @@ impl Admin {
         ask: Ask,
         wait: Duration,
     ) -> Result<R, Error> {
-        let (envelope, patience) = (Envelope { cluster, wait, ask }, wait.saturating_add(TRAVEL));
+        let (envelope, patience) = (
+            Envelope { cluster, wait, ask },
+            wait.saturating_add(ROUND_TRIP),
+        );
         let answer = self.link.ask(address, Topic::Admin, &envelope, patience);
         answer.await.map_err(|error| match error {
             error if is_too_new(&error) => Error::Refused(format!(

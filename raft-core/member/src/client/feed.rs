@@ -34,7 +34,7 @@ impl Feed {
         Box::pin(async move {
             let wait = Duration::ZERO;
             let ask = Ask::Changes { after, query, wait };
-            let Reply::Changes(cluster, page, answer) = remote.insist(&ask, timeout).await? else {
+            let Reply::Changes(cluster, page, answer) = remote.retry(&ask, timeout).await? else {
                 return Err(Error::NotDone(OTHER_ANSWER.to_owned()));
             };
             lock(&remote.known).cluster.get_or_insert(cluster);
@@ -59,7 +59,7 @@ impl Feed {
                     query: None,
                     wait: WAIT.min(self.timeout / 2),
                 };
-                match self.remote.insist(&ask, self.timeout).await.ok()? {
+                match self.remote.retry(&ask, self.timeout).await.ok()? {
                     Reply::Changes(cluster, page, _) if cluster == self.cluster => self.page = page,
                     _ => return None,
                 }

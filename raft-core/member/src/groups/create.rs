@@ -13,7 +13,7 @@ use quorate_clocks::Instant;
 use quorate_raft_node::{GroupId, NodeId};
 
 use super::record::{Birth, Record};
-use super::requests::{HostRequest, PAUSE, insist};
+use super::requests::{HostRequest, PAUSE, retry};
 use super::table::{Group, Phase, Reservation, Table, of_host, with_state};
 use crate::any_node::{AnyNode, on_node};
 use crate::replica::{Replica, State};
@@ -113,7 +113,7 @@ impl<A: Stored> Table<A> {
                 founder,
                 version: self.settings.version::<A>(),
             };
-            insist(&link, address, ask, deadline).await?;
+            retry(&link, address, ask, deadline).await?;
         }
         self.reads_format_2(hosts, deadline).await
     }

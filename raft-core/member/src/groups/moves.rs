@@ -16,13 +16,13 @@ use quorate_raft_node::{GroupId, Index, NodeId, Position, ReadLevel};
 use serde::{Deserialize, Serialize};
 
 use super::record::{Birth, Record};
-use super::requests::{HostRequest, PAUSE, insist};
+use super::requests::{HostRequest, PAUSE, retry};
 use super::table::{Group, Table, of_host};
 use crate::calls::{Link, Topic};
 use crate::{Error, Stored};
 
 /// The timeout of a host's linearizable read. Its caller waits twice as long.
-const READ_PATIENCE: Duration = Duration::from_secs(1);
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The number of election timeouts between two searches for copies that the group has left behind.
 const SWEEP_EVERY: u32 = 5;
@@ -54,7 +54,7 @@ pub(crate) async fn invite(
         host,
         addresses: addresses(),
     };
-    insist(link, address, ask, deadline).await
+    retry(link, address, ask, deadline).await
 }
 
 /// Returns when `host` has served a linearizable read. A host acknowledges a snapshot before it
@@ -66,7 +66,7 @@ pub(crate) async fn await_state(
 ) -> Result<(), Error> {
     let ask = HostRequest::Standing { of: host };
     while link.env.now() < deadline {
-        let standing = link.ask(address, Topic::Groups, &ask, 2 * READ_PATIENCE);
+        let standing = link.ask(address, Topic::Groups, &ask, 2 * READ_TIMEOUT);
         if let Ok(Some(Standing { .. })) = standing.await {
             return Ok(());
         }
@@ -81,7 +81,7 @@ impl<A: Stored> Table<A> {
         let group = self.get(id)?;
         let member = group.member().ok()?;
         member.status().raft.leader?;
-        let raft = member.current(READ_PATIENCE).await?;
+        let raft = member.current(READ_TIMEOUT).await?;
         let version = member
             .local()
             .read_once(ReadLevel::Local, |replica, _| replica.control.version());
@@ -114,7 +114,7 @@ impl<A: Stored> Table<A> {
         for address in addresses {
             if !silent.contains(address) {
                 match link
-                    .ask(address, Topic::Groups, &ask, 2 * READ_PATIENCE)
+                    .ask(address, Topic::Groups, &ask, 2 * READ_TIMEOUT)
                     .await
                 {
                     Ok(Some(standing)) => return Some(standing),

@@ -103,7 +103,7 @@ impl<A: Stored> Table<A> {
 
 /// Repeats a request until the host agrees or refuses, or until the deadline. It changes no group,
 /// so a failure is `NotDone` or `Refused`.
-pub(super) async fn insist(
+pub(super) async fn retry(
     link: &Link,
     address: &str,
     ask: impl Fn() -> HostRequest,

@@ -13,11 +13,11 @@ use crate::Error;
 use crate::calls::{Topic, is_too_new};
 
 /// How long a call may take in addition to the leader's work.
-const TRAVEL: Duration = Duration::from_secs(2);
+const ROUND_TRIP: Duration = Duration::from_secs(2);
 
 impl Roster {
     /// Repeats a change until it is fulfilled or refused, or until the deadline.
-    pub(super) async fn insist(
+    pub(super) async fn retry(
         &self,
         change: &MemberChange,
         deadline: Instant,
@@ -80,7 +80,7 @@ impl Roster {
                 let (change, wait) = (change.clone(), wait());
                 let wait_ms = wait.as_millis() as u64;
                 let content = Content::Change { change, wait_ms };
-                match self.call(&address, content, wait + TRAVEL).await {
+                match self.call(&address, content, wait + ROUND_TRIP).await {
                     Ok(answer) => reply = Some(answer),
                     Err(error) if is_too_new(&error) && leads(&address) && is_transfer => {
                         return Err(Error::Refused(format!(
@@ -102,7 +102,7 @@ impl Roster {
         deadline: Instant,
     ) -> Result<(), Error> {
         while !self.status().raft.membership.is_voter(id) {
-            match self.call(address, Content::Read, TURN + TRAVEL).await {
+            match self.call(address, Content::Read, TURN + ROUND_TRIP).await {
                 Ok(Reply::Done) => break,
                 Err(error) if is_too_new(&error) => break,
                 _ if self.link.env.now() < deadline => self.link.env.sleep(PAUSE).await,

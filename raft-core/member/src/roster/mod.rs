@@ -154,7 +154,7 @@ impl Roster {
         let deadline = self.link.env.now().saturating_add(self.link.timeout);
         let Some((id, address)) = add else {
             return match remove {
-                Some(id) => self.insist(&MemberChange::Remove(id), deadline).await,
+                Some(id) => self.retry(&MemberChange::Remove(id), deadline).await,
                 None => Ok(()),
             };
         };
@@ -181,14 +181,14 @@ impl Roster {
             disk,
             replaces,
         };
-        self.insist(&add, deadline).await?;
+        self.retry(&add, deadline).await?;
         let promote = async {
             if is_group {
                 await_state(&self.link, (id, &address), deadline).await?;
             } else {
                 self.await_read(id, &address, deadline).await?;
             }
-            self.insist(&MemberChange::Promote { id, disk, replaces }, deadline)
+            self.retry(&MemberChange::Promote { id, disk, replaces }, deadline)
                 .await
         };
         match promote.await {

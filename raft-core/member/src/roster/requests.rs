@@ -187,7 +187,7 @@ impl Roster {
                 self.follow(deadline, plan).await
             }
             MemberChange::Remove(id) => self.follow(deadline, |raft| steps::remove(raft, id)).await,
-            MemberChange::Transfer { from, to } => self.give_way(from, to).await,
+            MemberChange::Transfer { from, to } => self.transfer_as_leader(from, to).await,
         }
     }
 

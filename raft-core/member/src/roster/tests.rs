@@ -201,7 +201,7 @@ async fn a_replacement_stays_a_learner_until_it_takes_the_place_and_does_so_once
         replaces: seat.replaces,
     };
     let deadline = first.link.env.now().saturating_add(PATIENCE);
-    first.insist(&add, deadline).await.unwrap();
+    first.retry(&add, deadline).await.unwrap();
     first.shutdown().await.unwrap();
     let (second, gate) = seat.open().await;
     gate.open();
@@ -381,7 +381,7 @@ async fn a_newcomer_that_moves_before_its_first_entry_completes_its_join() {
         replaces: None,
     };
     let deadline = second.link.env.now().saturating_add(PATIENCE);
-    second.insist(&add, deadline).await.unwrap();
+    second.retry(&add, deadline).await.unwrap();
     second.ready().await.unwrap();
     second.shutdown().await.unwrap();
     // An empty log on the admitted disk. The restarted leader knows of no acknowledgement.
@@ -415,12 +415,12 @@ async fn a_cluster_in_format_2_neither_adds_nor_promotes_an_old_process() {
         disk,
         replaces,
     };
-    members[0].insist(&add, deadline).await.unwrap();
+    members[0].retry(&add, deadline).await.unwrap();
     let (old, gate) = seat.open().await;
     gate.open();
     old.ready().await.unwrap();
     let promote = MemberChange::Promote { id, disk, replaces };
-    let refused = old.insist(&promote, deadline).await.unwrap_err();
+    let refused = old.retry(&promote, deadline).await.unwrap_err();
     assert!(refused.to_string().contains(expected), "{refused}");
 
     old.shutdown().await.unwrap();

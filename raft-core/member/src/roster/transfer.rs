@@ -23,7 +23,7 @@ impl Roster {
         to: Option<NodeId>,
     ) -> Result<NodeId, Error> {
         let deadline = self.link.env.now().saturating_add(self.link.timeout);
-        self.insist(&MemberChange::Transfer { from, to }, deadline)
+        self.retry(&MemberChange::Transfer { from, to }, deadline)
             .await?;
         let unknown = |why| Error::Unknown(format!("the new leader is not known here: {why}"));
         self.leader().await.map_err(unknown)
@@ -38,7 +38,7 @@ impl Roster {
     }
 
     /// The leader's side.
-    pub(super) async fn give_way(&self, from: NodeId, to: Option<NodeId>) -> Reply {
+    pub(super) async fn transfer_as_leader(&self, from: NodeId, to: Option<NodeId>) -> Reply {
         let fits = |leader| to.map_or(leader != from, |to| leader == to);
         if fits(self.id()) {
             return Reply::Done;

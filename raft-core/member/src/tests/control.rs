@@ -8,8 +8,8 @@ use crate::answer::Failure;
 use crate::control::MAX_WRITERS;
 use crate::entry::SessionLimits;
 
-fn failure(failure: Failure) -> Answer {
-    Answer::Settled(failure.into())
+fn failure(failure: Failure) -> Effect {
+    Effect::Settled(failure.into())
 }
 
 fn lead(floor: u64) -> Entry {
@@ -27,8 +27,8 @@ fn a_repeated_session_id_with_another_key_has_no_session() {
     let new = recovered.open(2);
     assert_eq!(lost.id, new.id);
     assert_eq!(recovered.write(new, 0, plain()), response(1));
-    assert_eq!(recovered.write(lost, 0, plain()), Answer::NoSession);
-    assert_eq!(recovered.write(lost, 1, plain()), Answer::NoSession);
+    assert_eq!(recovered.write(lost, 0, plain()), Effect::NoSession);
+    assert_eq!(recovered.write(lost, 1, plain()), Effect::NoSession);
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn only_ticks_end_a_session_and_not_the_calendar_of_a_leader() {
     assert_eq!(ledger.write(session, 1, plain()), response(2));
     ledger.apply(&tick(61));
     assert_eq!(ledger.control.sessions(), 0);
-    assert_eq!(ledger.write(session, 1, plain()), Answer::NoSession);
+    assert_eq!(ledger.write(session, 1, plain()), Effect::NoSession);
 }
 
 #[test]
@@ -55,14 +55,14 @@ fn in_format_1_a_session_over_the_limit_ends_the_oldest_one() {
     ledger.apply(&lead(1));
     let sessions = [1, 2, 3].map(|key| ledger.open(key));
     let answers = sessions.map(|session| ledger.write(session, 0, plain()));
-    assert_eq!(answers, [Answer::NoSession, response(1), response(2)]);
+    assert_eq!(answers, [Effect::NoSession, response(1), response(2)]);
 }
 
 #[test]
 fn tokens_grow_even_if_the_calendar_goes_back() {
     let mut ledger = Ledger::new();
     let tokens = [100, 7, 200, 200].map(|floor| ledger.apply(&lead(floor)));
-    assert_eq!(tokens, [100, 101, 200, 201].map(Answer::Number));
+    assert_eq!(tokens, [100, 101, 200, 201].map(Effect::Number));
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn a_large_response_reaches_its_call_but_is_not_kept_for_its_writer() {
         .control
         .apply(&first, |_, _, _| Ok(large.clone()))
         .unwrap();
-    assert_eq!(answer, Answer::Settled(large));
+    assert_eq!(answer, Effect::Settled(large));
     assert_eq!(ledger.apply(&first), answer);
     let repeated = ledger.write(session, 1, numbered(1, 1, 0));
     assert_eq!(repeated, failure(Failure::ResponseDropped));

@@ -46,7 +46,7 @@ fn a_session_that_writes_outlives_any_number_of_newer_ones() {
             ledger.open(sequence);
             assert!(ledger.control.sessions() as u64 <= sessions);
         }
-        assert_eq!(ledger.write(silent, 0, stamped(0)), Answer::NoSession);
+        assert_eq!(ledger.write(silent, 0, stamped(0)), Effect::NoSession);
     }
 }
 
@@ -58,7 +58,7 @@ fn a_write_runs_once_across_the_switch_and_only_with_a_stamp_after_it() {
     disk.apply(&switch(Encoding::Second));
     disk.apply(&switch(Encoding::First));
     assert_eq!(disk.apply(&write(session, 0, stamped(20))), response(1));
-    assert_eq!(disk.apply(&write(session, 1, plain())), Answer::Busy);
+    assert_eq!(disk.apply(&write(session, 1, plain())), Effect::Busy);
     assert_eq!(disk.apply(&write(session, 1, stamped(30))), response(2));
     disk.restart();
     assert_eq!(disk.ledger.control.encoding(), Encoding::Second);

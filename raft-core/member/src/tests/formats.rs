@@ -160,10 +160,10 @@ async fn calls_keep_their_bytes() {
     for result in [
         calls::reply(&Reply::Members(vec!["n1:1".to_owned()])),
         calls::reply(&Reply::TooOld(NodeId(2))),
-        reply(Answer::Number(1)),
+        reply(Effect::Number(1)),
         reply(response(5)),
-        reply(Answer::Settled(Failure::NumberUsed(3).into())),
-        reply(Answer::NoSession),
+        reply(Effect::Settled(Failure::NumberUsed(3).into())),
+        reply(Effect::NoSession),
         Err(CallError::NotSent("later".to_owned())),
         Err(CallError::Refused("never".to_owned())),
     ] {
@@ -173,10 +173,10 @@ async fn calls_keep_their_bytes() {
     expect![[r#"
         0081a7 'Members' 91a4 6e 313a31
         0081a6 'TooOld' 02
-        0081a6 'Answer' 81a6 'Number' 01
-        0081a6 'Answer' 81a7 'Settled' c4020005
-        0081a6 'Answer' 81a7 'Settled' c40e0181aa 'NumberUsed' 03
-        0081a6 'Answer' a9 'NoSession'
+        0081a6 'Effect' 81a6 'Number' 01
+        0081a6 'Effect' 81a7 'Settled' c4020005
+        0081a6 'Effect' 81a7 'Settled' c40e0181aa 'NumberUsed' 03
+        0081a6 'Effect' a9 'NoSession'
         01 'later'
         02 'never'
     "#]]

@@ -18,7 +18,7 @@ use quorate_tcp::CallError;
 use quorate_test_kit::PATIENCE;
 use serde::{Deserialize, Serialize};
 
-use crate::answer::{Answer, Outcome};
+use crate::answer::{Effect, Outcome};
 use crate::calls::{Boxed, Calls, Link};
 use crate::codec::Encoding;
 use crate::control::ControlState;
@@ -52,7 +52,7 @@ impl Ledger {
         Self { control, runs: 0 }
     }
 
-    fn apply(&mut self, entry: &Entry) -> Answer {
+    fn apply(&mut self, entry: &Entry) -> Effect {
         let run = |_: &Bytes, _, _| {
             self.runs += 1;
             Ok(outcome(&self.runs))
@@ -62,13 +62,13 @@ impl Ledger {
 
     fn open(&mut self, key: u64) -> Session {
         match self.apply(&Entry::Open { key }) {
-            Answer::Number(id) => Session { id, key },
+            Effect::Number(id) => Session { id, key },
             other => panic!("{other:?}"),
         }
     }
 
     /// Writes after acknowledging all earlier numbers.
-    fn write(&mut self, session: Session, sequence: u64, command: Command) -> Answer {
+    fn write(&mut self, session: Session, sequence: u64, command: Command) -> Effect {
         self.apply(&write(session, sequence, command))
     }
 }
@@ -102,8 +102,8 @@ fn outcome(response: &(impl Serialize + serde::de::DeserializeOwned)) -> Outcome
     Outcome::of(response, Encoding::First)
 }
 
-fn response(value: u64) -> Answer {
-    Answer::Settled(outcome(&value))
+fn response(value: u64) -> Effect {
+    Effect::Settled(outcome(&value))
 }
 
 /// Records the requests, and refuses them.

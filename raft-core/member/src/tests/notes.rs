@@ -23,7 +23,7 @@ impl Disk {
         }
     }
 
-    pub(super) fn apply(&mut self, entry: &Entry) -> Answer {
+    pub(super) fn apply(&mut self, entry: &Entry) -> Effect {
         let runs = self.ledger.runs;
         let (answer, bytes) = (self.ledger.apply(entry), entry.encode());
         let ran = (self.ledger.runs > runs).then(|| outcome(&self.ledger.runs));

@@ -72,7 +72,7 @@ impl Script {
 }
 
 impl Route for Script {
-    async fn attempt(&self, entry: &Entry, _: Duration) -> Result<Answer, Missed> {
+    async fn attempt(&self, entry: &Entry, _: Duration) -> Result<Effect, Missed> {
         let apply = |entry: &Entry| self.ledger.lock().unwrap().apply(entry);
         let Entry::Write(ticket, _) = entry else {
             return Ok(apply(entry));

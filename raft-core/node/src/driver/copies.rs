@@ -9,7 +9,7 @@ use quorate_raft_core::{Position, Snapshot};
 use super::Driver;
 use crate::Replicated;
 use crate::apply::ApplyJob;
-use crate::snapshots::{FilesOf, SaveJob, SaveWhat, TransferJob};
+use crate::snapshots::{FilesOf, SaveJob, SnapshotJob, TransferJob};
 
 #[derive(Default)]
 pub(super) struct Copies {
@@ -63,7 +63,7 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     /// Finishes a copy on another thread.
-    pub(super) fn save_copy(&mut self, position: Position, what: SaveWhat) {
+    pub(super) fn save_copy(&mut self, position: Position, what: SnapshotJob) {
         let Some(membership) = self.raft.membership_at(position.index).cloned() else {
             self.send_copy(None);
             return;

@@ -14,7 +14,7 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{DiskId, Index, Message, Raft, Role, StateDigest};
 use quorate_transport::{Lane, Refused, Transmit};
 
-use super::{Driver, Member};
+use super::{Driver, MemberState};
 use crate::Replicated;
 
 /// The number of digests to keep, for members that are ahead or behind.
@@ -98,7 +98,7 @@ fn seat(raft: &Raft, id: NodeId) -> (NodeId, Option<DiskId>) {
     (id, raft.membership().contact(id).and_then(|it| it.disk))
 }
 
-impl<S: Replicated> Member<S> {
+impl<S: Replicated> MemberState<S> {
     fn digests(&mut self) -> &mut Digests {
         self.digests.get_or_insert_default()
     }

@@ -3,7 +3,7 @@
 use std::mem;
 
 use super::leaving::Leaving;
-use super::{Driver, Member, Next};
+use super::{Driver, MemberState, Next};
 use crate::command::Command;
 use crate::disk::DiskJob;
 use crate::work::{Ended, Worker};
@@ -67,7 +67,7 @@ impl<S: Replicated> Driver<'_, S> {
     /// Raft tolerates a crash at any point, so safety does not depend on this order. The order
     /// ensures that every caller gets an answer, and that no worker uses the directory after it is
     /// unlocked.
-    pub(super) fn go_on_stopping(&mut self) -> Next {
+    pub(super) fn continue_stopping(&mut self) -> Next {
         loop {
             self.member.stop.stage = match self.member.stop.stage {
                 Stage::BeforeFirstTurn | Stage::Running => {
@@ -96,7 +96,7 @@ impl<S: Replicated> Driver<'_, S> {
                 Stage::Stopped => {
                     // Last, because every proposal that was applied until now has got its real
                     // result.
-                    self.answer_the_rest();
+                    self.answer_remaining();
                     self.update_status();
                     return Next::HasStopped;
                 }
@@ -173,8 +173,8 @@ impl<S: Replicated> Driver<'_, S> {
 
     /// Fails all open requests. A proposal gets `Unknown`, because another leader may still commit
     /// it.
-    fn answer_the_rest(&mut self) {
-        let Member {
+    fn answer_remaining(&mut self) {
+        let MemberState {
             proposals, reads, ..
         } = &mut *self.member;
         let placed = proposals.placed.take_all().map(|(_, reply)| reply);
@@ -193,7 +193,7 @@ impl<S: Replicated> Driver<'_, S> {
     }
 }
 
-impl<S: Replicated> Member<S> {
+impl<S: Replicated> MemberState<S> {
     pub(super) fn announce_end(self) {
         let id = self.id.0;
         match &self.stop.fault {

@@ -13,7 +13,7 @@ use crate::command::Command;
 use crate::disk::DiskReport;
 use crate::inbox::{Arrived, Commands};
 use crate::report::{ApplyReport, Report};
-use crate::snapshots::SaveWhat;
+use crate::snapshots::SnapshotJob;
 use crate::{ReadLevel, Replicated};
 
 impl<S: Replicated> Driver<'_, S> {
@@ -120,7 +120,7 @@ impl<S: Replicated> Driver<'_, S> {
             self.offer(from, Source::Peer, &told.address);
         }
         if answers {
-            self.outlet.note(from, Clue::Answer, self.now);
+            self.outlet.note(from, Clue::ReadReply, self.now);
         }
     }
 
@@ -259,8 +259,10 @@ impl<S: Replicated> Driver<'_, S> {
             } => {
                 self.record(|times| times.freeze.record(took, 1));
                 match what {
-                    SaveWhat::Copy(_) => self.save_copy(position, what),
-                    SaveWhat::State(_) | SaveWhat::Nothing(_) => self.save_state(position, what),
+                    SnapshotJob::Copy(_) => self.save_copy(position, what),
+                    SnapshotJob::State(_) | SnapshotJob::MetadataOnly(_) => {
+                        self.save_state(position, what)
+                    }
                 }
             }
             ApplyReport::Digest { index, digest } => self.tell_digest(index, digest),

@@ -100,7 +100,7 @@ pub(crate) enum Next {
     HasStopped,
 }
 
-/// A [`Member`], whatever its state machine.
+/// A [`MemberState`], whatever its state machine.
 pub(crate) trait AnyMember: Send {
     /// Sets the mailbox of the task that runs this member.
     fn attach(&mut self, mailbox: &Arc<Mailbox>, slot: Slot);
@@ -132,7 +132,7 @@ pub(crate) trait AnyMember: Send {
 }
 
 /// What a member keeps between its turns. Each part belongs to the module of its type.
-pub(crate) struct Member<S: Replicated> {
+pub(crate) struct MemberState<S: Replicated> {
     id: NodeId,
     inbox: OwnInbox<S>,
     disk: DiskJobs,
@@ -153,7 +153,7 @@ pub(crate) struct Member<S: Replicated> {
     stop: Stop,
 }
 
-/// The parts of a new [`Member`].
+/// The parts of a new [`MemberState`].
 pub(crate) struct Parts<S: Replicated> {
     pub(crate) inbox: Arc<Inbox<S>>,
     pub(crate) apply: Worker<ApplyJob<S>>,
@@ -170,7 +170,7 @@ pub(crate) struct Parts<S: Replicated> {
 
 /// A member during one turn.
 struct Driver<'a, S: Replicated> {
-    member: &'a mut Member<S>,
+    member: &'a mut MemberState<S>,
     raft: &'a mut RecordedRaft,
     outlet: &'a mut dyn Outlet,
     common: &'a mut Common,
@@ -178,7 +178,7 @@ struct Driver<'a, S: Replicated> {
     now: Instant,
 }
 
-impl<S: Replicated> Member<S> {
+impl<S: Replicated> MemberState<S> {
     pub(crate) fn new(parts: Parts<S>, raft: &Raft, options: &NodeOptions) -> Box<Self> {
         let now = parts.folder.env().now();
         let mut member = Box::new(Self {
@@ -207,7 +207,7 @@ impl<S: Replicated> Member<S> {
     }
 }
 
-impl<S: Replicated> AnyMember for Member<S> {
+impl<S: Replicated> AnyMember for MemberState<S> {
     fn attach(&mut self, mailbox: &Arc<Mailbox>, slot: Slot) {
         self.inbox.0.attach(mailbox, slot);
         self.disk.slot = slot;
@@ -234,7 +234,7 @@ impl<S: Replicated> AnyMember for Member<S> {
         driver.drain_and_follow_up();
         driver.send_commits_when_due();
         let next = if driver.has_to_stop() {
-            driver.go_on_stopping()
+            driver.continue_stopping()
         } else {
             driver.publish_when_due();
             let (due, now) = (driver.due(), driver.now);

@@ -7,7 +7,7 @@ use quorate_raft_core::{Index, ReadError, ReadTicket};
 
 use super::Driver;
 use crate::apply::{ApplyJob, Read};
-use crate::read::{Answer, ReadWork};
+use crate::read::{ReadReply, ReadWork};
 use crate::staleness::Proof;
 use crate::{ReadFailed, ReadLevel, Replicated};
 
@@ -38,7 +38,7 @@ pub(super) enum WaitingRead<V> {
     },
     /// The closure has run, but the lease expired meanwhile. The result is valid if this node is
     /// still confirmed as the leader: then no other leader has committed anything before.
-    Tell(Answer),
+    Tell(ReadReply),
 }
 
 impl<V> WaitingRead<V> {

@@ -16,7 +16,7 @@ use super::sizes::Sizes;
 use crate::apply::ApplyJob;
 use crate::disk::DiskJob;
 use crate::replicated::Running;
-use crate::snapshots::{Folder, Save, SaveJob, SaveReport, SaveWhat};
+use crate::snapshots::{Folder, Save, SaveJob, SaveReport, SnapshotJob};
 use crate::work::{Pools, Worker};
 use crate::{NodeOptions, Pace, Replicated};
 
@@ -195,7 +195,7 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     /// Hands the frozen state to the worker that writes it.
-    pub(super) fn save_state(&mut self, position: Position, what: SaveWhat) {
+    pub(super) fn save_state(&mut self, position: Position, what: SnapshotJob) {
         debug_assert_eq!(self.member.snapshots.step, Step::Freezing);
         debug_assert!(position.index <= self.raft.commit());
         // A newer snapshot may have arrived from the leader while the state was frozen.

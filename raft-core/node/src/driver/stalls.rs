@@ -9,7 +9,7 @@ use std::time::Duration;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Commitment, Explanation, Index, Role};
 
-use super::{Driver, Member, Step};
+use super::{Driver, MemberState, Step};
 use crate::apply::ApplyJob;
 use crate::disk::DiskJob;
 use crate::{ReadFailed, Replicated, Stall};
@@ -44,7 +44,7 @@ impl Stalls {
     }
 }
 
-impl<S: Replicated> Member<S> {
+impl<S: Replicated> MemberState<S> {
     pub(super) fn waits_for_workers(&self) -> bool {
         let batches = self.apply.batches();
         self.stalls.found.is_some()
@@ -70,7 +70,7 @@ impl<S: Replicated> Driver<'_, S> {
         if stalls.found.is_some()
             || self.now.as_nanos().saturating_sub(oldest.as_nanos()) >= self.common.stall_nanos
         {
-            self.judge_workers();
+            self.check_workers();
         }
         if let Step::Writing { since } = self.member.snapshots.step {
             self.watch_snapshot(since);
@@ -99,7 +99,7 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     #[cold]
-    fn judge_workers(&mut self) {
+    fn check_workers(&mut self) {
         let (stalls, config) = (&mut self.member.stalls, self.raft.config());
         let applies = self.now.since(stalls.apply_at) / APPLY_PATIENCE < config.stall_timeout;
         let found = if self.now.since(stalls.disk_at) >= config.stall_timeout {

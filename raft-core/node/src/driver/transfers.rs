@@ -27,10 +27,10 @@ use quorate_transport::{Lane, Refused, Transmit};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::copies::Copies;
-use super::{Common, Driver, Member};
+use super::{Common, Driver, MemberState};
 use crate::Replicated;
 use crate::replicated::Running;
-use crate::snapshots::{FilesOf, Stored, TransferFiles, TransferJob, TransferReport};
+use crate::snapshots::{FilesOf, SnapshotData, TransferFiles, TransferJob, TransferReport};
 use crate::work::Worker;
 
 /// A snapshot that makes no progress for this long gives way to that of another member.
@@ -91,7 +91,7 @@ struct Receiving {
     progressed_at: Instant,
 }
 
-impl<S: Replicated> Member<S> {
+impl<S: Replicated> MemberState<S> {
     /// Creates the state and the worker of the transfers at the first use.
     #[inline]
     pub(super) fn transfers(&mut self, common: &Common) -> &mut Transfers {
@@ -177,7 +177,12 @@ impl<S: Replicated> Driver<'_, S> {
     /// Sends a snapshot to a follower that needs it. A large one travels as files.
     pub(super) fn send_snapshot(&mut self, to: NodeId, snapshot: Option<Snapshot>) {
         match snapshot {
-            Some(snapshot) if matches!(Stored::decode(&snapshot.data), Ok(Stored::Files(_))) => {
+            Some(snapshot)
+                if matches!(
+                    SnapshotData::decode(&snapshot.data),
+                    Ok(SnapshotData::Files(_))
+                ) =>
+            {
                 self.send_files(to, snapshot, FilesOf::Snapshot);
             }
             small => self.raft.provide_snapshot(to, small, self.now),
@@ -403,8 +408,8 @@ impl<S: Replicated> Driver<'_, S> {
             return;
         };
         let id = sending.id();
-        let files = Stored::decode(&sending.snapshot.data);
-        let Ok(Stored::Files(files)) = files else {
+        let files = SnapshotData::decode(&sending.snapshot.data);
+        let Ok(SnapshotData::Files(files)) = files else {
             return;
         };
         let bytes = files.iter().map(|file| file.bytes).sum::<u64>();

@@ -11,10 +11,10 @@ use bytes::Bytes;
 use quorate_raft_core::wire::ENTRY_HEADER_BYTES;
 use quorate_raft_core::{Entries, EntryRef, Raft, Snapshot};
 
-use super::{Driver, Member, Step};
+use super::{Driver, MemberState, Step};
 use crate::apply::ApplyJob;
 use crate::batch::command;
-use crate::snapshots::SaveWhat;
+use crate::snapshots::SnapshotJob;
 use crate::{ReadFailed, Replicated};
 
 /// Whether this member has a state.
@@ -46,7 +46,7 @@ impl Standing {
     }
 }
 
-impl<S: Replicated> Member<S> {
+impl<S: Replicated> MemberState<S> {
     /// Ends the doubt if the log shows that this member has a state, or if `is_shown`. Returns
     /// whether it has one.
     pub(super) fn settle_standing(&mut self, raft: &Raft, is_shown: bool) -> bool {
@@ -107,7 +107,7 @@ impl<S: Replicated> Driver<'_, S> {
         member.proposals.abandon_placed();
         if is_snapshot_due && let Some(position) = self.raft.position_at(applied) {
             member.snapshots.step = Step::Freezing;
-            self.save_state(position, SaveWhat::State(Bytes::new().into()));
+            self.save_state(position, SnapshotJob::State(Bytes::new().into()));
         }
     }
 }

@@ -326,7 +326,7 @@ impl Open {
         mut first: S::View,
     ) -> Result<Snapshot, StartError> {
         let folder = self.folders.of(group).map_err(StartError::Store)?;
-        let saved = S::first(&mut first, &folder).and_then(|(position, what)| {
+        let saved = S::initial_snapshot(&mut first, &folder).and_then(|(position, what)| {
             let job = SaveJob {
                 position,
                 membership,

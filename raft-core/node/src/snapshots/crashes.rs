@@ -13,9 +13,9 @@ use quorate_transport::bulk::Manifest;
 
 use super::incoming::Incoming;
 use super::save::save;
-use super::stored::{StateFile, Stored};
+use super::stored::{SnapshotData, StateFile};
 use super::tests::{AT, NONE, send, state};
-use super::{FilesOf, Folder, Pace, SaveJob, SaveWhat};
+use super::{FilesOf, Folder, Pace, SaveJob, SnapshotJob};
 use crate::env::{Env, Limits, Schedule, Stop, System, Task, Timer};
 
 /// The system with a simulated disk and small limits.
@@ -230,10 +230,10 @@ fn an_own_snapshot_opens_once_the_log_has_it() {
         let job = SaveJob {
             position: AT,
             membership: Membership::default(),
-            what: SaveWhat::State(Bytes::from(vec![7; 2_000]).into()),
+            what: SnapshotJob::State(Bytes::from(vec![7; 2_000]).into()),
         };
         let Snapshot { data, .. } = save(folder, &Pace::new(0), job)?;
-        let Ok(Stored::Files(files)) = Stored::decode(&data) else {
+        let Ok(SnapshotData::Files(files)) = SnapshotData::decode(&data) else {
             panic!("the state is too large for its record");
         };
         promised.record = Some(files);

@@ -13,7 +13,7 @@ use quorate_raft_core::{
 use quorate_raft_log::{Log, Opened, StoreError};
 
 use super::save::save;
-use super::{Folder, Pace, SaveJob, SaveWhat};
+use super::{Folder, Pace, SaveJob, SnapshotJob};
 use crate::env::{Env, System};
 use crate::{Frozen, Replicated, RestoreError, StateMachine};
 
@@ -24,7 +24,7 @@ pub fn found_log(log: &mut Log, id: NodeId, last: Index, state: Frozen) -> Resul
     let job = SaveJob {
         position: first_after(last),
         membership: Membership::of_voters([id])?,
-        what: SaveWhat::State(state),
+        what: SnapshotJob::State(state),
     };
     let first = save_first(&folder, &Pace::new(0), job)?;
     let disk = log.disk_record()?.disk;
@@ -47,7 +47,7 @@ pub fn prepare_log<S: Replicated>(
     log.disk_record()?;
     log.claim(config.id, &config.founders)?;
     let folder = Folder::in_directory(Arc::clone(env), &log.directory());
-    let (position, what) = S::first(state, &folder)?;
+    let (position, what) = S::initial_snapshot(state, &folder)?;
     let job = SaveJob {
         position: position.max(first_after(last)),
         membership: Membership::of_voters([config.id])?,
@@ -106,7 +106,7 @@ pub(crate) const fn first_after(last: Index) -> Position {
 /// Makes the files of a first snapshot durable, and returns its record for the log.
 pub(crate) fn save_first(folder: &Folder, pace: &Pace, job: SaveJob) -> io::Result<Snapshot> {
     let position = job.position;
-    let is_copy = matches!(job.what, SaveWhat::Copy(_));
+    let is_copy = matches!(job.what, SnapshotJob::Copy(_));
     let first = save(folder, pace, job)?;
     if is_copy {
         // The start takes the copy for a snapshot from a leader, and opens it as the state.

@@ -13,7 +13,7 @@ use quorate_raft_log::files::{FileSystem, Kind, Mode, OpenFile};
 
 use super::incoming;
 use super::source::{PIECE_BYTES, Source};
-use super::stored::{StateFile, Stored, is_plain};
+use super::stored::{SnapshotData, StateFile, is_plain};
 use crate::env::Env;
 use crate::work::lock;
 use crate::{RestoreError, StateMachine};
@@ -81,8 +81,10 @@ impl Folder {
     /// they are intact, they are not checked again until [`distrust`](Self::distrust).
     pub(crate) fn find_damage(&mut self, newest: Option<&Snapshot>) -> Option<String> {
         let position = newest?.position;
-        let checked = match Stored::decode(&newest?.data).ok()? {
-            Stored::Files(files) if !self.exists(&self.states().join(name(position))).ok()? => {
+        let checked = match SnapshotData::decode(&newest?.data).ok()? {
+            SnapshotData::Files(files)
+                if !self.exists(&self.states().join(name(position))).ok()? =>
+            {
                 self.open(FilesOf::Snapshot, position, &files).map(drop)
             }
             // Only its engine can judge a durable state.
@@ -105,10 +107,10 @@ impl Folder {
         state: &mut impl StateMachine,
         snapshot: &Snapshot,
     ) -> Result<(), RestoreError> {
-        let files = match Stored::decode(&snapshot.data)? {
-            Stored::Here(data) => return state.restore(&data),
-            Stored::Files(files) => files,
-            Stored::Alive { .. } => {
+        let files = match SnapshotData::decode(&snapshot.data)? {
+            SnapshotData::Inline(data) => return state.restore(&data),
+            SnapshotData::Files(files) => files,
+            SnapshotData::InEngine { .. } => {
                 return Err(RestoreError::new(
                     "the state is on disk. Start the node with its `DurableStateMachine`",
                 ));
@@ -177,8 +179,8 @@ impl Folder {
 
     /// About how much a follower receives in place of the entries up to this snapshot.
     pub(crate) fn state_bytes(&self, snapshot: &Snapshot) -> Option<u64> {
-        match Stored::decode(&snapshot.data).ok()? {
-            Stored::Alive { origin } => self.bytes_in(&self.states().join(name(origin))),
+        match SnapshotData::decode(&snapshot.data).ok()? {
+            SnapshotData::InEngine { origin } => self.bytes_in(&self.states().join(name(origin))),
             stored => Some(stored.bytes()),
         }
     }

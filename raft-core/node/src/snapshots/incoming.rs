@@ -17,7 +17,7 @@ use super::Folder;
 use super::folder::check;
 use super::outgoing::{LENGTH_BYTES, read_description};
 use super::source::Source;
-use super::stored::{RECEIVED, StateFile, Stored};
+use super::stored::{RECEIVED, SnapshotData, StateFile};
 
 #[derive(Debug)]
 pub(super) struct Incoming {
@@ -156,7 +156,7 @@ fn describe(file: &dyn OpenFile) -> io::Result<(Snapshot, Vec<StateFile>, u64)> 
     tag.update(&description);
     tag.update(&length.to_le_bytes());
     let snapshot = read_description(description).map_err(|_| damaged())?;
-    let Stored::Files(files) = Stored::decode(&snapshot.data)
+    let SnapshotData::Files(files) = SnapshotData::decode(&snapshot.data)
         .map_err(|bad| io::Error::new(io::ErrorKind::InvalidData, bad))?
     else {
         return Err(damaged());

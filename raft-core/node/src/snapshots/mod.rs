@@ -1,6 +1,6 @@
 //! Snapshots of any size, in the folder `snapshots` beside the log.
 //!
-//! The log keeps each snapshot as a record with little data ([`Stored`]). A small state is in the
+//! The log keeps each snapshot as a short record ([`SnapshotData`]). A small state is in the
 //! record itself, a large one in files:
 //!
 //! | name | content |
@@ -33,7 +33,7 @@ pub use first::{discard_prepared, found_log, is_prepared, prepare_log, restore_s
 pub(crate) use first::{first_after, save_first};
 pub(crate) use folder::{FilesOf, Folder, about};
 pub use pace::Pace;
-pub(crate) use save::{Save, SaveJob, SaveReport, SaveWhat};
+pub(crate) use save::{Save, SaveJob, SaveReport, SnapshotJob};
 pub(crate) use slots::TransferSlots;
-pub(crate) use stored::Stored;
+pub(crate) use stored::SnapshotData;
 pub(crate) use transfer::{TransferFiles, TransferJob, TransferReport};

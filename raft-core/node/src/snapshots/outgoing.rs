@@ -5,7 +5,7 @@
 //! | the files | variable |
 //! | position: term, index | 8, 8 |
 //! | the membership, as on the wire | variable |
-//! | the data of the record in the log: [`Stored`] | variable |
+//! | the data of the record in the log: [`SnapshotData`] | variable |
 //! | length of the three fields above | 4 |
 //!
 //! The description comes last, so that a received file needs no copy: its end is cut off.
@@ -19,7 +19,7 @@ use quorate_raft_core::{Index, Position, Snapshot, Term};
 use quorate_raft_log::files::OpenFile;
 use quorate_transport::bulk::{Manifest, TransferId};
 
-use super::stored::Stored;
+use super::stored::SnapshotData;
 use super::{FilesOf, Folder};
 
 pub(super) const LENGTH_BYTES: u64 = 4;
@@ -40,8 +40,8 @@ impl Outgoing {
         files_of: FilesOf,
         snapshot: &Snapshot,
     ) -> io::Result<Self> {
-        let stored = Stored::decode(&snapshot.data).map_err(io::Error::other)?;
-        let Stored::Files(listed) = stored else {
+        let stored = SnapshotData::decode(&snapshot.data).map_err(io::Error::other)?;
+        let SnapshotData::Files(listed) = stored else {
             return Err(io::Error::other("the state is in the log"));
         };
         let opened = folder.open(files_of, snapshot.position, &listed)?;

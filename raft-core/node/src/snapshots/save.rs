@@ -11,7 +11,7 @@ use bytes::Bytes;
 use quorate_raft_core::{Membership, Position, Snapshot};
 use quorate_raft_log::files::{FileSystem, Mode, OpenFile};
 
-use super::stored::{StateFile, Stored};
+use super::stored::{SnapshotData, StateFile};
 use super::{FilesOf, Folder, Pace};
 use crate::env::Draft;
 use crate::work::{Reports, Work};
@@ -23,22 +23,22 @@ const STATE: &str = "state";
 pub(crate) struct SaveJob {
     pub(crate) position: Position,
     pub(crate) membership: Membership,
-    pub(crate) what: SaveWhat,
+    pub(crate) what: SnapshotJob,
 }
 
 /// The work that remains after a state machine has frozen its state.
 #[derive(Debug)]
 #[allow(unreachable_pub)] // older compilers do not see that `Replicated` uses it
-pub enum SaveWhat {
+pub enum SnapshotJob {
     /// A state in memory.
     State(Frozen),
     /// A copy for followers. The node has begun a folder for it.
     Copy(Rest),
-    /// Nothing: the state is durable.
-    Nothing(Stored),
+    /// The state itself is durable already.
+    MetadataOnly(SnapshotData),
 }
 
-impl SaveWhat {
+impl SnapshotJob {
     /// A copy of a state in memory.
     pub(crate) fn copy_of(state: Frozen, folder: &Folder, position: Position) -> Self {
         let folder = folder.clone();
@@ -90,7 +90,7 @@ impl Work for Save {
     fn take(&mut self, job: SaveJob) -> ControlFlow<()> {
         let Self { folder, pace, done } = self;
         let position = job.position;
-        let is_copy = matches!(job.what, SaveWhat::Copy(_));
+        let is_copy = matches!(job.what, SnapshotJob::Copy(_));
         let written = catch_unwind(AssertUnwindSafe(|| save(folder, pace, job)));
         if !matches!(written, Ok(Ok(_))) {
             let files_of = if is_copy {
@@ -150,7 +150,7 @@ fn warn(folder: &Folder, error: &io::Error) {
 pub(super) fn save(folder: &Folder, pace: &Pace, job: SaveJob) -> io::Result<Snapshot> {
     let position = job.position;
     let stored = match job.what {
-        SaveWhat::State(state) => {
+        SnapshotJob::State(state) => {
             let mut out = Output {
                 folder,
                 pace,
@@ -162,12 +162,12 @@ pub(super) fn save(folder: &Folder, pace: &Pace, job: SaveJob) -> io::Result<Sna
             out.write_state(state)?;
             out.finish()?
         }
-        SaveWhat::Copy(rest) => {
+        SnapshotJob::Copy(rest) => {
             let copied = rest.finish(pace);
             copied.map_err(|error| io::Error::other(error.into_inner()))?;
-            Stored::Files(folder.finish_copy(position)?)
+            SnapshotData::Files(folder.finish_copy(position)?)
         }
-        SaveWhat::Nothing(stored) => stored,
+        SnapshotJob::MetadataOnly(stored) => stored,
     };
     Ok(Snapshot {
         position,
@@ -208,20 +208,20 @@ impl Output<'_> {
         Ok(())
     }
 
-    fn finish(mut self) -> io::Result<Stored> {
+    fn finish(mut self) -> io::Result<SnapshotData> {
         // A small state goes into the record itself, and becomes durable with it.
-        if self.file.is_none() && Stored::fits_here(&self.buffer) {
-            return Ok(Stored::Here(Bytes::from(self.buffer)));
+        if self.file.is_none() && SnapshotData::fits_inline(&self.buffer) {
+            return Ok(SnapshotData::Inline(Bytes::from(self.buffer)));
         }
         self.write_buffer()?;
         let Some(file) = self.file else {
-            return Ok(Stored::Files(Vec::new()));
+            return Ok(SnapshotData::Files(Vec::new()));
         };
         // Sync the file, then move its folder durably. Only then is the record returned, so a
         // record never names files that a crash can lose.
         let (folder, written) = file.finish(self.pace)?;
         self.folder.finish(&folder, self.position)?;
-        Ok(Stored::Files(vec![written]))
+        Ok(SnapshotData::Files(vec![written]))
     }
 }
 

@@ -31,14 +31,14 @@ pub(super) const RECEIVED: &str = if cfg!(windows) {
 /// | CRC-32 of the fields above | 4 |
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[allow(unreachable_pub)] // older compilers do not see that `Replicated` uses it
-pub enum Stored {
+pub enum SnapshotData {
     /// In the record itself.
-    Here(Bytes),
+    Inline(Bytes),
     /// In the folder of the snapshot.
     Files(Vec<StateFile>),
     /// In the directory of a durable state machine, which began from the snapshot at `origin`, or
     /// empty.
-    Alive { origin: Position },
+    InEngine { origin: Position },
 }
 
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -50,20 +50,20 @@ pub struct StateFile {
 }
 
 const FILES: u8 = 1;
-const ALIVE: u8 = 2;
+const IN_ENGINE: u8 = 2;
 
-impl Stored {
+impl SnapshotData {
     /// Whether a state with these first bytes can be in the record itself.
-    pub(super) fn fits_here(state: &[u8]) -> bool {
+    pub(super) fn fits_inline(state: &[u8]) -> bool {
         !state.starts_with(MAGIC)
     }
 
     /// How much was written for this snapshot.
     pub(crate) fn bytes(&self) -> u64 {
         match self {
-            Self::Here(state) => state.len() as u64,
+            Self::Inline(state) => state.len() as u64,
             Self::Files(files) => files.iter().map(|file| file.bytes).sum(),
-            Self::Alive { .. } => 0,
+            Self::InEngine { .. } => 0,
         }
     }
 
@@ -71,7 +71,7 @@ impl Stored {
         let mut out = BytesMut::from(&MAGIC[..]);
         out.put_u32_le(VERSION);
         match self {
-            Self::Here(state) => return state.clone(),
+            Self::Inline(state) => return state.clone(),
             Self::Files(files) => {
                 out.put_u8(FILES);
                 for file in files {
@@ -82,8 +82,8 @@ impl Stored {
                     out.put_slice(file.name.as_bytes());
                 }
             }
-            Self::Alive { origin } => {
-                out.put_u8(ALIVE);
+            Self::InEngine { origin } => {
+                out.put_u8(IN_ENGINE);
                 out.put_u64_le(origin.term.0);
                 out.put_u64_le(origin.index.0);
             }
@@ -94,7 +94,7 @@ impl Stored {
 
     pub(crate) fn decode(data: &Bytes) -> Result<Self, BadRecord> {
         if !data.starts_with(MAGIC) {
-            return Ok(Self::Here(data.clone()));
+            return Ok(Self::Inline(data.clone()));
         }
         let (checked, crc) = data.split_at(data.len() - 4);
         let mut reader = Reader::new(checked.get(MAGIC.len()..).unwrap_or_default());
@@ -110,12 +110,12 @@ impl Stored {
 
     fn decode_fields(reader: &mut Reader<'_>) -> Result<Self, BadRecord> {
         let kind = reader.u8()?;
-        if kind == ALIVE {
+        if kind == IN_ENGINE {
             let origin = Position {
                 term: Term(reader.u64()?),
                 index: Index(reader.u64()?),
             };
-            return Ok(Self::Alive { origin });
+            return Ok(Self::InEngine { origin });
         }
         if kind != FILES {
             return Err(BadRecord::Damaged);
@@ -171,13 +171,13 @@ pub(super) fn is_plain(name: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn files(names: &[&str]) -> Stored {
+    fn files(names: &[&str]) -> SnapshotData {
         let file = |name: &&str| StateFile {
             name: (*name).to_owned(),
             bytes: 0x0102,
             crc: 7,
         };
-        Stored::Files(names.iter().map(file).collect())
+        SnapshotData::Files(names.iter().map(file).collect())
     }
 
     #[test]
@@ -188,24 +188,27 @@ mod tests {
             hex,
             "51525453544154450100000001020100000000000007000000010061c1ad65ac"
         );
-        assert_eq!(Stored::decode(&encoded), Ok(files(&["a"])));
-        let alive = Stored::Alive {
+        assert_eq!(SnapshotData::decode(&encoded), Ok(files(&["a"])));
+        let alive = SnapshotData::InEngine {
             origin: Position {
                 term: Term(3),
                 index: Index(7),
             },
         };
-        assert_eq!(Stored::decode(&alive.encode()), Ok(alive));
+        assert_eq!(SnapshotData::decode(&alive.encode()), Ok(alive));
     }
 
     #[test]
     fn a_state_of_a_program_is_not_a_list() {
         for state in ["", "QRTSTAT", "anything"] {
             let state = Bytes::from(state);
-            assert!(Stored::fits_here(&state));
-            assert_eq!(Stored::decode(&state), Ok(Stored::Here(state)));
+            assert!(SnapshotData::fits_inline(&state));
+            assert_eq!(
+                SnapshotData::decode(&state),
+                Ok(SnapshotData::Inline(state))
+            );
         }
-        assert!(!Stored::fits_here(b"QRTSTATE and more"));
+        assert!(!SnapshotData::fits_inline(b"QRTSTATE and more"));
     }
 
     #[test]
@@ -215,21 +218,28 @@ mod tests {
         for at in MAGIC.len()..encoded.len() {
             let mut damaged = encoded.to_vec();
             damaged[at] ^= 1;
-            assert_eq!(Stored::decode(&damaged.into()), bad, "byte {at}");
-            assert_eq!(Stored::decode(&encoded.slice(..at)), bad, "{at} bytes");
+            assert_eq!(SnapshotData::decode(&damaged.into()), bad, "byte {at}");
+            assert_eq!(
+                SnapshotData::decode(&encoded.slice(..at)),
+                bad,
+                "{at} bytes"
+            );
         }
         let mut newer = encoded[..encoded.len() - 4].to_vec();
         newer[8] = 2;
         newer.put_u32_le(crc32fast::hash(&newer));
-        let newer = Stored::decode(&newer.into());
+        let newer = SnapshotData::decode(&newer.into());
         assert_eq!(newer, Err(BadRecord::Newer { version: 2 }));
     }
 
     #[test]
     fn files_outside_of_the_folder_are_refused() {
         for name in ["..", ".", "", "/etc/passwd", "a/b", "a\\b", "a\0"] {
-            assert!(Stored::decode(&files(&[name]).encode()).is_err(), "{name}");
+            assert!(
+                SnapshotData::decode(&files(&[name]).encode()).is_err(),
+                "{name}"
+            );
         }
-        assert!(Stored::decode(&files(&["000012.sst", "..a"]).encode()).is_ok());
+        assert!(SnapshotData::decode(&files(&["000012.sst", "..a"]).encode()).is_ok());
     }
 }

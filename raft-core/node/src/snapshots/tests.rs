@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use super::incoming::Incoming;
 use super::outgoing::Outgoing;
 use super::stored::RECEIVED;
-use super::stored::{StateFile, Stored};
+use super::stored::{SnapshotData, StateFile};
 use super::{FilesOf, Folder};
 use crate::env::System;
 
@@ -58,7 +58,7 @@ pub(super) fn send() -> (Bytes, Vec<StateFile>, Manifest) {
     let snapshot = Snapshot {
         position: AT,
         membership: Membership::default(),
-        data: Stored::Files(files.clone()).encode(),
+        data: SnapshotData::Files(files.clone()).encode(),
     };
     let outgoing = Outgoing::open(&folder, FilesOf::Copy, &snapshot).unwrap();
     let length = u32::try_from(outgoing.manifest.length).unwrap();

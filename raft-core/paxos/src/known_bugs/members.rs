@@ -9,7 +9,7 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::QuorumSet;
 
 use super::{ALL, Cluster, KEY, ballot};
-use crate::acceptor::LISTED;
+use crate::acceptor::MAX_LISTED_KEYS;
 use crate::{Abandoned, Ballot, Body, Expected, MembersRefused, Outcome, Read, Ticket, Version};
 
 /// Voters that have no member in common with [`ALL`].
@@ -198,7 +198,7 @@ fn a_value_stays_while_one_member_after_the_other_is_replaced() {
 #[test]
 fn the_new_voters_get_every_key() {
     let mut cluster = with_new_nodes();
-    let keys = (0..2 * LISTED + 1).map(|number| Bytes::from(format!("{number}")));
+    let keys = (0..2 * MAX_LISTED_KEYS + 1).map(|number| Bytes::from(format!("{number}")));
     let keys: Vec<Bytes> = keys.collect();
     // No member holds all keys.
     for (key, pair) in keys.iter().zip([[1, 2], [2, 3], [3, 1]].iter().cycle()) {

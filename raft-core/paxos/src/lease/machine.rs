@@ -13,7 +13,7 @@ use super::{Ballot, Config, ConfigError, Message};
 
 /// A message whose round is further ahead of all known ones is damaged. Following it would use up
 /// the rounds.
-const MAX_LEAP: u64 = 1 << 32;
+const MAX_ROUNDS_AHEAD: u64 = 1 << 32;
 
 /// Maximum number of messages that wait to be sent, for each voter. Beyond it the oldest are
 /// dropped, like messages that the network loses.
@@ -373,7 +373,7 @@ impl PaxosLease {
             Message::Promise { .. } | Message::Accepted { .. } => (self.config.id, ballot.round),
         };
         let is_voter = from != self.config.id && self.config.voters.contains(from);
-        is_voter && ballot.node == owner && round <= self.round.saturating_add(MAX_LEAP)
+        is_voter && ballot.node == owner && round <= self.round.saturating_add(MAX_ROUNDS_AHEAD)
     }
 }
 

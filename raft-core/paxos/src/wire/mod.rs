@@ -27,7 +27,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use quorate_clocks::codec::Reader;
 use quorate_transport::{Pieces, Wire, WireError};
 
-use crate::acceptor::LISTED;
+use crate::acceptor::MAX_LISTED_KEYS;
 use crate::{Body, Config, Listed, Message};
 use fields::{
     BALLOT_BYTES, change_len, invalid, put_ballot, put_bytes, put_change_header, put_count,
@@ -48,7 +48,7 @@ impl Config {
     /// The size that no message exceeds with these settings. The transport must take messages of
     /// this size.
     pub const fn max_message_bytes(&self) -> usize {
-        let keys = (4 + self.max_key_bytes).saturating_mul(1 + LISTED);
+        let keys = (4 + self.max_key_bytes).saturating_mul(1 + MAX_LISTED_KEYS);
         FIXED_BYTES
             .saturating_add(keys)
             .saturating_add(self.max_value_bytes)

@@ -11,7 +11,7 @@ use quorate_raft_core::wire::encode_membership;
 use quorate_raft_core::{Membership, QuorumSet};
 use quorate_transport::{Pieces, Wire, WireError};
 
-use crate::acceptor::LISTED;
+use crate::acceptor::MAX_LISTED_KEYS;
 use crate::{
     Ballot, Body, Change, Config, Introduction, KnownDisk, Listed, Members, Message, Record,
     Standing, Tag,
@@ -235,7 +235,7 @@ fn no_message_exceeds_the_size_that_the_settings_allow() {
     let all = QuorumSet::majority(all).unwrap();
     let joined = [1; Members::MAX].into();
     let members = Members::from_parts(2, all.clone(), Some(all), 0, joined).unwrap();
-    let keys = std::vec![key.clone(); LISTED];
+    let keys = std::vec![key.clone(); MAX_LISTED_KEYS];
     let bodies = [
         Body::Promise(Change {
             value: Some(value),

@@ -6,7 +6,7 @@ use quorate_raft_core::{Entry, Payload};
 use super::deciders::{Decided, holders};
 use super::{Invariant, Step};
 use crate::label;
-use crate::record::Seen;
+use crate::record::Fact;
 
 #[derive(Clone, Default)]
 pub(crate) struct Acknowledged {
@@ -17,7 +17,7 @@ impl Invariant for Acknowledged {
     fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
         let said = || "was acknowledged".to_owned();
         for seen in step.seen {
-            let Seen::Acknowledged { position, command } = seen else {
+            let Fact::Acknowledged { position, command } = seen else {
                 continue;
             };
             for (id, entry) in holders(step.world, *position) {

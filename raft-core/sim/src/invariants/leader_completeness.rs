@@ -8,7 +8,7 @@ use quorate_raft_core::{Index, Position, Raft, Role, Term};
 use super::{Invariant, Step};
 use crate::by_node::ByNode;
 use crate::label;
-use crate::record::Seen;
+use crate::record::Fact;
 
 #[derive(Clone, Default)]
 pub(crate) struct LeaderCompleteness {
@@ -22,7 +22,7 @@ impl Invariant for LeaderCompleteness {
     fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
         let known = self.committed.len();
         for seen in step.seen {
-            if let Seen::Applied { known, entry, .. } = seen
+            if let Fact::Applied { known, entry, .. } = seen
                 && entry.position.index.0 == self.committed.len() as u64 + 1
             {
                 self.committed.push((entry.position, *known));

@@ -6,7 +6,7 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Role, Term};
 
 use super::{Invariant, Step};
-use crate::record::Seen;
+use crate::record::Fact;
 
 #[derive(Clone, Default)]
 pub(crate) struct LeaseExclusivity {
@@ -20,7 +20,7 @@ impl Invariant for LeaseExclusivity {
     fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
         let (newest, leader) = self.newest;
         for seen in step.seen {
-            let Seen::Permitted { node, term, until } = seen else {
+            let Fact::Permitted { node, term, until } = seen else {
                 continue;
             };
             if *term < newest {

@@ -8,7 +8,7 @@ use quorate_raft_core::{Payload, Position};
 
 use super::{Invariant, Step};
 use crate::label;
-use crate::record::Seen;
+use crate::record::Fact;
 
 /// An entry as it was first written.
 #[derive(Clone, Debug)]
@@ -30,7 +30,7 @@ impl Invariant for LogMatching {
 
     fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
         for seen in step.seen {
-            let Seen::Wrote {
+            let Fact::Wrote {
                 node,
                 previous,
                 entry,

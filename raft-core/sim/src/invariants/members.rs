@@ -5,7 +5,7 @@ use quorate_raft_core::{Index, Membership, Payload, Raft};
 
 use super::{Invariant, Step};
 use crate::by_node::ByNode;
-use crate::record::Seen;
+use crate::record::Fact;
 
 #[derive(Clone, Default)]
 pub(crate) struct Members {
@@ -20,7 +20,7 @@ pub(crate) struct Members {
 impl Invariant for Members {
     fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
         for seen in step.seen {
-            if let Seen::Applied { entry, .. } = seen
+            if let Fact::Applied { entry, .. } = seen
                 && entry.position.index > self.through
             {
                 self.through = entry.position.index;

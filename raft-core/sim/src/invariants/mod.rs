@@ -31,7 +31,7 @@ use self::deciders::Roster;
 use crate::by_node::ByNode;
 use crate::cluster::Cluster;
 use crate::disk::Disk;
-use crate::record::Seen;
+use crate::record::Fact;
 
 mod acknowledged;
 mod append_only;
@@ -59,7 +59,7 @@ mod tickets;
 pub(crate) struct Step<'a> {
     pub(crate) world: &'a World<Cluster>,
     /// The observations since the last step.
-    pub(crate) seen: &'a [Seen],
+    pub(crate) seen: &'a [Fact],
     /// The node that took part in the step, if it is up.
     pub(crate) touched: Option<(NodeId, &'a Raft)>,
     pub(crate) roster: &'a Roster,
@@ -75,7 +75,7 @@ impl<'a> Step<'a> {
     /// Resets the values of the nodes that have started in this step.
     pub(crate) fn reset_started<T: Default>(&self, values: &mut ByNode<T>) {
         for seen in self.seen {
-            if let Seen::Started { node, .. } = seen {
+            if let Fact::Started { node, .. } = seen {
                 *values.of(*node) = T::default();
             }
         }

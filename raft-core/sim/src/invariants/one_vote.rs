@@ -9,7 +9,7 @@ use quorate_raft_core::HardState;
 use super::{Invariant, Step};
 use crate::by_node::ByNode;
 use crate::label::vote;
-use crate::record::Seen;
+use crate::record::Fact;
 
 #[derive(Clone, Default)]
 pub(crate) struct OneVote {
@@ -22,8 +22,8 @@ impl Invariant for OneVote {
     fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
         for seen in step.seen {
             match seen {
-                Seen::Voted { node, state } => self.store(*node, *state)?,
-                Seen::DiskLost { node } => *self.states.of(*node) = HardState::default(),
+                Fact::Voted { node, state } => self.store(*node, *state)?,
+                Fact::DiskLost { node } => *self.states.of(*node) = HardState::default(),
                 _ => {}
             }
         }

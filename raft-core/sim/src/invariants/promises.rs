@@ -5,7 +5,7 @@ use quorate_raft_core::{AppendOutcome, Message};
 
 use super::{Invariant, Step};
 use crate::label::{label, vote};
-use crate::record::Seen;
+use crate::record::Fact;
 
 #[derive(Clone, Default)]
 pub(crate) struct Promises;
@@ -15,7 +15,7 @@ impl Invariant for Promises {
 
     fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
         for seen in step.seen {
-            let Seen::Said { node, to, message } = seen else {
+            let Fact::Said { node, to, message } = seen else {
                 continue;
             };
             let (Some(disk), Some(raft)) = (step.world.disk(*node), step.world.machine(*node))

@@ -3,7 +3,7 @@
 //! history of appends and reads this is linearizability.
 
 use super::{Invariant, Step};
-use crate::record::Seen;
+use crate::record::Fact;
 
 #[derive(Clone, Default)]
 pub(crate) struct Reads;
@@ -13,7 +13,7 @@ impl Invariant for Reads {
 
     fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
         for seen in step.seen {
-            if let Seen::Read {
+            if let Fact::Read {
                 node,
                 level,
                 acknowledged,

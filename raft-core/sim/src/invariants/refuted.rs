@@ -8,7 +8,7 @@ use quorate_raft_core::{Index, Payload};
 
 use super::{Invariant, Step};
 use crate::label::quoted;
-use crate::record::Seen;
+use crate::record::Fact;
 
 #[derive(Clone, Default)]
 pub(crate) struct Refuted {
@@ -24,8 +24,8 @@ impl Invariant for Refuted {
     fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
         for seen in step.seen {
             let command = match seen {
-                Seen::Applied { entry, .. } if entry.position.index <= self.through => continue,
-                Seen::Applied { entry, .. } => match &entry.payload {
+                Fact::Applied { entry, .. } if entry.position.index <= self.through => continue,
+                Fact::Applied { entry, .. } => match &entry.payload {
                     Payload::Command(command) => {
                         self.through = entry.position.index;
                         self.applied.insert(command.clone());
@@ -33,7 +33,7 @@ impl Invariant for Refuted {
                     }
                     _ => continue,
                 },
-                Seen::Refuted { command } => {
+                Fact::Refuted { command } => {
                     self.refuted.insert(command.clone());
                     command
                 }

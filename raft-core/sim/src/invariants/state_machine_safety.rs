@@ -5,7 +5,7 @@ use quorate_raft_core::{Entry, Index, Payload};
 use super::{Invariant, Step};
 use crate::by_node::ByNode;
 use crate::label::payload;
-use crate::record::Seen;
+use crate::record::Fact;
 
 #[derive(Clone, Default)]
 pub(crate) struct StateMachineSafety {
@@ -20,10 +20,10 @@ impl Invariant for StateMachineSafety {
     fn check(&mut self, step: &Step<'_>) -> Result<(), String> {
         for seen in step.seen {
             match seen {
-                Seen::Started { node, applied } => {
+                Fact::Started { node, applied } => {
                     *self.applied.of(*node) = *applied;
                 }
-                Seen::Applied { node, entry, .. } => {
+                Fact::Applied { node, entry, .. } => {
                     let position = entry.position;
                     let last = core::mem::replace(self.applied.of(*node), position.index);
                     if position.index != last.next() {
@@ -44,7 +44,7 @@ impl Invariant for StateMachineSafety {
                         }
                     }
                 }
-                Seen::Restored {
+                Fact::Restored {
                     node,
                     through,
                     state,

@@ -8,7 +8,7 @@ use quorate_clocks::NodeId;
 use super::{Invariant, Step};
 use crate::by_node::ByNode;
 use crate::cluster::leading;
-use crate::record::{Seen, Ticket};
+use crate::record::{Fact, Ticket};
 
 #[derive(Clone, Default)]
 pub(crate) struct Tickets {
@@ -25,21 +25,21 @@ impl Invariant for Tickets {
         self.early.clear();
         for seen in step.seen {
             let (node, ticket, ended) = match seen {
-                Seen::Started { node, .. } => {
+                Fact::Started { node, .. } => {
                     self.given.of(*node).clear();
                     continue;
                 }
-                Seen::Asked { node, ticket } => {
+                Fact::Asked { node, ticket } => {
                     let early = self.early.iter().filter(|it| **it == (*node, *ticket));
                     let ended = self.given.of(*node).entry(*ticket).or_default();
                     *ended += early.count();
                     (node, *ticket, *ended)
                 }
-                Seen::Applied { node, entry, .. } => {
+                Fact::Applied { node, entry, .. } => {
                     let ticket = Ticket::Proposal(entry.position);
                     (node, ticket, self.end(*node, ticket))
                 }
-                Seen::Ended { node, ticket } => (node, *ticket, self.end(*node, *ticket)),
+                Fact::Ended { node, ticket } => (node, *ticket, self.end(*node, *ticket)),
                 _ => continue,
             };
             if ended > 1 {

@@ -46,7 +46,7 @@ impl Ports {
     }
 
     /// Like [`serve`](Self::serve), at any address.
-    pub fn serve_at(&self, address: String, computer: Computer, answer: Arc<Answer>) {
+    pub fn serve_at(&self, address: String, computer: Computer, answer: Arc<Handler>) {
         let (sender, mut calls) = mpsc::unbounded_channel();
         lock(&self.0).insert(address, sender);
         computer.clone().spawn(async move {
@@ -67,7 +67,7 @@ impl Ports {
     }
 }
 
-type Answer = dyn Fn(Origin, Bytes) -> Boxed<'static, Bytes> + Send + Sync;
+type Handler = dyn Fn(Origin, Bytes) -> Boxed<'static, Bytes> + Send + Sync;
 
 impl Calls for Ports {
     fn call<'a>(&'a self, address: &'a str, request: Bytes) -> Boxed<'a, Result<Bytes, CallError>> {
@@ -82,7 +82,7 @@ impl Calls for Ports {
     }
 }
 
-async fn handle(computer: Computer, answer: Arc<Answer>, (request, caller): Call) {
+async fn handle(computer: Computer, answer: Arc<Handler>, (request, caller): Call) {
     let has_mishap = || computer.faults() != Faults::NONE && computer.chance(MISHAP_PPM);
     let way = || computer.sleep(computer.up_to(if has_mishap() { LATE } else { DELAY }));
     // The caller can learn of a broken connection before its request arrives.

@@ -1,4 +1,4 @@
-//! Computers as the machines of a world.
+//! Adapts a simulated computer to `Machine`, so that `World` can run it.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

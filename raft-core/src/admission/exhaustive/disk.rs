@@ -74,7 +74,7 @@ impl Disk {
     }
 
     pub(super) fn stand(&mut self) {
-        if self.raft.role != Role::Leader && self.raft.may_stand() {
+        if self.raft.role != Role::Leader && self.raft.is_promotable() {
             self.raft.become_candidate(Cause::Timeout);
         }
     }

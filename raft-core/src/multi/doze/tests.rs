@@ -6,7 +6,7 @@ use std::vec::Vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::multi::frozen::tests::{drain, follower, leader};
+use crate::multi::packed::tests::{drain, follower, leader};
 use crate::{Membership, Message};
 
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -59,10 +59,10 @@ fn leaders() -> (Raft, DozingLeader, Instant) {
 proptest! {
     /// If all followers answer each round in time, the heartbeats and the leases are equal.
     #[test]
-    fn a_dozing_leader_sends_the_same_heartbeats(rounds in 1_u64..12, is_frozen in any::<bool>()) {
+    fn a_dozing_leader_sends_the_same_heartbeats(rounds in 1_u64..12, is_packed in any::<bool>()) {
         let (mut awake, mut dozing, mut now) = leaders();
-        if is_frozen {
-            dozing.stored.freeze();
+        if is_packed {
+            dozing.stored.pack();
         }
         for round in 0..rounds {
             now = now + INTERVAL;
@@ -76,7 +76,7 @@ proptest! {
                 awake.handle_message(from, Message::HeartbeatReply(reply), now);
             }
         }
-        let mut woken = dozing.clone().thaw(&awake.config, now);
+        let mut woken = dozing.clone().unpack(&awake.config, now);
         prop_assert_eq!(woken.lease_until(), awake.lease_until());
         prop_assert_eq!(woken.counters(), awake.counters());
         prop_assert_eq!(woken.current_as_of(), awake.current_as_of());
@@ -91,11 +91,11 @@ proptest! {
     #[test]
     fn a_dozing_leader_claims_no_more_than_an_awake_one(
         answers in prop::collection::vec((2_u64..4, 0_usize..6, 0_u64..60), 1..60),
-        is_frozen in any::<bool>(),
+        is_packed in any::<bool>(),
     ) {
         let (mut awake, mut dozing, mut now) = leaders();
-        if is_frozen {
-            dozing.stored.freeze();
+        if is_packed {
+            dozing.stored.pack();
         }
         let mut sent = Vec::new();
         // For each mark, the first round that was sent after it arrived.
@@ -120,7 +120,7 @@ proptest! {
             let reply = HeartbeatReply { term: awake.term(), round, mark };
             prop_assert!(dozing.handle_reply(NodeId(from), Tag::NONE, &reply).is_some());
             awake.handle_message(NodeId(from), Message::HeartbeatReply(reply), now);
-            let woken = dozing.clone().thaw(&awake.config, now);
+            let woken = dozing.clone().unpack(&awake.config, now);
             prop_assert!(woken.lease_until() <= awake.lease_until());
             prop_assert!(woken.current_as_of() <= awake.current_as_of());
             for (peer, other) in woken.peers.iter().zip(&awake.peers) {
@@ -134,13 +134,13 @@ proptest! {
     #[test]
     fn a_dozing_follower_gives_the_same_answers(
         steps in prop::collection::vec((25_u64..150, 0_usize..4), 1..40),
-        is_frozen in any::<bool>(),
+        is_packed in any::<bool>(),
     ) {
         let members = Membership::of_voters([1, 2, 3].map(NodeId)).unwrap();
         let mut awake = follower(&[1, 1, 2], 1, &members, false);
         let mut dozing = dozing_follower(&awake, awake.now).unwrap();
-        if is_frozen {
-            dozing.stored.freeze();
+        if is_packed {
+            dozing.stored.pack();
         }
         let mut random = SplitMix64::new(5);
         let mut now = awake.now;
@@ -168,7 +168,7 @@ proptest! {
             let answer = dozing.answer(NodeId(2), &two, &mut random, now).unwrap();
             prop_assert_eq!((answer.term, answer.round), (expected.term, expected.round));
             marks.push((expected.mark, answer.mark));
-            let woken = dozing.clone().thaw(&awake.config, now);
+            let woken = dozing.clone().unpack(&awake.config, now);
             prop_assert_eq!(woken.leader_heard, awake.leader_heard);
             prop_assert_eq!((woken.leader, woken.commit, woken.log.last()), (awake.leader, awake.commit, awake.log.last()));
             prop_assert!(woken.current_as_of() <= awake.current_as_of());
@@ -199,7 +199,7 @@ fn a_dozing_follower_is_as_current_as_an_awake_one() {
     }
     let (at, index) = dozing
         .clone()
-        .thaw(&raft.config, now)
+        .unpack(&raft.config, now)
         .current_as_of()
         .unwrap();
     assert_eq!((now.since(at), index), (INTERVAL * 2, raft.commit));
@@ -278,7 +278,7 @@ fn a_leader_without_a_reply_wakes() {
         assert!(dozing.handle_reply(NodeId(2), Tag::NONE, &reply).is_some());
     }
     assert_eq!(count, 4);
-    let mut woken = dozing.clone().thaw(&awake.config, now);
+    let mut woken = dozing.clone().unpack(&awake.config, now);
     assert!(woken.lease_read(now).is_ok());
     assert!(dozing_leader(&woken, now).is_none());
     // Its followers get some time to answer before it steps down.
@@ -290,7 +290,7 @@ fn a_leader_without_a_reply_wakes() {
 }
 
 #[test]
-fn a_quorum_renews_the_lease_of_a_leader_that_naps() {
+fn a_quorum_renews_the_lease_of_a_leader_that_dozes_early() {
     let (awake, mut dozing, now) = leaders();
     let now = now + INTERVAL;
     let (from, Heartbeat { term, round, .. }) = beats(&mut dozing, now)[0];
@@ -303,7 +303,7 @@ fn a_quorum_renews_the_lease_of_a_leader_that_naps() {
             mark: 5,
         },
     );
-    let woken = dozing.thaw(&awake.config, now);
+    let woken = dozing.unpack(&awake.config, now);
     assert_eq!(woken.lease_until(), awake.lease_until() + INTERVAL);
 }
 

@@ -353,7 +353,7 @@ fn run(seed: u64, plant: Plant) -> Result<(u64, u64), String> {
     }
     let luck = [world.below(100), world.below(50), world.below(100)];
     world.faults = luck;
-    // Groups become quiet between most disturbances.
+    // Groups become idle between most disturbances.
     for _ in 0..14 {
         world.disturb();
         for _ in 0..world.below(300) {

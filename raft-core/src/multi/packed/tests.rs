@@ -9,17 +9,17 @@ use crate::{
     Append, Entry, Heartbeat, HeartbeatReply, Membership, Message, Payload, Recovered, Term,
 };
 
-fn frozen_and_thawed(raft: &Raft) -> (Raft, Raft, usize) {
-    assert!(raft.is_quiet());
+fn packed_and_unpacked(raft: &Raft) -> (Raft, Raft, usize) {
+    assert!(raft.is_idle());
     let mut expected = raft.clone();
-    let seed = expected.reset_for_sleep();
+    let seed = expected.reset_for_packing();
     let bytes = encode(&expected, seed);
     let template = Config {
         founders: Membership::default(),
         ..raft.config.clone()
     };
-    let thawed = decode(&bytes, &template);
-    (thawed, expected, bytes.len())
+    let unpacked = decode(&bytes, &template);
+    (unpacked, expected, bytes.len())
 }
 
 fn entry(index: u64, term: u64, payload: Payload) -> Entry {
@@ -145,16 +145,16 @@ pub(in crate::multi) fn leader(others: &[u64], commands: u64) -> Raft {
 }
 
 fn same(raft: &Raft) -> usize {
-    let (thawed, expected, bytes) = frozen_and_thawed(raft);
-    assert_eq!(thawed, expected);
+    let (unpacked, expected, bytes) = packed_and_unpacked(raft);
+    assert_eq!(unpacked, expected);
     // `==` leaves out the counters, and the records of memberships.
-    assert_eq!(thawed.counters(), expected.counters());
+    assert_eq!(unpacked.counters(), expected.counters());
     let records = |raft: &Raft| -> Vec<Records> {
         let memberships = raft.log.members().iter().map(|(_, membership)| membership);
         let all = memberships.chain([&raft.config.founders]);
         all.map(|membership| membership.records().clone()).collect()
     };
-    assert_eq!(records(&thawed), records(&expected));
+    assert_eq!(records(&unpacked), records(&expected));
     bytes
 }
 
@@ -198,13 +198,13 @@ fn a_leader_is_rebuilt_as_it_was() {
             };
             assert!(decides(&mut raft));
             same(&raft);
-            assert!(!decides(&mut frozen_and_thawed(&raft).0));
+            assert!(!decides(&mut packed_and_unpacked(&raft).0));
             // It keeps the rest of its lease, and continues its rounds.
-            let (mut thawed, _, _) = frozen_and_thawed(&raft);
+            let (mut unpacked, _, _) = packed_and_unpacked(&raft);
             let now = Instant::from_millis(3_001);
-            assert_eq!(thawed.lease_read(now), raft.clone().lease_read(now));
-            assert!(thawed.lease_read(now).is_ok());
-            assert_eq!(thawed.reads.round(), raft.reads.round());
+            assert_eq!(unpacked.lease_read(now), raft.clone().lease_read(now));
+            assert!(unpacked.lease_read(now).is_ok());
+            assert_eq!(unpacked.reads.round(), raft.reads.round());
         }
     }
 }
@@ -233,30 +233,30 @@ proptest! {
 #[test]
 fn a_member_with_work_in_progress_does_not_sleep() {
     let now = Instant::from_millis(3_000);
-    let quiet = leader(&[2, 3], 1);
-    assert!(quiet.is_quiet());
-    let mut proposing = quiet.clone();
+    let idle = leader(&[2, 3], 1);
+    assert!(idle.is_idle());
+    let mut proposing = idle.clone();
     proposing.propose(Bytes::new(), now).unwrap();
-    assert!(!proposing.is_quiet());
-    let mut reading = quiet.clone();
+    assert!(!proposing.is_idle());
+    let mut reading = idle.clone();
     reading.read(now).unwrap();
-    assert!(!reading.is_quiet());
-    let mut transferring = quiet.clone();
+    assert!(!reading.is_idle());
+    let mut transferring = idle.clone();
     transferring.transfer_leadership(NodeId(2), now).unwrap();
-    assert!(!transferring.is_quiet());
-    let mut beating = quiet.clone();
+    assert!(!transferring.is_idle());
+    let mut beating = idle.clone();
     beating.handle_timeout(now + core::time::Duration::from_millis(100));
-    assert!(!beating.is_quiet());
-    let mut changing = quiet;
+    assert!(!beating.is_idle());
+    let mut changing = idle;
     let change = changing.change().learner(NodeId(4));
     changing.change_membership(&change, now).unwrap();
-    assert!(!changing.is_quiet());
+    assert!(!changing.is_idle());
     let members = Membership::of_voters([1, 2, 3].map(NodeId)).unwrap();
     let mut following = follower(&[1, 1], 0, &members, false);
-    assert!(following.is_quiet());
+    assert!(following.is_idle());
     let mut asking = following.clone();
     asking.propose_anywhere(Bytes::new(), now).unwrap();
-    assert!(!asking.is_quiet());
+    assert!(!asking.is_idle());
     following.read_anywhere(now).unwrap();
-    assert!(!following.is_quiet());
+    assert!(!following.is_idle());
 }

@@ -1,7 +1,7 @@
 //! The [`Raft`] of a dozing or sleeping member, packed into as few bytes as possible.
 //!
 //! A [`Raft`] takes more than a kilobyte, most of it for work in progress: queues, windows and
-//! timers. A quiet member has no such work. About twenty numbers remain, most of them small or
+//! timers. An idle member has no such work. About twenty numbers remain, most of them small or
 //! close to each other.
 
 use alloc::boxed::Box;
@@ -17,7 +17,7 @@ use crate::forward::Forwarded;
 use crate::gate::Gate;
 use crate::log::{Log, Members};
 use crate::marks::Marks;
-use crate::progress::{Mode, Progress, Unanswered};
+use crate::progress::{Inflights, Mode, Progress};
 use crate::propose::Proposals;
 use crate::reads::Reads;
 use crate::saved::{Packed, Saved};
@@ -28,7 +28,7 @@ use crate::{Cause, Config, HardState, Index, Membership, Position, Raft, Role};
 #[derive(Clone, Debug)]
 pub(super) enum Stored {
     Whole(Box<Raft>),
-    Frozen(Frozen),
+    Packed(PackedRaft),
 }
 
 impl Stored {
@@ -36,37 +36,37 @@ impl Stored {
         matches!(self, Self::Whole(_))
     }
 
-    /// Packs the member. Returns false if it was already frozen.
-    pub(super) fn freeze(&mut self) -> bool {
+    /// Packs the member. Returns false if it was already packed.
+    pub(super) fn pack(&mut self) -> bool {
         let Self::Whole(raft) = self else {
             return false;
         };
-        *self = Self::Frozen(Frozen::new(raft));
+        *self = Self::Packed(PackedRaft::new(raft));
         true
     }
 
     pub(super) fn into_raft(self, template: &Config) -> Box<Raft> {
         match self {
             Self::Whole(raft) => raft,
-            Self::Frozen(frozen) => Box::new(frozen.thaw(template)),
+            Self::Packed(packed) => Box::new(packed.unpack(template)),
         }
     }
 }
 
 /// A packed [`Raft`].
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
-pub(super) struct Frozen(Box<[u8]>);
+pub(super) struct PackedRaft(Box<[u8]>);
 
-impl Frozen {
-    /// Stores a member that [is quiet](Raft::is_quiet). The caller drops `raft` afterwards.
+impl PackedRaft {
+    /// Stores a member that [is idle](Raft::is_idle). The caller drops `raft` afterwards.
     pub(super) fn new(raft: &mut Raft) -> Self {
-        let seed = raft.reset_for_sleep();
+        let seed = raft.reset_for_packing();
         Self(encode(raft, seed)[..].into())
     }
 
     /// Rebuilds the member. `template` has its settings, and a plain majority or nobody as
     /// founders.
-    pub(super) fn thaw(&self, template: &Config) -> Raft {
+    pub(super) fn unpack(&self, template: &Config) -> Raft {
         decode(&self.0, template)
     }
 
@@ -79,11 +79,11 @@ impl Frozen {
 impl Raft {
     /// Whether this member has no work in progress. Its whole log is committed, durable and
     /// applied, and nothing waits.
-    pub(super) fn is_quiet(&self) -> bool {
+    pub(super) fn is_idle(&self) -> bool {
         self.is_settled() && (self.role != Role::Leader || self.reads.is_answered())
     }
 
-    /// Like [`is_quiet`](Self::is_quiet), but a round of heartbeats may be unanswered.
+    /// Like [`is_idle`](Self::is_idle), but a round of heartbeats may be unanswered.
     pub(super) fn is_settled(&self) -> bool {
         let last = self.log.last().index;
         let leads = match (self.role, self.leader) {
@@ -105,7 +105,7 @@ impl Raft {
             && self.restoring.is_none()
             && self.lost <= self.log.last()
             && !self.is_halted()
-            && !self.peers.iter().any(|peer| peer.is_doubted)
+            && !self.peers.iter().any(|peer| peer.has_regressed)
             && self.loading.is_none()
             && self.reported == (self.role, self.hard_state.term, self.leader)
             && (self.role != Role::Leader || self.peers.len() == self.others.len())
@@ -116,11 +116,11 @@ impl Raft {
 
     /// Resets everything that is not stored: what can be computed again, and what has no meaning
     /// after a sleep. Returns the seed for the random numbers that follow.
-    fn reset_for_sleep(&mut self) -> u64 {
+    fn reset_for_packing(&mut self) -> u64 {
         let seed = self.random.next_u64();
         self.random = SplitMix64::new(seed);
         self.hard_state_gate = self.gate.everything();
-        self.log.let_go(self.gate.durable_index());
+        self.log.evict_durable(self.gate.durable_index());
         self.votes.clear();
         self.reads = Reads::resume(&self.config, self.reads.rest());
         self.marks = Marks::resume(self.marks.rest());
@@ -144,7 +144,7 @@ impl Raft {
                 sent_commit: peer.sent_commit,
                 answered: peer.answered,
                 round: peer.round,
-                mode: resting_mode(is_streamed),
+                mode: unpacked_mode(is_streamed),
                 ..Progress::new(peer.id, peer.matched.next(), now)
             };
             *peer = rested;
@@ -174,9 +174,9 @@ impl Raft {
 }
 
 /// How a leader sends to a follower after a sleep.
-const fn resting_mode(is_streamed: bool) -> Mode {
+const fn unpacked_mode(is_streamed: bool) -> Mode {
     if is_streamed {
-        let in_flight = Unanswered::new();
+        let in_flight = Inflights::new();
         Mode::Replicate { in_flight }
     } else {
         Mode::Probe { waiting: true }
@@ -184,7 +184,7 @@ const fn resting_mode(is_streamed: bool) -> Mode {
 }
 
 fn encode(raft: &Raft, seed: u64) -> BytesMut {
-    // A new field of `Raft` must either be stored here or be reset by `reset_for_sleep`.
+    // A new field of `Raft` must either be stored here or be reset by `reset_for_packing`.
     let Raft {
         config,
         others: _,
@@ -221,7 +221,7 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
         load_again_at: _,
         events: _,
         reported: _,
-        standing_changed: _,
+        role_changed: _,
         cause,
         admission,
         is_paused: _,
@@ -357,7 +357,7 @@ fn decode(bytes: &[u8], template: &Config) -> Raft {
     raft.admission = take(from);
     let peers = (0..take(from)).map(|_: u64| {
         let id = take(from);
-        let mode = resting_mode(take(from));
+        let mode = unpacked_mode(take(from));
         let matched = Index(add_difference(last, take(from)));
         Progress {
             counts: raft.counts(id),

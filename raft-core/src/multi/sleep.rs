@@ -58,8 +58,8 @@ use quorate_clocks::{NodeId, TimingWheel};
 
 use super::awake::{Awake, SleepRequest};
 use super::followers::{Absent, is_absent, is_up_to_date};
-use super::frozen::{Frozen, Stored};
 use super::group::State;
+use super::packed::{PackedRaft, Stored};
 use super::parcel::{GroupHeartbeat, GroupReply};
 use super::{MultiRaft, Place};
 use crate::progress::Progress;
@@ -166,7 +166,7 @@ impl MultiRaft {
     /// Handles a heartbeat for an awake group.
     pub(super) fn handle_heartbeat(&mut self, place: Place, from: NodeId, beat: &GroupHeartbeat) {
         let (heartbeat, tag) = (beat.heartbeat, beat.tag);
-        let hibernates = self.config.hibernate_after.is_some();
+        let may_sleep = self.config.hibernate_after.is_some();
         let Some(awake) = self.groups.awake(place) else {
             return;
         };
@@ -177,7 +177,7 @@ impl MultiRaft {
             && raft.hard_state.term == heartbeat.term;
         let is_up_to_date =
             raft.commit == heartbeat.commit && raft.log.last().index == heartbeat.commit;
-        awake.sleep_request = if beat.asks_to_sleep && hibernates && follows && is_up_to_date {
+        awake.sleep_request = if beat.asks_to_sleep && may_sleep && follows && is_up_to_date {
             let round = heartbeat.round;
             SleepRequest::Accepted { round }
         } else {
@@ -239,7 +239,7 @@ impl MultiRaft {
                     && raft.membership().is_quorum(is_asleep)
             }
         };
-        if may_sleep && raft.is_quiet() {
+        if may_sleep && raft.is_idle() {
             self.sleep(place);
         }
     }
@@ -258,7 +258,7 @@ impl MultiRaft {
         for id in watched(&awake.raft) {
             self.peers.watch(id, self.now);
         }
-        *state = State::Asleep(Frozen::new(&mut awake.raft));
+        *state = State::Asleep(PackedRaft::new(&mut awake.raft));
         self.counters.asleep += 1;
         self.counters.slept += 1;
         self.free_idle_memory();
@@ -306,7 +306,7 @@ impl MultiRaft {
             State::DozingLeader(leader) => {
                 let (absent, has_requested) = (leader.absent, leader.support_since != 0);
                 let (used_at, led_at) = (leader.used_at, leader.led_at);
-                let mut awake = Awake::new(leader.thaw(config, self.now), used_at);
+                let mut awake = Awake::new(leader.unpack(config, self.now), used_at);
                 awake.led_at = led_at;
                 slot.state = State::Awake(awake);
                 self.unwatch(place, absent);
@@ -316,7 +316,7 @@ impl MultiRaft {
             }
             State::SupportedLeader(leader) => {
                 let (absent, sleep_timer) = (leader.absent, leader.sleep_timer);
-                let raft = leader.thaw(config, &self.peers, self.now);
+                let raft = leader.unpack(config, &self.peers, self.now);
                 slot.state = State::Awake(Awake::new(Box::new(raft), leader.used_at));
                 if let Some(timer) = sleep_timer {
                     self.wheel.cancel(timer);
@@ -332,7 +332,7 @@ impl MultiRaft {
                 } else {
                     self.now
                 };
-                let raft = follower.thaw(config, self.now);
+                let raft = follower.unpack(config, self.now);
                 slot.state = State::Awake(Awake::new(raft, used_at));
                 if supports {
                     self.withdraw(leader, group);
@@ -340,8 +340,8 @@ impl MultiRaft {
                     self.leave_followed(followed_at);
                 }
             }
-            State::Asleep(frozen) => {
-                let mut raft = frozen.thaw(config);
+            State::Asleep(packed) => {
+                let mut raft = packed.unpack(config);
                 for id in watched(&raft) {
                     self.peers.unwatch(id, self.now);
                 }
@@ -365,26 +365,26 @@ impl MultiRaft {
     }
 
     /// Rebuilds a member that sleeps or dozes, without waking it. Returns nothing if it is awake.
-    pub(super) fn thaw(&mut self, place: Place) -> Option<Raft> {
+    pub(super) fn unpack(&mut self, place: Place) -> Option<Raft> {
         self.count_support(place);
         let config = &self.template;
         match self.groups.state(place)? {
-            State::Asleep(frozen) => Some(frozen.thaw(config)),
-            State::DozingLeader(leader) => Some(*leader.clone().thaw(config, self.now)),
-            State::SupportedLeader(leader) => Some(leader.thaw(config, &self.peers, self.now)),
-            State::DozingFollower(follower) => Some(*follower.clone().thaw(config, self.now)),
+            State::Asleep(packed) => Some(packed.unpack(config)),
+            State::DozingLeader(leader) => Some(*leader.clone().unpack(config, self.now)),
+            State::SupportedLeader(leader) => Some(leader.unpack(config, &self.peers, self.now)),
+            State::DozingFollower(follower) => Some(*follower.clone().unpack(config, self.now)),
             State::Awake(_) | State::Empty => None,
         }
     }
 
     /// Replaces a member that sleeps or dozes after its log was compacted, without waking it.
-    pub(super) fn replace_frozen(&mut self, place: Place, mut raft: Raft) {
-        let new = Frozen::new(&mut raft);
+    pub(super) fn replace_packed(&mut self, place: Place, mut raft: Raft) {
+        let new = PackedRaft::new(&mut raft);
         match self.groups.state_mut(place) {
-            Some(State::Asleep(frozen)) => *frozen = new,
-            Some(State::DozingLeader(leader)) => leader.stored = Stored::Frozen(new),
+            Some(State::Asleep(packed)) => *packed = new,
+            Some(State::DozingLeader(leader)) => leader.stored = Stored::Packed(new),
             Some(State::SupportedLeader(leader)) => leader.replace(new),
-            Some(State::DozingFollower(follower)) => follower.stored = Stored::Frozen(new),
+            Some(State::DozingFollower(follower)) => follower.stored = Stored::Packed(new),
             Some(State::Awake(_) | State::Empty) | None => {}
         }
     }
@@ -397,8 +397,8 @@ impl MultiRaft {
         for place in self.groups.places() {
             let config = &self.template;
             let is_shared = match self.groups.state(place) {
-                Some(State::Asleep(frozen)) => match frozen.leader() {
-                    leader if leader == me => frozen.thaw(config).others.contains(&id),
+                Some(State::Asleep(packed)) => match packed.leader() {
+                    leader if leader == me => packed.unpack(config).others.contains(&id),
                     leader => leader == id && !led_only,
                 },
                 Some(State::DozingLeader(leader)) => leader.lacks(id),

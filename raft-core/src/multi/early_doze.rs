@@ -2,9 +2,9 @@
 //!
 //! If thousands of groups are each used now and then, they send several heartbeats for each
 //! command. An awake member spreads the numbers for a heartbeat over many cache lines. So a member
-//! *naps* as soon as it has no work: it [dozes](super::doze), but its [`Raft`](crate::Raft) stays
-//! whole, and waking only copies a few numbers back. The member is frozen when its group has not
-//! been used for an election timeout.
+//! [dozes](super::doze) early, as soon as it has no work. Its [`Raft`](crate::Raft) stays whole,
+//! and waking only copies a few numbers back. The member is packed when its group has not been
+//! used for an election timeout.
 
 use super::awake::SleepRequest;
 use super::doze::{DozingFollower, DozingLeader};
@@ -14,8 +14,8 @@ use super::{MultiRaft, Place};
 use crate::Role;
 
 impl MultiRaft {
-    /// Lets a member nap if it has no work. It must have sent all its messages.
-    pub(super) fn nap(&mut self, place: Place) {
+    /// Lets a member doze if it has no work. It must have sent all its messages.
+    pub(super) fn doze_early(&mut self, place: Place) {
         let (now, config) = (self.now, &self.config.groups);
         let Some(slot) = self.groups.slot_mut(place) else {
             return;
@@ -26,12 +26,12 @@ impl MultiRaft {
         let raft = &awake.raft;
         if raft.commit != raft.log.last().index
             || awake.sleep_request != SleepRequest::None
-            || !slot.naps.may_nap(now, config.heartbeat_interval)
+            || !slot.early_dozes.has_room(now, config.heartbeat_interval)
             || raft.has_questions()
         {
             return;
         }
-        // A nap must lose nothing that an awake member knows: no round or mark may be in flight
+        // Dozing must lose nothing that an awake member knows: no round or mark may be in flight
         // that a dozing one cannot keep.
         if raft.role == Role::Leader {
             let round = raft.reads.round();
@@ -39,17 +39,17 @@ impl MultiRaft {
                 && raft.peers.iter().all(|peer| peer.round == round)
                 && DozingLeader::is_possible(raft, Absent::default(), now)
             {
-                slot.naps.count += 1;
+                slot.early_dozes.count += 1;
                 self.begin_dozing_as_leader(place, Absent::default());
             }
         } else if raft.marks.count_made() <= 2 && DozingFollower::is_possible(raft, now) {
-            slot.naps.count += 1;
+            slot.early_dozes.count += 1;
             self.begin_dozing_as_follower(place);
         }
     }
 
-    /// Whether a member naps, and can wake without a message to another node.
-    pub(super) fn is_napping(&self, place: Place) -> bool {
+    /// Whether a member dozes with a whole `Raft`, and can wake without a message to another node.
+    pub(super) fn dozes_early(&self, place: Place) -> bool {
         match self.groups.state(place) {
             Some(State::DozingLeader(leader)) => {
                 leader.stored.is_whole() && leader.support_since == 0
@@ -65,8 +65,8 @@ mod tests {
     use quorate_clocks::{Instant, NodeId};
 
     use super::*;
-    use crate::multi::awake::MAX_NAPS;
-    use crate::multi::frozen::tests::{follower, leader};
+    use crate::multi::awake::MAX_EARLY_DOZES;
+    use crate::multi::packed::tests::{follower, leader};
     use crate::multi::{GroupId, MultiConfig};
     use crate::{Membership, Raft};
 
@@ -80,32 +80,32 @@ mod tests {
         node
     }
 
-    fn naps_after_a_loan(node: &mut MultiRaft, now: Instant) -> bool {
+    fn dozes_after_a_loan(node: &mut MultiRaft, now: Instant) -> bool {
         node.lend(GROUP, now, |raft| (raft, ())).unwrap();
         while node.poll_transmit().is_some() {}
-        node.is_napping(0)
+        node.dozes_early(0)
     }
 
     #[test]
-    fn a_member_naps_between_uses_unless_they_are_frequent() {
+    fn a_member_dozes_between_uses_unless_they_are_frequent() {
         let members = Membership::of_voters([1, 2, 3].map(NodeId)).unwrap();
         for raft in [leader(&[2, 3], 1), follower(&[1], 0, &members, false)] {
             let (now, interval) = (raft.now, raft.config.heartbeat_interval);
             let mut node = node_with(raft);
-            for _ in 0..MAX_NAPS {
-                assert!(naps_after_a_loan(&mut node, now));
+            for _ in 0..MAX_EARLY_DOZES {
+                assert!(dozes_after_a_loan(&mut node, now));
             }
-            assert!(!naps_after_a_loan(&mut node, now));
-            assert!(naps_after_a_loan(&mut node, now + interval));
+            assert!(!dozes_after_a_loan(&mut node, now));
+            assert!(dozes_after_a_loan(&mut node, now + interval));
             assert_eq!(node.counters().dozed, 0);
         }
     }
 
     #[test]
-    fn a_leader_does_not_nap_before_all_have_answered() {
+    fn a_leader_does_not_doze_before_all_have_answered() {
         let mut raft = leader(&[2, 3], 1);
         let now = raft.now;
         raft.peers[1].round -= 1;
-        assert!(!naps_after_a_loan(&mut node_with(raft), now));
+        assert!(!dozes_after_a_loan(&mut node_with(raft), now));
     }
 }
