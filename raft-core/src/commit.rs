@@ -14,6 +14,7 @@ impl Raft {
     /// (§5.4.2).
     #[inline(always)]
     pub(crate) fn advance_commit(&mut self) {
+        debug_assert_eq!(self.role, Role::Leader);
         // Invariant: a committed entry is on the disks of a quorum, so every later leader has it
         // (§5.4.1). The leader sends entries while its own disk still writes them (thesis §10.2.1).
         // So it counts its durable index, not the end of its log.
@@ -56,6 +57,7 @@ impl Raft {
         if index <= self.commit {
             return;
         }
+        debug_assert!(index <= self.log.last().index);
         let before = core::mem::replace(&mut self.commit, index);
         if !self.proposals.is_empty() {
             self.settle_proposals(before, index);

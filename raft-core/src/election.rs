@@ -128,6 +128,8 @@ impl Raft {
 
     /// Starts a new term, votes for itself, and requests votes.
     pub(crate) fn become_candidate(&mut self, cause: Cause) {
+        debug_assert!(matches!(self.role, Role::Follower | Role::PreCandidate));
+        debug_assert!(self.restoring.is_none());
         let is_transfer = matches!(cause, Cause::HandedOver { .. });
         self.note_role_change(cause);
         self.counters.0.candidacies += 1;
@@ -167,6 +169,8 @@ impl Raft {
     }
 
     fn become_leader(&mut self) {
+        debug_assert_eq!(self.hard_state.vote, Some(self.config.id));
+        debug_assert!(self.role == Role::Candidate && self.has_won());
         self.begin_leading(Cause::Elected);
         // An entry of its own term lets the leader commit those of earlier terms (Raft §8).
         let start = self.append_own(Payload::Empty);
@@ -194,6 +198,7 @@ impl Raft {
     /// Becomes a follower in `term`, of `leader` if known.
     #[inline(never)]
     pub(crate) fn become_follower(&mut self, term: Term, leader: Option<NodeId>, cause: Cause) {
+        debug_assert!(term >= self.hard_state.term);
         if self.role == Role::Follower && term == self.hard_state.term {
             if self.leader != leader {
                 self.leader = leader;
@@ -252,6 +257,9 @@ impl Raft {
     }
 
     fn set_hard_state(&mut self, state: HardState) {
+        // The term never goes back, and a vote is final within its term.
+        debug_assert!(state.term >= self.hard_state.term);
+        debug_assert!(state.term > self.hard_state.term || self.hard_state.vote.is_none());
         self.hard_state = state;
         self.hard_state_gate = self.gate.write_hard_state(state);
         // Another leader does not continue the snapshot of an earlier one.

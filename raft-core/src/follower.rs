@@ -40,6 +40,8 @@ impl Raft {
 
     /// Appends the new entries, and returns how far the log matches the leader's.
     fn take_entries(&mut self, append: Append) -> AppendOutcome {
+        debug_assert_eq!(self.role, Role::Follower);
+        debug_assert_eq!(append.term, self.hard_state.term);
         let Append {
             previous,
             commit,
@@ -109,6 +111,8 @@ impl Raft {
             return true;
         };
         let index = new.first().index;
+        debug_assert!(index > self.commit, "committed entries stay");
+        debug_assert!(!self.log.holds(new.first()));
         if index <= self.log.last().index {
             // The log has an entry of another term at `index`, so it loses all entries from there
             // on (figure 2, AppendEntries, rule 3). Only such a conflict removes entries: a late,

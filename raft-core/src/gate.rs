@@ -239,6 +239,7 @@ impl Gate {
 
     #[inline(always)]
     fn note(&mut self, through: Index, bytes: usize) {
+        debug_assert!(self.is_open());
         let receipt = self.newest;
         match self.in_flight.back_mut() {
             Some(write) if write.receipt == receipt => {
@@ -286,6 +287,7 @@ impl Gate {
         } else {
             self.sealed.pop_front()?
         };
+        debug_assert_eq!(write.receipt, self.polled.next());
         self.polled = write.receipt;
         Some(write)
     }
@@ -308,6 +310,7 @@ impl Gate {
     /// Handles the driver's confirmation that all writes up to `receipt` are durable. Writes that
     /// it has not polled do not count.
     pub(crate) fn written(&mut self, receipt: Receipt) {
+        debug_assert!(self.durable <= self.polled && self.polled <= self.closed);
         // Invariant: the disk has the entries of the current log up to `durable_index`. Writes
         // become durable in their order, and `replace_from` has cut `through` where entries were
         // replaced. Raising `durable` is all it takes to release the waiting messages.
@@ -323,6 +326,8 @@ impl Gate {
             self.waiting_bytes -= write.bytes;
             self.in_flight.pop_front();
         }
+        debug_assert!(self.durable < self.newest || self.in_flight.is_empty());
+        debug_assert!(!self.in_flight.is_empty() || self.waiting_bytes == 0);
     }
 }
 
@@ -340,6 +345,7 @@ impl Gate {
     /// Sends a message once the write `after` is durable.
     #[inline(always)]
     pub(crate) fn send_after(&mut self, after: Receipt, transmit: Transmit<Message>) {
+        debug_assert!(after <= self.newest, "the message would wait forever");
         if self.is_durable(after) {
             self.send(transmit);
             return;

@@ -171,6 +171,7 @@ impl Log {
 
     #[inline(never)]
     fn begin_run(&mut self, run: Position) {
+        debug_assert!(self.runs.back().is_none_or(|last| last.term < run.term));
         self.runs.push_back(run);
         self.newest_run = run;
     }
@@ -212,6 +213,7 @@ impl Log {
     #[inline(always)]
     pub(crate) fn append(&mut self, batch: Batch) {
         debug_assert!(self.is_followed_by(&batch), "a log has no gaps");
+        debug_assert!(!self.has_open());
         if self.runs.is_empty() || batch.first().term > self.newest_run.term {
             self.begin_run(batch.first());
         }
@@ -233,6 +235,7 @@ impl Log {
         self.update_newest_run();
         self.loaded.truncate(from);
         self.last = from.prev();
+        debug_assert!(self.newest_run.index <= self.last);
         // The membership before the removed entries takes effect again (thesis §4.1).
         self.members.truncate(from);
     }
@@ -264,6 +267,8 @@ impl Log {
 
     #[inline]
     fn push_open(&mut self, term: Term, payload: Payload) -> Position {
+        debug_assert!(self.has_room());
+        debug_assert!(term >= self.newest_run.term);
         let position = Position {
             term,
             index: self.last.next(),
@@ -309,6 +314,7 @@ impl Log {
         } else {
             Batch::of_commands(first, payloads, bytes)
         };
+        debug_assert_eq!(batch.last(), self.last());
         use_batch(&batch);
         self.push_window(batch);
     }
@@ -341,6 +347,7 @@ impl Log {
         }
         self.start = start;
         self.update_newest_run();
+        debug_assert!(self.runs.front().is_none_or(|run| run.index == next));
         self.window.forget(through);
         self.loaded = Entries::new();
         self.members.forget_before(self.start.index);

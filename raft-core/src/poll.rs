@@ -292,6 +292,8 @@ impl Raft {
             return self.next_load();
         };
         let last = entries.last_position();
+        debug_assert!(entries.first().is_some_and(|it| it.position.index == from));
+        debug_assert!(last.is_some_and(|last| last.index <= self.applicable()));
         self.applied = last.map_or(self.applied, |last| last.index);
         Some(Event::Committed { entries })
     }

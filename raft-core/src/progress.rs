@@ -123,6 +123,7 @@ impl Progress {
         previous: Position,
         entries: Entries,
     ) -> Transmit<Message> {
+        debug_assert_eq!(previous.index, self.next.prev());
         let end = entries.last_position().map(|last| last.index);
         // The follower commits at most up to the end of the append.
         self.sent_commit = commit.min(end.unwrap_or(previous.index));
@@ -147,7 +148,9 @@ impl Progress {
     }
 
     /// Makes a message with a new commit index, for a follower that needs no entries.
-    pub(crate) const fn commit(&mut self, term: Term, commit: Index) -> Transmit<Message> {
+    pub(crate) fn commit(&mut self, term: Term, commit: Index) -> Transmit<Message> {
+        // The follower commits without comparing terms.
+        debug_assert!(commit <= self.matched);
         self.sent_commit = commit;
         Transmit {
             to: self.id,
@@ -295,5 +298,6 @@ impl Inflights {
             self.bytes = self.bytes.saturating_sub(sent.bytes);
             self.appends.pop_front();
         }
+        debug_assert!(!self.is_empty() || self.bytes == 0);
     }
 }

@@ -192,6 +192,7 @@ impl Proposals {
     }
 
     fn push(&mut self, batch: &Batch) {
+        debug_assert!(!self.is_empty() || self.cost == 0);
         let cost = batch.cost();
         self.cost += cost;
         self.open.push_back(Open {
@@ -246,6 +247,7 @@ impl Proposals {
 
     /// Starts a leadership: the entries of this term after `start` will be proposals of this node.
     pub(crate) fn begin_after(&mut self, start: Position, applied: Index) {
+        debug_assert!(self.own.back().is_none_or(|last| last.term <= start.term));
         if let Some(relayed) = &mut self.relayed {
             relayed.decided.clear();
         }

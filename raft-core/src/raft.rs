@@ -427,6 +427,15 @@ impl Raft {
             self.reported == (self.role, self.hard_state.term, self.leader),
             "every change calls `note_role_change`"
         );
+        // Only applied entries are compacted, and only committed ones are applied.
+        debug_assert!(self.log.start().index <= self.applied || self.restoring.is_some());
+        debug_assert!(self.applied <= self.commit);
+        debug_assert!(self.commit <= self.log.last().index);
+        debug_assert!(self.gate.durable_index() <= self.log.last().index);
+        debug_assert!(self.log.last().term <= self.hard_state.term);
+        debug_assert_eq!(self.role == Role::Leader, self.leader == Some(self.id()));
+        debug_assert!(self.role == Role::Leader || self.peers.is_empty());
+        debug_assert!(self.role == Role::Leader || self.transfer.is_none());
     }
 
     #[cold]

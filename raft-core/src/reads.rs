@@ -111,6 +111,7 @@ impl Raft {
 
     #[inline]
     fn register_read(&mut self, reader: Reader) {
+        debug_assert!(self.role == Role::Leader && !self.is_paused);
         self.reads.wait(reader);
         if self.others.is_empty() {
             self.send_round();
@@ -175,6 +176,7 @@ impl Raft {
         let Some(confirmed) = self.reached_by_quorum(own, |peer| peer.round) else {
             return;
         };
+        debug_assert!(confirmed <= own);
         // A lease counts from when the round was sent, not from the answers. Each follower's
         // promise not to vote began after that moment (thesis §6.4.1).
         while let Some(&(round, at)) = self.reads.sent.front()
@@ -382,6 +384,7 @@ impl Reads {
     /// The next confirmed read, and the entry that must be applied first.
     #[inline]
     pub(crate) fn poll_ready(&mut self) -> Option<(ReadTicket, Index)> {
+        debug_assert!(self.count >= self.waiting.len() + self.confirmed.len());
         let (tickets, index) = self.confirmed.front_mut()?;
         let (ticket, index) = (ReadTicket(tickets.first), *index);
         self.count -= 1;
@@ -395,6 +398,7 @@ impl Reads {
 
     /// Forgets the rounds of an earlier term.
     pub(crate) fn start_term(&mut self) {
+        debug_assert!(self.waiting.is_empty(), "reads end with their term");
         self.sent.clear();
         self.confirmed_sent_at = None;
         self.wanted = false;

@@ -269,6 +269,8 @@ impl Raft {
     }
 
     fn append_membership(&mut self, membership: Membership) -> Position {
+        debug_assert!(self.role == Role::Leader && self.commit >= self.term_start);
+        debug_assert!(self.log.members().changed_at() <= self.commit);
         let position = self.append_own(Payload::Membership(membership));
         self.report_role();
         position
@@ -389,6 +391,7 @@ impl Raft {
     /// Steps down after a removal. First sends the commit index to the others, because they may not
     /// learn of the change otherwise (thesis §4.2.2).
     pub(crate) fn step_down_removed(&mut self) {
+        debug_assert!(self.is_retiring());
         self.broadcast_commit();
         self.become_follower(self.hard_state.term, None, Cause::Removed);
     }

@@ -92,6 +92,7 @@ impl Requests {
         }
         self.sent.remove(at.ok()?);
         self.cost -= request.cost;
+        debug_assert_eq!(self.is_empty(), self.cost == 0);
         self.best_margin = self.best_margin.max(Some(request.until.since(now)));
         Some(ticket)
     }

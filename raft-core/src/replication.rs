@@ -19,6 +19,8 @@ impl Raft {
         while let Some(peer) = self.peers.get_mut(self.next_peer.0) {
             let at = self.next_peer.0;
             self.next_peer.0 += 1;
+            debug_assert!(peer.matched <= last);
+            debug_assert!(peer.next >= peer.matched.next());
             let Mode::Replicate { in_flight } = &peer.mode else {
                 let transmit = self.next_for_lagging(at);
                 if transmit.is_some() {

@@ -316,6 +316,7 @@ impl Raft {
             self.reply_to_append(from, AppendOutcome::Matched { index });
             return;
         }
+        debug_assert!(incoming.data.len() < total);
         let next = incoming.data.len() as u64;
         self.incoming = Some(incoming);
         let reply = SnapshotReply {
@@ -339,6 +340,8 @@ impl Raft {
     /// Replaces the log by a snapshot.
     fn install(&mut self, snapshot: Snapshot) {
         let position = snapshot.position;
+        debug_assert!(self.role == Role::Follower && self.restoring.is_none());
+        debug_assert!(position.index > self.commit && !self.log.holds(position));
         self.counters.0.snapshots_installed += 1;
         // The log lacks the snapshot's last entry, so none of its entries can stay (figure 13, rule
         // 7). These two steps still read the old log.
@@ -361,6 +364,7 @@ impl Raft {
         let is_durable = |(after, _): &mut (_, Snapshot)| gate.is_durable(*after);
         if let Some((_, snapshot)) = self.restoring.take_if(is_durable) {
             self.applied = self.applied.max(snapshot.position.index);
+            debug_assert!(self.applied <= self.gate.durable_index());
             let restore = Event::Restore { snapshot };
             self.replace_event(|event| matches!(event, Event::Restore { .. }), restore);
         }

@@ -91,6 +91,7 @@ impl Raft {
     }
 
     pub(crate) fn begin_transfer(&mut self, to: NodeId) {
+        debug_assert!(self.role == Role::Leader && self.transfer.is_none());
         self.transfer = Some(Transfer {
             to,
             until: self.now.max(self.permits_until) + self.config.election_timeout,
@@ -173,6 +174,7 @@ impl Raft {
 
     /// Tells a member to stand for election. Returns false if no mark of the member is known yet.
     fn send_timeout_now(&mut self, to: NodeId) -> bool {
+        debug_assert!(self.now >= self.permits_until, "a lease read may still run");
         let peer = self.peers.iter().find(|peer| peer.id == to);
         let Some(mark) = peer.and_then(|peer| peer.marks.newest()) else {
             return false;

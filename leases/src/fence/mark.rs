@@ -163,6 +163,7 @@ impl Fence {
             Mode::Exclusive => *self = Self::restore(token),
             Mode::Shared => self.newest_reader = self.newest_reader.max(token),
         }
+        debug_assert!(self.newest() >= before.max(token));
         Ok(before)
     }
 

@@ -388,6 +388,7 @@ impl FenceSet {
     }
 
     fn insert(&mut self, name: Arc<str>, fence: Fence, is_pinned: bool) {
+        debug_assert!(!self.fences.contains_key(&name));
         if !is_pinned {
             self.by_age.insert((fence.newest(), Arc::clone(&name)));
         }
@@ -397,6 +398,7 @@ impl FenceSet {
     /// Moves a fence to its new place in `by_age`, or removes it from there.
     fn move_by_age(&mut self, name: &str, before: FencingToken, newest: Option<FencingToken>) {
         if let Some((name, _)) = self.fences.get_key_value(name) {
+            debug_assert!(self.by_age.contains(&(before, Arc::clone(name))));
             self.by_age.remove(&(before, Arc::clone(name)));
             if let Some(newest) = newest {
                 self.by_age.insert((newest, Arc::clone(name)));

@@ -125,6 +125,8 @@ impl LeaseHolder {
     /// Invariant: the deadline passes before the lock service frees the lease. [`SafeUntil`] has
     /// the proof and the papers.
     fn extend(&mut self, token: FencingToken, attempt: Attempt, remaining: Duration) {
+        debug_assert!(self.wanted && self.token == Some(token));
+        debug_assert!(self.held.is_none_or(|held| held.standing.token == token));
         let config = &self.config;
         // Count from when *this* attempt was sent: the lock service decided later than that, but
         // the answer may have taken any time.
@@ -133,6 +135,7 @@ impl LeaseHolder {
         // suspensions that only the second clock counted.
         let by_one_clock = safe.guarded(attempt.back);
         let safe = self.by_both_clocks(by_one_clock, attempt.clocks);
+        debug_assert!(safe.deadline() <= attempt.sent_at.saturating_add(remaining));
         self.failures = 0;
         self.next_at = self.now;
         if !safe.is_safe(self.now) {

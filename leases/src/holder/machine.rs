@@ -404,6 +404,7 @@ impl LeaseHolder {
         by_one_clock: SafeUntil,
         clocks: Option<TwoClocks>,
     ) {
+        debug_assert!(self.held.is_none() && safe.is_safe(self.now));
         self.stretches = self.stretches.saturating_add(1);
         let standing = Standing {
             stretch: self.stretches,
@@ -420,6 +421,7 @@ impl LeaseHolder {
 
     /// Starts a new request to acquire the lease.
     pub(super) fn begin_request(&mut self) {
+        debug_assert!(self.held.is_none());
         self.request = self.request.wrapping_add(1);
         self.token = None;
         self.failures = 0;

@@ -111,6 +111,7 @@ impl LeaseHolder {
     }
 
     fn send(&mut self, ask: Ask) -> HolderRequest {
+        debug_assert!(self.may_release() || !matches!(ask, Ask::Release { .. }));
         self.last_ticket = self.last_ticket.wrapping_add(1);
         let ticket = Ticket(self.last_ticket);
         self.attempts.rotate_right(1);

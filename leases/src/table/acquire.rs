@@ -314,6 +314,9 @@ impl LeaseTable {
         waited: bool,
         now: Instant,
     ) -> Grant {
+        debug_assert_eq!(Some(new.token), self.last_token.next());
+        debug_assert!(self.records.can_join(main, new.mode, now));
+        debug_assert_eq!(now, self.now);
         self.last_token = new.token;
         let entry = self.records.entries.get(main);
         let is_vacant = entry.is_some_and(|entry| matches!(entry.hold, Hold::Vacant));

@@ -19,6 +19,8 @@ pub(super) enum End {
 impl LeaseTable {
     /// Ends a grant. Returns it if it expired.
     pub(super) fn end(&mut self, at: u32, end: End, now: Instant) -> Option<Expired> {
+        // The holder relies on the grant until its deadline.
+        debug_assert!(!matches!(end, End::Expired(until) if until > now));
         let main = self.records.main(at);
         let entry = self.records.entries.get(at)?;
         let (token, owner) = (entry.token, entry.owner()?);

@@ -156,6 +156,7 @@ impl List {
     }
 
     pub(super) fn push(&mut self, entries: &mut Slab<Entry>, at: u32) {
+        debug_assert_eq!(self.first == NONE, self.last == NONE);
         let last = self.last;
         if let Some(own) = links(entries, at) {
             own.previous = last;
@@ -172,6 +173,8 @@ impl List {
         let Some(&mut Links { previous, next }) = links(entries, at) else {
             return;
         };
+        debug_assert_eq!(previous == NONE, self.first == at);
+        debug_assert_eq!(next == NONE, self.last == at);
         match links(entries, previous) {
             Some(before) => before.next = next,
             None => self.first = next,

@@ -78,6 +78,7 @@ impl NumberIndex {
             return;
         }
         let hash = |at: &u32| of.get(*at).map_or(0, |it| spread(it.number()));
+        debug_assert_eq!(self.find(of, number), None);
         self.0.insert_unique(spread(number), at, hash);
     }
 

@@ -62,6 +62,7 @@ impl Owners {
 
     /// Removes a use. The last one removes the owner.
     pub(super) fn release(&mut self, OwnerId(at): OwnerId) {
+        debug_assert!(self.names.get(at).is_some_and(|(_, uses)| *uses > 0));
         let Some((name, uses)) = self.names.get_mut(at) else {
             return;
         };
@@ -72,6 +73,7 @@ impl Owners {
                 found.remove();
             }
             self.names.remove(at);
+            debug_assert_eq!(self.places.len(), self.names.len());
         }
     }
 

@@ -290,6 +290,7 @@ impl LeaseTable {
             return false;
         };
         contention.requests.remove(&(waiter.owner, waiter.request));
+        debug_assert!(self.waiting as usize > contention.queue.len());
         self.waiting = self.waiting.saturating_sub(1);
         self.alarms.remove(&(waiter.until, number));
         if let Lifetime::Session(session) = waiter.lifetime

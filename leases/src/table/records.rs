@@ -70,6 +70,7 @@ impl Records {
     }
 
     pub(super) fn add_name(&mut self, name: &str) -> u32 {
+        debug_assert_eq!(self.find(name), None);
         let entry = Entry::new(Name::new(name), 0, FencingToken::NONE, Hold::Vacant);
         let at = self.entries.insert(entry);
         if at != NONE {
@@ -177,6 +178,7 @@ impl Records {
             },
         };
         if let Some(entry) = self.entries.get_mut(at) {
+            debug_assert!(matches!(entry.hold, Hold::Vacant));
             let name = entry.name.clone();
             *entry = Entry::new(name, new.request, new.token, hold);
         }
@@ -193,6 +195,7 @@ impl Records {
         if let Some(entry) = self.entries.get_mut(at)
             && let Hold::Until { until, .. } = &mut entry.hold
         {
+            debug_assert!(to >= *until);
             *until = to;
         }
     }
@@ -205,6 +208,7 @@ impl Records {
         if let Some(entry) = self.entries.get_mut(at)
             && let Some(owner) = entry.owner()
         {
+            debug_assert!(entry.is_granted(), "a grant ends once");
             entry.hold = Hold::Ended {
                 owner,
                 mode: entry.mode(),
@@ -245,6 +249,7 @@ impl Records {
         if let Some(entry) = self.entries.get_mut(at)
             && let Some(owner) = entry.owner()
         {
+            debug_assert!(!entry.is_granted(), "only ended grants are forgotten");
             let token = core::mem::replace(&mut entry.token, FencingToken::NONE);
             entry.hold = Hold::Vacant;
             self.tokens.remove(token.0, at);

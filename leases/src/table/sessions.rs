@@ -192,6 +192,7 @@ impl Records {
 
     fn remove_session(&mut self, at: u32, deadline: Instant, rank: Rank) {
         if let Some(session) = self.sessions.remove(at) {
+            debug_assert!(session.leases.first().is_none() && session.waiting.is_empty());
             self.session_ends.cancel(session.timer, deadline, rank, at);
             self.session_ids.remove(session.id.0, at);
         }

@@ -50,6 +50,7 @@ impl Records {
 
     /// Writes down a further grant of a shared name.
     pub(super) fn grant_beside(&mut self, main: u32, new: NewGrant) {
+        debug_assert_eq!(new.mode, Mode::Shared);
         let entry = Entry::new(Name::Of(main), 0, FencingToken::NONE, Hold::Vacant);
         let at = self.entries.insert(entry);
         if at == NONE {

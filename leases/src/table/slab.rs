@@ -48,6 +48,7 @@ impl<T> Slab<T> {
         if let Some(at) = self.free.pop() {
             let chunk = self.chunks.get_mut(at as usize / CHUNK);
             if let Some(place) = chunk.and_then(|chunk| chunk.get_mut(at as usize % CHUNK)) {
+                debug_assert!(place.is_none());
                 *place = Some(value);
                 self.len += 1;
             }

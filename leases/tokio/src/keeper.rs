@@ -123,6 +123,7 @@ impl Keeper {
                     }
                     // The line says when to ask again. The holder would insist on its own pause,
                     // so it forgets this attempt, which has granted nothing.
+                    debug_assert!(self.flag.pass(now).is_none());
                     self.holder = unasked;
                     now = self.await_turn(self.place.until_next_poll()).await;
                 }
@@ -251,6 +252,7 @@ impl Keeper {
         if let Some(why) = ended
             && let Some(reported) = self.reported.take()
         {
+            debug_assert!(self.flag.pass(now).is_none());
             reported.end(why);
         }
         if standing.is_some() || ended.is_some() {

@@ -179,6 +179,7 @@ impl Place {
     fn in_line<T>(&self, act: impl FnOnce(&mut Line) -> T) -> T {
         let mut lines = lock(&self.lines.0);
         let line = lines.get_mut(&self.name).expect("a place has a line");
+        debug_assert!(line.requests.contains_key(&self.number));
         let result = act(line);
         if line.requests.is_empty() {
             lines.remove(&self.name);
@@ -227,6 +228,7 @@ impl Line {
 
     /// Gives `turn` to the next waiting request.
     fn wake_after(&mut self, turn: Turn) {
+        debug_assert!(turn.number <= self.arrivals);
         let mut later = self.requests.range(turn.number + 1..);
         let next = later.find(|(_, it)| it.waits);
         self.turn = next.map(|(&number, _)| Turn { number, ..turn });

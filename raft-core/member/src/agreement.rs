@@ -90,6 +90,7 @@ impl Hashes {
     }
 
     pub(crate) fn add(&mut self, hash: Option<u64>) {
+        debug_assert!(self.window.is_some());
         self.sum = self.sum.zip(hash).map(|(sum, hash)| sum.wrapping_add(hash));
     }
 

@@ -290,6 +290,7 @@ impl Remote {
 
     /// Repeats a request without an effect, until a member answers or each has had its chance.
     async fn retry(&self, ask: &Ask, timeout: Duration) -> Result<Reply, Error> {
+        debug_assert!(matches!(ask, Ask::Read { .. } | Ask::Changes { .. }));
         let unable = &AtomicUsize::new(1);
         let attempt = |patience| async move {
             match self.ask(ask, patience).await? {
@@ -348,6 +349,7 @@ impl Remote {
 
     /// Sends a request with the pin, and pins the cluster that answers.
     async fn call(&self, address: &str, ask: &Ask, patience: Duration) -> Result<Reply, CallError> {
+        debug_assert!(!matches!(ask, Ask::Pinned(..)));
         let send = |ask: &Ask| self.link.ask(address, Topic::Commands, ask, patience);
         let (pin, is_old) = {
             let mut known = lock(&self.known);

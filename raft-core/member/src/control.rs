@@ -300,6 +300,9 @@ impl ControlState {
 
     fn remember(&mut self, numbered: Option<Numbered>, outcome: Outcome) -> Outcome {
         if let Some(numbered) = numbered {
+            debug_assert!(
+                self.writers.get(&numbered.writer).map(|it| it.number) < Some(numbered.number)
+            );
             let writer = Writer {
                 number: numbered.number,
                 fingerprint: numbered.fingerprint,

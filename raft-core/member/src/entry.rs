@@ -222,6 +222,7 @@ impl Entry {
                     put(&mut out, &[numbered.writer, numbered.number]);
                     out.extend(numbered.fingerprint.to_le_bytes());
                 }
+                debug_assert!(out.len() <= MAX_HEAD_BYTES);
                 out.extend_from_slice(&command.bytes);
             }
             Self::Lead { floor, limits } => {

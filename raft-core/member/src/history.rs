@@ -42,6 +42,7 @@ impl History {
             return;
         }
         self.since.get_or_insert(Index(index.0 - 1));
+        debug_assert!(self.changes.back().is_none_or(|(last, ..)| *last < index));
         let room = MAX_BYTES.saturating_sub(command.len() + outcome.0.len());
         while self.bytes.len() + CHANGE_BYTES * self.changes.len() > room
             && let Some((oldest, command, outcome)) = self.changes.pop_front()
@@ -49,6 +50,7 @@ impl History {
             self.bytes.drain(..command + outcome);
             self.since = Some(oldest);
         }
+        debug_assert!(!self.changes.is_empty() || self.bytes.is_empty());
         self.changes
             .push_back((index, command.len(), outcome.0.len()));
         self.bytes.extend(command);
@@ -88,6 +90,7 @@ impl History {
                 )
             })
             .collect();
+        debug_assert!(bytes.is_empty());
         Ok(Page { changes, last })
     }
 

@@ -43,6 +43,7 @@ pub(crate) async fn lead(local: &Local, limits: SessionLimits) {
         let Ok(term) = begun.map(|status| status.raft.term) else {
             return pending().await;
         };
+        debug_assert!(local.token.borrow().is_none(), "a token ends with its term");
         let leader = Leader { local, term };
         // Leadership can end and return between two updates of the status, so compare terms.
         tokio::select! {
@@ -74,6 +75,8 @@ impl Leader<'_> {
         // The marker follows all entries of earlier leaders. So the state is current when the
         // marker has been applied.
         if let Some(Effect::Number(token)) = self.commit(&Entry::Lead { floor, limits }).await {
+            // An entry encodes the lack of a token as 0.
+            debug_assert!(token >= floor.max(1));
             self.local.token.send_replace(Some(token));
         }
         tokio::join!(

@@ -260,6 +260,8 @@ impl Local {
         stamp: Option<u64>,
         patience: Duration,
     ) -> Result<Applied<Effect>, Missed> {
+        // A member of 0.1.0 would stop at a stamp.
+        debug_assert!(stamp.is_none() || self.knows(Format::Timed));
         let env = &self.link.env;
         let proposed = pin!(async {
             on_node!(&self.node, |node| node

@@ -141,7 +141,8 @@ impl NoteLog {
         })
     }
 
-    const fn count_note(&mut self, number: u64, bytes: usize) {
+    fn count_note(&mut self, number: u64, bytes: usize) {
+        debug_assert!(number == 0 || number == self.count, "notes have no gaps");
         self.count = number + 1;
         if number == 0 {
             (self.first_bytes, self.later_bytes) = (bytes, 0);

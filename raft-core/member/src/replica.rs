@@ -140,6 +140,7 @@ impl Replica {
     }
 
     fn adopt(&mut self, first: &Bytes) -> Result<(), StoreError> {
+        debug_assert!(self.control.token() == 0 && self.control.sessions() == 0);
         // An equal state stays, with the fields that serde skips.
         if first.is_empty() || !self.app.is_in_memory() || self.as_first().as_ref() == Ok(first) {
             return Ok(());
@@ -149,6 +150,7 @@ impl Replica {
     }
 
     fn migrate(&mut self, from: u32) -> Result<(), StoreError> {
+        debug_assert!(self.control.version() <= self.app.version().max(1));
         for to in from + 1..=self.control.version() {
             self.hashes.restart();
             let failed = |error| {
@@ -205,6 +207,11 @@ impl Replica {
             Ok(outcome)
         })?;
         check_version(&self.control, self.app.version())?;
+        // No entry undoes an upgrade.
+        debug_assert!(self.control.version() >= version);
+        debug_assert!(self.control.encoding() >= encoding);
+        debug_assert!(format < Format::Timed || self.control.format() >= format);
+        debug_assert!(ran.is_none() || matches!(answer, Effect::Settled(_)));
         match &entry {
             Entry::Format { first, .. } if format == Format::Unset => self.adopt(first)?,
             Entry::Format { .. } if format == Format::Released => self.hashes.restart(),
@@ -215,6 +222,7 @@ impl Replica {
         }
         if is_noted {
             let head = &bytes[..bytes.len() - entry.command_bytes()];
+            debug_assert!(Entry::decode(&bytes.slice_ref(head)).is_some());
             self.notes.add(head, ran.as_ref());
         }
         Ok(answer)

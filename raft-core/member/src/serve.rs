@@ -84,6 +84,7 @@ pub(crate) fn answer<'a>(
     request: &'a Request,
 ) -> Boxed<'a, Result<Bytes, CallError>> {
     Box::pin(async move {
+        debug_assert_eq!(request.group, local.link.group);
         let (pin, ask) = match request.body()? {
             Ask::Pinned(pin, ask) => (Some(pin), *ask),
             ask => (None, ask),
@@ -197,6 +198,7 @@ impl Local {
         ask: Ask,
         patience: Duration,
     ) -> Result<BTreeMap<NodeId, u64>, Missed> {
+        debug_assert!(matches!(ask, Ask::Hash(..) | Ask::Snapshot));
         let (env, (members, places)) = (&self.link.env, self.members());
         let (deadline, mut numbers) = (env.now().saturating_add(patience), BTreeMap::new());
         let pinned = Ask::Pinned(self.roster.clusters()[0], Box::new(ask.clone()));

@@ -70,6 +70,7 @@ impl Survey {
 
     /// The lower median of the calendars. `None` if other voters exist, and nobody has answered.
     pub(crate) fn median(&self, members: &Membership) -> Option<u64> {
+        debug_assert!(!self.clocks.is_empty(), "the own calendar counts");
         let mut clocks = Vec::from_iter(self.clocks.values().copied());
         clocks.sort_unstable();
         (clocks.len() > 1 || self.has_quorum(members)).then(|| clocks[(clocks.len() - 1) / 2])

@@ -143,6 +143,7 @@ struct Sequence<'a>(&'a Writer, u64);
 impl Drop for Sequence<'_> {
     fn drop(&mut self) {
         let open = &mut lock(&self.0.state).open;
+        debug_assert!(open.binary_search(&self.1).is_ok());
         if let Ok(at) = open.binary_search(&self.1) {
             open.remove(at);
         }
@@ -157,6 +158,7 @@ impl Writer {
         route: &impl Route,
         command: Command,
     ) -> Result<Bytes, Error> {
+        debug_assert!(command.stamp.is_none(), "each attempt has its own stamp");
         let mut silent = Vec::new();
         loop {
             let outcome = match self.settle(route, &command, &mut retries).await {
@@ -192,6 +194,7 @@ impl Writer {
         command: &Command,
         retries: &mut Retries<'_>,
     ) -> Result<Outcome, Error> {
+        debug_assert!(!retries.is_in_doubt, "a new number could run it twice");
         // The number stays open until `sequence` is dropped. Until then, no other write of this
         // handle acknowledges it, so the session keeps its outcome for a retry.
         let (sequence, known) = self.begin()?;
@@ -206,6 +209,7 @@ impl Writer {
                 .open
                 .front()
                 .map_or(sequence.1, |first| *first);
+            debug_assert!(first_open <= sequence.1);
             // The session would refuse a number this far ahead.
             if sequence.1 - first_open >= WINDOW {
                 let why = "an earlier write was still open".to_owned();
@@ -263,6 +267,7 @@ impl Writer {
         }
         let number = state.next;
         state.next += 1;
+        debug_assert!(state.open.back().is_none_or(|last| *last < number));
         state.open.push_back(number);
         Ok((Sequence(self, number), state.session))
     }
@@ -270,6 +275,7 @@ impl Writer {
     /// Opens a session, unless another caller has done so meanwhile. If the answer is lost, the
     /// retry opens a second session, and the first one expires.
     async fn open(&self, route: &impl Route, retries: &mut Retries<'_>) -> Result<Session, Error> {
+        debug_assert!(!retries.is_in_doubt, "a new session could run it twice");
         let env = &retries.link.env;
         let Ok(_turn) = env.timeout_at(retries.deadline, self.opening.lock()).await else {
             return Err(retries.given_up("no majority had answered".to_owned()));

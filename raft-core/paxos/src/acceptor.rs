@@ -124,6 +124,7 @@ impl Paxos {
         ballot: Ballot,
         proposal: Option<(Change, bool)>,
     ) -> Option<(Body, Receipt)> {
+        debug_assert_eq!(ballot.epoch, self.members.epoch);
         self.make_room(key, ballot);
         // The register of the members is exempt from the limit.
         let is_full = self.slots.len() >= self.config.max_keys && *key != MEMBERS;
@@ -163,6 +164,7 @@ impl Paxos {
             }
             _ => {}
         }
+        debug_assert!(ballot >= slot.promised, "a promise is never broken");
         if slot.is_promise() {
             self.promises.remove(&(slot.promised, key.clone()));
         }
@@ -195,6 +197,7 @@ impl Paxos {
             change: slot.change.clone(),
         });
         let written = slot.written;
+        debug_assert!(slot.promised.round <= self.round);
         if slot.is_promise() {
             self.promises.insert((ballot, key.clone()));
         } else if slot.is_deleted() {

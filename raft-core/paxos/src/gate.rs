@@ -74,6 +74,8 @@ impl Gate {
     pub(crate) fn poll_write(&mut self) -> Option<Write<Record>> {
         let write = self.writes.pop_front()?;
         self.bytes -= value_bytes(&write.what);
+        debug_assert_eq!(write.receipt, self.polled.next());
+        debug_assert!(!self.writes.is_empty() || self.bytes == 0);
         self.polled = write.receipt;
         Some(write)
     }
@@ -91,6 +93,7 @@ impl Gate {
 
     /// Sends a message once the write `after` is durable.
     pub(crate) fn send(&mut self, after: Receipt, to: NodeId, message: Message) {
+        debug_assert!(after <= self.newest, "the message would wait forever");
         let transmit = Transmit {
             to,
             lane: Lane::Urgent,

@@ -211,6 +211,7 @@ impl Paxos {
             self.timers.remove(&timer);
             timer.0 = due;
             self.timers.insert(timer);
+            debug_assert_eq!(self.timers.len(), self.tasks.len());
         }
     }
 
@@ -333,6 +334,8 @@ impl Paxos {
             return;
         };
         let (operation, ballot) = (&mut task.operation, task.attempt.ballot);
+        debug_assert!(self.members.is_quorum(task.attempt.heard));
+        debug_assert!(ballot.node == self.config.id && ballot.life == self.incarnation);
         let newest = answers.highest();
         let is_own = operation.is_own(newest);
         operation.duel.note_accepted(newest.accepted);
@@ -404,6 +407,8 @@ impl Paxos {
         let Phase::Proposing { change, and_next } = &task.attempt.phase else {
             return;
         };
+        debug_assert!(self.members.is_quorum(heard));
+        debug_assert_eq!(change.accepted, ballot);
         // The quorum has also promised the next ballot. The one-round write takes that ballot and
         // the current version from this node's own slot, so the slot must hold exactly this vote.
         if *and_next

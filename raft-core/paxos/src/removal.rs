@@ -99,6 +99,7 @@ impl Paxos {
     /// All members hold the deletion: asks the others to remove the key.
     pub(crate) fn begin_forgetting(&mut self, key: &Bytes) {
         if let Some(task) = self.tasks.get_mut(key) {
+            debug_assert!(self.members.is_all(task.attempt.heard));
             // The ballot stays that of the deletion. So a late `Forget` cannot remove a newer
             // value, or a newer deletion that some member has missed.
             task.attempt.phase = Phase::Forgetting;

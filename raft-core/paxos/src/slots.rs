@@ -75,6 +75,7 @@ impl Slots {
             .insert_unique(place.hash, place, |place| place.hash);
         self.order.insert(key.clone());
         self.slots.push((key, slot));
+        debug_assert_eq!(self.order.len(), self.slots.len());
     }
 
     pub(crate) fn remove(&mut self, key: &[u8]) {
@@ -89,6 +90,7 @@ impl Slots {
         }
         self.order.remove(key);
         self.slots.swap_remove(at);
+        debug_assert_eq!(self.places.len(), self.slots.len());
         // The last slot has taken its place.
         if let Some((moved, _)) = self.slots.get(at) {
             let (hash, last) = (self.hash_of(moved), self.slots.len());

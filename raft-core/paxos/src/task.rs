@@ -190,6 +190,7 @@ pub(crate) struct Answers {
 
 impl Answers {
     pub(crate) fn add(&mut self, at: usize, change: Change) {
+        debug_assert!(!self.highest.1.contains(at) && !self.other.1.contains(at));
         if change.accepted > self.highest.0.accepted {
             self.other = core::mem::take(&mut self.highest);
             self.highest.0 = change;

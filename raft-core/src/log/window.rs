@@ -55,6 +55,7 @@ impl Window {
         if self.older.pop_front().is_none() {
             self.newest = Entries::new();
         }
+        debug_assert!(!self.newest.is_empty() || self.cost == 0);
         // Free the memory of a burst, because a host has many groups.
         if self.older.is_empty() {
             self.older.shrink_to(8);

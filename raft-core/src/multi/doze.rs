@@ -95,6 +95,7 @@ impl DozingLeader {
             led_at,
             ..
         } = awake;
+        debug_assert!(raft.role == Role::Leader && raft.is_settled());
         let round = raft.reads.round();
         let confirmed_at = raft.round_confirmed_at().unwrap_or(Instant::ORIGIN);
         let missing = absent
@@ -366,6 +367,7 @@ impl DozingFollower {
 
     /// Dozing must be [possible](Self::is_possible).
     pub(super) fn new(Awake { raft, used_at, .. }: Awake) -> Self {
+        debug_assert!(raft.role == Role::Follower && raft.is_idle());
         Self {
             term: raft.hard_state.term,
             last: raft.commit,

@@ -133,10 +133,12 @@ impl Groups {
             }
         };
         if let Some(slot) = self.slots.get_mut(place as usize) {
+            debug_assert!(matches!(slot.state, State::Empty));
             slot.group = group;
             slot.state = state;
         }
         self.by_id.insert(group, place);
+        debug_assert_eq!(self.by_id.len() + self.free.len(), self.slots.len());
         self.add_hint(group, place);
         place
     }

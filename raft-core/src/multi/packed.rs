@@ -117,6 +117,9 @@ impl Raft {
     /// Resets everything that is not stored: what can be computed again, and what has no meaning
     /// after a sleep. Returns the seed for the random numbers that follow.
     fn reset_for_packing(&mut self) -> u64 {
+        // Unpacking assumes that the whole log is durable and applied.
+        debug_assert_eq!(self.applied, self.log.last().index);
+        debug_assert!(!self.has_write() && self.gate.durable_index() == self.applied);
         let seed = self.random.next_u64();
         self.random = SplitMix64::new(seed);
         self.hard_state_gate = self.gate.everything();

@@ -154,6 +154,7 @@ impl Chunks for Source {
                 return Ok(Some(checksum.to_le_bytes().to_vec().into()));
             };
             let chunk = chunk.map_err(failed)?;
+            debug_assert!(chunk.len() <= CHUNK_BYTES);
             self.crc.update(&chunk);
             self.rest = Some(rest);
             Ok(Some(chunk))

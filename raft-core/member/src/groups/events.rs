@@ -49,6 +49,7 @@ impl Events {
     }
 
     fn push(&self, state: &mut State, id: GroupId) {
+        debug_assert_eq!(state.queue.len(), state.waiting.len());
         if state.waiting.insert(id) {
             state.queue.push_back(id);
             self.pushed.notify_waiters();
@@ -69,6 +70,7 @@ impl Events {
     fn pop(&self) -> Option<GroupId> {
         let mut state = lock(&self.state);
         let id = state.queue.pop_front()?;
+        debug_assert!(state.waiting.contains(&id));
         state.waiting.remove(&id);
         if state.present.contains(&id) {
             state.told.insert(id);

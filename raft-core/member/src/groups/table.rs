@@ -173,6 +173,8 @@ impl<A: Stored> Table<A> {
         record: Record,
         node: Result<AnyNode, Error>,
     ) -> Arc<Group<A>> {
+        debug_assert!(self.get(id).is_none(), "a host has one copy of a group");
+        debug_assert_eq!(record.host, self.host.id());
         // A joining host asks the contacts about the group. The members may not have recorded this
         // host's address yet.
         let mut contacts = vec![self.options.address.clone()];
@@ -258,6 +260,7 @@ impl<A: Stored> Table<A> {
         self.exclusive(id, move |table| {
             // Another call may have deleted this copy, and a new one may have started since.
             if table.get(id).is_some_and(|now| Arc::ptr_eq(&now, &group)) {
+                debug_assert!(matches!(group.member(), Err(Error::Removed)));
                 let removed = table.host.remove(id);
                 removed.map_err(|error| Error::Unknown(error.to_string()))?;
                 lock(&table.groups).remove(&id);

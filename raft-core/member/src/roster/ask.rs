@@ -152,6 +152,7 @@ impl Search {
     }
 
     fn into_error(self) -> Error {
+        debug_assert!(self.may_succeed || !self.is_unknown);
         let failures = self.failures.join("; ");
         if !self.may_succeed && !failures.is_empty() {
             return Error::Refused(failures);

@@ -156,6 +156,7 @@ fn absent_voter(
     change: &MembershipChange,
     called_at: Option<Index>,
 ) -> Option<Obstacle> {
+    debug_assert_eq!(raft.role, Role::Leader);
     let target = change.target().ok()?;
     let has_call = |matched| called_at.is_some_and(|index| matched >= index);
     let mut absent = raft.peers.iter().filter(|peer| !has_call(peer.matched));
@@ -277,6 +278,7 @@ pub fn answers(raft: &Status, id: NodeId) -> bool {
 
 /// Removes a member, unless the others could not continue without it.
 fn without(raft: &Status, change: MembershipChange, id: NodeId) -> Result<Next, Obstacle> {
+    debug_assert!(raft.membership.contains(id));
     let change = change.remove(id);
     let invalid = |error| Obstacle::Failed(ChangeError::Invalid(error).into());
     let target = change.target().map_err(invalid)?;

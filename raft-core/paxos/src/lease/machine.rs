@@ -352,6 +352,7 @@ impl PaxosLease {
             let since = attempt.since;
             return self.begin_stage(Message::Accept { ballot }, since);
         }
+        debug_assert!(self.is_wanted && ballot.node == self.config.id);
         let renewal = attempt.since + self.config.holding_time() / 2;
         self.next_at = Some(renewal.max(self.now + self.config.retry));
         self.attempt = None;

@@ -69,3 +69,26 @@ pub fn with<R>(name: &str, run: impl FnOnce() -> R) -> R {
     let _restore = Restore(PLANTED.replace(number));
     run()
 }
+
+/// Whether any bug is switched on in this thread.
+pub fn is_any() -> bool {
+    PLANTED.get().is_some()
+}
+
+/// Skips the assertion while a bug is on, so that the checks of the tests must find the bug.
+#[macro_export]
+macro_rules! debug_assert {
+    ($holds:expr $(, $($message:tt)*)?) => {
+        ::core::debug_assert!($holds || $crate::planted::is_any() $(, $($message)*)?)
+    };
+}
+
+/// Like [`debug_assert!`].
+#[macro_export]
+macro_rules! debug_assert_eq {
+    ($($arguments:tt)*) => {
+        if !$crate::planted::is_any() {
+            ::core::debug_assert_eq!($($arguments)*);
+        }
+    };
+}
