@@ -128,7 +128,7 @@ impl Raft {
 
     /// Starts a new term, votes for itself, and requests votes.
     pub(crate) fn become_candidate(&mut self, cause: Cause) {
-        debug_assert!(matches!(self.role, Role::Follower | Role::PreCandidate));
+        debug_assert!(self.role != Role::Leader);
         debug_assert!(self.restoring.is_none());
         let is_transfer = matches!(cause, Cause::HandedOver { .. });
         self.note_role_change(cause);

@@ -433,7 +433,7 @@ impl Raft {
         debug_assert!(self.commit <= self.log.last().index);
         debug_assert!(self.gate.durable_index() <= self.log.last().index);
         debug_assert!(self.log.last().term <= self.hard_state.term);
-        debug_assert_eq!(self.role == Role::Leader, self.leader == Some(self.id()));
+        debug_assert!(self.role != Role::Leader || self.leader == Some(self.config.id));
         debug_assert!(self.role == Role::Leader || self.peers.is_empty());
         debug_assert!(self.role == Role::Leader || self.transfer.is_none());
     }

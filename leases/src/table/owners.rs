@@ -37,11 +37,9 @@ impl Owners {
 
     /// Adds a use of an owner.
     pub(super) fn retain(&mut self, owner: &str) -> OwnerId {
-        if let Some(OwnerId(at)) = self.find(owner) {
-            if let Some((_, uses)) = self.names.get_mut(at) {
-                *uses += 1;
-            }
-            return OwnerId(at);
+        if let Some(id) = self.find(owner) {
+            self.retain_id(id);
+            return id;
         }
         let at = self.names.insert((owner.into(), 1));
         let (secret, names) = (self.secret, &self.names);

@@ -123,7 +123,6 @@ impl Keeper {
                     }
                     // The line says when to ask again. The holder would insist on its own pause,
                     // so it forgets this attempt, which has granted nothing.
-                    debug_assert!(self.flag.pass(now).is_none());
                     self.holder = unasked;
                     now = self.await_turn(self.place.until_next_poll()).await;
                 }

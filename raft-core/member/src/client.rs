@@ -2,10 +2,9 @@
 
 mod feed;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::marker::PhantomData;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -288,37 +287,37 @@ impl Remote {
         })
     }
 
-    /// Repeats a request without an effect, until a member answers or each has had its chance.
+    /// Repeats a request without an effect, until a member answers or each address is unable to.
     async fn retry(&self, ask: &Ask, timeout: Duration) -> Result<Reply, Error> {
         debug_assert!(matches!(ask, Ask::Read { .. } | Ask::Changes { .. }));
-        let unable = &AtomicUsize::new(1);
+        let unable = &Mutex::new(BTreeSet::new());
         let attempt = |patience| async move {
-            match self.ask(ask, patience).await? {
-                Reply::Unable(why) => Err(
-                    if unable.fetch_add(1, Ordering::Relaxed) < lock(&self.known).addresses.len() {
-                        Missed::NotDone(why)
-                    } else {
-                        Missed::Final(Error::Refused(why))
-                    },
-                ),
-                reply => Ok(reply),
+            let address = lock(&self.known).addresses[0].clone();
+            let why = match self.ask(&address, ask, patience).await? {
+                Reply::Unable(why) => why,
+                reply => return Ok(reply),
+            };
+            let (known, mut unable) = (lock(&self.known), lock(unable));
+            unable.insert(address);
+            if known.addresses.iter().all(|it| unable.contains(it)) {
+                return Err(Missed::Final(Error::Refused(why)));
             }
+            Err(Missed::NotDone(why))
         };
         Retries::within(&self.link, timeout).repeat(attempt).await
     }
 
     /// Asks the member in use. After a failure, the next call asks another one.
-    async fn ask(&self, ask: &Ask, patience: Duration) -> Result<Reply, Missed> {
-        let address = lock(&self.known).addresses[0].clone();
-        self.refresh(&address, patience).await;
-        let reply = self.call(&address, ask, patience).await;
+    async fn ask(&self, address: &str, ask: &Ask, patience: Duration) -> Result<Reply, Missed> {
+        self.refresh(address, patience).await;
+        let reply = self.call(address, ask, patience).await;
         let mut known = lock(&self.known);
         let stranger = known.stranger.take();
-        known.refused_at.remove(&address);
+        known.refused_at.remove(address);
         let mut missed = match reply {
             Ok(reply @ (Reply::Answer(_) | Reply::Changes(..))) => return Ok(reply),
             Ok(reply @ Reply::Unable(_)) => {
-                known.leave(&address);
+                known.leave(address);
                 return Ok(reply);
             }
             Ok(Reply::Refused(why)) => Missed::Final(Error::Refused(why)),
@@ -333,7 +332,7 @@ impl Remote {
             Ok(Reply::TooOld(member)) => Missed::Final(Error::NeedsUpgrade(vec![member])),
             Ok(_) => Missed::Unknown(format!("{address} sent another answer")),
             Err(CallError::NotSent(why)) => Missed::NotDone(why),
-            Err(CallError::Refused(why)) => known.refused(&address, why, self.link.env.now()),
+            Err(CallError::Refused(why)) => known.refused(address, why, self.link.env.now()),
             Err(error) => Missed::Unknown(error.to_string()),
         };
         // The caller sees only the last failure, which may be that of another address.
@@ -343,7 +342,7 @@ impl Remote {
         {
             *why = format!("{why}; {stranger}");
         }
-        known.leave(&address);
+        known.leave(address);
         Err(missed)
     }
 
@@ -427,7 +426,8 @@ impl Route for Remote {
             },
             _ => unreachable!("only a leader proposes {entry:?}"),
         };
-        match self.ask(&ask, patience).await? {
+        let address = lock(&self.known).addresses[0].clone();
+        match self.ask(&address, &ask, patience).await? {
             Reply::Answer(answer) => Ok(answer),
             _ => Err(Missed::Unknown(OTHER_ANSWER.to_owned())),
         }

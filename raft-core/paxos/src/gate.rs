@@ -14,7 +14,7 @@ const MAX_WAITING_BYTES: usize = 64 << 20;
 ///
 /// A node votes for itself by a message to itself. So its own vote waits for the disk like that of
 /// any other.
-#[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(crate) struct Gate {
     id: NodeId,
     /// Writes that the driver has not polled.
@@ -34,19 +34,11 @@ pub(crate) struct Gate {
 }
 
 impl Gate {
-    pub(crate) const fn new(id: NodeId, limit: usize) -> Self {
+    pub(crate) fn new(id: NodeId, limit: usize) -> Self {
         Self {
             id,
-            writes: VecDeque::new(),
-            bytes: 0,
-            newest: Receipt(0),
-            polled: Receipt(0),
-            durable: Receipt(0),
-            waiting: VecDeque::new(),
-            ready: VecDeque::new(),
-            own: VecDeque::new(),
             limit,
-            dropped: 0,
+            ..Self::default()
         }
     }
 

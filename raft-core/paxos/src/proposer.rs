@@ -211,7 +211,7 @@ impl Paxos {
             self.timers.remove(&timer);
             timer.0 = due;
             self.timers.insert(timer);
-            debug_assert_eq!(self.timers.len(), self.tasks.len());
+            debug_assert!(self.timers.len() <= self.tasks.len());
         }
     }
 

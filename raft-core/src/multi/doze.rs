@@ -267,7 +267,7 @@ impl DozingLeader {
 /// The [`Peers`] know when its followers last answered.
 #[derive(Clone, Debug)]
 pub(super) struct SupportedLeader {
-    packed: PackedRaft,
+    pub(super) packed: PackedRaft,
     pub(super) term: Term,
     pub(super) absent: Absent,
     pub(super) used_at: Instant,
@@ -276,21 +276,6 @@ pub(super) struct SupportedLeader {
 }
 
 impl SupportedLeader {
-    pub(super) fn new(
-        raft: &mut Raft,
-        absent: Absent,
-        used_at: Instant,
-        sleep_timer: Option<TimerId>,
-    ) -> Self {
-        Self {
-            term: raft.hard_state.term,
-            absent,
-            packed: PackedRaft::new(raft),
-            used_at,
-            sleep_timer,
-        }
-    }
-
     /// Rebuilds the member as if the support rounds had been its heartbeats.
     pub(super) fn unpack(&self, template: &Config, peers: &Peers, now: Instant) -> Raft {
         let mut raft = self.packed.unpack(template);
@@ -320,11 +305,6 @@ impl SupportedLeader {
     pub(super) fn lacks(&self, id: NodeId, template: &Config) -> bool {
         let raft = (self.absent != Absent::default()).then(|| self.packed.unpack(template));
         raft.is_some_and(|raft| self.absent.absent(&raft.peers).any(|peer| peer.id == id))
-    }
-
-    /// Replaces the member after its log was compacted.
-    pub(super) fn replace(&mut self, packed: PackedRaft) {
-        self.packed = packed;
     }
 }
 

@@ -383,7 +383,7 @@ impl MultiRaft {
         match self.groups.state_mut(place) {
             Some(State::Asleep(packed)) => *packed = new,
             Some(State::DozingLeader(leader)) => leader.stored = Stored::Packed(new),
-            Some(State::SupportedLeader(leader)) => leader.replace(new),
+            Some(State::SupportedLeader(leader)) => leader.packed = new,
             Some(State::DozingFollower(follower)) => follower.stored = Stored::Packed(new),
             Some(State::Awake(_) | State::Empty) | None => {}
         }

@@ -8,6 +8,7 @@ use quorate_clocks::NodeId;
 use super::doze::{SupportedLeader, patience};
 use super::followers::Absent;
 use super::group::State;
+use super::packed::PackedRaft;
 use super::parcel::{SupportReply, SupportRound};
 use super::{GroupId, MultiRaft, NOWHERE, Place};
 use crate::Term;
@@ -67,7 +68,13 @@ impl MultiRaft {
             && let State::DozingLeader(leader) = core::mem::replace(state, State::Empty)
         {
             let mut raft = leader.unpack(&self.template, now);
-            let leader = SupportedLeader::new(&mut raft, absent, used_at, sleep_timer);
+            let leader = SupportedLeader {
+                term: raft.hard_state.term,
+                packed: PackedRaft::new(&mut raft),
+                absent,
+                used_at,
+                sleep_timer,
+            };
             *state = State::SupportedLeader(leader.into());
         }
         true

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Admin, Ask, PAUSE, ROUND_TRIP};
+use super::{Admin, Ask, MAX_RTT, PAUSE};
 use crate::backup::{Chunks, save};
 use crate::calls::Boxed;
 use crate::local::Local;
@@ -59,7 +59,7 @@ impl Admin {
             return Err(Error::NotDone(why.to_owned()));
         };
         let key = self
-            .call(&address, cluster, Ask::StaleBackup, ROUND_TRIP)
+            .call(&address, cluster, Ask::StaleBackup, MAX_RTT)
             .await;
         Ok(self.download_from((address, key?)))
     }
@@ -82,7 +82,7 @@ impl Download<'_> {
     /// The next bytes of the file, unchecked. `None` at its end.
     pub async fn chunk(&mut self) -> Result<Option<Bytes>, Error> {
         let (link, (address, key)) = (&self.admin.link, &self.source);
-        let (mut heard_at, mut wait) = (link.env.now(), ROUND_TRIP);
+        let (mut heard_at, mut wait) = (link.env.now(), MAX_RTT);
         let why = loop {
             let ask = Ask::Chunk(*key, self.received + 1);
             match self.admin.call(address, None, ask, wait).await {
@@ -135,7 +135,7 @@ pub(super) fn begin(local: &Arc<Local>, is_current: bool) -> Result<u64, Error> 
 
 pub(super) async fn chunk(local: &Local, key: u64, number: u64) -> Chunk {
     let orders = lock(&local.admin.0).get(&key).cloned();
-    let chunk = local.link.env.timeout(ROUND_TRIP / 2, async {
+    let chunk = local.link.env.timeout(MAX_RTT / 2, async {
         let (reply, chunk) = oneshot::channel();
         orders?.send((number, reply)).await.ok()?;
         chunk.await.ok()

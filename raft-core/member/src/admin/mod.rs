@@ -25,7 +25,7 @@ use crate::calls::{Link, Topic, is_too_new};
 use crate::{Backup, ClientSettings, Error, lock};
 
 /// How long a call may take in addition to the member's work.
-const ROUND_TRIP: Duration = Duration::from_secs(2);
+const MAX_RTT: Duration = Duration::from_secs(2);
 /// The time between two attempts.
 const PAUSE: Duration = Duration::from_millis(100);
 /// The least time that a member has for a recovery.
@@ -156,7 +156,7 @@ impl Admin {
             for address in self.addresses() {
                 // A request may take long, so it goes to a member that has just answered.
                 let met = self.meet(&address).await;
-                let (has_met, wait) = (met.is_ok(), deadline.since(env.now()).max(ROUND_TRIP / 2));
+                let (has_met, wait) = (met.is_ok(), deadline.since(env.now()).max(MAX_RTT / 2));
                 let answer = async {
                     self.call(&address, met?.cluster_id, ask.clone(), wait)
                         .await
@@ -226,7 +226,7 @@ impl Admin {
     ) -> Result<R, Error> {
         let (envelope, patience) = (
             Envelope { cluster, wait, ask },
-            wait.saturating_add(ROUND_TRIP),
+            wait.saturating_add(MAX_RTT),
         );
         let answer = self.link.ask(address, Topic::Admin, &envelope, patience);
         answer.await.map_err(|error| match error {

@@ -8,7 +8,7 @@ use quorate_raft_node::{NodeId, ReadLevel, Recovery};
 use quorate_tcp::{CallError, Origin};
 use serde::{Deserialize, Serialize};
 
-use super::{ROUND_TRIP, Report, download};
+use super::{MAX_RTT, Report, download};
 use crate::any_node::on_node;
 use crate::calls::{Request, reply};
 use crate::format::Format;
@@ -128,7 +128,7 @@ async fn report(local: &Local) -> Result<Report, Error> {
         let is_exact = replica.control.format() == Format::Exact;
         (replica.control.version(), if is_exact { 2 } else { 1 })
     });
-    let state = local.link.env.timeout(ROUND_TRIP / 4, state).await;
+    let state = local.link.env.timeout(MAX_RTT / 4, state).await;
     let (Ok(of_raft), Ok(node)) = on_node!(&local.node, |node| (
         node.explain().await,
         node.fresh_status().await

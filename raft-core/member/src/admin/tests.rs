@@ -25,7 +25,7 @@ async fn a_member_whose_calendar_is_behind_the_tokens_refuses_a_recovery() {
 /// The command and the members can have different versions.
 #[test]
 fn a_request_has_these_bytes() {
-    let (cluster, wait, ask) = (None, ROUND_TRIP, Ask::Chunk(7, 1));
+    let (cluster, wait, ask) = (None, MAX_RTT, Ask::Chunk(7, 1));
     let bytes = crate::codec::write_own(Vec::new(), &Envelope { cluster, wait, ask });
     let expected =
         b"\x83\xa7cluster\xc0\xa4wait\x82\xa4secs\x02\xa5nanos\x00\xa3ask\x81\xa5Chunk\x92\x07\x01";

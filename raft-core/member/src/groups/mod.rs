@@ -82,18 +82,27 @@ impl<A: Stored> Groups<A> {
         let host = host.map_err(Error::of_start)?;
         Scratch::clean(&*env, &settings.data);
         let table = Table::open(host, port.link, &settings, of_groups)?;
+        let run = |table, stopped| run(table, port.calls, thread, stopped);
+        Ok(Self::spawn(table, run))
+    }
+
+    /// Starts the task of the host, which ends after its receiver has seen the stop.
+    fn spawn<F: Future<Output = ()> + Send + 'static>(
+        table: Arc<Table<A>>,
+        run: impl FnOnce(Arc<Table<A>>, watch::Receiver<bool>) -> F,
+    ) -> Self {
         let (stop, stopped) = watch::channel(false);
         let (alive, running) = watch::channel(());
-        let run = run(Arc::clone(&table), port.calls, thread, stopped);
-        env.spawn(Box::pin(async move {
+        let run = run(Arc::clone(&table), stopped);
+        table.link.env.spawn(Box::pin(async move {
             run.await;
             drop(alive);
         }));
-        Ok(Self {
+        Self {
             table,
             stop,
             running,
-        })
+        }
     }
 
     /// The id of this host. It is also that of its member in each group.
@@ -205,14 +214,14 @@ async fn run<A: Stored>(
     // Callers get their answers while the leaders hand over.
     tokio::select! {
         biased;
-        () = work(&table, stopped) => {}
+        () = work(table, stopped) => {}
         () = async { serve.await; pending().await } => {}
     }
     drop(thread);
 }
 
 /// Sweeps until the stop, and then shuts the host down.
-async fn work<A: Stored>(table: &Arc<Table<A>>, mut stopped: watch::Receiver<bool>) {
+async fn work<A: Stored>(table: Arc<Table<A>>, mut stopped: watch::Receiver<bool>) {
     tokio::select! {
         biased;
         _ = stopped.wait_for(|is_stopped| *is_stopped) => {}

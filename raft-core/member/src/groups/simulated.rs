@@ -5,7 +5,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorate_raft_node::{Host, HostOptions, Parcel, Transport};
 use quorate_tcp::Origin;
-use tokio::sync::watch;
 
 use super::{Groups, Table, route, work};
 use crate::calls::{self, Boxed, Link};
@@ -35,23 +34,10 @@ pub fn open_groups<A: Stored>(
         timeout: settings.timeout,
     };
     let table = Table::open(host, link, settings, of_groups)?;
-    let (stop, stopped) = watch::channel(false);
-    let (alive, running) = watch::channel(());
-    let (swept, served) = (Arc::clone(&table), Arc::clone(&table));
-    world.env.spawn(Box::pin(async move {
-        work(&swept, stopped).await;
-        drop(alive);
-    }));
+    let groups = Groups::spawn(Arc::clone(&table), work);
     let answerer: Answerer = Arc::new(move |origin, bytes| {
-        let table = Arc::clone(&served);
+        let table = Arc::clone(&table);
         Box::pin(calls::answer(origin, bytes, |call| route(table, call)))
     });
-    Ok((
-        Groups {
-            table,
-            stop,
-            running,
-        },
-        answerer,
-    ))
+    Ok((groups, answerer))
 }

@@ -13,7 +13,7 @@ use crate::Error;
 use crate::calls::{Topic, is_too_new};
 
 /// How long a call may take in addition to the leader's work.
-const ROUND_TRIP: Duration = Duration::from_secs(2);
+const MAX_RTT: Duration = Duration::from_secs(2);
 
 impl Roster {
     /// Repeats a change until it is fulfilled or refused, or until the deadline.
@@ -23,13 +23,17 @@ impl Roster {
         deadline: Instant,
     ) -> Result<(), Error> {
         let env = &self.link.env;
-        let mut may_have_happened = false;
+        let mut is_in_doubt = false;
         loop {
-            let why = match self.ask(change, deadline).await {
+            let why = match self.ask(change, deadline, &mut is_in_doubt).await {
                 Err(Error::NotDone(why)) => why,
                 Err(Error::Unknown(why)) => {
-                    may_have_happened = true;
+                    is_in_doubt = true;
                     why
+                }
+                // A refusal is not recorded, so the unanswered attempt can still run.
+                Err(Error::Refused(why)) if is_in_doubt => {
+                    return Err(Error::Unknown(format!("an answer was lost; then, {why}")));
                 }
                 ended => return ended,
             };
@@ -37,14 +41,19 @@ impl Roster {
             if env.now() >= deadline {
                 let timeout = self.link.timeout;
                 let why = format!("the change is not complete after {timeout:.1?}: {why}");
-                return Err(Error::unfinished(may_have_happened, why));
+                return Err(Error::unfinished(is_in_doubt, why));
             }
         }
     }
 
     /// Asks each known address at most once, until a leader answers. Fails with `NotDone`,
-    /// `Unknown` or `Refused`.
-    pub(super) async fn ask(&self, change: &MemberChange, deadline: Instant) -> Result<(), Error> {
+    /// `Unknown` or `Refused`. Sets `is_in_doubt` if a call gets no answer.
+    pub(super) async fn ask(
+        &self,
+        change: &MemberChange,
+        deadline: Instant,
+        is_in_doubt: &mut bool,
+    ) -> Result<(), Error> {
         // Even the last attempt gets the time for a commit.
         let wait = || deadline.since(self.link.env.now()).clamp(TURN / 4, TURN);
         let raft = self.status().raft;
@@ -80,7 +89,7 @@ impl Roster {
                 let (change, wait) = (change.clone(), wait());
                 let wait_ms = wait.as_millis() as u64;
                 let content = Content::Change { change, wait_ms };
-                match self.call(&address, content, wait + ROUND_TRIP).await {
+                match self.call(&address, content, wait + MAX_RTT).await {
                     Ok(answer) => reply = Some(answer),
                     Err(error) if is_too_new(&error) && leads(&address) && is_transfer => {
                         return Err(Error::Refused(format!(
@@ -89,6 +98,7 @@ impl Roster {
                     }
                     Err(error) => search.note(error),
                 }
+                *is_in_doubt |= search.is_unknown;
             }
         }
     }
@@ -102,7 +112,7 @@ impl Roster {
         deadline: Instant,
     ) -> Result<(), Error> {
         while !self.status().raft.membership.is_voter(id) {
-            match self.call(address, Content::Read, TURN + ROUND_TRIP).await {
+            match self.call(address, Content::Read, TURN + MAX_RTT).await {
                 Ok(Reply::Done) => break,
                 Err(error) if is_too_new(&error) => break,
                 _ if self.link.env.now() < deadline => self.link.env.sleep(PAUSE).await,

@@ -97,6 +97,8 @@ impl Roster {
         }
         let disk = own.map(|disk| disk.0);
         let deadline = self.link.env.now().saturating_add(Duration::MAX);
+        // A refusal ends this member also after a lost answer. `Error::Start` promises no more.
+        let ask = |change| async move { self.ask(&change, deadline, &mut false).await };
         // A member with data never adds itself: it may have been removed.
         if is_empty(node) {
             // A learner that has stopped would hold back the next upgrade.
@@ -113,7 +115,7 @@ impl Roster {
                 disk,
                 replaces,
             };
-            self.ask(&add, deadline).await?;
+            ask(add).await?;
             gate.open();
             // A read fails at once while no leader is known.
             let mut statuses = self.node.subscribe();
@@ -122,14 +124,13 @@ impl Roster {
         } else if raft.is_admitted && raft.last.index == Index::ZERO && raft.leader.is_none() {
             // It knows no member to greet, and may have restarted at another address.
             let address = address.to_owned();
-            self.ask(&MemberChange::Move { id, address, disk }, deadline)
-                .await?;
+            ask(MemberChange::Move { id, address, disk }).await?;
         }
         // A voter that stops at an entry of the log could cost the cluster its majority.
         let read = catch_up(&*self.node, &*self.link.env, self.link.timeout).await;
         read.map_err(|why| Error::NotDone(why.to_string()))?;
         let promote = MemberChange::Promote { id, disk, replaces };
-        self.ask(&promote, deadline).await?;
+        ask(promote).await?;
         tracing::info!(id = id.0, "this member has joined the cluster, and votes");
         Ok(())
     }

@@ -11,12 +11,12 @@ use bytes::Bytes;
 use quorate_clocks::Incarnation;
 use quorate_raft_node::env::System;
 use quorate_raft_node::{Config, Index, Message, NodeOptions, RestoreError, StateMachine};
-use quorate_tcp::{TcpCalls, TcpOptions, TcpTransport, TlsOptions};
+use quorate_tcp::{CallError, TcpCalls, TcpOptions, TcpTransport, TlsOptions};
 use quorate_test_kit::{PATIENCE, eventually, free_address, soon, until};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 
 use super::*;
-use crate::calls::{Topic, answer};
+use crate::calls::{Boxed, Calls, Topic, answer, reply};
 
 const CLUSTER: u128 = 7;
 
@@ -448,4 +448,32 @@ async fn an_old_leader_refuses_a_transfer() {
         second.transfer(None).await.err().filter(is_told)
     })
     .await;
+}
+
+/// Fails the first call, and refuses the change in all later ones.
+struct FailsThenRefuses(Mutex<Option<CallError>>);
+
+impl Calls for FailsThenRefuses {
+    fn call<'a>(&'a self, _: &'a str, _: Bytes) -> Boxed<'a, Result<Bytes, CallError>> {
+        let refusal = || reply(&requests::Reply::Refused("not a member".to_owned()));
+        Box::pin(async move { lock(&self.0).take().map_or_else(refusal, Err) })
+    }
+}
+
+#[tokio::test]
+async fn a_change_is_refused_only_when_no_earlier_attempt_can_run() {
+    let (member, _gate) = Seat::new(1).open().await;
+    // The refusal comes from the same address, or from the next one.
+    for addresses in [1, 2] {
+        let change = async |first| {
+            let mut roster = member.with_timeout(PATIENCE);
+            roster.contacts = (0..addresses).map(|n| format!("n{n}:1")).collect();
+            roster.link.calls = Arc::new(FailsThenRefuses(Mutex::new(Some(first))));
+            roster.change(None, Some(NodeId(9))).await
+        };
+        let lost = change(CallError::Unanswered("late".to_owned())).await;
+        assert!(matches!(lost, Err(Error::Unknown(_))), "{lost:?}");
+        let unsent = change(CallError::NotSent("down".to_owned())).await;
+        assert!(matches!(unsent, Err(Error::Refused(_))), "{unsent:?}");
+    }
 }

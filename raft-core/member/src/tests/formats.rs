@@ -173,10 +173,10 @@ async fn calls_keep_their_bytes() {
     expect![[r#"
         0081a7 'Members' 91a4 6e 313a31
         0081a6 'TooOld' 02
-        0081a6 'Effect' 81a6 'Number' 01
-        0081a6 'Effect' 81a7 'Settled' c4020005
-        0081a6 'Effect' 81a7 'Settled' c40e0181aa 'NumberUsed' 03
-        0081a6 'Effect' a9 'NoSession'
+        0081a6 'Answer' 81a6 'Number' 01
+        0081a6 'Answer' 81a7 'Settled' c4020005
+        0081a6 'Answer' 81a7 'Settled' c40e0181aa 'NumberUsed' 03
+        0081a6 'Answer' a9 'NoSession'
         01 'later'
         02 'never'
     "#]]

@@ -6,6 +6,7 @@ mod format_2;
 mod formats;
 mod notes;
 mod older;
+mod retries;
 mod running;
 mod snapshots;
 mod writer;

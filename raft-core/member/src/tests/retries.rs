@@ -1,0 +1,43 @@
+//! When a caller may report a refusal.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use super::*;
+use crate::Error;
+use crate::calls::{answer, reply};
+use crate::client::client;
+use crate::serve::Reply;
+
+/// n1 is unable to answer. n2 is down for its first three calls, and then replies.
+struct OneUnable(AtomicUsize, fn() -> Reply);
+
+impl Calls for OneUnable {
+    fn call<'a>(&'a self, to: &'a str, request: Bytes) -> Boxed<'a, Result<Bytes, CallError>> {
+        let answered = answer(quorate_tcp::Origin::Client, request, move |_| async move {
+            if to == "n1:1" {
+                reply(&unable())
+            } else if self.0.fetch_add(1, Ordering::Relaxed) < 3 {
+                Err(CallError::NotSent("it is down".to_owned()))
+            } else {
+                reply(&self.1())
+            }
+        });
+        Box::pin(async { Ok(answered.await) })
+    }
+}
+
+fn unable() -> Reply {
+    Reply::Unable("the query has failed".to_owned())
+}
+
+#[tokio::test]
+async fn a_read_is_refused_only_when_each_member_is_unable() {
+    let read = async |second: fn() -> Reply| {
+        let mut link = link();
+        link.calls = Arc::new(OneUnable(AtomicUsize::new(0), second));
+        let addresses = vec!["n1:1".to_owned(), "n2:1".to_owned()];
+        client::<Counter>(addresses, link).read(5).await
+    };
+    assert_eq!(read(|| Reply::Answer(response(7))).await.unwrap(), 7);
+    assert!(matches!(read(unable).await, Err(Error::Refused(_))));
+}
