@@ -186,7 +186,7 @@ impl<A: App> Client<A> {
     /// Like [`changes`](Self::changes) without a query: follows the commands after a
     /// [`Change::index`](crate::Change::index), or with `None`, from now on. Fails with
     /// [`Error::Refused`] if no member has them any more. A recovery or a restore gives old
-    /// indexes to other commands.
+    /// indexes to other commands. A silent member may have them, so that is [`Error::NotDone`].
     pub async fn changes_after(&self, index: Option<Index>) -> Result<Changes<A>, Error> {
         let (feed, _) = Feed::begin(&self.remote, self.timeout, index, None).await?;
         Ok(Changes::of(feed))

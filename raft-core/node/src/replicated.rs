@@ -24,7 +24,7 @@ pub trait Replicated: Send + Sized + 'static {
     fn start(self, folder: &Folder, newest: Option<&Snapshot>)
     -> Result<Self::Running, StartError>;
 
-    /// Prepares the first snapshot of a cluster that begins with the state `first`.
+    /// Prepares the first snapshot of a cluster that begins with `state`.
     #[doc(hidden)]
     fn initial_snapshot(
         state: &mut Self::View,

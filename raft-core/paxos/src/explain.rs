@@ -53,7 +53,7 @@ pub enum Step {
     /// No operation of this node is under way.
     Idle,
     /// Backs off for about one round trip.
-    BackingOff,
+    Resting,
     /// Asks the members what they hold.
     Querying,
     /// Asks the members for promises.
@@ -72,7 +72,7 @@ impl Paxos {
         let task = self.tasks.get(key);
         let step = task.map_or(Step::Idle, |task| match task.attempt.phase {
             _ if task.operation.asker == Asker::Removal => Step::Removing,
-            Phase::BackingOff => Step::BackingOff,
+            Phase::Resting => Step::Resting,
             Phase::Querying(_) | Phase::Listing { .. } | Phase::Pinging => Step::Querying,
             Phase::Preparing(_) => Step::Preparing,
             Phase::Proposing { .. } => Step::Proposing,
@@ -111,7 +111,7 @@ impl fmt::Display for Explanation {
         match self.step {
             Step::Idle if self.copied_keys.is_some() => return f.write_str("copies the next ones"),
             Step::Idle => f.write_str("no operation is under way")?,
-            Step::BackingOff => f.write_str("leaves the key to another node for a moment")?,
+            Step::Resting => f.write_str("leaves the key to another node for a moment")?,
             Step::Querying => f.write_str("asks for the newest value")?,
             Step::Preparing => write!(f, "asks for promises in ballot {ballot}")?,
             Step::Proposing => write!(f, "proposes a change in ballot {ballot}")?,
@@ -119,7 +119,7 @@ impl fmt::Display for Explanation {
         }
         if self.is_refused {
             f.write_str(", was refused for a higher ballot, and starts again soon")?;
-        } else if !self.silent.is_empty() && self.step != Step::BackingOff {
+        } else if !self.silent.is_empty() && self.step != Step::Resting {
             let needed = if self.step == Step::Removing {
                 "all members"
             } else {

@@ -65,7 +65,7 @@ impl Paxos {
         let wait = self.backoff(Duration::ZERO);
         if let Some(task) = self.tasks.get_mut(key) {
             task.attempt.ballot = Ballot::ZERO;
-            task.attempt.phase = Phase::BackingOff;
+            task.attempt.phase = Phase::Resting;
         }
         self.set_due(key, wait);
     }
@@ -254,7 +254,7 @@ impl Paxos {
             Phase::Proposing { .. } => self.accepted(key, ballot, heard),
             Phase::Forgetting => self.forgotten(key, heard),
             Phase::Listing { .. } => self.listed(key),
-            Phase::BackingOff | Phase::Pinging => {}
+            Phase::Resting | Phase::Pinging => {}
         }
     }
 
@@ -480,7 +480,7 @@ impl Paxos {
                 self.begin_preparing(key);
             }
             _ if attempt.is_refused => self.attempt(key, false),
-            Phase::BackingOff => self.attempt(key, false),
+            Phase::Resting => self.attempt(key, false),
             Phase::Pinging => self.ping_again(),
             _ => self.ask_missing(key),
         }

@@ -100,7 +100,7 @@ pub(crate) struct Attempt {
 pub(crate) enum Phase {
     /// Backs off.
     #[default]
-    BackingOff,
+    Resting,
     Querying(Answers),
     Preparing(Answers),
     Proposing {
@@ -120,7 +120,7 @@ pub(crate) enum Phase {
 impl Phase {
     pub(crate) fn question(&self) -> Option<Body> {
         match self {
-            Self::BackingOff => None,
+            Self::Resting => None,
             Self::Querying(_) | Self::Pinging => Some(Body::Query),
             Self::Preparing(_) => Some(Body::Prepare),
             Self::Proposing { change, and_next } => Some(Body::Accept {
