@@ -462,7 +462,8 @@ impl Calls for FailsThenRefuses {
 
 #[tokio::test]
 async fn a_change_is_refused_only_when_no_earlier_attempt_can_run() {
-    let (member, _gate) = Seat::new(1).open().await;
+    let seat = Seat::new(1);
+    let (member, _gate) = seat.open().await;
     // The refusal comes from the same address, or from the next one.
     for addresses in [1, 2] {
         let change = async |first| {
