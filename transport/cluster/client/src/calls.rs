@@ -200,7 +200,8 @@ impl Client {
         self.call(call, json).await
     }
 
-    /// Ends a lease early.
+    /// Ends a lease early. Without an idempotency key, the retry of a release that has run is
+    /// refused with `lease-lost`.
     pub async fn release(
         &mut self,
         name: &str,

@@ -1,5 +1,6 @@
 //! The settings of a client, and what it knows about the cluster.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,15 +59,16 @@ pub struct Client {
     pub(crate) nodes: Vec<String>,
     /// The first this many `nodes` are from the caller. The others are from the cluster.
     pub(crate) named: usize,
-    /// The addresses that [`learn_members`](Self::learn_members) has found.
-    pub(crate) learned: Option<watch::Receiver<Vec<String>>>,
+    /// The addresses that [`learn_members`](Self::learn_members) has reached, and whether they
+    /// are still members.
+    pub(crate) learned: Option<watch::Receiver<BTreeMap<String, bool>>>,
     pub(crate) discovers_nodes: bool,
     pub(crate) leader: usize,
     pub(crate) session: Option<HeaderValue>,
     /// The id of the only cluster that may answer. Clones share it.
     pub(crate) pin: watch::Sender<Option<HeaderValue>>,
     pub(crate) token: Option<Token>,
-    token_file: Option<PathBuf>,
+    pub(crate) token_file: Option<PathBuf>,
     /// Whether a node of the service has answered at a route that it knows.
     pub(crate) has_reached_a_node: bool,
     /// Whether the service has ever accepted the token.
@@ -248,12 +250,16 @@ impl Client {
 
     /// Asks the next node from now on, which knows the new leader or is it.
     pub fn leave_node(&mut self) {
-        let learned = self.learned.as_ref().map(|nodes| nodes.borrow().clone());
-        if let Some(learned) = learned.filter(|nodes| !nodes.is_empty()) {
-            self.nodes.truncate(self.named);
-            for node in learned {
-                self.position(node);
+        if let (Some(learned), Some(current)) = (&self.learned, self.nodes.get(self.leader)) {
+            let (learned, current) = (learned.borrow().clone(), current.clone());
+            for (node, is_member) in learned {
+                let is_current = node == current;
+                let position = self.position(node);
+                if !is_member && !is_current && position >= self.named {
+                    self.nodes.remove(position);
+                }
             }
+            self.turn_to(current);
         }
         self.leader = (self.leader + 1) % self.nodes.len().max(1);
     }

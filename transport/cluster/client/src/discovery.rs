@@ -1,5 +1,6 @@
 //! Learns the members of the cluster.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -22,7 +23,7 @@ impl Client {
     /// tokio::spawn(client.learn_members());
     /// ```
     pub fn learn_members(&mut self) -> impl Future<Output = ()> + Send + use<> {
-        let (learned, receiver) = watch::channel(Vec::new());
+        let (learned, receiver) = watch::channel(BTreeMap::new());
         self.learned = Some(receiver);
         self.discovers_nodes = true;
         let mut client = self.clone();
@@ -37,7 +38,7 @@ impl Client {
         }
     }
 
-    async fn update(&mut self, learned: &watch::Sender<Vec<String>>) {
+    async fn update(&mut self, learned: &watch::Sender<BTreeMap<String, bool>>) {
         let Some(answer) = self.members(Route::Leader).await.ok() else {
             return;
         };
@@ -48,13 +49,16 @@ impl Client {
         let members = answer.members.iter();
         let members = Vec::from_iter(members.filter_map(|it| self.only_for(it.http.as_ref()?)));
         learned.send_modify(|nodes| {
-            nodes.retain(|node| members.iter().any(|it| it.nodes[0] == *node))
+            for (node, is_member) in nodes {
+                *is_member = members.iter().any(|it| it.nodes[0] == *node);
+            }
         });
         for mut member in members {
-            let is_new = !learned.borrow().contains(&member.nodes[0]);
+            let is_new = !learned.borrow().contains_key(&member.nodes[0]);
+            (member.token, member.token_file) = (None, None);
             // An address behind a firewall would cost a timeout in each failover.
-            if is_new && member.members(Route::Only(0)).await.ok().is_some() {
-                learned.send_modify(|nodes| nodes.extend(member.nodes));
+            if is_new && member.text("/healthz", 0).await.ok().is_some() {
+                learned.send_modify(|nodes| _ = nodes.insert(member.nodes.remove(0), true));
             }
         }
     }

@@ -90,7 +90,7 @@ impl Retries {
             }
             // The nodes and the client get a new token one after another.
             Outcome::Refused(problem)
-                if problem.is_denial()
+                if problem.status == 401
                     && (client.was_admitted || self.tried.attempts + 1 < client.nodes()) =>
             {
                 Failure::Unavailable(problem)

@@ -97,7 +97,7 @@ impl Request<'_> {
             let remaining_ms = problem.remaining_ms.unwrap_or_default();
             match problem.kind() {
                 // This request has missed its turn.
-                Some(ProblemKind::LeaseLost) => self.options = once(),
+                Some(ProblemKind::LeaseLost) => (self.options, doubt) = (once(), None),
                 // A cluster with commands of version 1 stores this answer, and would repeat it for
                 // ten minutes.
                 Some(ProblemKind::LeaseHeld) if client.was_replayed => self.options = once(),
@@ -123,6 +123,9 @@ impl Request<'_> {
         };
         let outcome = match outcome {
             Outcome::Failed(failure) if doubt.is_some() => Outcome::Unknown(failure),
+            Outcome::Refused(problem) if doubt.is_some() => {
+                Outcome::Unknown(Failure::Unavailable(problem))
+            }
             outcome => outcome,
         };
         answer(outcome).map_err(NotAcquired::Failed)

@@ -205,3 +205,15 @@ async fn a_client_follows_the_members_that_it_can_reach() {
     drop(client);
     learning.await.unwrap();
 }
+
+#[test]
+fn learning_keeps_the_leader_of_a_redirect_and_the_order_of_turns() {
+    let (mut client, _) = client(&["a"], |_, _| None);
+    client.turn_to("c:80".to_owned());
+    let learned = [("a:80".to_owned(), true), ("b:80".to_owned(), true)];
+    client.learned = Some(tokio::sync::watch::channel(learned.into()).1);
+    for next in ["b:80", "a:80", "c:80"] {
+        client.leave_node();
+        assert_eq!(client.nodes[client.leader], next);
+    }
+}

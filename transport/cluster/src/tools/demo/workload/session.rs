@@ -172,9 +172,13 @@ impl Session {
 
     /// Reports an answer that cannot be read, or a refusal other than these.
     pub(crate) fn expect<T>(&self, outcome: Outcome<T>, refusals: &[ProblemKind]) -> Outcome<T> {
-        let is_expected = |kind| kind == StorageFull || refusals.contains(&kind);
+        let is_expected = |kind: ProblemKind| {
+            kind.is_worth_a_retry() || kind == StorageFull || refusals.contains(&kind)
+        };
         match &outcome {
-            Outcome::Refused(problem) if !problem.kind().is_some_and(is_expected) => {
+            Outcome::Refused(problem) | Outcome::Unknown(Failure::Unavailable(problem))
+                if !problem.kind().is_some_and(is_expected) =>
+            {
                 self.records.unexpected(problem.detail.clone());
             }
             Outcome::Unknown(failure) | Outcome::Failed(failure)

@@ -136,20 +136,29 @@ impl Wire {
         let (headers, body) = (request.headers(), request.body());
         self.computer
             .note(|| format!("{self:?} to {node}: {method} {path} {headers:?} {body:?}"));
+        let key = headers.get(names::IDEMPOTENCY_KEY);
+        let is_stored = key.is_some_and(|key| self.cluster.observations().stored.contains_key(key));
         let answer = listener.send(request.clone().map(Into::into)).await;
         let answer = answer.map_err(|_| lost(node))?;
         let text = || String::from_utf8_lossy(&answer.body().0);
         self.computer
             .note(|| format!("{node} to {self:?}: {}", text()));
-        if let Err(kind) = self.check(node, request, &answer) {
+        if let Err(kind) = self.check(node, request, &answer, is_stored) {
             self.computer
                 .fail(format!("{kind}: {method} {path} got {}", text()));
         }
         Ok(answer)
     }
 
-    /// Checks each answer, also those that a retry hides from the workload.
-    fn check(&self, node: NodeId, request: &Request<Bytes>, answer: &Answer) -> Result<(), &str> {
+    /// Checks each answer, also those that a retry hides from the workload. `is_stored` says
+    /// that the request had its final answer before it was sent.
+    fn check(
+        &self,
+        node: NodeId,
+        request: &Request<Bytes>,
+        answer: &Answer,
+        is_stored: bool,
+    ) -> Result<(), &str> {
         const UNEXPECTED: &str = "unexpected answer";
         let (body, headers) = (&answer.body().0, answer.headers());
         self.cluster.observations().answers.update(body);
@@ -167,7 +176,8 @@ impl Wire {
                     .filter(|it| **it == expected)
                     .ok_or(UNEXPECTED)?;
             }
-            if !kind.is_final() {
+            let is_refusal = problem.status >= 400 && !kind.is_worth_a_retry();
+            if !(kind.is_final() || is_stored && is_refusal) {
                 return Ok(());
             }
         }
