@@ -1,12 +1,13 @@
 //! Cells in the key-value store of the service.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use bytes::Bytes;
 use quorate_cells::{
     BoxFuture, CellError, CellStore, Entry, Seen, Source, Swap, Swapped, Version, WriteId,
     check_key,
 };
+use quorate_clocks::internal::lock;
 use quorate_session::Level;
 
 use crate::api::{MAX_NAME_BYTES, MAX_VALUE_BYTES, ProblemKind};
@@ -67,17 +68,13 @@ impl QuorateCells {
         }
     }
 
-    fn client(&self) -> MutexGuard<'_, Client> {
-        self.client.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the cell, and the id of its last write.
     async fn read(&self, name: &str) -> Result<Option<(WriteId, Entry)>, CellError> {
         // Each request has a client of its own, so several run at the same time. The next ones
         // begin at the leader that this one found.
-        let mut client = self.client().clone();
+        let mut client = lock(&self.client).clone();
         let read = client.get(name, Level::Linearizable, Route::Leader).await;
-        *self.client() = client;
+        *lock(&self.client) = client;
         let read = done(read)?;
         let Some(mut found) = read.found else {
             return Ok(None);
@@ -112,9 +109,9 @@ impl QuorateCells {
         };
         let name = self.name(&swap.key);
         let content = Bytes::from([&swap.write.0.to_be_bytes(), &swap.value[..]].concat());
-        let mut client = self.client().clone();
+        let mut client = lock(&self.client).clone();
         let written = client.put(&name, content, &options).await;
-        *self.client() = client;
+        *lock(&self.client) = client;
         if written.refusal() != Some(ProblemKind::RevisionMismatch) {
             let version = Version(done(written)?.revision.into());
             return Ok(Swapped::Done {
