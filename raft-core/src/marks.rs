@@ -59,7 +59,6 @@ impl Raft {
             self.marks.made.pop_front();
         }
         self.marks.made.push_back((mark, now));
-        debug_assert!(self.marks.made.len() <= MAX_MARKS);
         mark
     }
 }

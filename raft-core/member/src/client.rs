@@ -197,6 +197,7 @@ impl<A: App> Client<A> {
 pub fn client<A>(addresses: Vec<String>, link: Link) -> Client<A> {
     let known = Known {
         addresses: addresses.clone(),
+        members: addresses.clone(),
         refresh_at: Instant::ORIGIN,
         cluster: None,
         old_member: None,
@@ -228,6 +229,8 @@ struct Remote {
 struct Known {
     /// All known addresses. Calls go to the first one.
     addresses: Vec<String>,
+    /// The addresses of the members. A named address may be of one that has left.
+    members: Vec<String>,
     refresh_at: Instant,
     /// The pin: the id of the only cluster that may answer.
     cluster: Option<u128>,
@@ -287,7 +290,7 @@ impl Remote {
         })
     }
 
-    /// Repeats a request without an effect, until a member answers or each address is unable to.
+    /// Repeats a request without an effect, until a member answers or each member is unable to.
     async fn retry(&self, ask: &Ask, timeout: Duration) -> Result<Reply, Error> {
         debug_assert!(matches!(ask, Ask::Read { .. } | Ask::Changes { .. }));
         let unable = &Mutex::new(BTreeSet::new());
@@ -299,7 +302,7 @@ impl Remote {
             };
             let (known, mut unable) = (lock(&self.known), lock(unable));
             unable.insert(address);
-            if known.addresses.iter().all(|it| unable.contains(it)) {
+            if known.members.iter().all(|it| unable.contains(it)) {
                 return Err(Missed::Final(Error::Refused(why)));
             }
             Err(Missed::NotDone(why))
@@ -403,6 +406,7 @@ impl Remote {
                 let is_kept =
                     |known: &String| members.contains(known) || self.named.contains(known);
                 known.addresses.retain(is_kept);
+                known.members.clone_from(&members);
                 for member in members {
                     if !known.addresses.contains(&member) {
                         known.addresses.push(member);

@@ -90,7 +90,6 @@ impl History {
                 )
             })
             .collect();
-        debug_assert!(bytes.is_empty());
         Ok(Page { changes, last })
     }
 

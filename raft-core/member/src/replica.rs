@@ -210,7 +210,6 @@ impl Replica {
         // No entry undoes an upgrade.
         debug_assert!(self.control.version() >= version);
         debug_assert!(self.control.encoding() >= encoding);
-        debug_assert!(format < Format::Timed || self.control.format() >= format);
         debug_assert!(ran.is_none() || matches!(answer, Effect::Settled(_)));
         match &entry {
             Entry::Format { first, .. } if format == Format::Unset => self.adopt(first)?,

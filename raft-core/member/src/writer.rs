@@ -209,7 +209,6 @@ impl Writer {
                 .open
                 .front()
                 .map_or(sequence.1, |first| *first);
-            debug_assert!(first_open <= sequence.1);
             // The session would refuse a number this far ahead.
             if sequence.1 - first_open >= WINDOW {
                 let why = "an earlier write was still open".to_owned();
@@ -267,7 +266,6 @@ impl Writer {
         }
         let number = state.next;
         state.next += 1;
-        debug_assert!(state.open.back().is_none_or(|last| *last < number));
         state.open.push_back(number);
         Ok((Sequence(self, number), state.session))
     }

@@ -10,19 +10,35 @@ use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind};
 
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
+/// Whether only a child got Ctrl-C, so that a script around this process has missed it.
+static OWES_GROUP: AtomicBool = AtomicBool::new(false);
 
 /// Sets whether SIGINT is the reason why this process ends. [`Interrupts::next`] sets it, too.
 pub(crate) fn set_interrupted(is_interrupted: bool) {
     IS_INTERRUPTED.store(is_interrupted, Ordering::Relaxed);
 }
 
+/// Takes over the reason for the end of a child. `signal` has killed it.
+pub(crate) fn end_like_child(signal: Option<i32>, had_terminal: bool) {
+    let is_interrupted = signal == Some(Signal::INT.as_raw());
+    let was_forwarded = IS_INTERRUPTED.swap(is_interrupted, Ordering::Relaxed);
+    OWES_GROUP.store(
+        is_interrupted && had_terminal && !was_forwarded,
+        Ordering::Relaxed,
+    );
+}
+
 /// Call this after the cleanup. After Ctrl-C, a shell ends its script only if the command has died
 /// of SIGINT. An exit code, even 130, means that the command has handled the signal.
-pub(crate) fn die_if_interrupted() {
+pub fn die_if_interrupted() {
     if IS_INTERRUPTED.load(Ordering::Relaxed) {
         // tokio cannot remove its handler, but `exec` does. The first process of a container
         // survives the signal.
-        let script = "kill -INT $$; exit 130";
+        let script = if OWES_GROUP.load(Ordering::Relaxed) {
+            "kill -INT 0; exit 130"
+        } else {
+            "kill -INT $$; exit 130"
+        };
         let _ = Command::new("/bin/sh").args(["-c", script]).exec();
     }
 }

@@ -6,7 +6,7 @@ use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 
 use mimalloc::MiMalloc;
-use quorate::cli::{Invocation, LogFormat, enter_watchdog};
+use quorate::cli::{Invocation, LogFormat, die_if_interrupted, enter_watchdog};
 use quorate::serve::LogLines;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
@@ -20,10 +20,12 @@ fn main() -> ExitCode {
     }
     let invocation = Invocation::parse();
     show_log(&invocation);
-    match invocation {
+    let code = match invocation {
         Invocation::Check(options) => quorate::check::run_in_workers(&options),
         other => other.run(),
-    }
+    };
+    die_if_interrupted();
+    code
 }
 
 /// Writes log lines to stderr. `RUST_LOG` sets the level; the default is `info` for

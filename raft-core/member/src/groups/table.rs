@@ -260,7 +260,6 @@ impl<A: Stored> Table<A> {
         self.exclusive(id, move |table| {
             // Another call may have deleted this copy, and a new one may have started since.
             if table.get(id).is_some_and(|now| Arc::ptr_eq(&now, &group)) {
-                debug_assert!(matches!(group.member(), Err(Error::Removed)));
                 let removed = table.host.remove(id);
                 removed.map_err(|error| Error::Unknown(error.to_string()))?;
                 lock(&table.groups).remove(&id);

@@ -33,7 +33,9 @@ impl Roster {
                 }
                 // A refusal is not recorded, so the unanswered attempt can still run.
                 Err(Error::Refused(why)) if is_in_doubt => {
-                    return Err(Error::Unknown(format!("an answer was lost; then, {why}")));
+                    return Err(Error::Unknown(format!(
+                        "an attempt may have run; then, {why}"
+                    )));
                 }
                 ended => return ended,
             };

@@ -41,3 +41,12 @@ async fn a_read_is_refused_only_when_each_member_is_unable() {
     assert_eq!(read(|| Reply::Answer(response(7))).await.unwrap(), 7);
     assert!(matches!(read(unable).await, Err(Error::Refused(_))));
 }
+
+#[tokio::test]
+async fn the_address_of_a_former_member_delays_no_refusal() {
+    let mut link = link();
+    let members = || Reply::Members(vec!["n1:1".to_owned()]);
+    link.calls = Arc::new(OneUnable(AtomicUsize::new(3), members));
+    let client = client::<Counter>(vec!["n2:1".to_owned(), "n1:1".to_owned()], link);
+    assert!(matches!(client.read(5).await, Err(Error::Refused(_))));
+}

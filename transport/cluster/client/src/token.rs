@@ -26,6 +26,8 @@ pub enum TokenError {
     TooLong,
     #[error("the token must be one line of printable ASCII without spaces")]
     NotPrintable,
+    #[error("each line is a token, but one looks like a comment. Remove it")]
+    Comment,
 }
 
 impl Token {
@@ -82,8 +84,14 @@ pub fn read_all(path: &Path) -> Result<Vec<Token>, TokenError> {
     let tokens = lines.filter(|token| !matches!(token, Err(TokenError::Empty)));
     match tokens.collect::<Result<Vec<_>, _>>()? {
         tokens if tokens.is_empty() => Err(TokenError::Empty),
+        tokens if tokens.len() > 1 && tokens.iter().any(is_comment) => Err(TokenError::Comment),
         tokens => Ok(tokens),
     }
+}
+
+fn is_comment(token: &Token) -> bool {
+    let text = &token.0.as_bytes()[SCHEME.len()..];
+    text.starts_with(b"#") || !text.iter().any(u8::is_ascii_alphanumeric)
 }
 
 #[cfg(test)]
@@ -100,6 +108,20 @@ mod tests {
         for text in ["", " \n", "s3cret\nmore", "s3cret é", &"s3cret".repeat(999)] {
             let error = Token::new(text.as_bytes()).unwrap_err();
             assert!(!format!("{error} {error:?}").contains("s3cret"));
+        }
+    }
+
+    #[test]
+    fn a_comment_does_not_become_a_token() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (text, count) in [
+            ("#a\nb", None),
+            ("---\nb", None),
+            ("#a\n", Some(1)),
+            ("a\nb", Some(2)),
+        ] {
+            std::fs::write(&file, text).unwrap();
+            assert_eq!(read_all(file.path()).ok().map(|all| all.len()), count);
         }
     }
 

@@ -10,13 +10,13 @@ use clap::{Parser, Subcommand};
 pub use self::completions::CompletionsArgs;
 pub use self::invocation::Invocation;
 pub use crate::commands::args::*;
-#[doc(hidden)]
-pub use crate::commands::job::enter_watchdog;
 pub use crate::serve::args::{LogFormat, MemberArgs, Peer, ServeArgs};
 pub use crate::tools::check::args::{AnyFormat, CheckArgs, CheckOptions, HistoryFormat, Model};
 pub use crate::tools::demo::args::{DemoArgs, HolderArgs, PictureArgs};
 pub use crate::tools::replay::ReplayArgs;
 pub use crate::tools::sim::args::{SimArgs, SimOptions};
+#[doc(hidden)]
+pub use crate::{commands::job::enter_watchdog, interrupts::die_if_interrupted};
 
 /// A replicated key-value and lock service, with tools that attack, simulate and check it.
 ///

@@ -3,7 +3,6 @@
 use std::process::ExitCode;
 
 use super::{Command, Invocation};
-use crate::interrupts::die_if_interrupted;
 use crate::{backup, check, commands, demo, members, replay, serve, sim};
 
 impl Invocation {
@@ -11,12 +10,6 @@ impl Invocation {
     // An async function is compiled in the crate that awaits it, with all generic code that it
     // uses. In `main.rs`, this function would compile much of the library a second time.
     pub fn run(self) -> ExitCode {
-        let code = self.dispatch();
-        die_if_interrupted();
-        code
-    }
-
-    fn dispatch(self) -> ExitCode {
         let runtime = match tokio::runtime::Builder::new_multi_thread()
             .enable_all()
             .build()

@@ -37,7 +37,7 @@ impl Terminal {
         }
     }
 
-    fn is_with(&self, group: Pid) -> bool {
+    pub(super) fn is_with(&self, group: Pid) -> bool {
         tcgetpgrp(&self.0) == Ok(group)
     }
 }

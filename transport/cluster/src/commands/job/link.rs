@@ -36,7 +36,8 @@ pub(super) enum Report {
     Stopped(i32),
     Continued,
     /// The command has ended, maybe by a signal. Other processes of the job may still run.
-    Exited(Option<i32>),
+    /// The flag says that it had the terminal.
+    Exited(Option<i32>, bool),
     Ended(End),
 }
 

@@ -35,7 +35,7 @@ use self::foreground::Terminal;
 pub(crate) use self::link::End;
 use self::link::{Link, Order, Report};
 pub use self::watchdog::enter_watchdog;
-use crate::interrupts::set_interrupted;
+use crate::interrupts::end_like_child;
 use crate::terminal::say;
 
 /// Processes that outlive the command by this long are named on stderr.
@@ -158,9 +158,9 @@ impl Job {
                 }
                 Some(Report::Stopped(signal)) => self.handle_stop(signal),
                 Some(Report::Continued) => self.is_stopped = false,
-                Some(Report::Exited(signal)) => {
+                Some(Report::Exited(signal, had_terminal)) => {
                     self.exited = Some(now());
-                    set_interrupted(signal == Some(Signal::INT.as_raw()));
+                    end_like_child(signal, had_terminal);
                 }
                 Some(Report::Ended(end)) => {
                     // The first process of a container may never reap it.

@@ -286,6 +286,7 @@ impl Watched {
             let Ok(Some(change)) = watched.peek() else {
                 return self.family.reap_except(self.command);
             };
+            let had_terminal = self.terminal.iter().any(|it| it.0.is_with(self.command));
             // This must happen before the last process of the job is reaped. A job that still needs
             // the terminal gets it again.
             if let Some((terminal, wrapper)) = &self.terminal
@@ -298,12 +299,10 @@ impl Watched {
             };
             if let (None, Some(code)) = (self.code, exit_code(status)) {
                 self.code = Some(code);
-                let signal = status.terminating_signal();
-                link.send(&Report::Exited(signal));
-                // The command had no handler, so the signal was meant to end the job.
-                if let Some(signal) = signal.filter(|signal| self.forwarded.contains(signal))
-                    && !self.family.is_gone()
-                {
+                link.send(&Report::Exited(status.terminating_signal(), had_terminal));
+                // The command has died of a signal, or says so. So that was meant to end the job.
+                let signal = i32::from(code) - 128;
+                if self.forwarded.contains(&signal) && !self.family.is_gone() {
                     self.forward(signal);
                 }
             }

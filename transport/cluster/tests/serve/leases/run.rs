@@ -219,6 +219,10 @@ fn signals_for_a_reload_reach_only_the_command() {
     // The command dies of this one, so its worker must end, too.
     wrapper.signal(Signal::ALARM);
     assert_eq!(wrapper.wait().code(), Some(142));
+    let script = "trap 'exit 138' USR1; sh -c 'echo $$; exec sleep 600' & wait";
+    let (mut wrapper, _) = started(&mut job(&node, "job", "600", script));
+    wrapper.signal(Signal::USR1);
+    assert_eq!(wrapper.wait().code(), Some(138));
 }
 
 #[test]

@@ -88,3 +88,19 @@ fn ctrl_z_stops_the_job_and_ctrl_c_ends_it() {
         assert_eq!(shell.shows("code"), "0");
     }
 }
+
+#[test]
+fn ctrl_c_after_a_prompt_ends_the_script_around_the_job() {
+    let dir = directory();
+    let node = start(dir.path(), &[]);
+    let mut shell = Shell::start(&node);
+    shell.types("export ASK='echo asks=1; read word; echo id=$$; read word'\n");
+    shell.types("bash -c '$RUN sh -c \"$ASK\"; echo next=script'\n");
+    shell.shows("asks");
+    shell.types("blue\n");
+    let job = Pid::from_raw(shell.shows("id").parse().unwrap()).unwrap();
+    shell.types("\x03");
+    block_until("the end of the job", || state(job).is_none());
+    shell.types("echo next=prompt\n");
+    assert_eq!(shell.shows("next"), "prompt");
+}
