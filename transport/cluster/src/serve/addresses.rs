@@ -152,7 +152,10 @@ impl Addresses {
     /// Whether this node knows nothing of another one. It has joined or was away, and will get the
     /// addresses with the log.
     pub(super) fn is_stranger(&self, members: &Membership, id: NodeId) -> bool {
-        members.contact(id).is_none() && !self.peers.contains_key(&id)
+        // The contact of a founder has only its disk at first.
+        let contact = members.contact(id);
+        contact.is_none_or(|it| it.address.is_empty() && it.client_address.is_empty())
+            && !self.peers.contains_key(&id)
     }
 
     /// The URL for clients, without a final slash.

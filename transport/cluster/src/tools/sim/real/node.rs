@@ -99,8 +99,8 @@ async fn serve(
     });
     let failure = tokio::select! {
         biased;
-        error = member.failed() => Some(error),
         () = attend(cluster, computer, member.node(), ordered) => None,
+        error = member.failed() => Some(error),
     };
     let requests = async move {
         drop(listening);
@@ -143,7 +143,7 @@ async fn attend(
                     computer.count("a leader hands over");
                 }
             }
-            Some(Order::StartTwice) => start_twice(cluster, computer),
+            Some(Order::StartTwice) => start_twice(cluster, computer, node).await,
         }
     }
 }
@@ -190,13 +190,14 @@ async fn examine(
     observations.statuses.insert(id, status);
 }
 
-fn start_twice(cluster: &Cluster, computer: &Computer) {
+async fn start_twice(cluster: &Cluster, computer: &Computer, node: &Node<Replica>) {
     let id = computer.id();
     match cluster
         .settings(id)
-        .and_then(|settings| settings.open(computer.env()))
+        .and_then(|settings| settings.open(computer.env()).map(drop))
     {
-        Ok(_) => computer.fail(format!(
+        Ok(()) if is_done_with_files(computer, node).await => {}
+        Ok(()) => computer.fail(format!(
             "open twice: the directory of {id} was opened while {id} runs"
         )),
         Err(ServeError::Log {
@@ -205,6 +206,15 @@ fn start_twice(cluster: &Cluster, computer: &Computer) {
         }) => computer.count("a second start is refused"),
         Err(error) => check_cause(computer, &error),
     }
+}
+
+/// A node that has failed unlocks its directory before it reports its end. From then on, it must
+/// serve nothing, and change no file.
+async fn is_done_with_files(computer: &Computer, node: &Node<Replica>) -> bool {
+    let files = computer.disk().sizes();
+    node.read(ReadLevel::Local, |_, _| ()).await.is_err()
+        && node.failed().await.is_some()
+        && computer.disk().sizes() == files
 }
 
 fn end(cluster: &Cluster, computer: &Computer, error: &ServeError) {
