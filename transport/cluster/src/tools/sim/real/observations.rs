@@ -24,6 +24,8 @@ pub(super) struct Observations {
     pub(super) answers: crc32fast::Hasher,
     /// By idempotency key, the answer that each retry must get.
     pub(super) stored: BTreeMap<HeaderValue, Bytes>,
+    /// A write that arrives after the next deletion.
+    pub(super) held_up: Option<hyper::Request<Bytes>>,
 
     /// The computers that the operator has started and not removed.
     pub(super) computers: BTreeSet<NodeId>,

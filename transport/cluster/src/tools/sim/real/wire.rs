@@ -100,8 +100,15 @@ impl Wire {
         computer
             .sleep(computer.up_to(LATENCY) + Duration::from_nanos(1))
             .await;
-        if computer.is_calm() || !self.one_in(8) {
-            return self.deliver(node, &request).await;
+        let is_removal = is_deletion(&request, "/v1/members/");
+        if computer.is_calm() || !self.one_in(if is_removal { 2 } else { 8 }) {
+            let answer = self.deliver(node, &request).await?;
+            if answer.status() != ProblemKind::StorageFull.status() || self.one_in(2) {
+                return Ok(answer);
+            }
+            // As if the request were held up until there is room for it.
+            self.cluster.observations().held_up = Some(request);
+            return Err(lost(node));
         }
         let soon = computer.up_to(Duration::from_micros(1 << computer.below(16)));
         if request.method() == Method::GET || self.one_in(3) {
@@ -138,6 +145,8 @@ impl Wire {
             .note(|| format!("{self:?} to {node}: {method} {path} {headers:?} {body:?}"));
         let key = headers.get(names::IDEMPOTENCY_KEY);
         let is_stored = key.is_some_and(|key| self.cluster.observations().stored.contains_key(key));
+        let removal = is_deletion(request, "/v1/members/")
+            .then(|| (listener.node.clone(), listener.node.status().raft));
         let answer = listener.send(request.clone().map(Into::into)).await;
         let answer = answer.map_err(|_| lost(node))?;
         let text = || String::from_utf8_lossy(&answer.body().0);
@@ -146,6 +155,19 @@ impl Wire {
         if let Err(kind) = self.check(node, request, &answer, is_stored) {
             self.computer
                 .fail(format!("{kind}: {method} {path} got {}", text()));
+        }
+        if let Some((leader, before)) = removal.filter(|_| answer.status().is_success()) {
+            let now = leader.status().raft;
+            if now.term == before.term && now.commit < before.membership_index {
+                self.computer
+                    .fail(format!("early answer: {method} {path} is not committed"));
+            }
+        }
+        if is_deletion(request, "/v1/kv/")
+            && answer.status().is_success()
+            && let Some(write) = self.cluster.observations().held_up.take()
+        {
+            self.deliver_within(LATENCY, node, write);
         }
         Ok(answer)
     }
@@ -197,6 +219,10 @@ impl Wire {
         }
         Ok(())
     }
+}
+
+fn is_deletion(request: &Request<Bytes>, below: &str) -> bool {
+    request.method() == Method::DELETE && request.uri().path().starts_with(below)
 }
 
 fn lost(node: NodeId) -> Failure {
