@@ -145,8 +145,10 @@ impl Wire {
             .note(|| format!("{self:?} to {node}: {method} {path} {headers:?} {body:?}"));
         let key = headers.get(names::IDEMPOTENCY_KEY);
         let is_stored = key.is_some_and(|key| self.cluster.observations().stored.contains_key(key));
-        let removal = is_deletion(request, "/v1/members/")
-            .then(|| (listener.node.clone(), listener.node.status().raft));
+        let (leader, mut before) = (listener.node.clone(), None);
+        if is_deletion(request, "/v1/members/") {
+            before = leader.fresh_status().await.ok();
+        }
         let answer = listener.send(request.clone().map(Into::into)).await;
         let answer = answer.map_err(|_| lost(node))?;
         let text = || String::from_utf8_lossy(&answer.body().0);
@@ -156,12 +158,13 @@ impl Wire {
             self.computer
                 .fail(format!("{kind}: {method} {path} got {}", text()));
         }
-        if let Some((leader, before)) = removal.filter(|_| answer.status().is_success()) {
-            let now = leader.status().raft;
-            if now.term == before.term && now.commit < before.membership_index {
-                self.computer
-                    .fail(format!("early answer: {method} {path} is not committed"));
-            }
+        if let Some(before) = before.filter(|_| answer.status().is_success())
+            && let Ok(now) = leader.fresh_status().await
+            && now.raft.term == before.raft.term
+            && now.raft.commit < before.raft.membership_index
+        {
+            self.computer
+                .fail(format!("early answer: {method} {path} is not committed"));
         }
         if is_deletion(request, "/v1/kv/")
             && answer.status().is_success()
