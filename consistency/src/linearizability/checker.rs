@@ -7,6 +7,7 @@ use super::evidence::{Evidence, Lead};
 use super::part::{Judge, Part};
 use super::search::{Found, Search, Stopped};
 use super::{Budget, Fuel, Linearizability, Linearization, Quick, answer_of, refutation, sorted};
+use crate::quick::Timed;
 use crate::{History, Inconclusive, Model, Operation, Outcome, Verdict};
 
 /// Checks whether a history is linearizable: whether every operation can have taken effect at one
@@ -221,16 +222,19 @@ impl<'a, M: Model> Checker<'a, M> {
         }
         let operations = || {
             let both = object.kept.iter().chain(&object.perhaps);
-            Vec::from_iter(both.map(|&at| (at, &history.operations[at])))
+            both.map(|&at| (at, &history.operations[at]))
         };
-        let quick = M::quick_beyond_deduce().map(|quick| quick(model, &operations()));
+        let listed = || Vec::from_iter(operations());
+        let quick = M::quick_beyond_deduce().map(|quick| quick(model, &listed()));
         let suspects = match quick {
             Some(Quick::Holds(order)) if judge.is_order(object, &order) => return Some(Ok(order)),
             Some(Quick::Violated { kept }) => Some(kept),
             _ => None,
         };
         let mut evidence = Evidence::new(judge);
-        match judge.deduce(object) {
+        let asked = operations().map(|it| Timed::new(it, (&it.1.input, answer_of(it.1))));
+        let deduced = model.deduce(&Vec::from_iter(asked));
+        match deduced {
             Quick::Holds(order) if judge.is_order(object, &order) => return Some(Ok(order)),
             Quick::Violated { kept } => {
                 return Some(Err(evidence.earliest(object, object.clone(), kept)));
@@ -242,7 +246,7 @@ impl<'a, M: Model> Checker<'a, M> {
         let (kept, perhaps) = suspects?.into_iter().partition(is_answered);
         let part = Part { kept, perhaps };
         let (core, mut fuel) = (part.clone().into_core(false), Fuel::new(QUICK_STEPS));
-        refutation::refute(model, history, &operations(), &core, &mut fuel).ok()?;
+        refutation::refute(model, history, &listed(), &core, &mut fuel).ok()?;
         let earlier = evidence.before(object, judge.last_return(&part.kept));
         Some(Err(earlier.unwrap_or_else(|| Lead::new(part, None))))
     }

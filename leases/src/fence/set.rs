@@ -183,6 +183,7 @@ impl FenceSet {
     ///
     /// Invariant: the set refuses every token that a set without a limit would refuse. The floor
     /// absorbs each forgotten fence, and each new fence starts from the floor.
+    #[inline(always)]
     fn raise_and_pin(
         &mut self,
         name: &str,
