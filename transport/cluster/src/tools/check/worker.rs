@@ -250,7 +250,7 @@ fn watch(args: &CheckOptions, least: u64, current: &Current<'_>) {
         for _ in 0..TICKS_PER_HEARTBEAT {
             thread::sleep(TICK);
             // The lock is held until the process ends, so the other thread cannot answer as well.
-            let current = lock(&current);
+            let current = lock(current);
             if let Some((path, opened)) = *current
                 && let Some(exceeded) = exceeded(opened)
             {
