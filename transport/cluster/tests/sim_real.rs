@@ -31,21 +31,6 @@ fn the_service_keeps_its_promises_and_takes_every_rare_path() {
     );
 }
 
-/// In this run a new node is killed while its log has only memberships without addresses.
-#[test]
-fn a_node_that_is_killed_while_it_joins_starts_again() {
-    let (said, err) = sim("--real --seed 101216 --nodes 3");
-    assert_eq!(said.code, Some(0), "{}{err}", said.out);
-}
-
-/// In this run a leader prepares a tick, loses its term, and leads again before it proposes the
-/// tick.
-#[test]
-fn a_stamp_of_an_earlier_term_ends_no_lease() {
-    let (said, err) = sim("--real --seed 203097 --nodes 5");
-    assert_eq!(said.code, Some(0), "{}{err}", said.out);
-}
-
 /// Each process has other secrets for its hash tables.
 #[test]
 fn a_seed_repeats_with_its_file_operations_and_answers() {

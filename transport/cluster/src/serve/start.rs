@@ -373,3 +373,26 @@ fn begin(log: &mut Log) -> Result<(), WriteError> {
     })?;
     log.sync()
 }
+
+#[cfg(test)]
+mod tests {
+    use quorate_raft_core::Index;
+    use quorate_raft_node::env::System;
+
+    use super::*;
+
+    /// Its log has only a membership without addresses.
+    #[tokio::test]
+    async fn a_node_that_is_killed_while_it_joins_starts_again() {
+        let (data, address) = (tempfile::tempdir().unwrap(), "127.0.0.1:1".parse().unwrap());
+        let mut options = MemberOptions::from(ServeOptions::new(4, data.path()));
+        options.join = Some("127.0.0.1:2".to_owned());
+        let settings = Settings::new(options, address, address).unwrap();
+        let mut node = settings.open(System::current().unwrap()).unwrap();
+        let founders = Config::new(NodeId(1), [1, 2, 3].map(NodeId)).founders;
+        node.opened.recovered.memberships.push((Index(1), founders));
+        check_addresses(&node.settings, &node.log, &node.opened).unwrap();
+        node.settings.hints.joined_through.clear();
+        check_addresses(&node.settings, &node.log, &node.opened).unwrap();
+    }
+}
