@@ -6,26 +6,35 @@
 //! to solve that: writes with idempotency keys run once, writes with fencing tokens fail after
 //! another client got the lock, and each read says how stale it may be.
 //!
+//! ```toml
+//! [dependencies] # Rust 1.88 or newer
+//! quorate = { git = "file:///path/to/quorate" }
+//! tempfile = "3"
+//! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
-//! use quorate::client::{Client, Route, WriteOptions};
+//!
+//! This program runs a cluster of one node. A program that only sends requests needs just the
+//! crate `quorate-client`.
+//!
+//! ```rust
+//! use quorate::client::{Client, Level, Route, WriteOptions};
 //! use quorate::serve::{ServeOptions, Server};
-//! use quorate_consistency::Level;
 //! use std::time::Duration;
 //!
-//! # #[tokio::main]
-//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let data = tempfile::tempdir()?;
-//! let server = Server::start(ServeOptions::new(1, data.path())).await?; // a cluster of one node
-//! server.node().leader().await?;
+//! #[tokio::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let data = tempfile::tempdir()?;
+//!     let server = Server::start(ServeOptions::new(1, data.path())).await?;
+//!     server.node().leader().await?;
 //!
-//! let mut client = Client::new([server.http_address().to_string()], Duration::from_secs(5));
-//! let write = WriteOptions::default().idempotency_key("order-17"); // safe to retry
-//! assert!(client.put("colour", "blue", &write).await.ok().is_some());
-//! let read = client.get("colour", Level::Linearizable, Route::Leader).await;
-//! assert_eq!(read.ok().and_then(|read| read.found).unwrap().value, "blue");
-//! # server.shutdown().await?;
-//! # Ok(())
-//! # }
+//!     let mut client = Client::new([server.http_address().to_string()], Duration::from_secs(5));
+//!     let write = WriteOptions::default().idempotency_key("order-17"); // safe to retry
+//!     assert!(client.put("colour", "blue", &write).await.ok().is_some());
+//!     let read = client.get("colour", Level::Linearizable, Route::Leader).await;
+//!     assert_eq!(read.ok().and_then(|read| read.found).unwrap().value, "blue");
+//!     server.shutdown().await?;
+//!     Ok(())
+//! }
 //! ```
 //!
 //! | to | use |
@@ -34,7 +43,7 @@
 //! | add, replace and remove nodes | `quorate serve --join` and `quorate members`, see [`members`] |
 //! | save the data of a running cluster, and begin a new one with it | `quorate backup` and `quorate restore`, see [`backup`] |
 //! | send requests from a terminal or a script | `quorate kv`, `quorate lease` and `quorate status`, see [`commands`] |
-//! | send requests from Rust | [`Client`](client::Client), which is also the small crate `quorate-client` |
+//! | send requests from Rust | [`Client`](client::Client) |
 //! | send requests from other languages | the HTTP [`api`] |
 //! | attack a cluster, and check what its clients saw | `quorate demo`, see [`demo`] |
 //! | check a recorded history of any store, or the isolation of its transactions | `quorate check`, see [`check`] |
@@ -43,14 +52,14 @@
 //! | repeat the last steps of a node that failed | `quorate replay`, see [`replay`] |
 //! | replicate a state machine of your own | the crate `quorate-raft` |
 //!
-//! The example `late_write` shows a worker that is paused for longer than its lease.
+//! `transport/cluster/README.md` introduces the command, and lists its exit codes.
 //!
 //! # Limits
 //!
 //! - The state is kept in memory. [`service`] lists its limits.
 //! - HTTPS and two bearer tokens, one for data and one for administration, are optional. There are
 //!   no users and no roles.
-//! - It runs on Unix systems only.
+//! - It runs on Unix systems only, and its build needs a C compiler.
 // why: this package is a driver. It opens sockets and files, reads the clock and starts processes.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 

@@ -1,3 +1,13 @@
+// The README links to files. These definitions come first, so the documentation links to items
+// instead.
+//! [`Outcome`]: Outcome
+//! [`WriteOptions`]: WriteOptions
+//! [`Route`]: Route
+//! [`Client::with_token_file`]: Client::with_token_file
+//! [`Client::with_authorities`]: Client::with_authorities
+//! [`Client::learn_members`]: Client::learn_members
+//! [`Client::watch`]: Client::watch
+//! [`QuorateCells`]: QuorateCells
 #![doc = include_str!("../README.md")]
 // why: this package is a driver. It opens sockets and files, and reads the clock.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
