@@ -1,32 +1,4 @@
-//! Clocks that put the events of many machines in order, although their wall clocks disagree.
-//!
-//! Two servers write to the same record, and the later write must win. Wall clocks cannot decide
-//! that: they differ between machines, jump back, and repeat, so a new write can lose against an
-//! old one. The stamps of these clocks travel with the messages, so the effect of an event always
-//! has a larger stamp than the event.
-//!
-//! ```
-//! use core::time::Duration;
-//! use quorate_clocks::{NodeClock, NodeId};
-//!
-//! // Each process has one clock. The wall clocks of two machines may differ by 250 ms.
-//! static HERE: NodeClock = NodeClock::new(NodeId(1), Duration::from_millis(250));
-//! static THERE: NodeClock = NodeClock::new(NodeId(2), Duration::from_millis(250));
-//!
-//! fn main() -> Result<(), Box<dyn std::error::Error>> {
-//!     // Send the stamp of a write with the write.
-//!     let written = HERE.now()?;
-//!     let header = written.to_string();
-//!
-//!     // The other machine's next writes are later, even if its wall clock is behind.
-//!     THERE.receive(header.parse()?)?;
-//!     let later = THERE.now()?;
-//!     assert!(later > written);
-//!     // So are their numbers, in a `bigint` column.
-//!     assert!(i64::try_from(later.stamp)? > i64::try_from(written.stamp)?);
-//!     Ok(())
-//! }
-//! ```
+#![doc = include_str!("../README.md")]
 //!
 //! # Which clock to use
 //!
@@ -53,15 +25,6 @@
 //! [`SystemClock`] and `NodeClock` read the machine's clocks. All others are told the time, so
 //! tests and simulations run the same code as production.
 //!
-//! # Limits
-//!
-//! - If one event can have influenced another, its hybrid or Lamport stamp is smaller. The reverse
-//!   is not true: a smaller stamp may belong to an unrelated event. [`Causality`] says what two
-//!   stamps reveal.
-//! - Hybrid clocks refuse stamps that are too far ahead of the wall clock. All other clocks trust
-//!   the stamps that they receive. Their documentation says what a false stamp can do.
-//! - Each stamp has one documented encoding. Decoders refuse all other bytes with [`DecodeError`].
-//!
 //! # Features
 //!
 //! - `std` (default): conversions between [`WallTime`] and [`std::time::SystemTime`]. Without it,
@@ -81,11 +44,6 @@
 extern crate alloc;
 #[cfg(any(feature = "std", test))]
 extern crate std;
-
-/// Runs the example of the README.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;
 
 pub mod bloom;
 #[cfg(feature = "alloc")]

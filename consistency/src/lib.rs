@@ -1,24 +1,9 @@
-//! Keeps users from seeing stale data on replicated stores, and finds consistency violations in
-//! recorded histories.
+// These definitions precede those of the README, whose links lead to files.
+//! [`quorate-session`]: quorate_session
 //!
-//! A replicated store can answer a read from any replica. Replicas lag, so users miss their own
-//! writes, or see a value change and change back. Whether that is allowed must be decided for each
-//! operation, enforced when a replica answers, and tested while clocks jump, links break and
-//! machines crash.
+#![doc = include_str!("../README.md")]
 //!
-//! ```
-//! use quorate_consistency::{
-//!     Budget, History, Operation, Register, RegisterInput, RegisterOutput, Verdict, check,
-//! };
-//!
-//! let history = History::from(vec![
-//!     Operation::ok(1, RegisterInput::Write("a"), RegisterOutput::Written, 0, 10),
-//!     // A stale read: it began after the write was acknowledged, and found no value.
-//!     Operation::ok(2, RegisterInput::Read, RegisterOutput::Value(None), 20, 30),
-//! ]);
-//! let verdict = check(&Register::new(), &history, Budget::default());
-//! assert!(matches!(verdict, Verdict::Violated(_)));
-//! ```
+//! # Which type to use
 //!
 //! | To | Use |
 //! |---|---|
@@ -48,21 +33,6 @@
 //! | a lock, a lease with fencing tokens | [`Mutex`], [`FencedLease`] |
 //! | something else | your own [`Model`], or a [`Nondeterministic`] one |
 //!
-//! The folder `examples` has complete programs: `session_token`, `choose_a_level`,
-//! `check_a_store`, `which_isolation` and `watch_a_store`.
-//!
-//! [`Level`], [`session`] and [`choose`] come from the crate `quorate-session`. Depend on that
-//! crate if you need no checker.
-//!
-//! # Limits
-//!
-//! - A check only sees what was recorded. Record a timeout as [`Outcome::Unknown`], never
-//!   as [`Outcome::Failed`]: the request may still take effect.
-//! - Checking linearizability takes exponential time in the worst case. When the [`Budget`] is used
-//!   up, the verdict is [`Verdict::Unknown`]. [`linearizability`] says which histories are hard.
-//! - A session protects only what its own user saw. Use a [`Level`] or a [`choose::Policy`] to
-//!   limit how old other data may be.
-//!
 //! # Features
 //!
 //! - `std` (default): [`formats`] and [`SharedRecorder`]. Without it, the crate is `no_std` with
@@ -71,16 +41,12 @@
 //! - `serde`: `Serialize` and `Deserialize` for levels, models, tokens and histories.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
+#![allow(clippy::needless_doctest_main)] // Readers paste the program of the README.
 
 #[cfg(any(feature = "std", test))]
 extern crate std;
 
 extern crate alloc;
-
-/// Runs the example of the README as a test.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;
 
 pub mod audit;
 #[cfg(feature = "std")]

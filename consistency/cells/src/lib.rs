@@ -1,4 +1,9 @@
+// These definitions precede those of the README, whose links lead to files.
+//! [lost writes]: #when-a-store-loses-writes
+//!
 #![doc = include_str!("../README.md")]
+//!
+#![doc = include_str!("../LOST_WRITES.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod clock;

@@ -1,3 +1,9 @@
+// These definitions precede those of the README, whose links lead to files.
+//! [lost writes]: quorate_cells#when-a-store-loses-writes
+//! [which store]: quorate_cells#which-store
+//! [metrics and events]: quorate_idempotency_tokio#metrics-and-events
+//! [`quorate-idempotency-tokio`]: quorate_idempotency_tokio
+//!
 #![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 

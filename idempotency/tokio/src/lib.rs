@@ -1,3 +1,7 @@
+// These definitions precede those of the README, whose links lead to files.
+//! [lost writes]: quorate_cells#when-a-store-loses-writes
+//! [which store]: quorate_cells#which-store
+//!
 #![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 

@@ -1,3 +1,8 @@
+// These definitions precede those of the README, whose links lead to files.
+//! [lost writes]: quorate_cells#when-a-store-loses-writes
+//! [which store]: quorate_cells#which-store
+//! [`quorate-leases`]: quorate_leases
+//!
 #![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // A driver reads the clock and starts a thread.

@@ -1,3 +1,6 @@
+// These definitions precede those of the README, whose links lead to files.
+//! [lost writes]: quorate_cells#when-a-store-loses-writes
+//!
 #![doc = include_str!("../README.md")]
 
 mod check;

@@ -1,3 +1,6 @@
+// These definitions precede those of the README, whose links lead to files.
+//! [lost writes]: quorate_cells#when-a-store-loses-writes
+//!
 #![doc = include_str!("../README.md")]
 
 #[doc(hidden)]
@@ -108,6 +111,8 @@ pub fn list(prefix: &[u8], cursor: Option<&[u8]>) -> String {
 /// Refuses all older tokens from now on, and waits until their transactions have ended. Run it
 /// outside of a transaction. The answer has one row, with the newest token. If that is not `token`,
 /// the token is too old.
+///
+/// Prefer [`raise_fence_for`]: here two holders with the same token both pass.
 pub fn raise_fence(resource: &str, token: u64) -> String {
     Schema::default().raise_fence(resource, token)
 }
@@ -121,6 +126,8 @@ pub fn raise_fence_for(resource: &str, token: u64, grant: u128) -> String {
 /// Checks a token in the transaction that it protects, before any other statement. The answer has
 /// one row if the token is the newest. If it has none, roll back. A newer token can only be raised
 /// when the transaction has ended.
+///
+/// Prefer [`check_fence_for`]: here two holders with the same token both pass.
 pub fn check_fence(resource: &str, token: u64) -> String {
     Schema::default().check_fence(resource, token)
 }

@@ -1,3 +1,7 @@
+// These definitions precede those of the README, whose links lead to files.
+//! [lost writes]: quorate_cells#when-a-store-loses-writes
+//! [`quorate-cells-sql`]: quorate_cells_sql
+//!
 #![doc = include_str!("../README.md")]
 
 mod cells;
