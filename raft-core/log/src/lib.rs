@@ -1,42 +1,8 @@
-//! A durable log for a Raft member: its vote, entries and snapshots, in one directory.
+//! [reference]: #what-to-use
 //!
-//! A Raft member may send a vote or an acknowledgement only after the data behind it is on disk. If
-//! it forgets one in a crash, the cluster can lose committed entries. Waiting for the disk also
-//! takes most of a cluster's time. And disks fail in more ways than losing the last write: writes
-//! are torn, a failed sync seems to succeed the next time, bits flip.
+#![doc = include_str!("../README.md")]
 //!
-//! `quorate-raft-node` uses this crate. Use it directly if you drive the Raft core yourself.
-//!
-//! # Example
-//!
-//! ```
-//! use quorate_raft_core::{Entry, HardState, Index, Payload, Persist, Position, Term};
-//! use quorate_raft_log::{Log, LogOptions};
-//!
-//! let directory = tempfile::tempdir()?;
-//! let (mut log, opened) = Log::open(directory.path(), LogOptions::default())?;
-//! assert_eq!(opened.recovered.last, Index(0));
-//!
-//! // The writes come from `Raft::poll_write`. Write all that are ready, then sync once.
-//! let entry = |index| Entry {
-//!     position: Position { term: Term(1), index: Index(index) },
-//!     payload: Payload::Command("x = 1".into()),
-//! };
-//! log.write(&Persist {
-//!     hard_state: Some(HardState { term: Term(1), vote: None }),
-//!     entries: vec![entry(1), entry(2)].into(),
-//!     ..Persist::default()
-//! })?;
-//! log.write(&Persist { entries: vec![entry(3)].into(), ..Persist::default() })?;
-//! log.sync()?;
-//! // Now pass the receipt of the last write to `Raft::handle_written`.
-//!
-//! drop(log);
-//! let (log, opened) = Log::open(directory.path(), LogOptions::default())?;
-//! assert_eq!(opened.recovered.hard_state.term, Term(1));
-//! assert_eq!(log.entries(Index(1), Index(3), 1 << 20)?.len(), 3);
-//! # Ok::<(), Box<dyn std::error::Error>>(())
-//! ```
+//! # What to use
 //!
 //! | to | use |
 //! |---|---|
@@ -70,16 +36,6 @@
 //! To keep the log in a database that you already operate, implement [`LogStore`]. Its docs list
 //! the rules that Raft relies on, and [`contract`] tests them: it makes random calls, and kills a
 //! process that writes. `raft-core/recipes/src/redb_log.rs` is a complete example in one file.
-//!
-//! # Limits
-//!
-//! * After a power failure, damage to what was synced since the last [`Log::tend`] can look like a
-//!   torn end (Alagappan and others, *Protocol-Aware Recovery for Consensus-Based Storage*, TOS
-//!   2018). So can damage to what version 0.1.0 has written, until this version opens the log.
-//! * [`Log::open`] reads the whole log.
-//! * One process can open a directory at a time.
-//! * On Windows, a crash of the machine can undo the newest changes of file names, so use it for
-//!   development only.
 //!
 //! # Files
 //!

@@ -1,33 +1,12 @@
-//! A replicated service from one method: typed commands that run exactly once, on Raft.
+//! [reference]: #what-to-use
+//! [providers]: quorate_tcp#the-provider-of-rustls
+//! [Other sizes]: #sizes-and-counts
+//! [`Stored`]: Stored
+//! [`quorate-raft-node`]: quorate_raft_node
 //!
-//! A state that must survive the loss of a machine needs copies, and all copies must apply the same
-//! commands in the same order. A caller whose answer is lost must retry, and the retry must not run
-//! again. You write an [`App`], which says what a command does. This crate does the rest.
+#![doc = include_str!("../README.md")]
 //!
-//! ```no_run
-//! use quorate_raft::{App, Error, Member, ReadLevel, Settings, StoreError};
-//!
-//! #[derive(Default, serde::Deserialize, serde::Serialize)]
-//! struct Counter(u64);
-//!
-//! impl App for Counter {
-//!     type Command = u64;
-//!     type Response = u64;
-//!
-//!     fn apply(&mut self, more: u64) -> Result<u64, StoreError> {
-//!         self.0 = self.0.saturating_add(more);
-//!         Ok(self.0)
-//!     }
-//! }
-//!
-//! #[tokio::main]
-//! async fn main() -> Result<(), Error> {
-//!     let counter = Member::<Counter>::start(Settings::from_env()?).await?;
-//!     counter.write(5).await?;
-//!     println!("{}", counter.read(ReadLevel::Linearizable, |counter, _| counter.0).await?);
-//!     counter.run_until(tokio::signal::ctrl_c()).await
-//! }
-//! ```
+//! # What to use
 //!
 //! | to | use |
 //! |---|---|
@@ -56,7 +35,7 @@
 //! through elections, lost answers and restarts of members. The promise ends with the call: after
 //! [`Error::Unknown`] or the death of the caller, the command runs at most once.
 //!
-//! # Limits
+//! # Sizes and counts
 //!
 //! | what | limit | at the limit |
 //! |---|---|---|
@@ -69,13 +48,6 @@
 //! | responses that are kept for retries | 8 MiB for a session, 256 MiB in all | a write that has lost an answer is `Unknown` |
 //! | writers with [numbers](App::number) | 16,384 | `Refused` |
 //! | subscribers of a member | 1,024, each with 16 MiB of changes | `NotDone`; a full stream ends |
-//!
-//! * Raft and its connections run on a thread of their own, so a busy runtime delays no heartbeat.
-//!   Calls are served on your runtime.
-//! * A state in memory is encoded for each snapshot, and commands wait meanwhile. For a large
-//!   state, implement [`App::cheap_copy`] or [`Stored`].
-//! * Never start a member on a copy of its directory. It has forgotten its newest votes, so the
-//!   cluster can lose commands.
 //!
 //! # Formats
 //!
@@ -99,9 +71,7 @@
 //! # Features
 //!
 //! `tls`, `tls-aws-lc-rs` and `tls-no-provider` enable certificates, and
-//! [choose the provider of rustls](quorate_tcp#the-provider-of-rustls). The default is `tls`, which
-//! enables ring. **Beside a default `rustls`, turn the default features off, and enable
-//! `tls-aws-lc-rs`**: with two providers, the program's own calls of rustls panic.
+//! [choose the provider of rustls](quorate_tcp#the-provider-of-rustls). The default is `tls`.
 //!
 //! `metrics` reports each member's status through the `metrics` facade, as `quorate-raft-node`
 //! describes, and the [certificates](quorate_tcp#renew-certificates) of each member and host. A

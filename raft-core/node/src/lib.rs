@@ -1,51 +1,9 @@
-//! Replicates your state machine on several machines with Raft, on tokio.
+//! [`StateMachine`]: StateMachine
+//! [reference]: #what-to-use
 //!
-//! A state that must survive the loss of a machine needs copies on other machines, and all copies
-//! must apply the same commands in the same order. You write a [`StateMachine`], which says how a
-//! command changes the state. This crate runs Raft around it: it syncs the log, applies commands,
-//! takes snapshots and answers each caller once.
+#![doc = include_str!("../README.md")]
 //!
-//! ```
-//! use quorate_raft_node::{
-//!     Bytes, Config, Index, Memory, Node, NodeId, ReadLevel, RestoreError, StateMachine,
-//! };
-//!
-//! struct Register(Bytes);
-//!
-//! impl StateMachine for Register {
-//!     type Response = Bytes;
-//!     /// Sets a new value and returns the old one.
-//!     fn apply(&mut self, _: Index, value: &Bytes) -> Bytes {
-//!         std::mem::replace(&mut self.0, value.clone())
-//!     }
-//!     fn snapshot(&self) -> Bytes {
-//!         self.0.clone()
-//!     }
-//!     fn restore(&mut self, snapshot: &Bytes) -> Result<(), RestoreError> {
-//!         self.0 = snapshot.clone();
-//!         Ok(())
-//!     }
-//! }
-//!
-//! #[tokio::main]
-//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//!     let directory = tempfile::tempdir()?;
-//!     let id = NodeId(1);
-//!     let config = Config::new(id, [id]); // List every member, including this one.
-//!     let transport = Memory::mesh([id], 64).remove(0); // In production, use `quorate_tcp::TcpTransport`.
-//!     let node = Node::open(directory.path(), config, transport, Register(Bytes::new()))?;
-//!     node.leader().await?;
-//!     assert_eq!(node.propose("a".into()).await?.response, "");
-//!     let value = node.read(ReadLevel::Linearizable, |register, _| register.0.clone());
-//!     assert_eq!(value.await?, "a");
-//!     node.shutdown().await?;
-//!     Ok(())
-//! }
-//! ```
-//!
-//! `examples/embed.rs` runs three members in one process, and `examples/tcp.rs` one process for
-//! each member. `examples/map.rs` has a large state in memory; the folder `raft-core/recipes` has
-//! a state in a database.
+//! # What to use
 //!
 //! | to | use |
 //! |---|---|
@@ -67,14 +25,6 @@
 //! | keep the log in another storage engine | [`Node::open_with_store`] |
 //! | change the code of a state machine in a running cluster | the page [`changing_code`] |
 //! | test your state machine while everything fails | `quorate_raft_sim::Trial` |
-//!
-//! # Limits
-//!
-//! * Commands must have the same result on every member: [`StateMachine`] lists what they must not
-//!   use.
-//! * A command has at most 1 MiB by default: see [`Config::max_command_bytes`].
-//! * On Windows, a crash of the machine can undo the newest changes of file names, so use it for
-//!   development only.
 //!
 //! # State
 //!

@@ -1,50 +1,7 @@
-//! Tests your replicated state machine, and Raft itself, in simulated clusters where everything
-//! fails.
+//! [`Trial`]: Trial
+//! [reference]: #test-your-state-machine
 //!
-//! # The problem
-//!
-//! Ordinary tests only contain the orders of events that their author thought of. The bugs hide in
-//! the others: a member restores a snapshot that lacks a field, or answers a read from a cache that
-//! the snapshot did not replace. This crate runs your state machine in the
-//! [`Node`](quorate_raft_node::Node) that runs in production, with its log and its snapshot files,
-//! in hundreds of random clusters. Members lose power, messages are lost, and disks fail. Every
-//! failure names the seed that reproduces it.
-//!
-//! # Test your app
-//!
-//! You have an [`App`](quorate_raft::App) for [`quorate-raft`](quorate_raft), in memory or on disk.
-//! Say what callers request, and what they may see, with one of the [models](model) or a [`Model`]
-//! of your own. [`Trial::app`] finds out whether that is true.
-//!
-//! ```
-//! use quorate_raft::{App, StoreError};
-//! use quorate_raft_sim::Trial;
-//! use quorate_raft_sim::model::{Counter, CounterInput, CounterOutput};
-//!
-//! #[derive(Default, serde::Deserialize, serde::Serialize)]
-//! struct Account(i64);
-//!
-//! impl App for Account {
-//!     type Command = i64;
-//!     type Response = i64;
-//!
-//!     fn apply(&mut self, deposit: i64) -> Result<i64, StoreError> {
-//!         self.0 += deposit;
-//!         Ok(self.0)
-//!     }
-//! }
-//!
-//! // In a test:
-//! Trial::app::<Account>(Counter::new())
-//!     .input(|random| if random.flip() { CounterInput::Read } else { CounterInput::AddAndGet(random.below(99) as i64) })
-//!     .command(|input| if let CounterInput::AddAndGet(deposit) = input { Some(*deposit) } else { None }) // `None` is a read
-//!     .output(|sum, _| CounterOutput::Value(sum))
-//!     .read(|account, _| CounterOutput::Value(account.0))
-//!     .seeds(0..10);
-//! ```
-//!
-//! [`Trial::commands`] needs no model. [`AppTrial::upgraded_from`] tests a rolling upgrade from the
-//! type of your last release.
+#![doc = include_str!("../README.md")]
 //!
 //! # Test your state machine
 //!
@@ -145,7 +102,7 @@
 //! This command runs more seeds:
 //!
 //! ```console
-//! $ QUORATE_SEEDS=0..1000 cargo thorough --release -p quorate-raft-sim --test raft_sim simulation::
+//! $ QUORATE_SEEDS=0..1000 cargo thorough --profile sweep -p quorate-raft-sim --test raft_sim simulation::
 //! ```
 //!
 //! # What to use
@@ -163,14 +120,6 @@
 //! | see an invariant fail | [`Plant`] |
 //! | measure round trips, messages and election times | [`Load`] |
 //! | simulate a service of your own around Raft | [`Disk`] and [`label()`] in a [`Process`](quorate_sim::Process) |
-//!
-//! # Limits
-//!
-//! * Runs are random samples, not a proof. A bug that needs a rare order of events may take many
-//!   seeds.
-//! * [`run()`] drives only [`quorate-raft-core`](quorate_raft_core), with a log in memory. A
-//!   [`Trial`] runs whole nodes.
-//! * A trial does not simulate TCP, or the file operations of your own storage engine.
 
 mod branches;
 mod by_node;
