@@ -21,7 +21,7 @@ jobs:
           - .ci/long embedding
           - .ci/run thorough
           - .ci/run loom
-          - .ci/long docs no_std tls outside
+          - .ci/long docs no_std tls outside front_pages
     uses: ./.github/workflows/steps.yml
     with:
       command: ${{ matrix.command }}

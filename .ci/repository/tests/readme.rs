@@ -6,16 +6,12 @@ use crate::read;
 #[test]
 fn the_code_in_the_readme_is_in_the_example() {
     let readme = read("README.md");
-    let tested = [
-        "idempotency/tokio/README.md",
-        "raft-core/member/examples/bank.rs",
-    ];
+    let tested = ["raft-core/member/examples/bank.rs"];
     let mut blocks = 0;
     for block in readme.split("```rust\n").skip(1) {
         let source = tested[blocks];
         let example = read(source);
         let block = block.split("```").next().unwrap();
-        let block = block.trim_start_matches("// src/main.rs\n");
         // The indentation may differ.
         let lines = |text: &str| -> Vec<String> {
             text.lines().map(|line| line.trim().to_owned()).collect()
