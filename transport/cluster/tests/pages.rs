@@ -57,7 +57,10 @@ fn every_link_leads_to_a_file_and_a_heading() {
     for page in pages(&root()) {
         let text = read(&page);
         let prose: String = text.split("```").step_by(2).collect();
-        for after in prose.split("](").skip(1) {
+        let defined = prose
+            .lines()
+            .filter_map(|line| Some(line.strip_prefix('[')?.split_once("]: ")?.1));
+        for after in prose.split("](").skip(1).chain(defined) {
             let link = after.split(')').next().unwrap();
             links += 1;
             if !leads_somewhere(&page, link) {

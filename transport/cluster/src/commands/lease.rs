@@ -7,11 +7,11 @@ use super::acquire::{NotAcquired, acquire, seconds};
 use super::args::{LeaseArgs, LeaseCommand};
 use super::connect::{answer, once};
 use super::pages::print_pages;
-use super::{CommandError, print_answer, run};
+use super::{CommandError, line, print_answer, run};
 use crate::api::{LeaseState, ReleaseLease, RenewLease};
 use crate::client::{Client, Page, Route, WriteOptions};
 use crate::interrupts::Interrupts;
-use crate::terminal::{Table, visible_name};
+use crate::terminal::{Table, print, visible_name};
 
 const HEAD: [&str; 4] = ["LEASE", "TOKEN", "EXPIRES IN", "OWNER"];
 
@@ -37,7 +37,7 @@ pub(super) async fn run(args: LeaseArgs) -> Result<ExitCode, CommandError> {
                 )));
             };
             let text = Table::new().lines(&[HEAD.map(str::to_owned), row(&lease)]);
-            print_answer(json, &lease, &text)?;
+            print(if json { line(&lease) } else { text })?;
         }
         LeaseCommand::Acquire(args) => {
             let mut interrupts = Interrupts::new()

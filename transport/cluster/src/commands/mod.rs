@@ -54,7 +54,9 @@ pub(crate) fn finish(command: &str, done: Result<ExitCode, CommandError>) -> Exi
     match done {
         Ok(code) => code,
         // The reader has closed the pipe, as `head` does. That is no error.
-        Err(CommandError::Output(error)) if error.kind() == ErrorKind::BrokenPipe => {
+        Err(CommandError::Output(error) | CommandError::Unprinted(error))
+            if error.kind() == ErrorKind::BrokenPipe =>
+        {
             ExitCode::SUCCESS
         }
         Err(error) => {
@@ -87,6 +89,8 @@ pub(crate) enum CommandError {
     Raft(#[from] Error),
     #[error("cannot write to standard output: {0}")]
     Output(#[from] io::Error),
+    #[error("the change is done, but its answer cannot be written to standard output: {0}")]
+    Unprinted(io::Error),
 }
 
 impl CommandError {
@@ -95,7 +99,7 @@ impl CommandError {
             Self::Refused(_) | Self::Output(_) | Self::Raft(_) => 1,
             Self::Input(_) | Self::NoMember(Error::Refused(_)) => 2,
             Self::NoAnswer { .. } | Self::NoMember(_) => 3,
-            Self::Unknown { .. } => 4,
+            Self::Unknown { .. } | Self::Unprinted(_) => 4,
         }
     }
 }
@@ -124,13 +128,9 @@ fn line(value: &impl Serialize) -> String {
     visible_json(&serde_json::to_string(value).unwrap_or_default()).into_owned() + "\n"
 }
 
-/// Prints an answer as JSON, or else its text for people.
-fn print_answer(json: bool, answer: &impl Serialize, text: &str) -> io::Result<()> {
-    if json {
-        print(line(answer))
-    } else {
-        print(text)
-    }
+/// Prints the answer to a change as JSON, or else its text for people.
+fn print_answer(json: bool, answer: &impl Serialize, text: &str) -> Result<(), CommandError> {
+    print(if json { line(answer) } else { text.to_owned() }).map_err(CommandError::Unprinted)
 }
 
 /// JSON in indented lines.

@@ -326,3 +326,12 @@ async fn a_job_keeps_its_lease_when_the_only_named_node_is_gone() {
     let job = ["lease", "run", "job", "--ttl", "60", "echo", "renewed"];
     assert_eq!(ends(&named.url, &job, 0).await, "renewed\n");
 }
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_write_whose_answer_cannot_be_printed_is_no_refusal() {
+    let node = Mock::start(None, |_| r#"{"revision":7}"#.into_response()).await;
+    let mut put = quorate(&node.url, &["kv", "put", "a", "1"]);
+    put.stdout(fs::File::create("/dev/full").unwrap());
+    assert_eq!(put.status().await.unwrap().code(), Some(4));
+}
