@@ -144,18 +144,24 @@ fn dev_dependencies_on_the_simulator_have_no_version() {
 fn every_front_page_has_the_same_parts_in_order() {
     for package in WORKSPACE.packages.iter().filter(|it| it.publish.is_none()) {
         let (name, rust) = (&package.name, package.rust_version.as_ref().unwrap());
+        let library = read(package.manifest_path.with_file_name("src/lib.rs").as_str());
         let page = read(package.manifest_path.with_file_name("README.md").as_str());
+        // The README of a command is about the command.
+        let page = if package.default_run.is_some() {
+            library.replace("//! ", "")
+        } else {
+            page
+        };
         let mut rest = &page[..];
         for part in [
             &format!("[dependencies] # Rust 1.{} or newer", rust.minor),
             &format!("\n{name} = {{ git = "),
             "fn main(",
-            "\n## Limits\n",
+            "# Limits\n",
         ] {
             let parts = rest.split_once(part);
             rest = parts.unwrap_or_else(|| panic!("{name} lacks {part:?}")).1;
         }
-        let library = read(package.manifest_path.with_file_name("src/lib.rs").as_str());
         if library.contains("#![doc = include_str!(\"../README.md\")]") {
             for target in page.split("](").skip(1) {
                 let is_live = target.starts_with('#') || target.starts_with("https://");

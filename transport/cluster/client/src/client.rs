@@ -20,7 +20,7 @@ pub enum Route {
     Leader,
     /// This node, or the node to which it redirects.
     Node(usize),
-    /// Only this node. A redirect is [`Outcome::Failed`].
+    /// Only this node. A redirect is [`Failed`](crate::Outcome::Failed).
     Only(usize),
 }
 
@@ -86,7 +86,7 @@ impl Client {
     ///
     /// An address is `host:port`, or a URL with `http://` or `https://`, which may have the path of
     /// a proxy. HTTPS needs TLS 1.3, and trusts the authorities of the system. Requests to an
-    /// invalid address fail with [`Failure::Address`].
+    /// invalid address fail with [`Failure::Address`](crate::Failure::Address).
     pub fn new<N: Into<String>>(nodes: impl IntoIterator<Item = N>, timeout: Duration) -> Self {
         let nodes = nodes.into_iter().map(Into::into);
         let nodes = nodes.map(|node: String| normalize(&node).unwrap_or(node));

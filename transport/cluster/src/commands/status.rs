@@ -125,7 +125,7 @@ pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
     let serves = members.leader.is_some() && members.paused_by.is_none();
     let seats = asked.iter().flat_map(|it| &it.answer.view.members);
     let mut differences = seats.filter_map(|member| member.progress?.diverged_at);
-    let differs = embedded.is_some() && differences.next().is_some();
+    let differs = embedded.is_some() && differences.next().is_some() || !strangers.is_empty();
     if serves && (differs || asked.iter().any(|it| it.answer.view.ailment().is_some())) {
         return Ok(ExitCode::from(AILING));
     }

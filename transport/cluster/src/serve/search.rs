@@ -1,11 +1,13 @@
 //! Looks for the cluster at the HTTP addresses in the options. This needs no leader.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::routing::get;
 use futures_util::future::join_all;
 use quorate_clocks::NodeId;
+use quorate_raft_core::Membership;
 use quorate_raft_node::{Founding, Node};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
@@ -16,6 +18,7 @@ use super::connections::{self, max_connections};
 use super::direct::{health, member_id};
 use super::join::{anonymous_client, with_token};
 use super::router::routes_of;
+use super::start::Prepared;
 use super::{Failure, Replica, ServeError, Settings};
 use crate::api::{ProblemKind, header as names};
 use crate::client::seam::PAUSE;
@@ -65,6 +68,39 @@ pub(super) async fn cluster_exists(
         }
         sleep(PAUSE).await;
     }
+}
+
+/// Refuses a node that has founded a cluster of its own, if `--join` leads to another one. Its
+/// first start has probably lacked that option.
+pub(super) async fn refuse_second_cluster(node: &Prepared) -> Result<(), ServeError> {
+    let (id, servers) = (
+        node.settings.options.id,
+        &node.settings.hints.joined_through,
+    );
+    let founders = node.log.founders(id, &Membership::default());
+    let founders = founders.map_err(|source| ServeError::NotOwner { source })?;
+    let newest = node.opened.recovered.memberships.last();
+    let members = newest.map_or(&founders, |(_, members)| members);
+    if servers.is_empty() || founders.members() != [id] || members.members() != [id] {
+        return Ok(());
+    }
+    let mut client = anonymous_client(&node.settings)?;
+    // An address may be that of this node, which does not answer yet.
+    client.timeout = Duration::from_secs(2);
+    let ours = members
+        .cluster()
+        .map(|id| id.to_string())
+        .unwrap_or_default();
+    let answers = join_all(servers.iter().map(|server| health(&client, server))).await;
+    let mut ids = answers.iter().filter_map(|it| it.get(names::CLUSTER_ID));
+    if ids.all(|theirs| *theirs == ours) {
+        return Ok(());
+    }
+    let what = "the data directory has a cluster of its own. To join, use an empty directory. To keep that cluster, leave out --join";
+    Err(ServeError::Join {
+        server: servers.join(","),
+        what: what.to_owned(),
+    })
 }
 
 /// While the node has no leader, asks the nodes of `--join` where they listen for other nodes. All

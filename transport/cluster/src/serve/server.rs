@@ -18,7 +18,7 @@ use super::addresses::Advertised;
 use super::connections::{self, max_connections};
 use super::credentials::Credentials;
 use super::join::{anonymous_client, join};
-use super::search::{cluster_exists, follow_moves};
+use super::search::{cluster_exists, follow_moves, refuse_second_cluster};
 use super::start::{Prepared, recorded_contact};
 use super::{
     AnyTransport, FaultSwitch, Faulty, Links, Member, MemberOptions, Replica, ServeError,
@@ -114,6 +114,7 @@ impl Server {
                 .inspect_err(|error| tracing::warn!("{error}"))
                 .unwrap_or_default();
         }
+        refuse_second_cluster(&prepared).await?;
         let incarnation = prepared.identity.incarnation;
         let tcp_options = tcp_options(&mut prepared, joined, raft)?;
         refuse_copy(&prepared, &tcp_options).await?;

@@ -187,6 +187,8 @@ async fn a_bad_backup_or_directory_is_refused() {
 
     let (_, error) = restore(&file, "1", &dir.path().join("old/1"));
     assert!(error.contains("old/1 is not empty"), "{error}");
+    let (_, error) = restore(&file, "1", &dir.path().join("old/1/log"));
+    assert!(error.contains("the log of a node"), "{error}");
 
     // Both would take the same backup for their own, so they are two clusters.
     let (said, _) = restore(&file, "1", &data);

@@ -129,3 +129,20 @@ async fn a_node_joins_through_a_founder_although_the_proxy_is_down() {
     .await;
     cluster.join(3, follower).sees_voters(&[1, 2, 3]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_whose_first_start_lacked_join_does_not_go_on_alone() {
+    let (dir, other) = (directory(), directory());
+    let cluster = single_with(options(1, dir.path())).await;
+    let alone = single_with(options(2, other.path())).await;
+    let both = format!("{},{}", cluster.http.address(), alone.http.address());
+    run(quorate(&["status", "--server", &both]), 4);
+    alone.server.shutdown().await.unwrap();
+    let mut member = MemberOptions::from(options(2, other.path()));
+    member.join = Some(cluster.http.address().to_owned());
+    let error = Server::start(member).await.map(drop).unwrap_err();
+    assert!(
+        error.to_string().contains("a cluster of its own"),
+        "{error}"
+    );
+}

@@ -1,5 +1,6 @@
 //! `quorate backup`.
 
+use std::fs::{self, File};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -71,8 +72,8 @@ async fn run(args: &BackupArgs) -> Result<(), BackupError> {
     }
 }
 
-/// Replaces the file, and prints a summary. A stale backup never replaces a newer backup of the
-/// same cluster.
+/// Replaces the file, and prints a summary. A later revision of a cluster with the same name is
+/// never lost: this backup may be stale, or of a cluster that was founded by mistake.
 fn finish(
     args: &BackupArgs,
     target: Target,
@@ -80,18 +81,29 @@ fn finish(
     unapplied: u64,
 ) -> Result<(), BackupError> {
     let header = &downloaded.header;
-    if header.stale.is_some()
-        && let Some(old) = target
-            .replaced()
-            .map_err(|error| BackupError::write(&args.file, error))?
-        && old.cluster == header.cluster
-        && old.revision > header.revision
+    let unwritable = |error| BackupError::write(&args.file, error);
+    let old = match target.replaced() {
+        Err(_) if header.stale.is_none() => None,
+        old => old.map_err(unwritable)?,
+    };
+    if let Some(old) =
+        old.filter(|it| it.cluster == header.cluster && it.revision > header.revision)
     {
-        let what = format!(
-            "it has revision {}, and the stale backup only {}. Name another file",
-            old.revision, header.revision
+        let (old, new) = (old.revision, header.revision);
+        if header.stale.is_some() {
+            let what = format!(
+                "it has revision {old}, and the stale backup only {new}. Name another file"
+            );
+            return Err(BackupError::write(&args.file, what));
+        }
+        let mut kept = args.file.clone().into_os_string();
+        kept.push(format!(".revision-{old}"));
+        let copied = fs::copy(&args.file, &kept).and_then(|_| File::open(&kept)?.sync_all());
+        copied.map_err(unwritable)?;
+        let warning = format!(
+            "warning: the cluster went back to revision {new}. The old backup is kept as {kept:?}"
         );
-        return Err(BackupError::write(&args.file, what));
+        say("backup", warning);
     }
     let is_stream = target.is_stream();
     let finished = target.finish();

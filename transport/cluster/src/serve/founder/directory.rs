@@ -35,6 +35,14 @@ impl Directory {
         let is_missing = |path: &&Path| *path != Path::new("") && path.symlink_metadata().is_err();
         let created = log.ancestors().take_while(is_missing);
         let created: Vec<_> = created.map(Path::to_owned).collect();
+        if ["lock", "owner"]
+            .iter()
+            .all(|file| path.join(file).exists())
+        {
+            return Err(io::Error::other(
+                "it is the log of a node. Use an empty directory",
+            ));
+        }
         check_unused(path)?;
         FILES.establish(path)?;
         let mark = path.join(FILE);

@@ -118,3 +118,14 @@ async fn every_signal_removes_the_unfinished_file() {
         assert_eq!(names_in(dir.path()), [""; 0]);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_that_went_back_destroys_no_backup() {
+    let (dir, good, empty) = (directory(), file_of(9, 1, &["red"]), file_of(4, 1, &[]));
+    let (dir, server) = (dir.path(), sending(empty.clone(), empty.len()).await);
+    fs::write(dir.join("file"), &good).unwrap();
+    let output = backup_in(dir, &server, &["file"]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let read = |name| fs::read_to_string(dir.join(name)).unwrap();
+    assert_eq!(["file", "file.revision-9"].map(read), [empty, good]);
+}
