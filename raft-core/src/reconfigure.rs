@@ -256,6 +256,9 @@ impl Raft {
             }
             let is_new = target.is_voter(id) && !current.is_voter(id) && !is_witness;
             let peer = self.peers.iter().find(|peer| peer.id == id);
+            // While the seat is open, an acknowledgement can be a late one from an earlier member
+            // with this id.
+            let peer = peer.filter(|peer| peer.counts);
             let matched = peer.map_or(Index::ZERO, |peer| peer.matched);
             let lag = last.0.saturating_sub(matched.0);
             let is_behind = matched == Index::ZERO || lag > self.config.max_promotion_lag;

@@ -49,8 +49,10 @@ impl Raft {
             seen.retain(|id, _| *id == me || members.contains(*id));
         }
         if seen.get(&id) != Some(&told) && seen.len() < MAX_STARTS {
-            if seen.insert(id, told).is_some() {
-                // A late greeting of the start before must not pass for a fresh one.
+            let has_restarted = told as u32 > 0;
+            if seen.insert(id, told).is_some() || has_restarted {
+                // A late greeting of an earlier start must not pass for a fresh one, even if this
+                // member has missed that start.
                 own.peers.renew_question(id);
             }
             self.remember();

@@ -214,6 +214,60 @@ fn an_older_copy_elects_nobody_with_a_member_that_has_seen_a_later_start() {
 }
 
 #[test]
+fn a_late_greeting_of_a_missed_start_is_no_older_copy() {
+    let mut cluster = Cluster::with_identities(3, |_| {});
+    (1..=2).for_each(|id| cluster.boot(id, Disk::default()));
+    cluster.run(TIMEOUT * 15);
+    cluster.crash(2);
+    cluster.run(TIMEOUT * 3);
+    // Two starts of 3 answer the same question of 1. The answers arrive in reverse order.
+    cluster.elsewhere = vec![1];
+    cluster.boot(3, Disk::default());
+    cluster.run(TIMEOUT * 2);
+    let earlier = cluster.escaped.pop().unwrap();
+    cluster.restart(3);
+    cluster.run(TIMEOUT * 2);
+    let later = cluster.escaped.pop().unwrap();
+    cluster.elsewhere.clear();
+    cluster.deliver(later);
+    cluster.deliver(earlier);
+    assert_eq!(conflicts(&mut cluster, 1), []);
+
+    cluster.restart(2);
+    cluster.run(TIMEOUT * 6);
+    assert_eq!(cluster.raft(1).unaware_founders(), []);
+}
+
+#[test]
+fn a_late_acknowledgement_of_a_replaced_disk_promotes_no_learner() {
+    let mut cluster = three();
+    let leader = leader(&cluster);
+    let [member, _] = others(leader);
+    let id = NodeId(member);
+    cluster.elsewhere = vec![leader];
+    cluster.propose(leader, "a");
+    cluster.settle();
+    cluster.elsewhere.clear();
+    cluster.crash(member);
+    cluster.change(leader, |it| it.remove(id)).unwrap();
+    cluster.run(TIMEOUT);
+    cluster.change(leader, |it| it.learner(id)).unwrap();
+    cluster.run(HEARTBEAT);
+    for late in std::mem::take(&mut cluster.escaped) {
+        cluster.deliver(late);
+    }
+    let refused = cluster.change(leader, |it| it.voter(id));
+    assert!(
+        matches!(refused, Err(ChangeError::NotCaughtUp { .. })),
+        "{refused:?}"
+    );
+
+    cluster.boot(member, Disk::default());
+    cluster.run(TIMEOUT);
+    cluster.change(leader, |it| it.voter(id)).unwrap();
+}
+
+#[test]
 fn a_sole_founder_continues_on_a_backup_as_another_cluster() {
     let mut cluster = Cluster::with_identities(1, |_| {});
     cluster.boot(1, Disk::default());
