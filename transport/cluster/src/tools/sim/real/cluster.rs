@@ -104,8 +104,7 @@ impl Cluster {
         options.max_leases = pick(random, &[Some(1), None, None, None]);
         options.max_idempotency_keys = pick(random, &[Some(40), None, None, None]);
         options.replaces_itself = self.observations().beyond_repair == Some(id);
-        // `--replaces-itself` needs addresses, and a single founder has no `--peer`.
-        if id.0 > self.founders || options.replaces_itself && self.founders == 1 {
+        if id.0 > self.founders {
             options.join = Some(http_address(NodeId(1)).to_string());
         } else {
             let peers = (1..=self.founders).map(NodeId).filter(|peer| *peer != id);

@@ -99,8 +99,8 @@ async fn serve(
     });
     let failure = tokio::select! {
         biased;
-        () = attend(cluster, computer, member.node(), ordered) => None,
         error = member.failed() => Some(error),
+        () = attend(cluster, computer, member.node(), ordered) => None,
     };
     let requests = async move {
         drop(listening);
@@ -143,7 +143,7 @@ async fn attend(
                     computer.count("a leader hands over");
                 }
             }
-            Some(Order::StartTwice) => start_twice(cluster, computer, node).await,
+            Some(Order::StartTwice) => start_twice(cluster, computer),
         }
     }
 }
@@ -190,14 +190,13 @@ async fn examine(
     observations.statuses.insert(id, status);
 }
 
-async fn start_twice(cluster: &Cluster, computer: &Computer, node: &Node<Replica>) {
+fn start_twice(cluster: &Cluster, computer: &Computer) {
     let id = computer.id();
     match cluster
         .settings(id)
-        .and_then(|settings| settings.open(computer.env()).map(drop))
+        .and_then(|settings| settings.open(computer.env()))
     {
-        Ok(()) if is_done_with_files(computer, node).await => {}
-        Ok(()) => computer.fail(format!(
+        Ok(_) => computer.fail(format!(
             "open twice: the directory of {id} was opened while {id} runs"
         )),
         Err(ServeError::Log {
@@ -206,15 +205,6 @@ async fn start_twice(cluster: &Cluster, computer: &Computer, node: &Node<Replica
         }) => computer.count("a second start is refused"),
         Err(error) => check_cause(computer, &error),
     }
-}
-
-/// A node that has failed unlocks its directory before it reports its end. From then on, it must
-/// serve nothing, and change no file.
-async fn is_done_with_files(computer: &Computer, node: &Node<Replica>) -> bool {
-    let files = computer.disk().sizes();
-    node.read(ReadLevel::Local, |_, _| ()).await.is_err()
-        && node.failed().await.is_some()
-        && computer.disk().sizes() == files
 }
 
 fn end(cluster: &Cluster, computer: &Computer, error: &ServeError) {
