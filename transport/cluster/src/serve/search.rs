@@ -18,7 +18,7 @@ use super::connections::{self, max_connections};
 use super::direct::{health, member_id};
 use super::join::{anonymous_client, with_token};
 use super::router::routes_of;
-use super::start::Prepared;
+use super::start::{Prepared, is_healing};
 use super::{Failure, Replica, ServeError, Settings};
 use crate::api::{ProblemKind, header as names};
 use crate::client::seam::PAUSE;
@@ -72,7 +72,11 @@ pub(super) async fn cluster_exists(
 
 /// Refuses a node that has founded a cluster of its own, if `--join` leads to another one. Its
 /// first start has probably lacked that option.
-pub(super) async fn refuse_second_cluster(node: &Prepared) -> Result<(), ServeError> {
+pub(super) async fn refuse_second_cluster(node: &mut Prepared) -> Result<(), ServeError> {
+    // A repaired log may lack the other members.
+    if !node.settings.options.peers.is_empty() || is_healing(&mut node.log) {
+        return Ok(());
+    }
     let (id, servers) = (
         node.settings.options.id,
         &node.settings.hints.joined_through,

@@ -114,7 +114,7 @@ impl Server {
                 .inspect_err(|error| tracing::warn!("{error}"))
                 .unwrap_or_default();
         }
-        refuse_second_cluster(&prepared).await?;
+        refuse_second_cluster(&mut prepared).await?;
         let incarnation = prepared.identity.incarnation;
         let tcp_options = tcp_options(&mut prepared, joined, raft)?;
         refuse_copy(&prepared, &tcp_options).await?;

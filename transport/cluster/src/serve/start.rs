@@ -325,7 +325,7 @@ fn is_new(record: DiskRecord) -> bool {
 }
 
 /// A repaired log may lack the members and their addresses. The others then connect to this node.
-fn is_healing(log: &mut Log) -> bool {
+pub(super) fn is_healing(log: &mut Log) -> bool {
     log.disk_record().is_ok_and(|disk| disk.lost().is_some())
 }
 

@@ -1,12 +1,11 @@
 //! `quorate backup`.
 
-use std::fs::{self, File};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use super::download::{DownloadError, Downloaded, download};
 use super::source::{self, Source};
-use super::target::Target;
+use super::target::{Target, keep_copy};
 use super::{BackupError, is_dash};
 use crate::commands::args::BackupArgs;
 use crate::commands::connect::connect;
@@ -73,7 +72,7 @@ async fn run(args: &BackupArgs) -> Result<(), BackupError> {
 }
 
 /// Replaces the file, and prints a summary. A later revision of a cluster with the same name is
-/// never lost: this backup may be stale, or of a cluster that was founded by mistake.
+/// kept: this backup may be stale, or of a cluster that was founded by mistake.
 fn finish(
     args: &BackupArgs,
     target: Target,
@@ -96,10 +95,7 @@ fn finish(
             );
             return Err(BackupError::write(&args.file, what));
         }
-        let mut kept = args.file.clone().into_os_string();
-        kept.push(format!(".revision-{old}"));
-        let copied = fs::copy(&args.file, &kept).and_then(|_| File::open(&kept)?.sync_all());
-        copied.map_err(unwritable)?;
+        let kept = keep_copy(&args.file, old).map_err(unwritable)?;
         let warning = format!(
             "warning: the cluster went back to revision {new}. The old backup is kept as {kept:?}"
         );

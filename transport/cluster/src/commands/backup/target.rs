@@ -128,6 +128,19 @@ impl Sink {
     }
 }
 
+/// Copies a backup to a free name beside it, durably.
+pub(super) fn keep_copy(file: &Path, revision: u64) -> io::Result<PathBuf> {
+    let mut kept = file.as_os_str().to_owned();
+    kept.push(format!(".revision-{revision}"));
+    while Path::new(&kept).exists() {
+        kept.push("+");
+    }
+    fs::copy(file, &kept)?;
+    File::open(&kept)?.sync_all()?;
+    sync_directory(directory_of(file))?;
+    Ok(kept.into())
+}
+
 fn directory_of(path: &Path) -> &Path {
     let parent = path.parent().filter(|parent| *parent != Path::new(""));
     parent.unwrap_or_else(|| Path::new("."))
