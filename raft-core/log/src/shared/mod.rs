@@ -16,10 +16,9 @@ mod preloaded;
 mod slots;
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 
 use bytes::{Buf, Bytes, BytesMut};
-use quorate_clocks::internal::lock;
 use quorate_raft_core::multi::GroupId;
 use quorate_raft_core::wire::fields::put_bytes;
 use quorate_raft_core::{Entry, Membership, Payload, Persist, Position, Term};
@@ -357,12 +356,12 @@ impl Front {
 
 impl Shared {
     fn front(&self) -> MutexGuard<'_, Front> {
-        lock(&self.front)
+        self.front.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn back(&self) -> MutexGuard<'_, Back> {
         let _queued = self.back_queue.lock();
-        lock(&self.back)
+        self.back.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Makes all frames up to `place` durable. While one thread syncs, the others wait here, and
