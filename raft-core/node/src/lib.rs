@@ -106,8 +106,8 @@
 //! command does, read [`changing_code`].
 //!
 //! Members with different versions of this crate understand each other. A new version opens the
-//! directories of all older ones. An old one refuses the directory of a newer one, so to go back,
-//! replace the member.
+//! directories of all older ones. An old one may refuse the directory of a newer one. To go back
+//! then, replace the member.
 //!
 //! # Failures
 //!
