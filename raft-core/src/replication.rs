@@ -16,6 +16,7 @@ impl Raft {
     pub(crate) fn next_append(&mut self) -> Option<Transmit<Message>> {
         self.close_proposals();
         let (term, last) = (self.hard_state.term, self.log.last().index);
+        let holds_back = self.holds_back_entries();
         while let Some(peer) = self.peers.get_mut(self.next_peer.0) {
             let at = self.next_peer.0;
             self.next_peer.0 += 1;
@@ -41,6 +42,7 @@ impl Raft {
             }
             // Usually the follower needs exactly the newest batch.
             if !peer.is_witness
+                && !holds_back
                 && let Some(previous) = self.log.position_at(peer.next.prev())
                 && let Some(newest) = self
                     .log
@@ -76,6 +78,9 @@ impl Raft {
     pub(crate) fn append_older(&mut self, at: usize) -> Option<Transmit<Message>> {
         let last = if self.peers.get(at)?.is_witness {
             self.last_for_witnesses()
+        } else if self.holds_back_entries() {
+            let sent = self.peers.get(at)?.next.prev();
+            self.gate.durable_index().max(sent)
         } else {
             self.log.last().index
         };

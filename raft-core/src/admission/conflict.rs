@@ -159,6 +159,12 @@ impl Raft {
                 return self.reject(Rejection::OtherFounders { peer, ours, theirs });
             }
             Some(Conflict::Superseded { .. }) => self.give_way_to(id),
+            // A crash can still undo the id of this cluster. The next greeting shows the conflict.
+            Some(Conflict::OtherCluster { .. })
+                if self.adopted().is_some() && self.durable_cluster().is_none() =>
+            {
+                return;
+            }
             _ => {}
         }
         if let Some(peer) = (self.admission.as_mut()).and_then(|own| own.peers.get_mut(id))

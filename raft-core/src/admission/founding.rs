@@ -171,6 +171,16 @@ impl Raft {
         is_given && self.hard_state.vote.is_none() && self.log.last().term <= Term(2)
     }
 
+    /// A paused process reads no greetings, so that time does not count as waiting for them.
+    pub(super) fn discount_pause(&mut self) {
+        if self.is_new()
+            && let Some(own) = self.admission.as_mut()
+        {
+            let late = self.now.since(own.peers.ask_at);
+            own.started = own.started + late.saturating_sub(self.config.heartbeat_interval);
+        }
+    }
+
     /// Whether a node may still answer that has a cluster, or another list of founders.
     fn awaits_greetings(&self) -> bool {
         let Some(own) = self.admission.as_ref() else {

@@ -122,6 +122,13 @@ impl Raft {
         self.admission.is_some() && in_use.any(|members| members.lone_seat().is_some())
     }
 
+    /// Whether this leader sends only entries that its own disk has. Beside a lone seat, no other
+    /// member can lead. With an entry that this one has lost, it would not vote for it either.
+    #[inline]
+    pub(crate) fn holds_back_entries(&self) -> bool {
+        self.admission.is_some() && !self.admission.is_surely_settled() && self.awaits_binding()
+    }
+
     /// Whether the vote of this term went to the disk on which `candidate` runs (rule 5).
     pub(crate) fn has_voted_for_disk_of(&self, candidate: NodeId) -> bool {
         let vote = Some((self.hard_state.term, self.disk_of(candidate)));

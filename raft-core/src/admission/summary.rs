@@ -11,10 +11,10 @@ use quorate_transport::WireError;
 
 use super::AdmissionState;
 use super::peers::{Peer, Said};
-use crate::Raft;
 use crate::saved::{Saved, Source, Target};
 use crate::tagged::Tag;
 use crate::uncompared::Uncompared;
+use crate::{Raft, Role};
 
 /// The number of peers in a summary: all of a cluster of five. The admission state answers for
 /// further ones.
@@ -37,7 +37,7 @@ struct Summary {
     tags: [Tag; MAX_REACHED],
     count: u8,
     /// This member is admitted, has met all members, and has no question for any node while it
-    /// knows a leader.
+    /// knows a leader. If it leads, it awaits no binding.
     is_settled: bool,
     /// A timeout has nothing to do for the admission before this time.
     idle_until: Instant,
@@ -67,7 +67,8 @@ impl Summary {
         let is_settled = own.is_admitted()
             && own.recovery.is_none()
             && own.verdicts.is_empty()
-            && !raft.must_ask_any();
+            && !raft.must_ask_any()
+            && !(raft.role == Role::Leader && raft.awaits_binding());
         let idle_until = if is_settled && !own.has_news && own.superseded.is_none() {
             own.peers.ask_at
         } else {

@@ -477,3 +477,81 @@ fn a_founder_shows_no_cluster_id_before_it_is_durable() {
     cluster.settle();
     assert!(cluster.raft(1).status().cluster.is_some());
 }
+
+#[test]
+fn a_founder_names_no_cluster_id_in_a_conflict_before_it_is_durable() {
+    let mut cluster = grown_from_a_lost_founder();
+    let (now, (from, _, greeting)) = (cluster.now, cluster.escaped.pop().unwrap());
+    cluster.raft(1).campaign(now).unwrap();
+    cluster.raft(1).handle_message(NodeId(from), greeting, now);
+    assert_eq!(cluster.raft(1).status().conflicts, []);
+    cluster.run(TIMEOUT * 2);
+    assert_eq!(cluster.raft(1).status().conflicts.len(), 1);
+}
+
+#[test]
+fn a_founder_that_was_paused_listens_before_it_founds() {
+    let mut cluster = grown_from_a_lost_founder();
+    cluster.pass(TIMEOUT * 20);
+    cluster.tick(1);
+    cluster.run(TIMEOUT * 5);
+    assert_eq!(cluster.raft(1).status().cluster, None);
+}
+
+/// The sole founder 1 has just started on an empty disk. Greetings of 2 are in `escaped`.
+fn grown_from_a_lost_founder() -> Cluster {
+    let mut cluster = Cluster::with_identities(1, |_| {});
+    (1..=2).for_each(|id| cluster.boot(id, Disk::default()));
+    cluster.run(TIMEOUT * 3);
+    cluster.change(1, |it| it.learner(NodeId(2))).unwrap();
+    cluster.run(TIMEOUT);
+    cluster.crash(1);
+    cluster.elsewhere = vec![1];
+    cluster.run(TIMEOUT * 4);
+    cluster.elsewhere.clear();
+    cluster.boot(1, Disk::default());
+    cluster
+}
+
+#[test]
+fn the_only_seated_voter_leads_again_after_it_has_lost_that_change() {
+    let mut cluster = Cluster::with_identities(3, |_| {});
+    (1..=2).for_each(|id| cluster.boot(id, Disk::default()));
+    cluster.run(TIMEOUT * 15);
+    let leader = leader(&cluster);
+    let (other, before) = (NodeId(3 - leader), cluster.node(leader).disk.clone());
+    cluster.sync_at_once = false;
+    cluster.change(leader, |it| it.learner(other)).unwrap();
+    cluster.settle();
+    cluster.boot(leader, before);
+    cluster.sync_at_once = true;
+    cluster.boot(3, Disk::default());
+    cluster.run(TIMEOUT * 15);
+    assert_eq!(cluster.leaders().len(), 1);
+}
+
+#[test]
+fn the_only_seated_voter_leads_again_after_it_has_lost_a_later_entry() {
+    let mut cluster = Cluster::with_identities(1, |_| {});
+    cluster.boot(1, Disk::default());
+    cluster.run(TIMEOUT * 3);
+    let added = cluster.change(1, |it| it.voter(NodeId(2)).even_if_behind());
+    let last = added.unwrap().index;
+    cluster.restart(1);
+    cluster.boot(2, Disk::default());
+    // The disk of 1 hangs from its election on.
+    cluster.sync_at_once = false;
+    for _ in 0..200 {
+        cluster.run(HEARTBEAT / 4);
+        let now = cluster.now;
+        cluster.node(2).sync(now);
+        if cluster.raft(1).status().last.index == last {
+            cluster.node(1).sync(now);
+        }
+    }
+    assert_eq!(cluster.raft(1).status().last.index, last.next());
+    cluster.restart(1);
+    cluster.sync_at_once = true;
+    cluster.run(TIMEOUT * 15);
+    assert_eq!(cluster.leaders(), [1]);
+}
