@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_raft_log::files::{Kind, OpenFile};
-use quorate_raft_node::StoreError;
+use quorate_raft_log::files::{FileSystem, Kind, Mode, OpenFile};
 use quorate_raft_node::env::Env;
+use quorate_raft_node::{Index, StoreError};
 
+use super::files::chunks;
 use super::format::Saved;
 use super::{Backup, BackupCheck, Scratch, blocking};
 use crate::Error;
@@ -70,15 +71,18 @@ impl Sink {
 
     fn publish(self) -> Result<Backup, StoreError> {
         let (new, files, path) = (self.check.finish()?, &*self.unfinished.files, &self.path);
-        if !new.is_current && files.kind(path)?.is_some() {
+        if files.kind(path)?.is_some() {
             let old = Saved::open(files, path).map(|old| old.head.backup);
             match old.map_err(StoreError::into_inner) {
-                Ok(old) if old.cluster == new.cluster && old.index > new.index => Err(format!(
+                Ok(old) if old.cluster != new.cluster || old.index <= new.index => {}
+                // The cluster may have been founded again by mistake.
+                Ok(old) if new.is_current => keep_copy(files, path, old.index)?,
+                Ok(old) => Err(format!(
                     "it reaches entry {}, and the stale backup only {}. Name another file",
                     old.index, new.index
                 ))?,
-                Err(error) if error.is::<io::Error>() => Err(error)?,
-                _ => {}
+                Err(error) if !new.is_current && error.is::<io::Error>() => Err(error)?,
+                Err(_) => {}
             }
         }
         drop(self.file);
@@ -86,4 +90,22 @@ impl Sink {
         files.sync_directory(&path.with_file_name(""))?;
         Ok(new)
     }
+}
+
+/// Copies a backup to a free name beside it, durably.
+fn keep_copy(files: &dyn FileSystem, path: &Path, index: Index) -> io::Result<()> {
+    let mut kept = path.to_owned();
+    kept.as_mut_os_string().push(format!(".index-{}", index.0));
+    while files.kind(&kept)?.is_some() {
+        kept.as_mut_os_string().push("+");
+    }
+    let (old, copy) = (files.open(path, Mode::Read)?, files.create_private(&kept)?);
+    let all = 0..old.size()?;
+    let copied = chunks(old.into(), all).try_for_each(|chunk| {
+        copy.write_all_at(&chunk?, copy.size()?)?;
+        copy.sync()
+    });
+    copied.inspect_err(|_| drop(files.remove(&kept)))?;
+    tracing::warn!(kept = %kept.display(), "the cluster is behind its last backup, so that one is kept");
+    files.sync_directory(&path.with_file_name(""))
 }

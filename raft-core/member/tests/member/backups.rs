@@ -329,6 +329,23 @@ async fn a_survivor_is_saved_and_must_go_before_the_restore() {
 }
 
 #[tokio::test]
+async fn the_backup_of_a_cluster_that_went_back_keeps_the_old_one() {
+    let (cluster, empty) = (Cluster::of(1), Member::for_test(InMemory::<1>(0)).await);
+    let (member, file) = (cluster.start::<InMemory>(1).await, cluster.file("backup"));
+    for _ in 0..20 {
+        member.write(0).await.unwrap();
+    }
+    let kept = format!(
+        "backup.index-{}",
+        member.backup(&file).await.unwrap().index.0
+    );
+    let good = fs::read(&file).unwrap();
+    empty.backup(&file).await.unwrap();
+    assert_ne!(fs::read(&file).unwrap(), good);
+    assert_eq!(fs::read(cluster.file(&kept)).unwrap(), good);
+}
+
+#[tokio::test]
 async fn a_failed_or_older_backup_keeps_the_file() {
     let (cluster, other) = (Cluster::of(1), Member::for_test(InMemory::<1>(0)).await);
     let (member, file) = (cluster.start::<OnDisk>(1).await, cluster.file("backup"));
