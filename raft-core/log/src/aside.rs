@@ -4,10 +4,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use quorate_raft_core::Membership;
+
 use crate::OpenError;
 use crate::directories::{LOCK, failed};
 use crate::disk::LockedDirectory;
 use crate::files::FileSystem;
+use crate::format::segment_number;
+use crate::salvage::Wreck;
 
 const PREFIX: &str = "damaged-";
 
@@ -31,6 +35,24 @@ pub fn set_aside(files: Arc<dyn FileSystem>, directory: &Path) -> Result<PathBuf
         Ok(disk.path(&folder))
     };
     move_all().map_err(failed("set aside the files of", directory))
+}
+
+/// The newest members that a damaged log still names. The folders count, too, because a crash can
+/// follow [`set_aside`].
+#[doc(hidden)]
+pub fn last_members(files: &Arc<dyn FileSystem>, log: &Path) -> Result<Membership, OpenError> {
+    let (mut folders, mut found) = (vec![log.to_owned()], Vec::new());
+    while let Some(folder) = folders.pop() {
+        let disk = &LockedDirectory::lock(files.clone(), &folder)?;
+        let names = disk.names().map_err(failed("list", &folder))?;
+        let kept = names.iter().filter(|name| name.starts_with(PREFIX));
+        folders.extend(kept.map(|name| folder.join(name)));
+        let numbers = names.iter().filter_map(|it| segment_number(it)).collect();
+        let members = Wreck { disk, numbers }.members(&names);
+        found.extend(members.map_err(failed("read", &folder))?);
+    }
+    let newest = found.into_iter().max_by_key(|(position, _)| *position);
+    Ok(newest.unwrap_or_default().1)
 }
 
 impl LockedDirectory {

@@ -37,7 +37,7 @@ const LARGE_SNAPSHOTS: &str = "snapshots";
 pub struct Repair {
     /// The first damage that was found, with its file.
     pub damage: String,
-    /// The folder with the old files. Nothing reads or deletes it.
+    /// The folder with the old files. Nothing deletes it.
     pub kept_in: PathBuf,
     /// The last entry of the new log.
     pub intact: Position,

@@ -3,7 +3,7 @@
 use std::io;
 
 use bytes::BytesMut;
-use quorate_raft_core::{Entries, Position};
+use quorate_raft_core::{Entries, Membership, Payload, Position};
 
 use crate::disk::LockedDirectory;
 use crate::end::End;
@@ -12,6 +12,7 @@ use crate::index::{LogIndex, SPAN_BYTES};
 use crate::record::{Draft, Record};
 use crate::scan::{Found, Scanner};
 use crate::segment::{Opening, begin};
+use crate::snapshot::{self, BadSnapshot};
 
 /// The segments of a damaged log.
 pub(crate) struct Wreck<'a> {
@@ -75,6 +76,26 @@ impl Wreck<'_> {
             Ok(())
         })?;
         active.file.sync()
+    }
+
+    /// The newest readable membership, also of the snapshots with these names.
+    pub(crate) fn members(&self, names: &[String]) -> io::Result<Option<(Position, Membership)>> {
+        let mut found = Vec::new();
+        for position in names.iter().filter_map(|name| snapshot::position(name)) {
+            match snapshot::read(self.disk, position) {
+                Err(BadSnapshot::Io(error)) => return Err(error),
+                read => found.extend(read.map(|it| (position, it.membership))),
+            }
+        }
+        self.each_record(|_, record| {
+            for entry in record.into_iter().flat_map(|it| it.entries) {
+                if let Payload::Membership(members) = entry.payload {
+                    found.push((entry.position, members));
+                }
+            }
+            Ok(())
+        })?;
+        Ok(found.into_iter().max_by_key(|(position, _)| *position))
     }
 
     /// Visits each intact header, with its record if that is intact, too.

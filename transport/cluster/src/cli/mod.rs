@@ -128,7 +128,7 @@ pub enum Command {
         quorate sim --futures 20                         also run 20 variations of each seed\n  \
         quorate sim --plant skips-command --shrink       show what a violation looks like\n  \
         quorate sim --scene cap                          show what a partition does\n\n\
-        EXIT CODES: 0 every promise was kept; 1 a promise was broken; 2 invalid option, or cannot write\nthe page.")]
+        EXIT CODES: 0 every promise was kept; 1 a promise was broken, or the seeds missed a rare path;\n2 invalid option, or cannot write the page.")]
     Sim(SimArgs),
     /// Replay the last steps of a node's Raft machine from its flight recorder.
     ///

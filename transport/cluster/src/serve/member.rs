@@ -9,6 +9,7 @@ use std::time::Duration;
 use quorate_raft::seam::handle::{hand_over, removed};
 use quorate_raft::seam::steps::promote_learners;
 use quorate_raft_core::{Message, Rejection};
+use quorate_raft_log::SnapshotWriter;
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{Fault, Node};
 use quorate_tcp::TcpStats;
@@ -48,6 +49,8 @@ pub(crate) struct Member {
     app: Arc<App>,
     data: PathBuf,
     stop: watch::Sender<bool>,
+    /// Keeps the directory locked after a fault of the Raft node, for the files of the watches.
+    _lock: SnapshotWriter,
 }
 
 impl Member {
@@ -71,6 +74,7 @@ impl Member {
             env.clone(),
             &settings.options.data,
         );
+        let lock = log.snapshot_writer();
         let node = Node::start_in(
             node_env,
             settings.node,
@@ -131,7 +135,12 @@ impl Member {
         });
         app.env.spawn(Box::pin(work_until_stop(app.clone())));
         let data = options.data;
-        Ok(Self { app, data, stop })
+        Ok(Self {
+            app,
+            data,
+            stop,
+            _lock: lock,
+        })
     }
 
     pub(crate) fn node(&self) -> &Node<Replica> {

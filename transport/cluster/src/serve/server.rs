@@ -99,7 +99,8 @@ impl Server {
         let mut prepared = match settings.clone().open(env.clone()) {
             Ok(prepared) => prepared,
             Err(error) => {
-                joined = join(&settings, &settings.request_to_replace(error)?).await?;
+                let request = settings.request_to_replace(&*env, error)?;
+                joined = join(&settings, &request).await?;
                 settings.clone().open_empty(env)?
             }
         };

@@ -13,7 +13,9 @@ use quorate_raft_core::{
     Config, Contact, DiskRecord, DiskState, HardState, Membership, Persist, Recovered, Term,
 };
 use quorate_raft_log::files::{FileSystem, Kind};
-use quorate_raft_log::{ClaimError, Log, LogOptions, OpenError, Opened, WriteError, set_aside};
+use quorate_raft_log::{
+    ClaimError, Log, LogOptions, OpenError, Opened, WriteError, last_members, set_aside,
+};
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{FlightRecorder, NodeOptions};
 
@@ -25,6 +27,7 @@ use super::identity::{Identity, LOG_DIRECTORY};
 use super::options::WantedLimits;
 use super::{IdentityError, MemberOptions, ServeError, ServeOptions};
 use crate::api::Join;
+use crate::client::seam::normalize;
 use crate::service::{COMMAND_VERSION, MAX_COMMAND_BYTES};
 
 /// However small the volume is, the log may grow by this much before its size causes a snapshot.
@@ -121,16 +124,38 @@ impl Settings {
     ///
     /// The request must succeed before [`open_empty`](Self::open_empty). So the files stay in their
     /// place until a majority has gone on without them, and this node founds no second cluster.
-    pub(crate) fn request_to_replace(&self, error: ServeError) -> Result<Join, ServeError> {
-        if !error.is_damage() || !self.may_replace_itself() {
+    pub(crate) fn request_to_replace(
+        &mut self,
+        env: &dyn Env,
+        error: ServeError,
+    ) -> Result<Join, ServeError> {
+        if !error.is_damage() || !self.replaces_itself {
+            return Err(error);
+        }
+        let dir = self.options.data.join(LOG_DIRECTORY);
+        // The options of a sole founder name no other node.
+        if self.hints.joined_through.is_empty() && !matches!(env.files().kind(&dir), Ok(None)) {
+            let members = last_members(env.files(), &dir);
+            let members = members.map_err(|source| ServeError::Log { dir, source })?;
+            let others = members
+                .contacts()
+                .iter()
+                .filter(|(id, _)| *id != self.options.id);
+            let addresses = others.filter_map(|(_, it)| normalize(&it.client_address).ok());
+            self.hints.joined_through = addresses.collect();
+        }
+        if self.hints.joined_through.is_empty() {
+            tracing::warn!("--replaces-itself knows no other node. If there is one, add --join");
             return Err(error);
         }
         tracing::error!(%error, "this node cannot repair its data, so it replaces itself");
         Ok(self.as_member())
     }
 
-    fn may_replace_itself(&self) -> bool {
-        self.replaces_itself && !self.hints.joined_through.is_empty()
+    fn may_replace_itself(&self, opened: &Opened) -> bool {
+        let newest = opened.recovered.memberships.last();
+        let has_others = newest.is_some_and(|(_, it)| it.contacts().len() > 1);
+        self.replaces_itself && (has_others || !self.hints.joined_through.is_empty())
     }
 
     /// Moves the files of the log aside, and opens the data directory as a node that has joined.
@@ -289,7 +314,7 @@ fn open(
     }
     // A log that has lost its file `disk` opens, but the others would refuse it.
     let has_entries = opened.recovered.last.0 > 0;
-    if settings.may_replace_itself() && has_entries && log.disk_record().is_ok_and(is_new) {
+    if settings.may_replace_itself(&opened) && has_entries && log.disk_record().is_ok_and(is_new) {
         let (path, what) = (dir, "it has lost its file disk".to_owned());
         return Err(IdentityError::Damaged { path, what }.into());
     }

@@ -90,6 +90,29 @@ async fn a_node_writes_its_identity_again_and_replaces_itself_only_on_request() 
 }
 
 #[tokio::test]
+async fn a_sole_founder_asks_the_members_in_its_damaged_log_for_a_new_place() {
+    let cluster = Cluster::new();
+    let mut nodes = cluster.grow_to_three(&[]).await;
+    put(&Vec::from_iter(&nodes), "precious").await;
+    drop(nodes.remove(0));
+    fs::write(cluster.data(1).join("log/end"), "no end").unwrap();
+    holds(&cluster.start(1, &["--replaces-itself"]), "precious").await;
+    fs::remove_file(cluster.data(1).join("log/disk")).unwrap();
+    holds(&cluster.start(1, &["--replaces-itself"]), "precious").await;
+}
+
+#[tokio::test]
+async fn the_directory_of_a_running_node_is_not_salvaged() {
+    let (old, new) = (directory(), directory());
+    let node = start(old.path(), &[]);
+    put(&[&node], "first").await;
+    let mut restore = quorate(&["restore", "--accept-data-loss", "--id", "1", "--data"]);
+    restore.args([new.path(), old.path()]);
+    let (code, said) = failure(restore);
+    assert!(code != Some(0) && said.contains("Stop it"), "{said}");
+}
+
+#[tokio::test]
 async fn a_single_node_keeps_its_intact_part_on_request_and_repeats_no_number() {
     let acquire = async |node: &Node| -> LeaseGranted {
         let body = r#"{"owner":"the last holder","ttl_ms":60000}"#;

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::{fs, io};
 
 use quorate_raft_core::Payload;
-use quorate_raft_log::files::create_directory;
+use quorate_raft_log::files::{FileSystem, System, create_directory};
 use quorate_raft_log::{Log, LogOptions};
 use quorate_raft_node::{StateMachine, restore_snapshot};
 
@@ -23,6 +23,11 @@ const PIECE_BYTES: usize = 4 << 20;
 
 /// Works on a temporary copy in `scratch`, so that no node can start on the shortened log.
 pub(super) fn salvage(data: &Path, scratch: &Path) -> Result<(Header, Service), Box<dyn Error>> {
+    // Other errors do not matter: a damaged volume is often mounted read-only.
+    let lock = System.lock(&data.join(LOG_DIRECTORY).join("lock"));
+    if matches!(&lock, Err(error) if error.kind() == io::ErrorKind::WouldBlock) {
+        return Err("a node runs on it. Stop it first, or use quorate backup".into());
+    }
     let scratch = tempfile::tempdir_in(scratch)?;
     let copied = scratch.path().join(LOG_DIRECTORY);
     copy(&data.join(LOG_DIRECTORY), &copied)?;

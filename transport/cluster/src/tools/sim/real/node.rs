@@ -63,14 +63,14 @@ async fn serve(
     network: &Network<Message>,
 ) -> Result<(), ServeError> {
     let (id, env) = (computer.id(), computer.env());
-    let settings = cluster.settings(id)?;
+    let mut settings = cluster.settings(id)?;
     if let Some(request) = settings.request_to_join(&*env)? {
         join(cluster, computer, &settings, &request).await;
     }
     let prepared = match settings.clone().open(env.clone()) {
         Ok(prepared) => prepared,
         Err(error) => {
-            let request = settings.request_to_replace(error)?;
+            let request = settings.request_to_replace(&*env, error)?;
             join(cluster, computer, &settings, &request).await;
             computer.count("a node replaces itself");
             settings.open_empty(env.clone())?
