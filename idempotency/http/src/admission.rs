@@ -1,5 +1,7 @@
 //! Claims the key of a request, and answers the requests that do not run.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use http::{HeaderValue, Response, StatusCode};
 use quorate_cells::BoxFuture;
 use quorate_idempotency::{Claim, Fingerprint, Key};
@@ -32,25 +34,36 @@ pub(crate) enum Admission<'a> {
 impl IdempotencyLayer {
     /// Claims the key of a request. If another request runs, this waits for its answer as long as
     /// the layer allows.
-    pub(crate) async fn admit<'a>(&'a self, identity: &'a Identity) -> Admission<'a> {
+    pub(crate) async fn admit<'a>(
+        &'a self,
+        identity: &'a Identity,
+        has_earlier_attempt: &'a AtomicBool,
+    ) -> Admission<'a> {
         let Identity {
             key, fingerprint, ..
         } = identity;
         let deadline = shell::end_of_wait(&self.once);
+        // A takeover can fail although the store works: the earlier attempt may be frozen before
+        // its commit, with the key locked.
+        let fails_open = || self.fails_open && !has_earlier_attempt.load(Ordering::Relaxed);
         loop {
-            let mut claiming: BoxFuture<'a, _> =
-                Box::pin(shell::claim(&self.once, key, *fingerprint));
+            let mut claiming: BoxFuture<'a, _> = Box::pin(shell::claim(
+                &self.once,
+                key,
+                *fingerprint,
+                has_earlier_attempt,
+            ));
             let claim = match timeout(PATIENCE, &mut claiming).await {
                 Ok(Ok(Ok(run))) => return Admission::Run(Attempt::new(self, run)),
                 Ok(Ok(Err(claim))) => claim,
-                Err(_) if self.fails_open => {
+                Err(_) if fails_open() => {
                     shell::count_store_error();
                     return Admission::Unprotected;
                 }
                 Ok(Err(error)) => {
                     shell::count_store_error();
                     tracing::error!(%error, "the state of an idempotency key cannot be used");
-                    if self.fails_open && matches!(error, OnceError::Store(_)) {
+                    if fails_open() && matches!(error, OnceError::Store(_)) {
                         return Admission::Unprotected;
                     }
                     return Admission::PendingResponse(Problem::StoreDown.answer(identity.is_grpc));

@@ -182,8 +182,11 @@ impl IdempotencyLayer {
         self
     }
 
-    /// Runs requests without protection while the store does not answer. Retries may then run
-    /// twice. By default they get status 503 and do not run.
+    /// Runs a request without protection if the store has not taken its key within 5 seconds, or
+    /// refuses it for good. By default it gets status 503 and does not run.
+    ///
+    /// A retry may then run again, or find the key in doubt if the claim arrived late. A request
+    /// still gets 503 if the store has shown an earlier attempt with its key.
     #[must_use]
     pub fn fail_open(mut self) -> Self {
         self.fails_open = true;

@@ -5,6 +5,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use http::{Request, Response};
 use quorate_cells::BoxFuture;
@@ -33,7 +34,8 @@ pub(crate) async fn run<E>(
 ) {
     // A client that has hung up gets no answer.
     let reply = |answer| drop(reply.send(answer));
-    let attempt = match layer.admit(&identity).await {
+    let has_earlier_attempt = AtomicBool::new(false);
+    let attempt = match layer.admit(&identity, &has_earlier_attempt).await {
         Admission::Run(attempt) => attempt,
         Admission::Unprotected => {
             tracing::error!(
@@ -48,10 +50,12 @@ pub(crate) async fn run<E>(
             reply(Ok(Problem::StoreDown.answer(identity.is_grpc)));
             // The claim may still succeed, although the request will not run. Release the key then,
             // or retries would find it in doubt.
-            if let Ok(_place) = layer.late.try_acquire()
-                && let Ok(Ok(run)) = claiming.await
-            {
-                shell::release(&run).await;
+            if let Ok(_place) = layer.late.try_acquire() {
+                match claiming.await {
+                    Ok(Ok(run)) => shell::release(&run).await,
+                    Ok(Err(_)) => {}
+                    Err(error) => tracing::error!(%error, "cannot claim an idempotency key"),
+                }
             }
             return;
         }

@@ -1,5 +1,7 @@
 //! Claims a key, or waits for the attempt that has it.
 
+use std::sync::atomic::AtomicBool;
+
 use quorate_cells::driver::deadline_after;
 use quorate_idempotency::{Claim, Fingerprint, Key, Request};
 use tokio::time::{Instant, timeout_at};
@@ -8,13 +10,20 @@ use crate::{Once, OnceError, Run, events};
 
 /// Claims a key, for at most a lease. Returns the claim if the work does not run: pass it to
 /// [`wait`].
+///
+/// Sets `has_earlier_attempt` when the store shows an attempt that may take effect, or may have
+/// done so. The caller can read it also if the claim then fails or times out.
 pub async fn claim(
     once: &Once,
     key: &Key,
     fingerprint: Fingerprint,
+    has_earlier_attempt: &AtomicBool,
 ) -> Result<Result<Run, Claim>, OnceError> {
     let request = Request::new(key, fingerprint);
-    let claimed = once.keys.claim(request, once.is_repeatable).await?;
+    let claimed = once
+        .keys
+        .claim(request, once.is_repeatable, has_earlier_attempt)
+        .await?;
     let (token, in_doubt) = match claimed.claim {
         Claim::Run(attempt) => (attempt.token, false),
         Claim::TakeOver(in_doubt) if once.is_repeatable => (in_doubt.accept().token, true),

@@ -1,6 +1,7 @@
 //! Runs a [`KeyStore`] whose state is in a cell. Each key has a cell of its own.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -71,11 +72,12 @@ impl Keys {
         &self,
         request: Request<'_>,
         is_repeatable: bool,
+        has_earlier_attempt: &AtomicBool,
     ) -> Result<Claimed, OnceError> {
-        let runs = |claim: &Claim| match claim {
-            Claim::Run(_) => true,
-            Claim::TakeOver(_) => is_repeatable,
-            _ => false,
+        let runs = |claim: &Claim| {
+            let takes_over = matches!(claim, Claim::TakeOver(_));
+            has_earlier_attempt.store(takes_over, Ordering::Relaxed);
+            matches!(claim, Claim::Run(_)) || (takes_over && is_repeatable)
         };
         self.decide(request, Some(Known::default()), self.policy.lease, runs)
             .await
@@ -86,7 +88,8 @@ impl Keys {
         Ok(self.decide(request, None, PATIENCE, |_| false).await?.claim)
     }
 
-    /// Claims a key in its cell. The new state is written only if `writes` accepts the claim.
+    /// Claims a key in its cell. The new state is written only if `writes`, which sees every
+    /// claim, accepts it.
     ///
     /// An attempt never renews its lease in the key's cell, so an expired lease does not prove a
     /// crash. The attempt counts as in progress while it runs [in this server](LocalAttempts), or
@@ -127,7 +130,7 @@ impl Keys {
                 }
                 // This closure cannot wait for the heartbeat's cell. So a takeover is discarded for
                 // now, and `overdue` asks the code below to load that cell.
-                Ok(if overdue.is_none() && writes(&claim) {
+                Ok(if writes(&claim) && overdue.is_none() {
                     Decision::Write((claim, None))
                 } else {
                     Decision::Keep((claim, overdue))

@@ -1,10 +1,14 @@
 //! A store that is down, slow, or loses answers.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::Router;
 use axum::routing::post as route_post;
-use quorate_cells::{CellStore as _, Faults, FaultyCells, MemoryCells, Swapped};
+use quorate_cells::{
+    BoxFuture, CellError, CellStore, Faults, FaultyCells, MemoryCells, Seen, Swap, Swapped,
+};
 use quorate_idempotency_http::{Attempt, IdempotencyLayer, Policy};
 use quorate_test_kit::seeds;
 use tokio::task::JoinSet;
@@ -65,6 +69,65 @@ async fn a_route_can_run_without_protection_while_the_store_is_down() {
         assert_eq!(send(&app, post("/pay", "a", "")).await.body, "false");
         store.set_down(false);
         assert_eq!(send(&app, post("/pay", "a", "")).await.body, "true");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_log_has_the_cause_of_an_outage() {
+    let (reader, writer) = std::io::pipe().unwrap();
+    let log = tracing_subscriber::fmt().with_writer(Arc::new(writer));
+    // With a single subscriber, a test on another thread can disable the event for all threads.
+    let _second = tracing::Dispatch::new(tracing_subscriber::registry());
+    let guard = tracing::subscriber::set_default(log.finish());
+    let store = Store::default();
+    store.set_down(true);
+    let (app, _) = app(layer(store), Duration::ZERO);
+    send(&app, post("/pay", "a", "")).await;
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    drop(guard);
+    let log = std::io::read_to_string(reader).unwrap();
+    assert!(log.contains("the connection was refused"), "{log}");
+}
+
+/// Loses the answer to the first write, and then finds every cell locked.
+struct LostThenLocked(MemoryCells, AtomicBool);
+
+impl CellStore for LostThenLocked {
+    fn load<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<Seen, CellError>> {
+        self.0.load(key)
+    }
+
+    fn swap<'a>(&'a self, _: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
+        let error = if self.1.swap(true, Ordering::SeqCst) {
+            CellError::locked("lock timeout")
+        } else {
+            CellError::Unknown("the connection broke".into())
+        };
+        Box::pin(async { Err(error) })
+    }
+}
+
+/// The first attempt is frozen before its commit, and may still commit.
+#[tokio::test(start_paused = true)]
+async fn a_takeover_that_fails_does_not_run_without_protection() {
+    // The claim ends before the client's patience, or after it.
+    for seconds in [1, 30] {
+        let cells = MemoryCells::new();
+        let without_renewals = layer(cells.clone()).longest_run(Duration::ZERO);
+        let (frozen, _) = app(without_renewals, Duration::from_secs(3_600));
+        tokio::spawn(async move { send(&frozen, post("/pay", "a", "")).await });
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        let policy = Policy {
+            lease: Duration::from_secs(seconds),
+            ..Policy::default()
+        };
+        let layer = layer(LostThenLocked(cells, AtomicBool::new(false)));
+        let layer = layer.policy(policy).unwrap().repeatable().fail_open();
+        let (app, runs) = app(layer, Duration::ZERO);
+        for status in [503, 409] {
+            let answer = send(&app, post("/pay", "a", "")).await;
+            assert_eq!((answer.status.as_u16(), runs.count()), (status, 0));
+        }
     }
 }
 
@@ -194,7 +257,7 @@ async fn a_first_run_takes_two_writes_and_a_replay_none() {
 #[tokio::test(start_paused = true)]
 async fn a_record_of_a_newer_version_is_not_taken_for_a_new_key() {
     let cells = MemoryCells::new();
-    let newer = quorate_cells::Swap::new("idempotency/3/ann/a", None, &b"\xff"[..]);
+    let newer = Swap::new("idempotency/3/ann/a", None, &b"\xff"[..]);
     assert!(matches!(
         cells.swap(&newer).await.unwrap(),
         Swapped::Done { .. }
