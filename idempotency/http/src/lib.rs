@@ -1,5 +1,5 @@
 // These definitions precede those of the README, whose links lead to files.
-//! [lost writes]: quorate_cells#when-a-store-loses-writes
+//! [limits]: quorate_idempotency_tokio#limits
 //! [which store]: quorate_cells#which-store
 //! [metrics and events]: quorate_idempotency_tokio#metrics-and-events
 //! [`quorate-idempotency-tokio`]: quorate_idempotency_tokio
