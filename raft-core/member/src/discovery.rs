@@ -98,6 +98,21 @@ pub(crate) async fn find_cluster(link: &Link, settings: &Settings) -> Option<Str
     None
 }
 
+/// The address of a member of another cluster than `ours`.
+pub(crate) async fn find_other_cluster(
+    link: &Link,
+    settings: &Settings,
+    ours: u128,
+) -> Option<String> {
+    for address in other_addresses(settings) {
+        let card = Card::at(link, &address).await;
+        if card.is_some_and(|card| !card.clusters.is_empty() && !card.clusters.contains(&ours)) {
+            return Some(address);
+        }
+    }
+    None
+}
+
 /// Ends a founder without a first state if another one waits with one. Otherwise a majority of
 /// such founders would begin an empty cluster.
 pub(crate) async fn refuse_empty_founding(local: &Local, settings: &Settings) {

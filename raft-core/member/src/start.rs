@@ -74,7 +74,10 @@ fn take_part(local: Arc<Local>, settings: Settings, gate: Gate) -> Boxed<'static
             // The start has seen the cluster, which may be gone before a second look.
             let has_seen =
                 settings.beginning == Beginning::Skipped && settings.founding == Founding::Never;
-            while !settings.is_founder() || settings.may_join() {
+            if settings.is_founder() && !settings.may_join() && !local.roster.was_added().await {
+                return;
+            }
+            loop {
                 if settings.is_founder() && !has_seen {
                     await_cluster(&local, &settings).await;
                     if settings.prepares() && is_new(&local) {
@@ -116,6 +119,7 @@ fn on_tcp(
         let (log, has_value) = (LogOptions::default(), first.value.is_some());
         let open = move || Directory::open(settings, port.node_env, log, has_value);
         let mut directory = blocking(&port.link.env, open).await?;
+        directory.refuse_second_cluster(&port.link).await?;
         directory.ask_others(&port.link).await;
         let started = blocking(&port.link.env, move || {
             let started = {
@@ -167,6 +171,7 @@ impl World {
             timeout: settings.timeout,
         };
         let mut directory = Directory::open(settings, self.env, self.log, first.is_some())?;
+        directory.refuse_second_cluster(&link).await?;
         directory.ask_others(&link).await;
         let started = directory.start(First::of(first), transport, state, A::VERSION)?;
         Ok(Member::joined(started, link, self.sessions))

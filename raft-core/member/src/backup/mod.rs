@@ -42,7 +42,7 @@ impl<A: Stored> Member<A> {
     /// The file has every write that has returned before the call, and a checksum. Only its owner
     /// can read it. It replaces `path` when it is complete and durable, so a failure keeps an older
     /// backup. A crash can leave `<path>.unfinished-<number>` behind. If `path` has a later
-    /// entry of a cluster with this name, that backup is kept as `<path>.index-<number>`.
+    /// entry, that backup is kept as `<path>.index-<number>`.
     ///
     /// Commands wait as for a snapshot. A state on disk is first [copied](crate::Stored::copy)
     /// within the member's directory, which needs room for that. That copy can overlap with others.

@@ -74,9 +74,11 @@ impl Sink {
         if files.kind(path)?.is_some() {
             let old = Saved::open(files, path).map(|old| old.head.backup);
             match old.map_err(StoreError::into_inner) {
-                Ok(old) if old.cluster != new.cluster || old.index <= new.index => {}
+                Ok(old) if old.index <= new.index => {}
                 // The cluster may have been founded again by mistake.
-                Ok(old) if new.is_current => keep_copy(files, path, old.index)?,
+                Ok(old) if new.is_current || old.cluster != new.cluster => {
+                    keep_copy(files, path, old.index)?
+                }
                 Ok(old) => Err(format!(
                     "it reaches entry {}, and the stale backup only {}. Name another file",
                     old.index, new.index

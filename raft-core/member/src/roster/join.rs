@@ -39,12 +39,13 @@ impl Roster {
         gate: &Gate,
     ) {
         let env = &self.link.env;
+        self.wants_vote.store(true, Ordering::Relaxed);
         while let Ok(node) = self.node.fresh_status().await {
             if !is_empty(&node) {
                 gate.open();
             }
             match self.round(&node, address, version, replaces, gate).await {
-                Ok(()) => return,
+                Ok(()) => return self.wants_vote.store(false, Ordering::Relaxed),
                 Err(Error::Refused(why)) => {
                     return self.refuse(format!("cannot join the cluster: {why}")).await;
                 }
@@ -53,6 +54,20 @@ impl Roster {
             }
             env.sleep(PAUSE * 2).await;
         }
+    }
+
+    /// Waits until this disk is admitted, and returns whether that was after the founding. A
+    /// founder on such a disk may have stopped in the middle of its replacement.
+    pub(crate) async fn was_added(&self) -> bool {
+        let since = |node: &NodeStatus| match node.disk? {
+            (_, DiskState::Admitted { since }) => Some(since),
+            _ => None,
+        };
+        let mut statuses = self.node.subscribe();
+        let admitted = statuses.wait_for(|node| since(node).is_some() || node.stopped);
+        admitted
+            .await
+            .is_ok_and(|node| since(&node) > Some(Index::ZERO))
     }
 
     /// Ends this member with [`Error::Start`].

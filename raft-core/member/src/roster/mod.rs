@@ -42,6 +42,8 @@ pub struct Roster {
     /// Why the cluster has refused to add this member.
     refusal: Arc<OnceLock<String>>,
     delay: Arc<Mutex<Option<Delay>>>,
+    /// Whether this member still joins by itself.
+    wants_vote: Arc<AtomicBool>,
     /// The [`App::VERSION`](crate::App::VERSION) that the cluster has reached, while this member
     /// leads.
     pub(crate) needed_version: Arc<AtomicU32>,
@@ -56,6 +58,7 @@ impl Roster {
             contacts,
             refusal: Arc::default(),
             delay: Arc::default(),
+            wants_vote: Arc::default(),
             needed_version: Arc::default(),
             needs_format_2: Arc::default(),
         }
@@ -71,6 +74,7 @@ impl Roster {
             contacts: self.contacts.clone(),
             refusal: Arc::clone(&self.refusal),
             delay: Arc::clone(&self.delay),
+            wants_vote: Arc::clone(&self.wants_vote),
             needed_version: Arc::clone(&self.needed_version),
             needs_format_2: Arc::clone(&self.needs_format_2),
         }
@@ -95,7 +99,7 @@ impl Roster {
     /// Waits until this member has applied all that was committed before the call. Fails with
     /// [`Error::NotDone`] at the timeout.
     ///
-    /// A member that joins can be ready shortly before it votes. One that
+    /// A member that joins by itself is ready only when it votes. One that
     /// [stalls](NodeStatus::stall) is not ready.
     pub async fn ready(&self) -> Result<(), Error> {
         let (env, timeout) = (&*self.link.env, self.link.timeout);
@@ -104,6 +108,7 @@ impl Roster {
             loop {
                 let limit = deadline.since(env.now()).max(PAUSE);
                 let why = match (catch_up(&*self.node, env, limit).await, self.status().stall) {
+                    (Ok(()), None) if self.lacks_vote() => "it does not vote yet".to_owned(),
                     (Ok(()), None) => return Ok(()),
                     (Ok(()), Some(stall)) => stall.to_string(),
                     (Err(why), _) => why.to_string(),
@@ -121,6 +126,11 @@ impl Roster {
             end = self.end() => Err(end),
             ready = attempts => ready,
         }
+    }
+
+    fn lacks_vote(&self) -> bool {
+        self.wants_vote.load(Ordering::Relaxed)
+            && !self.status().raft.membership.is_voter(self.id())
     }
 
     /// Adds, removes or replaces a member, and returns when the change is committed. Works on any

@@ -15,7 +15,7 @@ use super::First;
 use crate::any_node::AnyNode;
 use crate::backup::Scratch;
 use crate::calls::Link;
-use crate::discovery::find_cluster;
+use crate::discovery::{find_cluster, find_other_cluster};
 use crate::replica::State;
 use crate::roster::Gate;
 use crate::settings::Beginning;
@@ -115,6 +115,30 @@ impl Directory {
             );
             (settings.beginning, settings.founding) = (Beginning::Skipped, Founding::Never);
         }
+    }
+
+    /// Refuses a member that has founded a cluster of its own, if `join` leads to another one. Its
+    /// first start has probably lacked that setting.
+    pub(super) async fn refuse_second_cluster(&mut self, link: &Link) -> Result<(), Error> {
+        let (id, newest) = (self.settings.id, self.opened.recovered.memberships.last());
+        let alone = newest.filter(|(_, it)| it.members() == [id] && it.removed().is_empty());
+        if let Some(ours) = alone.and_then(|(_, members)| members.cluster())
+            // The log of a member that heals or catches up may lack the others.
+            && self.log.disk_record().is_ok_and(|it| !it.has_peers())
+            && let Some(address) = find_other_cluster(link, &self.settings, ours.0).await
+        {
+            let why = format!(
+                "{} has a cluster of its own, and {address} belongs to another one. To join, use an empty directory. To keep this \
+                 cluster, unset `join` (QUORATE_JOIN)",
+                self.settings.data.display()
+            );
+            // After a restore, a founder's addresses can still lead to the old members.
+            if !self.settings.is_founder() {
+                return Err(failed(why));
+            }
+            tracing::warn!(id = id.0, "{why}");
+        }
+        Ok(())
     }
 
     /// Blocks until the state is restored.

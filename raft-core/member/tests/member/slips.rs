@@ -328,3 +328,36 @@ async fn a_repaired_founder_accepts_later_members_in_its_list() {
     });
     assert_eq!(sum(&first.await).await, 100);
 }
+
+#[tokio::test]
+async fn a_member_that_first_ran_alone_does_not_ignore_join() {
+    let cluster = Cluster::of(1);
+    let _first = cluster.found_all().await;
+    let alone = |it: &mut Settings| it.founders = [(NodeId(2), cluster.address(2))].into();
+    let alone = cluster.start_with(2, alone).await;
+    alone.write(Command::Add(1)).await.unwrap();
+    stop(&alone).await;
+    let mut settings = cluster.settings(2);
+    settings.join = vec![cluster.address(1)];
+    let error = Member::<Counter>::start(settings).await.unwrap_err();
+    assert!(error.to_string().contains("cluster of its own"), "{error}");
+    assert_eq!(sum(&cluster.start(2).await).await, 1);
+}
+
+#[tokio::test]
+async fn a_founder_completes_its_replacement_with_its_usual_settings_before_it_is_ready() {
+    let cluster = Cluster::of(3);
+    let members = cluster.found_all().await;
+    cluster.wipe(&members[2]).await;
+    let (id, address) = (NodeId(3), cluster.address(3));
+    members[0].change(None, Some(id)).await.unwrap();
+    eventually("a learner", async || {
+        let first = members[0].with_timeout(SHORT);
+        first.change(Some((id, &address)), None).await.unwrap_err();
+        first.status().raft.membership.contains(id).then_some(())
+    })
+    .await;
+    let third = cluster.start::<Counter>(3).await;
+    third.ready().await.unwrap();
+    assert!(third.status().raft.membership.is_voter(id));
+}
