@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::answer::{Answered, json};
 use super::app::App;
 use crate::api::{Members, header as names};
-use crate::client::{Client, Route};
+use crate::client::{Client, Failure, Outcome, Route};
 
 /// Maximum number of addresses that one search tries.
 const MAX_TRIED: usize = 16;
@@ -97,11 +97,19 @@ async fn ask(member: &mut Client) -> Option<Vec<String>> {
 
 /// The headers of `/healthz` at an address. Empty without an answer.
 pub(super) async fn health(anonymous: &Client, address: &str) -> HeaderMap {
+    probe(anonymous, address).await.unwrap_or_default()
+}
+
+/// Like [`health`], but tells why there is no answer.
+pub(super) async fn probe(anonymous: &Client, address: &str) -> Result<HeaderMap, Failure> {
     let Some(probe) = anonymous.only_for(address) else {
-        return HeaderMap::new();
+        return Ok(HeaderMap::new());
     };
-    let answer = probe.unpinned().open("/healthz", Route::Only(0)).await.ok();
-    answer.map_or_else(HeaderMap::new, |(_, answer)| answer.headers().clone())
+    match probe.unpinned().open("/healthz", Route::Only(0)).await {
+        Outcome::Ok((_, answer)) => Ok(answer.headers().clone()),
+        Outcome::Refused(_) => Ok(HeaderMap::new()),
+        Outcome::Unknown(failure) | Outcome::Failed(failure) => Err(failure),
+    }
 }
 
 /// The id of the node that has answered, unless it is of another cluster.

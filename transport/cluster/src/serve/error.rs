@@ -195,7 +195,7 @@ fn claim_advice(error: &ClaimError) -> String {
             ..
         } => format!(
             "the log in {} belongs to a cluster that was started with the nodes {}, but --id and --peer name {}. \
-             Nothing was changed. Use the original list of --peer. To add or remove nodes, use --join and quorate members",
+             Nothing was changed. Use the original list of --peer, or none after a restore. To add or remove nodes, use --join and quorate members",
             directory.display(),
             ids(found),
             ids(asked)

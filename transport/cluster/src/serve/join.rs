@@ -139,7 +139,7 @@ fn refusal(server: String, problem: Problem) -> ServeError {
 }
 
 /// Adds advice in the terms of `quorate serve`.
-fn explain(failure: &Failure) -> String {
+pub(super) fn explain(failure: &Failure) -> String {
     match failure {
         Failure::Redirect { location, .. } => format!(
             "this node cannot use the leader's address {location}. Name the --http addresses of all members in --join"

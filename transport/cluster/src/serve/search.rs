@@ -1,5 +1,6 @@
 //! Looks for the cluster at the HTTP addresses in the options. This needs no leader.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,8 +16,8 @@ use tokio::time::sleep;
 
 use super::access::Needs;
 use super::connections::{self, max_connections};
-use super::direct::{health, member_id};
-use super::join::{anonymous_client, with_token};
+use super::direct::{health, member_id, probe};
+use super::join::{anonymous_client, explain, with_token};
 use super::router::routes_of;
 use super::start::{Prepared, is_healing};
 use super::{Failure, Replica, ServeError, Settings};
@@ -59,9 +60,25 @@ pub(super) async fn cluster_exists(
         Founding::All => others.len(),
         _ => usize::MAX,
     };
+    let mut logged = BTreeSet::new();
     loop {
-        let answers = join_all(others.iter().map(|other| health(&client, other))).await;
-        let count = |name: &str| answers.iter().filter(|it| it.contains_key(name)).count();
+        let answers = join_all(others.iter().map(|other| probe(&client, other))).await;
+        for failure in answers
+            .iter()
+            .filter_map(|it| it.as_ref().err())
+            .map(explain)
+        {
+            if logged.insert(failure.clone()) {
+                tracing::warn!(failure, "cannot ask another founder yet");
+            }
+        }
+        let count = |name: &str| {
+            answers
+                .iter()
+                .flatten()
+                .filter(|it| it.contains_key(name))
+                .count()
+        };
         let exists = count(names::CLUSTER_ID) > 0;
         if exists || count(names::EMPTY) >= enough {
             return Ok(exists);

@@ -107,7 +107,7 @@ impl Server {
         if request.is_none()
             && joined.is_empty()
             && prepared.may_still_join()
-            && cluster_exists(&settings, listener()?).await?
+            && (settings.options.peers.is_empty() || cluster_exists(&settings, listener()?).await?)
         {
             // If this disk has a seat from the founding, the cluster may need it to elect a leader.
             let answer = join(&settings, &settings.as_member()).await;

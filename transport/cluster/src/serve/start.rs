@@ -224,10 +224,11 @@ impl Settings {
 }
 
 impl Prepared {
-    /// Whether a founder has started here before without taking part, and may replace itself.
+    /// Whether a node that may join has started here before without taking part. It may have told
+    /// a wrong address.
     pub(super) fn may_still_join(&mut self) -> bool {
-        self.settings.replaces_itself
-            && !self.settings.options.peers.is_empty()
+        !self.settings.hints.joined_through.is_empty()
+            && (!self.settings.options.peers.is_empty() || self.opened.recovered.last.0 == 0)
             && self.opened.recovered.memberships.is_empty()
             && self.log.disk_record().is_ok_and(is_new)
     }
@@ -317,6 +318,13 @@ fn open(
     if settings.may_replace_itself(&opened) && has_entries && log.disk_record().is_ok_and(is_new) {
         let (path, what) = (dir, "it has lost its file disk".to_owned());
         return Err(IdentityError::Damaged { path, what }.into());
+    }
+    let had_disk = recorded_contact(&opened, options.id).is_some_and(|it| it.disk.is_some());
+    if had_disk && log.disk_record().is_ok_and(is_new) {
+        tracing::warn!(
+            "the file log/disk is lost, so this directory may be an older copy. A node without other members then repeats fencing \
+             tokens: stop it, and use quorate restore --accept-data-loss"
+        );
     }
     let begun = Recovered {
         hard_state: FIRST,

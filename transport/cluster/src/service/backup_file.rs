@@ -88,6 +88,8 @@ pub(crate) enum FormatError {
     Io(#[from] io::Error),
     #[error("it is no backup of quorate")]
     NoBackup,
+    #[error("it is no backup as quorate writes it: {0}")]
+    Converted(&'static str),
     #[error(
         "it has the format version {found}, and this program reads version {VERSION}. Use the version of quorate that wrote it"
     )]
@@ -158,7 +160,17 @@ pub(crate) fn read(
     let mut hash = blake3::Hasher::new();
     let mut text = Vec::new();
     read_line(&mut file, &mut text)?;
-    let header = parse_header(&text)?;
+    let header = match text[..] {
+        [0x1f, 0x8b, ..] => Err(FormatError::Converted(
+            "it is compressed. Unpack it with gzip -d",
+        )),
+        [0xef, 0xbb, 0xbf, b'{', ..] | [0xff, 0xfe, b'{', ..] | [.., b'}', b'\r', b'\n'] => {
+            Err(FormatError::Converted(
+                "it has a byte order mark or the line endings of Windows. Convert it with dos2unix",
+            ))
+        }
+        _ => parse_header(&text),
+    }?;
     let mut number = 1;
     loop {
         hash.update(&text);
@@ -280,5 +292,18 @@ mod tests {
             check(newer.as_bytes()),
             Err(FormatError::Version { found: 2 })
         ));
+    }
+
+    #[test]
+    fn a_converted_file_is_refused_with_the_cause() {
+        for (file, advice) in [
+            (&b"\x1f\x8b\x08"[..], "gzip"),
+            (b"\xef\xbb\xbf{}\n", "dos2unix"),
+            (b"\xff\xfe{\0", "dos2unix"),
+            (b"{}\r\n", "dos2unix"),
+        ] {
+            let error = read(file, |_| Ok(())).unwrap_err().to_string();
+            assert!(error.contains(advice), "{error}");
+        }
     }
 }

@@ -218,3 +218,11 @@ async fn a_node_serves_while_the_reader_of_its_output_stalls_and_counts_the_lost
     let mut lines = BufReader::new(reader).lines();
     assert!(lines.any(|line| line.unwrap().contains("dropped log lines")));
 }
+
+#[tokio::test]
+async fn a_single_node_warns_of_a_copy_without_its_disk() {
+    let cluster = Cluster::new();
+    put(&[&cluster.start(1, &[])], "first").await;
+    fs::remove_file(cluster.data(1).join("log/disk")).unwrap();
+    cluster.start(1, &[]).logs("may be an older copy").await;
+}

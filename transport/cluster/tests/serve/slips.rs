@@ -297,3 +297,13 @@ async fn a_founder_that_never_ran_is_replaced() {
     drop(one);
     put(&[&two, &four], "1").await;
 }
+
+#[tokio::test]
+async fn a_node_that_has_joined_with_a_wrong_address_corrects_it() {
+    let cluster = Cluster::new();
+    let first = cluster.start(1, &[]);
+    let wrong = ["--join", &cluster.http(1), "--advertise", &cluster.raft(3)];
+    drop(cluster.start(2, &wrong));
+    let _second = cluster.join(2, 1);
+    first.sees_voters(&[1, 2]).await;
+}

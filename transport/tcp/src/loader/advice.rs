@@ -40,7 +40,8 @@ pub fn advice(error: &Error) -> Option<String> {
 
 pub(super) fn span(secs: u64) -> String {
     match secs {
-        0..7_200 => format!("{} minutes", secs.div_ceil(60)),
+        0..=60 => "a minute".to_owned(),
+        61..7_200 => format!("{} minutes", secs.div_ceil(60)),
         7_200..172_800 => format!("{} hours", secs / 3_600),
         _ => format!("{} days", secs / 86_400),
     }

@@ -106,8 +106,8 @@ pub enum LeaseCommand {
         after_help = "EXAMPLE: a cron job on several machines, which runs once if they start it within 5 minutes\n  \
         quorate lease run --hold 300 backup -- ./backup.sh\n\n\
         EXIT CODES: that of the command, or 128 and the number of its signal; 2 invalid option or token;\n\
-        124 somebody else holds the lease, or it was lost while the command ran; 125 another failure, such as\n\
-        a cluster that does not answer; 126 the command cannot be started; 127 the command does not exist."
+        124 somebody else holds the lease, or it was lost while the command ran; 125 another failure, such\n\
+        as a cluster that does not answer; 126 the command cannot be started; 127 it does not exist."
     )]
     Run {
         #[allow(missing_docs)]

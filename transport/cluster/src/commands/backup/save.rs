@@ -71,8 +71,8 @@ async fn run(args: &BackupArgs) -> Result<(), BackupError> {
     }
 }
 
-/// Replaces the file, and prints a summary. A later revision of a cluster with the same name is
-/// kept: this backup may be stale, or of a cluster that was founded by mistake.
+/// Replaces the file, and prints a summary. A later revision is kept: this backup may be stale, or
+/// of a cluster that was founded by mistake.
 fn finish(
     args: &BackupArgs,
     target: Target,
@@ -85,11 +85,10 @@ fn finish(
         Err(_) if header.stale.is_none() => None,
         old => old.map_err(unwritable)?,
     };
-    if let Some(old) =
-        old.filter(|it| it.cluster == header.cluster && it.revision > header.revision)
-    {
+    if let Some(old) = old.filter(|it| it.revision > header.revision) {
+        let is_same = old.cluster == header.cluster;
         let (old, new) = (old.revision, header.revision);
-        if header.stale.is_some() {
+        if is_same && header.stale.is_some() {
             let what = format!(
                 "it has revision {old}, and the stale backup only {new}. Name another file"
             );
@@ -97,7 +96,7 @@ fn finish(
         }
         let kept = keep_copy(&args.file, old).map_err(unwritable)?;
         let warning = format!(
-            "warning: the cluster went back to revision {new}. The old backup is kept as {kept:?}"
+            "warning: the cluster is only at revision {new}. The old backup is kept as {kept:?}"
         );
         say("backup", warning);
     }

@@ -255,10 +255,10 @@ fn table(members: &Members, silent: &[u64]) -> String {
 
 fn losses(recovery: &Recovery) -> String {
     let lost = Vec::from_iter(recovery.lost.iter().map(u64::to_string));
-    let mut text = format!(
-        "\nLost members: {}. Delete their data if it still exists.\n",
-        lost.join(", ")
-    );
+    let mut text = match &*lost.join(", ") {
+        "" => String::new(),
+        lost => format!("\nLost members: {lost}. Delete their data if it still exists.\n"),
+    };
     for (id, last) in &recovery.dropped {
         text += &format!(
             "Node {id} had entries up to index {} of term {}, which were dropped. A lost leader may have acknowledged them.\n",

@@ -122,6 +122,8 @@ async fn every_signal_removes_the_unfinished_file() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_that_went_back_destroys_no_backup() {
     let (dir, good, empty) = (directory(), file_of(9, 1, &["red"]), file_of(4, 1, &[]));
+    // A restore changes the name of the cluster.
+    let good = good.replace("old", "older");
     let (dir, server) = (dir.path(), sending(empty.clone(), empty.len()).await);
     fs::write(dir.join("file"), &good).unwrap();
     let output = backup_in(dir, &server, &["file"]).output().unwrap();
