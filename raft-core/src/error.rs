@@ -332,6 +332,12 @@ pub enum RecoverError {
         "a recovery needs the ids of the disks; call `Raft::identify` first, or use `Raft::force_membership`"
     )]
     NoIdentity,
+    /// Only a driver with a state on disk returns this.
+    #[error(
+        "the state on this member's disk has entries that its log has lost. Recover the cluster without this member, or take a stale \
+         backup of it and restore that"
+    )]
+    StateIsAhead,
 }
 
 crate::saved::saved!(enum RecoverError {
@@ -343,6 +349,7 @@ crate::saved::saved!(enum RecoverError {
     5 => OldVersion { member },
     6 => Interrupted,
     7 => NoIdentity,
+    8 => StateIsAhead,
 });
 
 fn names(ids: &[NodeId]) -> String {
@@ -403,7 +410,7 @@ pub enum Rejection {
     /// clusters.
     #[error(
         "this member was started with the founders {ours}, but {peer} with {theirs}; use the same list on all founders, or \
-         join the running cluster with `Config::joining`"
+         empty its directory, and let it join the running cluster"
     )]
     OtherFounders {
         peer: NodeId,

@@ -77,7 +77,7 @@ pub enum OpenError {
     #[error(
         "{} is damaged at byte {offset}: {what}. The log is intact up to entry {intact}. Nothing was changed. Remove this \
          member from the cluster and add a new one; if it restarts with an empty directory or an old copy, it forgets its \
-         vote and entries that it has acknowledged",
+         vote and entries that it has acknowledged. A member without peers needs a backup, or `Log::salvage`",
         path.display()
     )]
     Corrupt {
@@ -95,7 +95,7 @@ pub enum OpenError {
     #[error(
         "the log in {} starts after {start}, and no intact snapshot contains the entries before: {what}. Nothing was \
          changed. Remove this member from the cluster and add a new one; if it restarts with an empty directory or an \
-         old copy, it forgets its vote and entries that it has acknowledged",
+         old copy, it forgets its vote and entries that it has acknowledged. A member without peers needs a backup, or `Log::salvage`",
         path.display()
     )]
     SnapshotMissing {

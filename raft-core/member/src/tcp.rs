@@ -1,11 +1,14 @@
 //! The port of a member or a host.
 
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_clocks::Incarnation;
 use quorate_raft_node::env::{Env, System};
 use quorate_tcp::{TcpCalls, TcpOptions, TcpTransport};
 use quorate_transport::Wire;
+use tokio::net::TcpListener;
 
 use crate::address::cluster_number;
 use crate::calls::Link;
@@ -33,9 +36,7 @@ pub(crate) async fn bind<M: Wire + Send + 'static>(
     }
     let listen = &settings.listen.clone();
     let failed = |error| Error::Start(format!("cannot listen on {listen}: {error}"));
-    let listener = tokio::net::TcpListener::bind(listen)
-        .await
-        .map_err(failed)?;
+    let listener = listen_on(listen, &env).await.map_err(failed)?;
     let local = listener.local_addr().map_err(failed)?;
     let own = settings.founders.get_mut(&settings.id);
     for address in [Some(&mut settings.listen), settings.advertise.as_mut(), own]
@@ -88,4 +89,16 @@ pub(crate) async fn bind<M: Wire + Send + 'static>(
         calls,
         link,
     })
+}
+
+/// Retries for a second. After a start has failed, its thread closes the port a moment later.
+async fn listen_on(address: &str, env: &Arc<dyn Env>) -> io::Result<TcpListener> {
+    for _ in 0..20 {
+        match TcpListener::bind(address).await {
+            Err(error) if error.kind() == ErrorKind::AddrInUse => {}
+            bound => return bound,
+        }
+        env.sleep(Duration::from_millis(50)).await;
+    }
+    TcpListener::bind(address).await
 }

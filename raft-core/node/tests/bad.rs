@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
-use quorate_raft_node::{Durable, Node, NodeId, NodeOptions, ReadLevel, Role, Stall};
+use quorate_raft_node::{Durable, Membership, Node, NodeId, NodeOptions, ReadLevel, Role, Stall};
 use quorate_test_kit::soon;
 
 use crate::common::{Cluster, Lines, no_elections};
@@ -48,9 +48,12 @@ async fn with_state_ahead(stopped: &[usize]) -> (Cluster<Durable<Lines>>, Arc<At
 }
 
 #[tokio::test]
-async fn a_state_on_disk_ends_if_a_recovery_drops_entries_that_it_has() {
+async fn a_state_on_disk_refuses_a_recovery_that_drops_its_entries_and_ends_if_forced() {
     let (cluster, _) = with_state_ahead(&[0, 2]).await;
-    let _ = soon("a recovery", cluster.node(1).recover(&[0, 2].map(NodeId))).await;
+    let refused = soon("a recovery", cluster.node(1).recover(&[0, 2].map(NodeId))).await;
+    assert!(refused.unwrap_err().to_string().contains("stale backup"));
+    let alone = Membership::of_voters([NodeId(1)]).unwrap();
+    let _ = soon("the change", cluster.node(1).force_membership(alone)).await;
     let fault = soon("the end", cluster.node(1).failed()).await.unwrap();
     assert!(fault.to_string().contains("has dropped"), "{fault}");
 }

@@ -124,9 +124,13 @@ fn send(result: Result<impl Serialize, Error>) -> Result<Bytes, CallError> {
 
 async fn report(local: &Local) -> Result<Report, Error> {
     // A member that applies slowly must not pass for a silent one.
-    let state = local.read_once(ReadLevel::Local, |replica, _| {
+    let state = local.read_once(ReadLevel::Local, |replica, at| {
         let is_exact = replica.control.format() == Format::Exact;
-        (replica.control.version(), if is_exact { 2 } else { 1 })
+        (
+            replica.control.version(),
+            if is_exact { 2 } else { 1 },
+            at.applied,
+        )
     });
     let state = local.link.env.timeout(MAX_RTT / 4, state).await;
     let (Ok(of_raft), Ok(node)) = on_node!(&local.node, |node| (
@@ -140,7 +144,11 @@ async fn report(local: &Local) -> Result<Report, Error> {
     report.explanation.extend(local.roster.hindrance());
     report.program_version = local.program.version;
     report.hold_version = local.settings.hold_version;
-    (report.state_version, report.encoding) = state.ok().and_then(Result::ok).unzip();
+    if let Ok(Ok((version, encoding, applied))) = state {
+        (report.state_version, report.encoding) = (Some(version), Some(encoding));
+        // A state on disk can be ahead of its repaired log.
+        report.applied = report.applied.max(applied);
+    }
     let (_, mut addresses) = local.members();
     for seat in &mut report.members {
         seat.address = seat.address.take().or_else(|| addresses.remove(&seat.id));

@@ -289,6 +289,12 @@ impl Roster {
         }
         let delay = lock(&self.delay);
         let is_new = matches!(node.disk, Some((_, DiskState::New)));
+        let seat = node.raft.membership.contact(id).and_then(|it| it.disk);
+        if is_new && seat.is_some() && seat != node.disk.map(|(own, _)| own) {
+            return Some(format!(
+                "the directory of {id} has lost its file `disk`, or is a copy. If the cluster runs, empty it, and replace the member"
+            ));
+        }
         let why = &delay.as_ref().filter(|_| is_new)?.why;
         Some(format!("{id} has not joined: {why}"))
     }

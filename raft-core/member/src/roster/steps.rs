@@ -37,7 +37,7 @@ pub enum Obstacle {
     #[error("node {} is not a member", .0.0)]
     NotAdded(NodeId),
     #[error(
-        "node {id} is a member already, on another disk. Use another id. If node {id} has lost its data, set `replaces` to {id}",
+        "node {id} is a member already, on another disk. Use another id. If node {id} has lost data, empty its directory, and set `replaces` to {id}",
         id = .0.0
     )]
     Taken(NodeId),

@@ -181,9 +181,16 @@ impl Directory {
             && !settings.founders.is_empty()
             && saved.members() != founder.founders.members()
         {
+            let is_new = log.disk_record().is_ok_and(|it| it.state == DiskState::New);
+            if is_new && opened.recovered.last == Index::ZERO {
+                return Err(failed(format!(
+                    "{} has no data, but was first started with the founders {saved}. Keep the first list, or empty the directory",
+                    data.display()
+                )));
+            }
             return Err(Error::Start(format!(
                 "{} belongs to a cluster that was founded by {saved}, but `founders` names {}. Keep the first list, even if the members have \
-             changed. For a new cluster, use an empty directory",
+             changed. A new member starts with `join`. For a new cluster, use an empty directory",
                 data.display(),
                 founder.founders
             )));

@@ -552,3 +552,22 @@ async fn the_backup_of_a_group_is_restored_only_in_a_member() {
     let member = cluster.restore::<InMemory>(1, "backup").await;
     assert_eq!(member.write(0).await.unwrap(), 5);
 }
+
+#[tokio::test]
+async fn a_state_on_disk_is_saved_although_no_log_has_its_commands() {
+    let cluster = Cluster::of(2);
+    let old = cluster.found::<OnDisk>().await;
+    old[0].write(5).await.unwrap();
+    stop(&old[0]).await;
+    cluster.lose(&old[1]).await;
+    let mut settings = cluster.settings(1);
+    fs::write(settings.data.join(format!("segment-{:020}.log", 1)), "rot").unwrap();
+    settings.insecure_admin = true;
+    let survivor = Member::<OnDisk>::start(settings).await.unwrap();
+    let admin = quorate_raft::Admin::new(cluster.client_settings()).unwrap();
+    let download = admin.download_stale().await.unwrap();
+    download.save(&cluster.file("backup")).await.unwrap();
+    cluster.lose(&survivor).await;
+    let new = cluster.restore_all::<OnDisk>("backup").await;
+    assert_eq!(new[0].write(0).await.unwrap(), 5);
+}

@@ -361,3 +361,25 @@ async fn a_founder_completes_its_replacement_with_its_usual_settings_before_it_i
     third.ready().await.unwrap();
     assert!(third.status().raft.membership.is_voter(id));
 }
+
+#[tokio::test]
+async fn a_directory_that_has_only_a_wrong_list_of_founders_says_so() {
+    let mut cluster = Cluster::of(4);
+    stop(&cluster.start::<Counter>(4).await).await;
+    cluster.founders = 3;
+    let mut settings = cluster.settings(4);
+    settings.founders = cluster.settings(1).founders;
+    let error = Member::<Counter>::start(settings).await.unwrap_err();
+    assert!(error.to_string().contains("empty the directory"), "{error}");
+}
+
+#[tokio::test]
+async fn a_copy_without_its_disk_says_so() {
+    let cluster = Cluster::of(2);
+    for member in cluster.found_all().await {
+        stop(&member).await;
+    }
+    fs::remove_file(cluster.settings(1).data.join("disk")).unwrap();
+    let copy = cluster.start_with(1, |it| it.timeout = SHORT).await;
+    fails_with("has lost its file `disk`", async || copy.ready().await).await;
+}
