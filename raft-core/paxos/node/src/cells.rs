@@ -39,6 +39,10 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// removed when a node has seen it unchanged for as long as it must be kept. That time can begin
 /// with the first attempt of a [`Swap`], also if a retry completes it.
 ///
+/// When the node has stopped, every call fails with a [permanent](CellError::is_permanent) error.
+/// Elections and scheduled jobs that have already run keep retrying, so end the process when
+/// [`Node::failed`] returns.
+///
 /// ```
 /// use quorate_leases_tokio::{LeaseError, Leases};
 /// use quorate_paxos_node::{Node, PaxosCells};
@@ -108,6 +112,7 @@ impl From<Failed> for CellError {
     fn from(failed: Failed) -> Self {
         match failed {
             Failed::Unknown { .. } => Self::Unknown(failed.into()),
+            Failed::Stopped => Self::permanent(failed, "`Node::failed` says why"),
             _ => Self::NotDone(failed.into()),
         }
     }

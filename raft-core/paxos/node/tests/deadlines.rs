@@ -84,6 +84,8 @@ async fn a_stopped_node_refuses_and_frees_its_directory() {
     assert!(matches!(waits.await.unwrap(), Err(Failed::NotDone { .. })));
     let stopped = node.load("key", Read::Newest, PATIENCE).await;
     assert!(matches!(stopped, Err(Failed::Stopped)), "{stopped:?}");
+    // Leases and jobs must not wait for a node that never answers again.
+    assert!(quorate_cells::CellError::from(stopped.unwrap_err()).is_permanent());
     start(directory.path(), spare.rejoin(NodeId(1)).unwrap());
 }
 
