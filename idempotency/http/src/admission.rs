@@ -43,10 +43,12 @@ impl IdempotencyLayer {
             key, fingerprint, ..
         } = identity;
         let deadline = shell::end_of_wait(&self.once);
-        // A takeover can fail although the store works: the earlier attempt may be frozen before
-        // its commit, with the key locked.
-        let fails_open = || self.fails_open && !has_earlier_attempt.load(Ordering::Relaxed);
+        let mut has_waited = false;
         loop {
+            // A takeover can fail although the store works: the earlier attempt may be frozen
+            // before its commit, with the key locked.
+            let fails_open =
+                || self.fails_open && !has_waited && !has_earlier_attempt.load(Ordering::Relaxed);
             let mut claiming: BoxFuture<'a, _> = Box::pin(shell::claim(
                 &self.once,
                 key,
@@ -76,6 +78,7 @@ impl IdempotencyLayer {
             if let Some(ended) = shell::wait(&self.once, key, *fingerprint, claim, deadline).await {
                 return Admission::PendingResponse(answer(ended, identity.is_grpc));
             }
+            has_waited = true;
         }
     }
 }

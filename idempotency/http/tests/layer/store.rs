@@ -131,6 +131,34 @@ async fn a_takeover_that_fails_does_not_run_without_protection() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_retry_that_has_waited_does_not_run_without_protection() {
+    /// Its later writes hang.
+    struct WritesOnce(MemoryCells, AtomicBool);
+
+    impl CellStore for WritesOnce {
+        fn load<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<Seen, CellError>> {
+            self.0.load(key)
+        }
+
+        fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
+            if self.1.swap(true, Ordering::SeqCst) {
+                return Box::pin(std::future::pending());
+            }
+            self.0.swap(swap)
+        }
+    }
+
+    let (cells, long) = (MemoryCells::new(), Duration::from_secs(3_600));
+    let (frozen, _) = app(layer(cells.clone()).longest_run(Duration::ZERO), long);
+    tokio::spawn(async move { send(&frozen, post("/pay", "a", "")).await });
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    let layer = layer(WritesOnce(cells, AtomicBool::new(false))).wait(long);
+    let (app, runs) = app(layer.repeatable().fail_open(), Duration::ZERO);
+    let answer = send(&app, post("/pay", "a", "")).await;
+    assert_eq!((answer.status.as_u16(), runs.count()), (503, 0));
+}
+
 /// Five requests a second, each with a key of its own, and each repeated until it is answered.
 #[tokio::test(start_paused = true)]
 async fn every_request_runs_once_after_a_minute_without_the_store() {
