@@ -334,8 +334,8 @@ pub enum RecoverError {
     NoIdentity,
     /// Only a driver with a state on disk returns this.
     #[error(
-        "the state on this member's disk has entries that its log has lost. Recover the cluster without this member, or take a stale \
-         backup of it and restore that"
+        "the state on this member's disk has entries that its log has lost. Start a member that has them. If none has, take a \
+         stale backup of this one, and restore that"
     )]
     StateIsAhead,
 }

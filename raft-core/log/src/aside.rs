@@ -9,7 +9,7 @@ use quorate_raft_core::Membership;
 use crate::OpenError;
 use crate::directories::{LOCK, failed};
 use crate::disk::LockedDirectory;
-use crate::files::FileSystem;
+use crate::files::{FileSystem, Kind};
 use crate::format::segment_number;
 use crate::salvage::Wreck;
 
@@ -46,7 +46,8 @@ pub fn last_members(files: &Arc<dyn FileSystem>, log: &Path) -> Result<Membershi
         let disk = &LockedDirectory::lock(files.clone(), &folder)?;
         let names = disk.names().map_err(failed("list", &folder))?;
         let kept = names.iter().filter(|name| name.starts_with(PREFIX));
-        folders.extend(kept.map(|name| folder.join(name)));
+        let is_folder = |path: &PathBuf| !matches!(files.kind(path), Ok(Some(Kind::File)));
+        folders.extend(kept.map(|name| folder.join(name)).filter(is_folder));
         let numbers = names.iter().filter_map(|it| segment_number(it)).collect();
         let members = Wreck { disk, numbers }.members(&names);
         found.extend(members.map_err(failed("read", &folder))?);

@@ -77,6 +77,7 @@ fn take_part(local: Arc<Local>, settings: Settings, gate: Gate) -> Boxed<'static
             if settings.is_founder() && !settings.may_join() && !local.roster.was_added().await {
                 return;
             }
+            local.roster.want_vote();
             loop {
                 if settings.is_founder() && !has_seen {
                     await_cluster(&local, &settings).await;

@@ -135,6 +135,7 @@ impl Raft {
 
     /// Takes the next step of the founding, if there is one.
     pub(super) fn continue_founding(&mut self) {
+        self.discount_pause();
         if !self.is_new() || self.rejection().is_some() || self.awaits_greetings() {
             return;
         }
@@ -172,12 +173,13 @@ impl Raft {
     }
 
     /// A paused process reads no greetings, so that time does not count as waiting for them.
-    pub(super) fn discount_pause(&mut self) {
+    fn discount_pause(&mut self) {
         if self.is_new()
             && let Some(own) = self.admission.as_mut()
         {
             let late = self.now.since(own.peers.ask_at);
             own.started = own.started + late.saturating_sub(self.config.heartbeat_interval);
+            own.peers.ask_at = own.peers.ask_at.max(self.now);
         }
     }
 

@@ -45,7 +45,6 @@ impl Raft {
     /// Asks for the greetings that this member needs, if it is time.
     #[inline(never)]
     pub(crate) fn ask_peers(&mut self) {
-        self.discount_pause();
         self.continue_founding();
         let now = self.now;
         let Some(own) = self.admission.as_mut() else {

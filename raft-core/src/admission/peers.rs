@@ -270,8 +270,8 @@ impl Peers {
         }
     }
 
-    pub(super) const fn ask_soon(&mut self, now: Instant) {
-        self.ask_at = now;
+    pub(super) fn ask_soon(&mut self, now: Instant) {
+        self.ask_at = self.ask_at.min(now);
         self.wait = Duration::ZERO;
     }
 

@@ -493,6 +493,8 @@ fn a_founder_names_no_cluster_id_in_a_conflict_before_it_is_durable() {
 fn a_founder_that_was_paused_listens_before_it_founds() {
     let mut cluster = grown_from_a_lost_founder();
     cluster.pass(TIMEOUT * 20);
+    let now = cluster.now;
+    cluster.raft(1).set_founding(Founding::Auto, now);
     cluster.tick(1);
     cluster.run(TIMEOUT * 5);
     assert_eq!(cluster.raft(1).status().cluster, None);

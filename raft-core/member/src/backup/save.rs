@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_raft_log::files::{FileSystem, Kind, Mode, OpenFile};
+use quorate_raft_log::files::{Kind, Mode, OpenFile};
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{Index, StoreError};
 
@@ -77,7 +77,7 @@ impl Sink {
                 Ok(old) if old.index <= new.index => {}
                 // The cluster may have been founded again by mistake.
                 Ok(old) if new.is_current || old.cluster != new.cluster => {
-                    keep_copy(files, path, old.index)?
+                    keep_copy(&self.unfinished, path, old.index)?
                 }
                 Ok(old) => Err(format!(
                     "it reaches entry {}, and the stale backup only {}. Name another file",
@@ -95,19 +95,26 @@ impl Sink {
 }
 
 /// Copies a backup to a free name beside it, durably.
-fn keep_copy(files: &dyn FileSystem, path: &Path, index: Index) -> io::Result<()> {
+fn keep_copy(beside: &Scratch, path: &Path, index: Index) -> io::Result<()> {
+    let files = &beside.files;
+    let mut unfinished = Scratch {
+        files: Arc::clone(files),
+        path: beside.path.clone(),
+    };
+    unfinished.path.as_mut_os_string().push("0");
     let mut kept = path.to_owned();
     kept.as_mut_os_string().push(format!(".index-{}", index.0));
     while files.kind(&kept)?.is_some() {
         kept.as_mut_os_string().push("+");
     }
-    let (old, copy) = (files.open(path, Mode::Read)?, files.create_private(&kept)?);
-    let all = 0..old.size()?;
-    let copied = chunks(old.into(), all).try_for_each(|chunk| {
+    let old = files.open(path, Mode::Read)?;
+    let (all, copy) = (0..old.size()?, files.create_private(&unfinished.path)?);
+    for chunk in chunks(old.into(), all) {
         copy.write_all_at(&chunk?, copy.size()?)?;
-        copy.sync()
-    });
-    copied.inspect_err(|_| drop(files.remove(&kept)))?;
+        copy.sync()?;
+    }
+    drop(copy);
+    files.rename(&unfinished.path, &kept)?;
     tracing::warn!(kept = %kept.display(), "the cluster is behind its last backup, so that one is kept");
     files.sync_directory(&path.with_file_name(""))
 }

@@ -39,7 +39,6 @@ impl Roster {
         gate: &Gate,
     ) {
         let env = &self.link.env;
-        self.wants_vote.store(true, Ordering::Relaxed);
         while let Ok(node) = self.node.fresh_status().await {
             if !is_empty(&node) {
                 gate.open();
@@ -54,6 +53,11 @@ impl Roster {
             }
             env.sleep(PAUSE * 2).await;
         }
+    }
+
+    /// Keeps this member from being ready as a learner, until [`join`](Self::join) has succeeded.
+    pub(crate) fn want_vote(&self) {
+        self.wants_vote.store(true, Ordering::Relaxed);
     }
 
     /// Waits until this disk is admitted, and returns whether that was after the founding. A
