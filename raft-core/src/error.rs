@@ -325,7 +325,7 @@ pub enum RecoverError {
     OldVersion { member: NodeId },
     /// A survivor has stopped answering, or another recovery runs.
     #[error(
-        "not all survivors have voted for this member. Check that they run, and that nobody else recovers the cluster; then retry"
+        "not all survivors have voted for this member. Check that they run, and that no earlier recovery still runs; then retry"
     )]
     Interrupted,
     #[error(

@@ -510,6 +510,8 @@ fn a_history_is_drawn_with_html() {
         error.contains("--html draws one history, but 2 files are given"),
         "{error}"
     );
+    let (code, error) = run(&[file.as_os_str(), file.as_os_str()]);
+    assert!(code == Some(2) && error.contains("is no page"), "{error}");
     // The history is checked even if the picture cannot be written.
     let nowhere = dir.path().join("no/such/folder.html");
     let (code, error) = run(&[nowhere.as_os_str(), file.as_os_str()]);

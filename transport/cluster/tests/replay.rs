@@ -54,6 +54,13 @@ fn a_recording_is_replayed_and_becomes_a_test() {
     let (code, said) = replay(&file, &["--test"]);
     assert_eq!(code, Some(0), "{said}");
     assert!(said.contains("include_bytes!(\"n1.flight\")"), "{said}");
+    if cfg!(target_os = "linux") {
+        let mut full = std::process::Command::new(env!("CARGO_BIN_EXE_quorate"));
+        full.arg("replay")
+            .arg(&file)
+            .stdout(std::fs::File::create("/dev/full").unwrap());
+        assert_eq!(full.output().unwrap().status.code(), Some(2));
+    }
 
     std::fs::write(&file, "no recording").unwrap();
     let (code, said) = replay(&file, &[]);

@@ -111,7 +111,7 @@ pub enum Command {
         The docs of the crate quorate-consistency describe the format.\n\n\
         EXIT CODES: 0 all histories keep the level of --expect, or with --model are linearizable; 1 one does\n\
         not; 2 one cannot be read or used, or an option is wrong; 3 one was not decided, for example within\n\
-        --seconds and --memory, or no write had a visible effect, or with --model no read was answered.\n\
+        --seconds and --memory, or no write had a visible effect, or with --model all its reads failed.\n\
         Anomalies that the expected level allows are shown, but exit with 0.")]
     Check(CheckArgs),
     /// Simulate clusters on faulty networks, disks and clocks, and check every promise after every
@@ -137,6 +137,6 @@ pub enum Command {
     #[command(after_help = "EXAMPLES:\n  \
         quorate replay n1/raft.flight                    print the last steps and the final state\n  \
         quorate replay n1/raft.flight --test > bug.rs    write a test that repeats them\n\n\
-        EXIT CODES: 0 the replay reached the recorded state; 1 it did not, or panicked; 2 this version\ncannot read the file.")]
+        EXIT CODES: 0 the replay reached the recorded state; 1 it did not, or panicked; 2 this version\ncannot read the file, or the result cannot be printed.")]
     Replay(ReplayArgs),
 }

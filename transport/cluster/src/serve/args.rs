@@ -188,6 +188,9 @@ impl FromStr for Peer {
         let (id, addresses) = text
             .split_once('=')
             .ok_or("it has no `=`; write ID=ADDR,HTTP_ADDR")?;
+        if addresses.contains('=') {
+            Err("it names several nodes; repeat the option for each")?;
+        }
         let id = id
             .parse()
             .map_err(|_| format!("the id {id:?} is not a number"))?;
@@ -229,6 +232,7 @@ mod tests {
         for (text, expected) in [
             ("2", "has no `=`"),
             ("two=a:1", "not a number"),
+            ("2=a:1,3=b:1", "several nodes"),
             ("2=a", "not host:port"),
             ("2=a:0", "not host:port"),
             ("2=a:1,b", "not host:port"),

@@ -5,6 +5,7 @@ use std::fs;
 use std::time::Duration;
 
 use quorate_clocks::NodeId;
+use tokio::time::sleep;
 
 use super::access::Needs;
 use super::direct::find_leader;
@@ -27,6 +28,19 @@ pub(super) async fn join(
     request: &Join,
 ) -> Result<BTreeMap<NodeId, String>, ServeError> {
     join_with(anonymous_client(settings)?, settings, request).await
+}
+
+/// Like [`join`], for a node that also starts without success. It may have a seat from the
+/// founding, which the cluster needs to elect a leader. Or it has joined, and the leader finds it.
+pub(super) async fn join_again(settings: &Settings) -> BTreeMap<NodeId, String> {
+    let request = settings.as_member();
+    let has_joined = settings.options.peers.is_empty();
+    tokio::select! {
+        answer = join(settings, &request) => {
+            answer.inspect_err(|error| tracing::warn!("{error}")).unwrap_or_default()
+        }
+        () = sleep(2 * FIRST_ATTEMPT), if has_joined => BTreeMap::new(),
+    }
 }
 
 /// Like [`join`], with a client that has no token.

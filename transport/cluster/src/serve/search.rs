@@ -8,7 +8,7 @@ use axum::Router;
 use axum::routing::get;
 use futures_util::future::join_all;
 use quorate_clocks::NodeId;
-use quorate_raft_core::Membership;
+use quorate_raft_core::{ClusterId, Membership};
 use quorate_raft_node::{Founding, Node};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
@@ -108,13 +108,7 @@ pub(super) async fn refuse_second_cluster(node: &mut Prepared) -> Result<(), Ser
     let mut client = anonymous_client(&node.settings)?;
     // An address may be that of this node, which does not answer yet.
     client.timeout = Duration::from_secs(2);
-    let ours = members
-        .cluster()
-        .map(|id| id.to_string())
-        .unwrap_or_default();
-    let answers = join_all(servers.iter().map(|server| health(&client, server))).await;
-    let mut ids = answers.iter().filter_map(|it| it.get(names::CLUSTER_ID));
-    if ids.all(|theirs| *theirs == ours) {
+    if !lead_to_another(&client, servers, members.cluster()).await {
         return Ok(());
     }
     let what = "the data directory has a cluster of its own. To join, use an empty directory. To keep that cluster, leave out --join";
@@ -125,7 +119,8 @@ pub(super) async fn refuse_second_cluster(node: &mut Prepared) -> Result<(), Ser
 }
 
 /// While the node has no leader, asks the nodes of `--join` where they listen for other nodes. All
-/// addresses in the log may be outdated, and only a leader could correct them.
+/// addresses in the log may be outdated, and only a leader could correct them. While the node is
+/// the only member, looks there for a second cluster.
 pub(super) async fn follow_moves(
     settings: Settings,
     anonymous: Result<Client, ServeError>,
@@ -151,10 +146,31 @@ pub(super) async fn follow_moves(
         node.suggest_address(NodeId(id), member.address?);
         Some(())
     };
+    let (servers, mut has_warned) = (&settings.hints.joined_through, false);
     loop {
         sleep(settings.options.election_timeout).await;
-        if node.status().raft.leader.is_none() {
-            join_all(settings.hints.joined_through.clone().into_iter().map(ask)).await;
+        let raft = node.status().raft;
+        if raft.leader.is_none() {
+            join_all(servers.clone().into_iter().map(ask)).await;
+        } else if !has_warned
+            && raft.membership.members() == [raft.id]
+            && raft.cluster.is_some()
+            && lead_to_another(anonymous, servers, raft.cluster).await
+        {
+            has_warned = true;
+            tracing::error!(
+                ?servers,
+                "this node is alone, and its options name a node of another cluster. Keep one cluster, and let the other nodes join \
+                 it with empty directories"
+            );
         }
     }
+}
+
+/// Whether one of the addresses leads to another cluster than `ours`.
+async fn lead_to_another(client: &Client, servers: &[String], ours: Option<ClusterId>) -> bool {
+    let ours = ours.map(|id| id.to_string()).unwrap_or_default();
+    let answers = join_all(servers.iter().map(|server| health(client, server))).await;
+    let mut ids = answers.iter().filter_map(|it| it.get(names::CLUSTER_ID));
+    ids.any(|theirs| *theirs != ours)
 }

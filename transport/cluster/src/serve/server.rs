@@ -17,7 +17,7 @@ use tokio::task::JoinHandle;
 use super::addresses::Advertised;
 use super::connections::{self, max_connections};
 use super::credentials::Credentials;
-use super::join::{anonymous_client, join};
+use super::join::{anonymous_client, join, join_again};
 use super::search::{cluster_exists, follow_moves, refuse_second_cluster};
 use super::start::{Prepared, recorded_contact};
 use super::{
@@ -109,13 +109,11 @@ impl Server {
             && prepared.may_still_join()
             && (settings.options.peers.is_empty() || cluster_exists(&settings, listener()?).await?)
         {
-            // If this disk has a seat from the founding, the cluster may need it to elect a leader.
-            let answer = join(&settings, &settings.as_member()).await;
-            joined = answer
-                .inspect_err(|error| tracing::warn!("{error}"))
-                .unwrap_or_default();
+            joined = join_again(&settings).await;
         }
-        refuse_second_cluster(&mut prepared).await?;
+        if joined.is_empty() {
+            refuse_second_cluster(&mut prepared).await?;
+        }
         let incarnation = prepared.identity.incarnation;
         let tcp_options = tcp_options(&mut prepared, joined, raft)?;
         refuse_copy(&prepared, &tcp_options).await?;

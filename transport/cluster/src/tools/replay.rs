@@ -30,7 +30,7 @@ pub struct ReplayArgs {
 }
 
 /// Replays a recording and prints the result. Returns exit code 0 if the replay ends in the
-/// recorded state, 1 if it differs or panics, 2 if the file cannot be read.
+/// recorded state, 1 if it differs or panics, 2 if the file cannot be read or the result printed.
 pub fn run(args: &ReplayArgs) -> ExitCode {
     let file = args.file.display();
     let read = fs::read(&args.file).map_err(|error| format!("cannot read the file: {error}"));
@@ -47,7 +47,12 @@ pub fn run(args: &ReplayArgs) -> ExitCode {
     };
     let (text, is_same) = replay(&recording, args);
     // Ignores a closed pipe: the exit code still tells the result.
-    let _ = io::stdout().write_all(text.as_bytes());
+    if let Err(error) = io::stdout().write_all(text.as_bytes())
+        && error.kind() != io::ErrorKind::BrokenPipe
+    {
+        eprintln!("quorate replay: cannot print the result: {error}");
+        return ExitCode::from(2);
+    }
     ExitCode::from(u8::from(!is_same))
 }
 

@@ -95,7 +95,9 @@ async fn a_sole_founder_asks_the_members_in_its_damaged_log_for_a_new_place() {
     let mut nodes = cluster.grow_to_three(&[]).await;
     put(&Vec::from_iter(&nodes), "precious").await;
     drop(nodes.remove(0));
-    fs::write(cluster.data(1).join("log/end"), "no end").unwrap();
+    for name in ["log/end", "log/damaged-1.tar"] {
+        fs::write(cluster.data(1).join(name), "rubbish").unwrap();
+    }
     holds(&cluster.start(1, &["--replaces-itself"]), "precious").await;
     fs::remove_file(cluster.data(1).join("log/disk")).unwrap();
     holds(&cluster.start(1, &["--replaces-itself"]), "precious").await;

@@ -307,3 +307,30 @@ async fn a_node_that_has_joined_with_a_wrong_address_corrects_it() {
     let _second = cluster.join(2, 1);
     first.sees_voters(&[1, 2]).await;
 }
+
+#[tokio::test]
+async fn a_single_node_reports_a_peer_that_has_a_cluster_of_its_own() {
+    let cluster = Cluster::new();
+    put(&[&cluster.start(1, &[])], "first").await;
+    let mut first = cluster.start_founder(1, &[1, 2], &["--replaces-itself"]);
+    let _second = cluster.start(2, &[]);
+    first.logs("name a node of another cluster").await;
+}
+
+#[tokio::test]
+async fn a_wiped_sole_founder_joins_after_a_start_without_that_option() {
+    let cluster = Cluster::new();
+    drop(cluster.grow_to_three(&[]).await);
+    fs::remove_dir_all(cluster.data(1)).unwrap();
+    drop(cluster.start(1, &["--found", "never"]));
+    let others = [2, 3].map(|id| cluster.join(id, 1));
+    put(&others.each_ref(), "later").await;
+    let join = [
+        "--join",
+        &cluster.http(2),
+        "--replaces-itself",
+        "--found",
+        "never",
+    ];
+    cluster.start(1, &join).has_applied("later").await;
+}

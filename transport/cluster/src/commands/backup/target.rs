@@ -135,8 +135,10 @@ pub(super) fn keep_copy(file: &Path, revision: u64) -> io::Result<PathBuf> {
     while Path::new(&kept).exists() {
         kept.push("+");
     }
-    fs::copy(file, &kept)?;
-    File::open(&kept)?.sync_all()?;
+    let mut copy = NamedTempFile::new_in(directory_of(file))?;
+    io::copy(&mut File::open(file)?, &mut copy)?;
+    copy.as_file().sync_all()?;
+    copy.persist(&kept)?;
     sync_directory(directory_of(file))?;
     Ok(kept.into())
 }

@@ -1,7 +1,7 @@
 //! Draws a history and its verdict as an HTML page.
 
 use std::fmt::{self, Write};
-use std::io;
+use std::io::{self, Read};
 use std::path::Path;
 
 use quorate_consistency::{Labels, Linearizability, Model, Picture};
@@ -67,6 +67,15 @@ where
         .times(loaded.times())
         .numbers(&loaded.origins.numbers);
     replace(to, &picture.report(&text, &writers).to_html(&Names(name)))
+}
+
+/// Whether a file is no page by its name or content. After `--html *.jsonl`, it is a history.
+pub(super) fn holds_other_data(path: &Path) -> bool {
+    let mut first = [0];
+    path.is_file()
+        && path.extension().is_none_or(|it| it != "html")
+        && std::fs::File::open(path).is_ok_and(|mut file| file.read_exact(&mut first).is_ok())
+        && first != *b"<"
 }
 
 /// Replaces a file atomically, so that no reader sees a part of it.

@@ -52,6 +52,17 @@ pub(super) fn run_with(
         );
         return ExitCode::from(2);
     }
+    if let Some(page) = args
+        .html
+        .as_ref()
+        .filter(|it| picture::holds_other_data(it))
+    {
+        let page = page.display();
+        eprintln!(
+            "quorate check: --html would overwrite {page}, which is no page; name a new file"
+        );
+        return ExitCode::from(2);
+    }
     if args.files.iter().filter(|path| is_stdin(path)).count() > 1 {
         eprintln!("quorate check: standard input holds one history; give - only once");
         return ExitCode::from(2);
