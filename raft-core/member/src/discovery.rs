@@ -195,7 +195,8 @@ pub(crate) async fn await_cluster(local: &Local, settings: &Settings) {
         env.sleep(PAUSE).await;
         if is_new(local) {
             roster.note_delay(format!(
-                "it has no data, and waits for {awaited}. `founding` (QUORATE_FOUND) is `{founding}`"
+                "it has no data, and waits for {awaited}. `founding` (QUORATE_FOUND) is `{founding}`. It counts as `never` beside a \
+                 folder `damaged-*`"
             ));
         }
     }

@@ -141,6 +141,7 @@ impl Leader<'_> {
         let (mut recorded, mut old_answers) = (Vec::new(), 0);
         loop {
             let versions = {
+                let _settled = self.local.roster.replacing.write().await;
                 let status = status.borrow_and_update();
                 let mut told = status.state_versions.clone();
                 told.push((status.raft.id, own));

@@ -154,6 +154,14 @@ async fn handle(
     let check = |command, purpose| {
         (local.program.check)(command, purpose).map_err(|why| Missed::Final(Error::Refused(why)))
     };
+    // The client would wait for its timeout, although other members can answer.
+    if matches!(
+        ask,
+        Ask::Open { .. } | Ask::Write { .. } | Ask::Read { .. } | Ask::Changes { .. }
+    ) && let Some(stall) = local.roster.stall_of_follower()
+    {
+        return Err(Missed::NotDone(format!("{stall} on {}", local.roster.id())));
+    }
     Ok(match ask {
         Ask::Pinned(..) => Reply::Refused("the request has two pins".to_owned()),
         Ask::Card => Reply::Card(Card::of(local).await),

@@ -98,7 +98,8 @@ pub struct Settings {
     /// The highest [`App::VERSION`] that this member announces. While any member holds the old
     /// version, no new command and no migration runs, and the old program can return. It does not
     /// lower a version that the cluster has reached: a member that holds less cannot join, or
-    /// restore a backup. The default is `None`.
+    /// restore a backup. Set it on all members, since one that is being replaced may not count. The
+    /// default is `None`.
     pub hold_version: Option<u32>,
     /// A [backup](crate::Member::backup) with which a **new cluster** begins. The default is
     /// `None`.

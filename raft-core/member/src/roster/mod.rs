@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use quorate_raft_node::{
     DiskState, Fault, Node, NodeId, NodeStatus, RecoverFailed, Recovery, Rejection, Replicated,
-    Status,
+    Stall, Status,
 };
 
 use self::handle::{Handle, catch_up, hand_over, is_removed, removed};
@@ -48,6 +48,9 @@ pub struct Roster {
     /// leads.
     pub(crate) needed_version: Arc<AtomicU32>,
     needs_format_2: Arc<AtomicBool>,
+    /// Held while this leader removes a member to add it again. The version must not rise between
+    /// these steps, because that member may be the last old one.
+    pub(crate) replacing: Arc<tokio::sync::RwLock<()>>,
 }
 
 impl Roster {
@@ -61,6 +64,7 @@ impl Roster {
             wants_vote: Arc::default(),
             needed_version: Arc::default(),
             needs_format_2: Arc::default(),
+            replacing: Arc::default(),
         }
     }
 
@@ -77,6 +81,7 @@ impl Roster {
             wants_vote: Arc::clone(&self.wants_vote),
             needed_version: Arc::clone(&self.needed_version),
             needs_format_2: Arc::clone(&self.needs_format_2),
+            replacing: Arc::clone(&self.replacing),
         }
     }
 
@@ -126,6 +131,14 @@ impl Roster {
             end = self.end() => Err(end),
             ready = attempts => ready,
         }
+    }
+
+    /// A leader that stalls hands over, unless no member does better.
+    pub(crate) fn stall_of_follower(&self) -> Option<Stall> {
+        let statuses = self.node.subscribe();
+        let node = statuses.borrow();
+        node.stall
+            .filter(|_| node.raft.leader != Some(node.raft.id))
     }
 
     fn lacks_vote(&self) -> bool {

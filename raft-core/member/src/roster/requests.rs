@@ -148,6 +148,7 @@ impl Roster {
                 if let Err(refused @ Reply::Refused(_)) = self.check_format(id, address).await {
                     return refused;
                 }
+                let _replacing = self.replacing.read().await;
                 if let Some(disk) = disk.filter(|_| replaces == Some(id)) {
                     match self.evict(id, disk, deadline).await {
                         Reply::Done => {}

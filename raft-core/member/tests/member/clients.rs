@@ -133,3 +133,36 @@ async fn a_slow_client_gets_an_end_instead_of_a_gap() {
     }
     assert!(slow.next().await.is_none());
 }
+
+#[tokio::test]
+async fn a_follower_that_stalls_sends_a_client_on_at_once() {
+    #[derive(Default, Deserialize, Serialize)]
+    struct Gated {
+        #[serde(skip)]
+        gate: std::sync::Arc<tokio::sync::Mutex<()>>,
+    }
+
+    impl App for Gated {
+        type Command = ();
+        type Response = ();
+
+        fn apply(&mut self, (): ()) -> Result<(), StoreError> {
+            while self.gate.try_lock().is_err() {
+                std::thread::sleep(Duration::from_millis(10));
+            }
+            Ok(())
+        }
+    }
+
+    let cluster = Cluster::of(3);
+    let members = cluster.found::<Gated>().await;
+    let gate = members[0].read(ReadLevel::Linearizable, |it, _| it.gate.clone());
+    let _closed = gate.await.unwrap().lock_owned().await;
+    members[1].write(()).await.unwrap();
+    until("a stall", || members[0].status().stall.is_some()).await;
+    let mut settings = cluster.client_settings();
+    // It ends before a client gives up its first member.
+    settings.timeout = Duration::from_millis(1_900);
+    let client = || Client::<Gated>::new(settings.clone()).unwrap();
+    eventually("a write", async || client().write(()).await.ok()).await;
+}

@@ -196,3 +196,19 @@ async fn a_newcomer_that_fails_late_in_the_log_gets_no_vote() {
     assert!(!first.status().raft.membership.is_voter(second.id()));
     assert_eq!(first.write(Old::Double).await.unwrap(), 6);
 }
+
+#[tokio::test]
+async fn the_version_does_not_rise_while_the_last_old_member_replaces_itself() {
+    let cluster = Cluster::of(3);
+    let old = cluster.found::<First>().await;
+    old[2].write(Old::Double).await.unwrap();
+    let first: Member<Second> = restart(&cluster, &old[0]).await;
+    let _second: Member<Second> = restart(&cluster, &old[1]).await;
+    stop(&old[2]).await;
+    let mut settings = cluster.settings(3);
+    std::fs::remove_dir_all(&settings.data).unwrap();
+    settings.replaces_itself = true;
+    let third = Member::<First>::start(settings).await.unwrap();
+    third.ready().await.unwrap();
+    assert!(old_members(first.write(New::Square).await).contains(&3));
+}
