@@ -352,3 +352,20 @@ async fn no_error_ends_a_call_that_has_worked() {
     sleep(2 * MINUTE).await;
     assert!(!replica.is_finished());
 }
+
+#[tokio::test(start_paused = true)]
+async fn no_error_ends_a_call_that_has_waited_for_its_turn() {
+    let cells = MemoryCells::new();
+    start_of_a_slot(&cells, HOUR).await;
+    let replica = || Runs::default().replica(cells.clone(), HOUR, SECOND);
+    let _first = replica();
+    sleep(MINUTE).await;
+    let standby = replica();
+    sleep(MINUTE).await;
+    let entry = cells.load(b"schedule/job").await.unwrap().entry.unwrap();
+    let damage = Swap::new("schedule/job", Some(entry.version), "\x02");
+    let _ = cells.swap(&damage).await;
+    let late = replica();
+    sleep(2 * MINUTE).await;
+    assert!(!standby.is_finished() && late.is_finished());
+}

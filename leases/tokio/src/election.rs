@@ -154,7 +154,8 @@ impl<T, E: Display> WorkResult for Result<T, E> {
 pub(crate) struct Candidate<'a> {
     leases: &'a Leases,
     name: &'a str,
-    has_led: bool,
+    /// Whether it outlasts failures of the store and the fence.
+    persists: bool,
     /// Closed while no keeper runs for this candidate.
     keepers: watch::Sender<()>,
 }
@@ -164,23 +165,28 @@ impl<'a> Candidate<'a> {
         Self {
             leases,
             name,
-            has_led: false,
+            persists: false,
             keepers: watch::Sender::new(()),
         }
     }
 
-    /// Waits for the next term. After the first one, it outlasts failures of the store and fence.
+    /// Waits for the next term.
     pub(crate) async fn win(&mut self) -> Result<Lease, LeaseError> {
         use LeaseError::{Fence, Store};
+        let began = tokio::time::Instant::now();
         loop {
             let running = Some(self.keepers.subscribe());
-            match self.leases.request(self.name, true, running).await {
+            let won = self.leases.request(self.name, true, running).await;
+            // Wrong settings show at once. A standby must outlast the rotation of a password.
+            self.persists |= matches!(&won, Err(Store { source, .. }) if source.is_permanent())
+                && began.elapsed() > self.leases.ttl;
+            match won {
                 Ok(Some(lease)) => {
-                    self.has_led = true;
+                    self.persists = true;
                     return Ok(lease);
                 }
                 Ok(None) => {}
-                Err(error @ (Store { .. } | Fence { .. })) if self.has_led => {
+                Err(error @ (Store { .. } | Fence { .. })) if self.persists => {
                     warn!(lease = self.name, %error, "cannot lead; trying again");
                     sleep(self.leases.ttl / 10).await;
                 }

@@ -211,8 +211,8 @@ impl Leases {
     ///
     /// [`LeaseError`] if the name or the owner is empty or longer than 255 bytes, if the fence
     /// cannot be raised, or if the store gives no answer at all for as long as a lease lasts. A
-    /// store that fails later is asked again until it answers. An error that no retry can mend,
-    /// such as a missing table or right, ends the call at once.
+    /// store that fails later is asked again until it answers. A missing table, right or password
+    /// ends the call at once, unless it has already waited for as long as a lease lasts.
     pub async fn acquire(&self, name: &str) -> Result<Lease, LeaseError> {
         Candidate::new(self, name).win().await
     }

@@ -74,8 +74,8 @@ impl Once {
     ///
     /// # Errors
     ///
-    /// Those of `next_slot`. Until this call has run the work, also those that no retry mends, such
-    /// as a missing table. All others are logged, and the job goes on.
+    /// Those of `next_slot`. Until this call has run the work or waited for its turn, also a
+    /// missing table, right or password. All others are logged, and the job goes on.
     pub async fn every<E: Display, F: Future<Output = Result<(), E>>>(
         &self,
         name: &str,
@@ -95,10 +95,16 @@ impl Once {
             cell: ProgressCell(format!("schedule/{name}").into()),
             has_worked: false,
         };
+        let mut has_waited = false;
         loop {
             let pause = match job.step(work.clone()).await {
-                Ok(pause) => pause,
-                Err(error) if !job.has_worked && is_permanent(&error) => return Err(error),
+                Ok(pause) => {
+                    has_waited |= !pause.is_zero();
+                    pause
+                }
+                Err(error) if !job.has_worked && !has_waited && is_permanent(&error) => {
+                    return Err(error);
+                }
                 Err(error) => {
                     tracing::warn!(name, %error, "cannot run the job; trying again");
                     Duration::from_secs(1)

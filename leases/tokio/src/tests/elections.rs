@@ -141,3 +141,19 @@ async fn a_missing_right_ends_neither_a_term_nor_a_call_that_has_led() {
         assert_eq!(*terms.lock().unwrap(), expected);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_outlasts_the_rotation_of_a_password() {
+    for store in stores() {
+        let other = process(&BreakableCells::new(store.inner.clone()));
+        let (leases, held) = (process(&store), other.acquire("job").await.unwrap());
+        let (led, ()) = tokio::join!(leases.lead("job", async |_| 7), async {
+            for state in [State::Works, State::Forbids, State::Works] {
+                store.set(state);
+                sleep(TTL * 2).await;
+            }
+            drop(held);
+        });
+        assert_eq!(led.unwrap(), 7);
+    }
+}
