@@ -168,9 +168,10 @@ impl<A: App> Client<A> {
 
     /// Answers `query` like [`read`](Self::read), and follows all commands after that state.
     ///
-    /// Each member keeps its newest 4 MiB of changes, so the stream continues on another member
-    /// if one fails. A member of a group keeps them only once a client has asked it. The
-    /// [stream ends](Changes::next) if no member has the next change, and after a recovery.
+    /// Each member keeps its newest 4 MiB of changes in memory, where a restart can lose them. The
+    /// stream continues on another member if one fails. A member of a group keeps them only once a
+    /// client has asked it. The [stream ends](Changes::next) if no member has the next change, and
+    /// after a recovery.
     pub fn changes(
         &self,
         query: A::Command,

@@ -39,6 +39,7 @@ impl Roster {
         gate: &Gate,
     ) {
         let env = &self.link.env;
+        self.want_vote();
         while let Ok(node) = self.node.fresh_status().await {
             if !is_empty(&node) {
                 gate.open();

@@ -49,7 +49,8 @@ pub struct Roster {
     pub(crate) needed_version: Arc<AtomicU32>,
     needs_format_2: Arc<AtomicBool>,
     /// Held while this leader removes a member to add it again. The version must not rise between
-    /// these steps, because that member may be the last old one.
+    /// these steps, because that member may be the last old one. A timeout or an election
+    /// between them ends this protection.
     pub(crate) replacing: Arc<tokio::sync::RwLock<()>>,
 }
 

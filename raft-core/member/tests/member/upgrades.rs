@@ -200,12 +200,19 @@ async fn a_newcomer_that_fails_late_in_the_log_gets_no_vote() {
 #[tokio::test]
 async fn the_version_does_not_rise_while_the_last_old_member_replaces_itself() {
     let cluster = Cluster::of(3);
+    let steady = |id| {
+        let mut settings = cluster.settings(id);
+        settings.tune(|options| options.raft.election_timeout = 5 * ELECTION_TIMEOUT);
+        settings
+    };
     let old = cluster.found::<First>().await;
     old[2].write(Old::Double).await.unwrap();
-    let first: Member<Second> = restart(&cluster, &old[0]).await;
-    let _second: Member<Second> = restart(&cluster, &old[1]).await;
-    stop(&old[2]).await;
-    let mut settings = cluster.settings(3);
+    for member in &old {
+        stop(member).await;
+    }
+    let first = Member::<Second>::start(steady(1)).await.unwrap();
+    let _second = Member::<Second>::start(steady(2)).await.unwrap();
+    let mut settings = steady(3);
     std::fs::remove_dir_all(&settings.data).unwrap();
     settings.replaces_itself = true;
     let third = Member::<First>::start(settings).await.unwrap();

@@ -17,17 +17,17 @@ impl<S: Replicated> Driver<'_, S> {
         command: Option<Bytes>,
         reply: RecoverReply,
     ) {
-        let ahead = self
-            .member
-            .apply
-            .ahead
-            .filter(|_| self.raft.leader().is_none());
+        let ahead = self.member.apply.ahead;
         let begun = if self.member.stop.is_due {
             Err(RecoverFailed::Stopped)
         } else if self.member.changes.recovery.is_some() {
             Err(RecoverError::Interrupted.into())
         } else if ahead.is_some_and(|it| self.raft.position_at(it.index) != Some(it)) {
-            Err(RecoverError::StateIsAhead.into())
+            let led = self
+                .raft
+                .leader()
+                .map(|leader| RecoverError::HasLeader { leader });
+            Err(led.unwrap_or(RecoverError::StateIsAhead).into())
         } else {
             self.raft
                 .recover(lost, command, self.now)

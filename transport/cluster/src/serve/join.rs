@@ -32,9 +32,8 @@ pub(super) async fn join(
 
 /// Like [`join`], for a node that also starts without success. It may have a seat from the
 /// founding, which the cluster needs to elect a leader. Or it has joined, and the leader finds it.
-pub(super) async fn join_again(settings: &Settings) -> BTreeMap<NodeId, String> {
+pub(super) async fn join_again(settings: &Settings, has_joined: bool) -> BTreeMap<NodeId, String> {
     let request = settings.as_member();
-    let has_joined = settings.options.peers.is_empty();
     tokio::select! {
         answer = join(settings, &request) => {
             answer.inspect_err(|error| tracing::warn!("{error}")).unwrap_or_default()

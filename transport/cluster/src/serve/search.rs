@@ -87,11 +87,11 @@ pub(super) async fn cluster_exists(
     }
 }
 
-/// Refuses a node that has founded a cluster of its own, if `--join` leads to another one. Its
-/// first start has probably lacked that option.
+/// Refuses a node that has founded a cluster of its own, if its options lead to another one. Its
+/// first start has probably lacked `--join`, or it was restored beside its cluster.
 pub(super) async fn refuse_second_cluster(node: &mut Prepared) -> Result<(), ServeError> {
     // A repaired log may lack the other members.
-    if !node.settings.options.peers.is_empty() || is_healing(&mut node.log) {
+    if is_healing(&mut node.log) {
         return Ok(());
     }
     let (id, servers) = (
@@ -102,7 +102,9 @@ pub(super) async fn refuse_second_cluster(node: &mut Prepared) -> Result<(), Ser
     let founders = founders.map_err(|source| ServeError::NotOwner { source })?;
     let newest = node.opened.recovered.memberships.last();
     let members = newest.map_or(&founders, |(_, members)| members);
-    if servers.is_empty() || founders.members() != [id] || members.members() != [id] {
+    // After a recovery, the peers can be members that were given up.
+    let has_shrunk = !node.settings.options.peers.is_empty() && !members.removed().is_empty();
+    if has_shrunk || servers.is_empty() || founders.members() != [id] || members.members() != [id] {
         return Ok(());
     }
     let mut client = anonymous_client(&node.settings)?;
@@ -111,7 +113,8 @@ pub(super) async fn refuse_second_cluster(node: &mut Prepared) -> Result<(), Ser
     if !lead_to_another(&client, servers, members.cluster()).await {
         return Ok(());
     }
-    let what = "the data directory has a cluster of its own. To join, use an empty directory. To keep that cluster, leave out --join";
+    let what = "the data directory has a cluster of its own. To join, use an empty directory. To keep that cluster, stop the other \
+                one, or leave out --join and --replaces-itself";
     Err(ServeError::Join {
         server: servers.join(","),
         what: what.to_owned(),

@@ -109,7 +109,11 @@ impl Server {
             && prepared.may_still_join()
             && (settings.options.peers.is_empty() || cluster_exists(&settings, listener()?).await?)
         {
-            joined = join_again(&settings).await;
+            let founders = prepared
+                .log
+                .founders(settings.options.id, &Membership::default());
+            let has_joined = founders.is_ok_and(|it| it.members().is_empty());
+            joined = join_again(&settings, has_joined && settings.options.peers.is_empty()).await;
         }
         if joined.is_empty() {
             refuse_second_cluster(&mut prepared).await?;

@@ -315,6 +315,9 @@ async fn a_single_node_reports_a_peer_that_has_a_cluster_of_its_own() {
     let mut first = cluster.start_founder(1, &[1, 2], &["--replaces-itself"]);
     let _second = cluster.start(2, &[]);
     first.logs("name a node of another cluster").await;
+    drop(first);
+    let (code, said) = super::process::failure(cluster.founder(1, &[1, 2], &["--replaces-itself"]));
+    assert!(code == Some(7) && said.contains("of its own"), "{said}");
 }
 
 #[tokio::test]
