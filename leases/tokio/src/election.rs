@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
 use crate::{Lease, LeaseError, Leases, Term};
@@ -60,7 +60,8 @@ impl Leases {
     /// # Errors
     ///
     /// As [`acquire`](Self::acquire), but only until `work` has started for the first time. Later
-    /// failures of the store or the fence are logged, and it tries again.
+    /// failures of the store or the fence are logged, and it tries again. Alert on that warning,
+    /// "cannot lead": a standby that may only read shows no other sign.
     pub async fn lead_until<R: WorkResult, F: Future<Output = R>>(
         &self,
         name: &str,
@@ -154,8 +155,7 @@ impl<T, E: Display> WorkResult for Result<T, E> {
 pub(crate) struct Candidate<'a> {
     leases: &'a Leases,
     name: &'a str,
-    /// Whether it outlasts failures of the store and the fence.
-    persists: bool,
+    has_led: bool,
     /// Closed while no keeper runs for this candidate.
     keepers: watch::Sender<()>,
 }
@@ -165,28 +165,31 @@ impl<'a> Candidate<'a> {
         Self {
             leases,
             name,
-            persists: false,
+            has_led: false,
             keepers: watch::Sender::new(()),
         }
     }
 
-    /// Waits for the next term.
+    /// Waits for the next term. After the first one, it outlasts failures of the store and fence.
     pub(crate) async fn win(&mut self) -> Result<Lease, LeaseError> {
         use LeaseError::{Fence, Store};
-        let began = tokio::time::Instant::now();
+        let (began, mut is_standby) = (Instant::now(), false);
         loop {
             let running = Some(self.keepers.subscribe());
             let won = self.leases.request(self.name, true, running).await;
-            // Wrong settings show at once. A standby must outlast the rotation of a password.
-            self.persists |= matches!(&won, Err(Store { source, .. }) if source.is_permanent())
-                && began.elapsed() > self.leases.ttl;
+            // A standby must outlast the rotation of a password. A store that has never answered
+            // ends the request before this time.
+            is_standby |= matches!(&won, Err(Store { source, .. }) if source.is_permanent())
+                && began.elapsed() / 2 > self.leases.ttl;
             match won {
                 Ok(Some(lease)) => {
-                    self.persists = true;
+                    self.has_led = true;
                     return Ok(lease);
                 }
                 Ok(None) => {}
-                Err(error @ (Store { .. } | Fence { .. })) if self.persists => {
+                Err(error @ (Store { .. } | Fence { .. }))
+                    if self.has_led || is_standby && matches!(error, Store { .. }) =>
+                {
                     warn!(lease = self.name, %error, "cannot lead; trying again");
                     sleep(self.leases.ttl / 10).await;
                 }

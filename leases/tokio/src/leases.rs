@@ -212,7 +212,7 @@ impl Leases {
     /// [`LeaseError`] if the name or the owner is empty or longer than 255 bytes, if the fence
     /// cannot be raised, or if the store gives no answer at all for as long as a lease lasts. A
     /// store that fails later is asked again until it answers. A missing table, right or password
-    /// ends the call at once, unless it has already waited for as long as a lease lasts.
+    /// ends the call at once, unless it has already waited twice as long as a lease lasts.
     pub async fn acquire(&self, name: &str) -> Result<Lease, LeaseError> {
         Candidate::new(self, name).win().await
     }
@@ -230,7 +230,7 @@ impl Leases {
     ///
     /// # Errors
     ///
-    /// As [`acquire`](Self::acquire).
+    /// As [`acquire`](Self::acquire), but a missing table, right or password always ends it.
     pub async fn try_acquire(&self, name: &str) -> Result<Option<Lease>, LeaseError> {
         self.request(name, false, None).await
     }

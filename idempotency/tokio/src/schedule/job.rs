@@ -74,8 +74,9 @@ impl Once {
     ///
     /// # Errors
     ///
-    /// Those of `next_slot`. Until this call has run the work or waited for its turn, also a
-    /// missing table, right or password. All others are logged, and the job goes on.
+    /// Those of `next_slot`. Until this call has run the work or waited for its turn, also those
+    /// that no retry mends, such as a missing table. All others are logged, and the job goes on. So
+    /// alert on the warning "cannot run the job".
     pub async fn every<E: Display, F: Future<Output = Result<(), E>>>(
         &self,
         name: &str,

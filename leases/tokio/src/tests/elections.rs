@@ -150,7 +150,7 @@ async fn a_standby_outlasts_the_rotation_of_a_password() {
         let (led, ()) = tokio::join!(leases.lead("job", async |_| 7), async {
             for state in [State::Works, State::Forbids, State::Works] {
                 store.set(state);
-                sleep(TTL * 2).await;
+                sleep(TTL * 3).await;
             }
             drop(held);
         });
