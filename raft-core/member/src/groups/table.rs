@@ -203,6 +203,7 @@ impl<A: Stored> Table<A> {
         if let Ok(member) = &group.started {
             member.local().suggest_addresses(&self.settings.founders);
             if is_replacement {
+                member.local().roster.want_vote();
                 let (local, address) = (Arc::clone(member.local()), self.options.address.clone());
                 member.local().spawn(Box::pin(async move {
                     let (me, gate) = (Some(local.roster.id()), Gate::new(true));

@@ -39,7 +39,6 @@ impl Roster {
         gate: &Gate,
     ) {
         let env = &self.link.env;
-        self.want_vote();
         while let Ok(node) = self.node.fresh_status().await {
             if !is_empty(&node) {
                 gate.open();

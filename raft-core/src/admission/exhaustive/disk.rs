@@ -44,6 +44,8 @@ impl Disk {
         let mut raft = Raft::new(config, recovered, 1, Instant::ORIGIN).unwrap();
         raft.identify(Identity::new(record), Instant::ORIGIN);
         raft.advance(NOW);
+        // It has listened until now, and was not paused.
+        raft.admission.as_mut().unwrap().peers.ask_at = NOW;
         let mut disk = Self {
             raft,
             stalled: None,

@@ -337,3 +337,20 @@ async fn a_wiped_sole_founder_joins_after_a_start_without_that_option() {
     ];
     cluster.start(1, &join).has_applied("later").await;
 }
+
+#[tokio::test]
+async fn a_recovered_sole_founder_starts_although_join_leads_to_a_lost_node() {
+    let cluster = Cluster::new();
+    let mut nodes = cluster.grow_to_three(&[]).await;
+    nodes.truncate(1);
+    quorate_test_kit::until("a recovery", || {
+        cluster
+            .members(1, &["recover", "--accept-data-loss"])
+            .status
+            .success()
+    })
+    .await;
+    put(&[&nodes.remove(0)], "later").await;
+    let _lost = cluster.join(2, 1);
+    cluster.join(1, 2).has_applied("later").await;
+}
