@@ -61,7 +61,7 @@ impl Leases {
     ///
     /// As [`acquire`](Self::acquire), but only until `work` has started for the first time. Later
     /// failures of the store or the fence are logged, and it tries again. Alert on that warning,
-    /// "cannot lead": a standby that may only read shows no other sign.
+    /// "cannot lead": a standby that may only read shows no sign until the lease is free.
     pub async fn lead_until<R: WorkResult, F: Future<Output = R>>(
         &self,
         name: &str,

@@ -157,3 +157,16 @@ async fn a_standby_outlasts_the_rotation_of_a_password() {
         assert_eq!(led.unwrap(), 7);
     }
 }
+
+/// The first answer of a slow store can be this late.
+#[tokio::test(start_paused = true)]
+async fn a_missing_right_still_ends_a_call_soon_after_one_time_to_live() {
+    let [store, _] = stores();
+    let other = process(&BreakableCells::new(store.inner.clone()));
+    let (leases, _held) = (process(&store), other.acquire("job").await.unwrap());
+    let (waited, ()) = tokio::join!(timeout(TTL * 3, leases.acquire("job")), async {
+        sleep(TTL * 5 / 4).await;
+        store.set(State::Forbids);
+    });
+    assert!(waited.unwrap().is_err());
+}
