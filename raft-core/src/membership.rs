@@ -269,6 +269,14 @@ impl Membership {
         self.records().lineage.map(|lineage| lineage.id)
     }
 
+    /// Whether the cluster has had another id. Members that were given up may still have that one.
+    #[doc(hidden)]
+    pub fn was_recovered(&self) -> bool {
+        self.records()
+            .lineage
+            .is_some_and(|it| it.previous.is_some())
+    }
+
     /// Like `==`, but the [`contacts`](Self::contacts), the [`removed`](Self::removed) members and
     /// the [`cluster`](Self::cluster) must be equal too.
     ///

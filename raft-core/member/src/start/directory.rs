@@ -121,7 +121,10 @@ impl Directory {
     /// first start has probably lacked that setting.
     pub(super) async fn refuse_second_cluster(&mut self, link: &Link) -> Result<(), Error> {
         let (id, newest) = (self.settings.id, self.opened.recovered.memberships.last());
-        let alone = newest.filter(|(_, it)| it.members() == [id] && it.removed().is_empty());
+        let alone = newest.filter(|(_, it)| {
+            let has_joined = it.contact(id).is_some_and(|own| own.has_joined);
+            it.members() == [id] && !has_joined && !it.was_recovered()
+        });
         if let Some(ours) = alone.and_then(|(_, members)| members.cluster())
             // The log of a member that heals or catches up may lack the others.
             && self.log.disk_record().is_ok_and(|it| !it.has_peers())

@@ -103,8 +103,11 @@ pub(super) async fn refuse_second_cluster(node: &mut Prepared) -> Result<(), Ser
     let newest = node.opened.recovered.memberships.last();
     let members = newest.map_or(&founders, |(_, members)| members);
     // After a recovery, the addresses can lead to members that were given up.
-    let has_shrunk = !members.removed().is_empty();
-    if has_shrunk || servers.is_empty() || founders.members() != [id] || members.members() != [id] {
+    if members.was_recovered()
+        || servers.is_empty()
+        || founders.members() != [id]
+        || members.members() != [id]
+    {
         return Ok(());
     }
     let mut client = anonymous_client(&node.settings)?;
@@ -114,7 +117,7 @@ pub(super) async fn refuse_second_cluster(node: &mut Prepared) -> Result<(), Ser
         return Ok(());
     }
     let what = "the data directory has a cluster of its own. To join, use an empty directory. To keep that cluster, stop the other \
-                one, or leave out --join or --replaces-itself";
+                one, or leave out --join and --replaces-itself";
     Err(ServeError::Join {
         server: servers.join(","),
         what: what.to_owned(),

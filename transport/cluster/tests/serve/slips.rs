@@ -354,3 +354,15 @@ async fn a_recovered_sole_founder_starts_although_join_leads_to_a_lost_node() {
     let _lost = cluster.join(2, 1);
     cluster.join(1, 2).has_applied("later").await;
 }
+
+#[tokio::test]
+async fn a_sole_founder_that_is_alone_again_does_not_ignore_join() {
+    let cluster = Cluster::new();
+    let (first, other) = (cluster.start(1, &[]), cluster.start(3, &[]));
+    cluster.members_after(1, &["add", "2", "--address", &cluster.raft(2)]);
+    cluster.members_after(1, &["remove", "2"]);
+    other.http.ready().await;
+    drop(first);
+    let (code, said) = super::process::failure(cluster.command(1, &["--join", &cluster.http(3)]));
+    assert!(code == Some(7) && said.contains("of its own"), "{said}");
+}
