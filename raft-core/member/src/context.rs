@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// A stamp that is further behind the time than this shows that the time is ahead. In µs.
 const MAX_LAG: u64 = 10_000_000;
 /// The longest step while the time is ahead, in µs. It bounds the effect of a wrong stamp.
-const MAX_SLOW_STEP: u64 = 3_600_000_000;
+const MAX_SLOW_STEP: u64 = 300_000_000;
 
 /// Values for one command, which are the same on all members and after each restart. See
 /// [`App::apply_in`](crate::App::apply_in).
@@ -45,7 +45,8 @@ impl Context {
     ///
     /// It follows the median of the members' calendars, or the earlier of two, so one clock that is
     /// ahead does not move it. A sole member has only its own. If most clocks were far ahead, the
-    /// time runs at half speed until they have caught up with it.
+    /// time runs at half speed until they have caught up with it, by at most 5 minutes for each
+    /// command. If the calendars disagree, such steps can carry it past all of them.
     ///
     /// In a cluster that still has the [format](crate#formats) of 0.1.0, this is `UNIX_EPOCH`.
     pub fn time(&self) -> SystemTime {

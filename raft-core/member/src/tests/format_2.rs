@@ -84,6 +84,15 @@ fn the_time_never_goes_back_and_runs_slowly_until_the_clocks_catch_up() {
 }
 
 #[test]
+fn a_stamp_of_another_calendar_moves_the_time_by_at_most_five_minutes() {
+    let mut time = Time::default();
+    for stamp in [90_000, 1_000, 50_000] {
+        time.advance(stamp * SECOND);
+    }
+    assert_eq!(time.now / SECOND, 90_300);
+}
+
+#[test]
 fn seeds_are_those_of_splitmix64() {
     let seeds = [1, 2].map(|index| Context::of(Index(index), 1, 0).seed());
     assert_eq!(seeds, [0xe220_a839_7b1d_cdaf, 0x6e78_9e6a_a1b9_65f4]);
