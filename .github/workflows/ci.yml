@@ -15,7 +15,7 @@ jobs:
       matrix:
         # The step `published` needs data of others, which this repository does not have.
         command:
-          - .ci/run format python planted_bugs_fit clippy
+          - .ci/run format lock_files python planted_bugs_fit clippy
           - .ci/run tests
           - .ci/run pages
           - .ci/long embedding

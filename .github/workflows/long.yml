@@ -20,7 +20,7 @@ jobs:
           - planted_in_drivers
           - exactly_once failovers
           - hot_paths
-          - clusters
+          - clusters rivals
           - slow_servers
           - rolling_deploy rolling_members upgrade paxos_upgrade hanging_disk
           - lowest_versions newest_versions
