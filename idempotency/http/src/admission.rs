@@ -49,7 +49,7 @@ impl IdempotencyLayer {
             // before its commit, with the key locked.
             let fails_open =
                 || self.fails_open && !has_waited && !has_earlier_attempt.load(Ordering::Relaxed);
-            let mut claiming: BoxFuture<'a, _> = Box::pin(shell::claim(
+            let mut claiming: BoxFuture<'a, _> = Box::pin(shell::claim_noting(
                 &self.once,
                 key,
                 *fingerprint,

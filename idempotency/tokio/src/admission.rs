@@ -10,10 +10,17 @@ use crate::{Once, OnceError, Run, events};
 
 /// Claims a key, for at most a lease. Returns the claim if the work does not run: pass it to
 /// [`wait`].
-///
-/// Sets `has_earlier_attempt` when the store shows an attempt that may take effect, or may have
-/// done so. The caller can read it also if the claim then fails or times out.
 pub async fn claim(
+    once: &Once,
+    key: &Key,
+    fingerprint: Fingerprint,
+) -> Result<Result<Run, Claim>, OnceError> {
+    claim_noting(once, key, fingerprint, &AtomicBool::new(false)).await
+}
+
+/// Like [`claim`]. Sets `has_earlier_attempt` when the store shows an attempt that may take effect,
+/// or may have done so. The caller can read it also if the claim then fails or times out.
+pub async fn claim_noting(
     once: &Once,
     key: &Key,
     fingerprint: Fingerprint,

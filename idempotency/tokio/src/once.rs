@@ -3,7 +3,6 @@
 use std::fmt;
 use std::panic::resume_unwind;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -238,7 +237,7 @@ impl Once {
         once.keys.policy.indeterminate = Remember::InDoubt;
         let deadline = admission::end_of_wait(&once);
         let run = loop {
-            let claimed = admission::claim(&once, key, fingerprint, &AtomicBool::new(false)).await;
+            let claimed = admission::claim(&once, key, fingerprint).await;
             let claim = match claimed.inspect_err(|_| count_store_error())? {
                 Ok(run) => break run,
                 Err(claim) => claim,
