@@ -46,6 +46,28 @@ impl Head {
             .concat()
             .into())
     }
+
+    /// Reads only the beginning of a file, so the backup may be damaged.
+    pub(super) fn peek(files: &dyn FileSystem, path: &Path) -> Option<Self> {
+        let file = files.open(path, Mode::Read).ok()?;
+        let mut beginning = vec![0; file.size().ok()?.min(MAX_HEAD_BYTES as u64) as usize];
+        file.read_exact_at(&mut beginning, 0).ok()?;
+        Self::decode(&mut Reader::new(&beginning)).ok()
+    }
+
+    fn decode(reader: &mut Reader<'_>) -> Result<Self, String> {
+        if reader.bytes(MAGIC.len() as u64).ok() != Some(MAGIC) {
+            Err("it is no backup of quorate-raft")?;
+        }
+        let format = reader.u32().map_err(|_| DAMAGED)?;
+        if format != FORMAT {
+            Err(format!(
+                "it has format {format}, which needs a newer quorate-raft"
+            ))?;
+        }
+        let head = reader.u32().and_then(|length| reader.bytes(length.into()));
+        Ok(rmp_serde::from_slice(head.map_err(|_| DAMAGED)?).map_err(|_| DAMAGED)?)
+    }
 }
 
 /// Checks a backup while its chunks pass.
@@ -76,20 +98,10 @@ impl BackupCheck {
             Err("it is a backup of the service. Use `quorate restore`")?;
         }
         let mut reader = Reader::new(&self.beginning);
-        if reader.bytes(MAGIC.len() as u64).ok() != Some(MAGIC) {
-            Err("it is no backup of quorate-raft")?;
-        }
-        let format = reader.u32().map_err(|_| DAMAGED)?;
-        if format != FORMAT {
-            Err(format!(
-                "it has format {format}, which needs a newer quorate-raft"
-            ))?;
-        }
+        let head = Head::decode(&mut reader)?;
         if self.crc.finalize() != RESIDUE {
             Err(DAMAGED)?;
         }
-        let head = reader.u32().and_then(|length| reader.bytes(length.into()));
-        let head: Head = rmp_serde::from_slice(head.map_err(|_| DAMAGED)?).map_err(|_| DAMAGED)?;
         let parts_at = reader.position() as u64;
         let end = head.parts.iter().try_fold(parts_at, |at, (name, bytes)| {
             let stays_in_folder = Path::new(name).file_name() == Some(name.as_ref());

@@ -10,7 +10,7 @@ use quorate_raft_node::env::Env;
 use quorate_raft_node::{Index, StoreError};
 
 use super::files::chunks;
-use super::format::Saved;
+use super::format::{Head, Saved};
 use super::{Backup, BackupCheck, Scratch, blocking};
 use crate::Error;
 use crate::calls::Boxed;
@@ -71,7 +71,9 @@ impl Sink {
 
     fn publish(self) -> Result<Backup, StoreError> {
         let (new, files, path) = (self.check.finish()?, &*self.unfinished.files, &self.path);
-        if files.kind(path)?.is_some() {
+        let may_be_ahead =
+            || Head::peek(files, path).is_none_or(|old| old.backup.index > new.index);
+        if files.kind(path)?.is_some() && may_be_ahead() {
             let old = Saved::open(files, path).map(|old| old.head.backup);
             match old.map_err(StoreError::into_inner) {
                 Ok(old) if old.index <= new.index => {}
