@@ -89,13 +89,7 @@ pub(crate) async fn reached_version(link: &Link, addresses: &[String]) -> u32 {
 
 /// The address of a member that has a cluster.
 pub(crate) async fn find_cluster(link: &Link, settings: &Settings) -> Option<String> {
-    for address in other_addresses(settings) {
-        let card = Card::at(link, &address).await;
-        if card.is_some_and(|card| !card.has_no_cluster(settings.id)) {
-            return Some(address);
-        }
-    }
-    None
+    find(link, settings, |card| !card.has_no_cluster(settings.id)).await
 }
 
 /// The address of a member of another cluster than `ours`.
@@ -104,9 +98,13 @@ pub(crate) async fn find_other_cluster(
     settings: &Settings,
     ours: u128,
 ) -> Option<String> {
+    let is_other = |card: Card| !card.clusters.is_empty() && !card.clusters.contains(&ours);
+    find(link, settings, is_other).await
+}
+
+async fn find(link: &Link, settings: &Settings, fits: impl Fn(Card) -> bool) -> Option<String> {
     for address in other_addresses(settings) {
-        let card = Card::at(link, &address).await;
-        if card.is_some_and(|card| !card.clusters.is_empty() && !card.clusters.contains(&ours)) {
+        if Card::at(link, &address).await.is_some_and(&fits) {
             return Some(address);
         }
     }

@@ -33,7 +33,8 @@ struct Job<'a> {
     name: &'a str,
     schedule: Schedule,
     cell: ProgressCell,
-    has_worked: bool,
+    /// It has worked, or waited for its turn. From then on, no error ends it.
+    is_established: bool,
 }
 
 impl Once {
@@ -94,16 +95,15 @@ impl Once {
             name,
             schedule,
             cell: ProgressCell(format!("schedule/{name}").into()),
-            has_worked: false,
+            is_established: false,
         };
-        let mut has_waited = false;
         loop {
             let pause = match job.step(work.clone()).await {
                 Ok(pause) => {
-                    has_waited |= !pause.is_zero();
+                    job.is_established |= !pause.is_zero();
                     pause
                 }
-                Err(error) if !job.has_worked && !has_waited && is_permanent(&error) => {
+                Err(error) if !job.is_established && is_permanent(&error) => {
                     return Err(error);
                 }
                 Err(error) => {
@@ -192,7 +192,7 @@ impl Job<'_> {
                 run.had_no_effect();
                 return Err(counted.err());
             }
-            self.has_worked = true;
+            self.is_established = true;
             // The last renewal outlasts this limit, so the work ends before another try begins.
             let renewed = self.once.longest_run.unwrap_or(Duration::MAX);
             let limit = renewed.saturating_add(self.once.keys.policy.lease / 3);

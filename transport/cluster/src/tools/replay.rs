@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::fmt::Write as _;
 use std::fs;
-use std::io::{self, Write as _};
+use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -47,7 +47,7 @@ pub fn run(args: &ReplayArgs) -> ExitCode {
     };
     let (text, is_same) = replay(&recording, args);
     // Ignores a closed pipe: the exit code still tells the result.
-    if let Err(error) = io::stdout().write_all(text.as_bytes())
+    if let Err(error) = crate::terminal::print(text)
         && error.kind() != io::ErrorKind::BrokenPipe
     {
         eprintln!("quorate replay: cannot print the result: {error}");
