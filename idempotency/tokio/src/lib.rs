@@ -37,6 +37,8 @@ const MAX_CLOCK_SKEW: std::time::Duration = std::time::Duration::from_secs(5 * 6
 /// them. No part of the public API.
 #[doc(hidden)]
 pub mod shell {
+    pub use quorate_clocks::internal::catch_panic;
+
     pub use crate::admission::{claim, claim_noting, end_of_wait, wait};
     pub use crate::attempt::{Ending, Reported, release, renewing, report, write_in};
     pub use crate::events::count_store_error;
