@@ -64,10 +64,12 @@ pub fn start(place: &Place) -> Result<Floor> {
         file.write_all(&[0; 4_096])?;
     }
     let mut ring = Ring { file, written: 0 };
-    while place.id != 1 {
-        // Fails until node 1 listens.
-        let _ = follow(place, &mut ring);
-        thread::sleep(Duration::from_millis(10));
+    if place.id != 1 {
+        loop {
+            // Fails until node 1 listens.
+            let _ = follow(place, &mut ring);
+            thread::sleep(Duration::from_millis(10));
+        }
     }
     let listener = std::net::TcpListener::bind(place.own().listen)?;
     let progress = Arc::<Mutex<Progress>>::default();
