@@ -64,7 +64,8 @@ impl Proof {
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[allow(missing_docs)]
 pub enum Misread {
-    /// The read returned a value that nobody wrote.
+    /// The read returned a value that nobody wrote, or no value from a register that has an
+    /// [initial](super::Options::initial) one.
     Unwritten,
     /// The read returned a value twice that was written once.
     Duplicate,
@@ -76,7 +77,9 @@ pub enum Misread {
     Aborted { writer: usize },
     /// The value was overwritten by its own transaction before that one ended.
     Intermediate { writer: usize },
-    /// Another read returned the same values in another order.
+    /// The order of the list contradicts this action. That is either a read which returned another
+    /// order, or an append. The list then has the next append of that transaction, without this one
+    /// before it.
     Disordered { operation: usize, action: usize },
 }
 
@@ -109,7 +112,7 @@ pub enum Because {
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 pub enum AnomalyKind {
-    /// A read returned a value that nobody wrote.
+    /// A read returned a value that nobody wrote, or a register lost its value.
     GarbageRead,
     /// A read returned a value twice.
     DuplicateValue,
@@ -119,7 +122,8 @@ pub enum AnomalyKind {
     AbortedRead,
     /// G1b: a transaction read what another one was still changing.
     IntermediateRead,
-    /// Two reads returned the same values in different orders.
+    /// Two reads returned the same values in different orders, or a list has an append of a
+    /// transaction without the earlier ones before it.
     IncompatibleOrder,
     /// G0: the writes of some transactions are mixed.
     DirtyWrite,

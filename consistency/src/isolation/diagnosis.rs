@@ -22,6 +22,10 @@ pub struct Options {
     /// depends on them may stay [undecided](Inconclusive::InitialWritten). Never write this value
     /// under a [`Monitor`](super::Monitor), which does not know the writes of running transactions.
     /// If each source of such reads breaks a promise, the proof assumes one of them.
+    ///
+    /// With an initial value, a register that returns no value breaks every promise. Lists, sets
+    /// and counters still begin empty. If the history has any of these, a key that nobody writes
+    /// counts as a register only if some read returns a value from it.
     pub initial: Option<Bytes>,
     /// The limit for the search for an order of writes that nobody saw. Default: 50 million steps,
     /// and 512 MiB for what the search learns.

@@ -36,7 +36,7 @@ pub(super) struct Key<'a> {
 /// What a key holds.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Kind {
-    /// The key was only read.
+    /// The key was only read, and may be a list, a set or a counter.
     Unwritten,
     Register,
     List,
@@ -58,6 +58,8 @@ pub(super) struct Write<'a> {
     pub(super) value: &'a Bytes,
     /// Whether its transaction did not write the key again.
     pub(super) is_last: bool,
+    /// The previous write of its transaction to the key, or `NONE`.
+    pub(super) previous: u32,
     /// The next write of the same value to the same key.
     twin: u32,
 }
@@ -69,10 +71,12 @@ impl<'a> Index<'a> {
         has_sets: bool,
     ) -> Result<Self, Unusable> {
         let (mut actions, mut writes) = (0, 0);
+        let mut has_lists = has_sets;
         for (number, transaction) in history.operations.iter().enumerate() {
             for (_, access) in packed.accesses(number, transaction) {
                 actions += 1;
                 writes += usize::from(matches!(access, Access::Write(_) | Access::Append(_)));
+                has_lists |= matches!(access, Access::Append(_) | Access::List(_));
             }
         }
         if actions >= NONE as usize / 4 || history.len() >= NONE as usize / 4 {
@@ -129,8 +133,20 @@ impl<'a> Index<'a> {
                 }
             }
         }
+        index.find_registers(has_lists);
         index.find_counters()?;
         Ok(index)
+    }
+
+    /// Marks the registers among the keys that nobody writes. A read without a value does not show
+    /// a register if the history has lists, because files write an empty list in the same way.
+    fn find_registers(&mut self, has_lists: bool) {
+        for key in &mut self.keys {
+            let is_register = key.longest.is_empty() && (key.has_value || !has_lists);
+            if key.kind == Kind::Unwritten && is_register {
+                key.kind = Kind::Register;
+            }
+        }
     }
 
     /// Marks the keys that are appended to and read as a single value: they are counters.
@@ -186,10 +202,12 @@ impl<'a> Index<'a> {
             }
             self.writes[twin as usize].twin = number;
         }
+        let mut previous = NONE;
         if let Some(last) = self.writes.get_mut(named.last as usize)
             && last.operation == operation
         {
             last.is_last = false;
+            previous = named.last;
         }
         named.last = number;
         self.writes.push(Write {
@@ -198,6 +216,7 @@ impl<'a> Index<'a> {
             key,
             value,
             is_last: true,
+            previous,
             twin: NONE,
         });
         Ok(())

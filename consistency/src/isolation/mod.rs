@@ -39,7 +39,8 @@
 //!   writes. Registers, sets and counters work as well.
 //! - Write each value once for each key, also when you retry. Add different powers of two to a
 //!   counter.
-//! - Begin with empty keys, or set [`Options::initial`] to a value that nobody writes.
+//! - Begin with empty keys, or set [`Options::initial`] to a value that nobody writes. A register
+//!   must then always have a value.
 //! - Record a transaction that was rolled back as [`Outcome::Failed`](crate::Outcome::Failed), and
 //!   one whose commit has no answer as [`Outcome::Unknown`](crate::Outcome::Unknown). A history
 //!   keeps a promise if it does so with some outcome of each such transaction.

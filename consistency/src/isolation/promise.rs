@@ -23,7 +23,8 @@ pub enum Isolation {
     ReadUncommitted,
     /// Reads return committed values only.
     ReadCommitted,
-    /// Once a transaction has read from another, its later reads see all that the other one wrote.
+    /// Once a transaction has read from another, that read and its later ones see all that the
+    /// other one wrote.
     MonotonicView,
     /// A transaction sees either all or nothing of another one.
     ReadAtomic,

@@ -94,7 +94,9 @@ struct Reader<'a, 'b> {
     own: Vec<Own>,
     /// For each write, the last read that returned it, counted from 1.
     returned: Vec<u32>,
-    /// The reads of sets: their keys, and where their observations begin and end.
+    /// The number of reads of sets so far, including the impossible ones.
+    set_reads: u32,
+    /// The possible reads of sets: their keys, and where their observations begin and end.
     sets: Vec<(u32, usize, usize)>,
     initial: Option<&'b Bytes>,
     unanswered: Unanswered,
@@ -126,6 +128,7 @@ impl Reads {
             },
             own: vec![Own::default(); index.keys.len()],
             returned: vec![0; index.writes.len()],
+            set_reads: 0,
             sets: Vec::new(),
             initial,
             unanswered,
@@ -168,8 +171,27 @@ impl Reader<'_, '_> {
             self.reads.place[write as usize] = place as u32 + 1;
             self.reads.chain.push(write);
             self.saw(at, write);
+            self.follow_previous(at, write);
         }
         Ok(())
+    }
+
+    /// Checks that the previous append of the same transaction already has a place in the list.
+    /// Every other valid read is a prefix of the longest one, so it needs no such check.
+    fn follow_previous(&mut self, at: (u32, u32), write: u32) {
+        let previous = self.index.writes[write as usize].previous;
+        // The read of a failed write is reported as such.
+        if previous == NONE || self.index.has_failed(write) {
+            return;
+        }
+        if self.reads.place[previous as usize] == 0 {
+            let missing = &self.index.writes[previous as usize];
+            let misread = Misread::Disordered {
+                operation: missing.operation as usize,
+                action: missing.action as usize,
+            };
+            self.uncommitted(at, misread);
+        }
     }
 
     fn all(&mut self) -> Result<(), Unusable> {
@@ -213,10 +235,6 @@ impl Reader<'_, '_> {
             (_, Access::Untold | Access::Write(_) | Access::Append(_)) => Ok(()),
             (Kind::Register, Access::Value(value)) => self.register(at, key, value),
             (Kind::Register, Access::List(_)) => self.register(at, key, None),
-            (Kind::Unwritten, Access::Value(Some(value))) if self.initial != Some(value) => {
-                self.impossible(at, Misread::Unwritten);
-                Ok(())
-            }
             (Kind::List | Kind::Unwritten, Access::Value(_)) => self.list(at, key, &[]),
             (Kind::List | Kind::Unwritten, Access::List(list)) => self.list(at, key, list),
             (Kind::Set | Kind::Counter, Access::Value(None)) => self.set(at, key, &[]),
@@ -251,6 +269,11 @@ impl Reader<'_, '_> {
             return Ok(());
         }
         let write = match value {
+            // No action deletes a value.
+            None if self.initial.is_some() => {
+                self.impossible(at, Misread::Unwritten);
+                return Ok(());
+            }
             None => NONE,
             Some(value) => match self.index.find(key, value)? {
                 Some(write) if self.initial == Some(value) => {
@@ -305,26 +328,29 @@ impl Reader<'_, '_> {
         if list.len() as u32 > own.read {
             (own.read, own.reader) = (list.len() as u32, at.1);
         }
-        // The transaction's own appends must come last, in order.
-        let (before, last) = match chain.len().checked_sub(own.writes as usize) {
-            Some(others) => chain.split_at(others),
-            None => {
-                self.impossible(at, Misread::MissesOwn);
-                return Ok(());
-            }
+        let Some(before) = self.before_own(at, key, chain) else {
+            self.impossible(at, Misread::MissesOwn);
+            return Ok(());
         };
+        let write = before.last().copied().unwrap_or(NONE);
+        self.see(at, key, write);
+        Ok(())
+    }
+
+    /// Returns a list without the earlier appends of its reader; `None` unless these come last, in
+    /// their order.
+    fn before_own<'c>(&self, at: (u32, u32), key: u32, list: &'c [u32]) -> Option<&'c [u32]> {
+        let own = self.own[key as usize].writes as usize;
+        let (before, last) = list.split_at(list.len().checked_sub(own)?);
         let mut next = 0;
         for write in last {
             let write = &self.index.writes[*write as usize];
             if write.operation != at.0 || write.action < next || write.action >= at.1 {
-                self.impossible(at, Misread::MissesOwn);
-                return Ok(());
+                return None;
             }
             next = write.action + 1;
         }
-        let write = before.last().copied().unwrap_or(NONE);
-        self.see(at, key, write);
-        Ok(())
+        Some(before)
     }
 
     /// Finds out why a list is not a prefix of the longest one.
@@ -339,9 +365,19 @@ impl Reader<'_, '_> {
                 }
             }
         }
-        writes.sort_unstable();
-        if writes.windows(2).any(|pair| pair[0] == pair[1]) {
+        let mut sorted = writes.clone();
+        sorted.sort_unstable();
+        if sorted.windows(2).any(|pair| pair[0] == pair[1]) {
             self.impossible(at, Misread::Duplicate);
+            return Ok(());
+        }
+        let Some(before) = self.before_own(at, key, &writes) else {
+            self.impossible(at, Misread::MissesOwn);
+            return Ok(());
+        };
+        let is_own = |write: &u32| self.index.writes[*write as usize].operation == at.0;
+        if before.iter().any(is_own) {
+            self.impossible(at, Misread::SeesOwnLater);
             return Ok(());
         }
         let (operation, action) = self.index.keys[key as usize].longest_read;
@@ -355,7 +391,8 @@ impl Reader<'_, '_> {
 
     fn set(&mut self, at: (u32, u32), key: u32, set: &[Bytes]) -> Result<(), Unusable> {
         let from = self.reads.observations.len();
-        let read = self.sets.len() as u32 + 1;
+        self.set_reads += 1;
+        let read = self.set_reads;
         let mut own = 0;
         for value in set {
             let Some(write) = self.index.find(key, value)? else {

@@ -112,10 +112,11 @@ pub(super) fn forbids(isolation: Isolation, cycle: &[Edge]) -> bool {
         ReadUncommitted => missed + read == 0,
         // Adya's G1c: information flows in a circle.
         ReadCommitted => missed == 0,
-        // The transaction first read from the other one, and then missed something of it.
+        // The transaction first read from the other one, and then missed something of it. One read
+        // of a set can do both.
         MonotonicView => {
             let is_later = |(before, edge): (Edge, Edge)| match (before.because, edge.because) {
-                (Because::Read(first), Because::Missed(then, _)) => first < then,
+                (Because::Read(first), Because::Missed(then, _)) => first <= then,
                 _ => false,
             };
             cycle.len() == 2 && missed == 1 && pairs().any(is_later)
@@ -360,9 +361,18 @@ impl<'a> Verifier<'a> {
             {
                 (false, Isolation::ReadCommitted)
             }
+            Misread::Unwritten if values.is_empty() => {
+                let is_shown = match seen {
+                    // This is no sum of powers of two.
+                    Seen::Value(Some(sum)) => powers_of_two(sum).is_none(),
+                    Seen::Untold | Seen::Done => false,
+                    _ => self.options.initial.is_some() && self.is_register(key),
+                };
+                (is_shown, Isolation::ReadUncommitted)
+            }
             Misread::Unwritten => {
                 let is_written = |value: &Bytes| {
-                    self.options.initial.as_ref() == Some(value)
+                    matches!(seen, Seen::Value(_)) && self.is_initial(key, value)
                         || (0..self.history.len()).any(|at| written(at, value).is_some())
                 };
                 (!values.iter().all(is_written), Isolation::ReadUncommitted)
@@ -397,10 +407,23 @@ impl<'a> Verifier<'a> {
                 (is_shown, Isolation::ReadCommitted)
             }
             Misread::Intermediate { writer } => {
-                let last = values.last().and_then(|value| written(writer, value));
+                let others = self.without_own(operation, action, key, seen);
+                let last = others.last().and_then(|value| written(writer, value));
                 let is_shown = last
                     .is_some_and(|(at, _)| self.written(writer, key).any(|(later, _)| later > at));
                 (writer != operation && is_shown, Isolation::ReadCommitted)
+            }
+            Misread::Disordered { operation, action }
+                if self.write(operation, action, key).is_ok() =>
+            {
+                let place = |value| values.iter().position(|other| other == value);
+                let earlier = place(self.write(operation, action, key)?);
+                let next = self.written(operation, key).find(|(at, _)| *at > action);
+                let next = next.and_then(|(_, value)| place(value));
+                let is_shown = self.appended.contains(key)
+                    && !fails(operation)
+                    && next.is_some_and(|next| earlier.is_none_or(|earlier| earlier > next));
+                (is_shown, Isolation::ReadCommitted)
             }
             Misread::Disordered { operation, action } => {
                 let (same, other) = self.read(operation, action)?;
@@ -416,6 +439,22 @@ impl<'a> Verifier<'a> {
         } else {
             Err(AnomalyError::Allowed(self.promise))
         }
+    }
+
+    /// Whether a key is a register: an action shows it, or the history has nothing but registers.
+    fn is_register(&self, key: &Bytes) -> bool {
+        let mut is_shown = false;
+        let mut has_lists = self.options.sets || !self.appended.is_empty();
+        for (at, operation) in self.history.operations.iter().enumerate() {
+            is_shown |= self.written(at, key).next().is_some();
+            if let Outcome::Ok(seen) = &operation.output {
+                for (action, seen) in operation.input.iter().zip(seen) {
+                    is_shown |= action.key() == key && matches!(seen, Seen::Value(Some(_)));
+                    has_lists |= matches!(seen, Seen::List(_));
+                }
+            }
+        }
+        !self.appended.contains(key) && (is_shown || !has_lists)
     }
 
     /// Whether a register has this value at first.

@@ -91,7 +91,8 @@ pub(super) fn missed(
 }
 
 impl Search<'_, '_> {
-    /// Looks for a transaction that `reader` read from, and whose writes a later read missed.
+    /// Looks for a transaction that `reader` read from, and whose writes a later read missed. A
+    /// read of a set lists what it saw before what it missed, so it counts as later than itself.
     fn monotonic(&mut self, reader: u32) -> Option<Vec<Step>> {
         let facts = self.scope.facts;
         self.round += 1;

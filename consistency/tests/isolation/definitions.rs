@@ -18,17 +18,17 @@ use quorate_test_kit::{is_thorough, scaled};
 /// action.
 type Reads = Vec<(u8, Option<usize>, usize)>;
 
-/// A history in which every transaction writes a key once at most, and sees its own writes.
-struct Case {
-    history: Transactions,
-    reads: Vec<Reads>,
-    writes: Vec<BTreeSet<u8>>,
+/// A history in which every transaction sees its own writes, and no intermediate state of others.
+pub(crate) struct Case {
+    pub(crate) history: Transactions,
+    pub(crate) reads: Vec<Reads>,
+    pub(crate) writes: Vec<BTreeSet<u8>>,
     /// For each key, the order of the writers that a list showed.
-    shown: BTreeMap<u8, Vec<usize>>,
+    pub(crate) shown: BTreeMap<u8, Vec<usize>>,
 }
 
 impl Case {
-    fn before(&self, order: Order, one: usize, other: usize) -> bool {
+    pub(crate) fn before(&self, order: Order, one: usize, other: usize) -> bool {
         let (a, b) = (
             &self.history.operations[one],
             &self.history.operations[other],
@@ -73,7 +73,8 @@ impl Case {
             let wrote = commits
                 .iter()
                 .filter(|one| self.writes[**one].contains(key));
-            let shown: Vec<_> = shown.iter().filter(|one| commits.contains(one)).collect();
+            let mut shown: Vec<_> = shown.iter().filter(|one| commits.contains(one)).collect();
+            shown.dedup();
             wrote.take(shown.len()).eq(shown)
         });
         if !edges_hold || !lists_hold || promise.isolation == Isolation::ReadUncommitted {
@@ -114,7 +115,7 @@ impl Case {
             |isolation: Isolation, other: usize, reader: usize, action: usize| match isolation {
                 Isolation::ReadUncommitted | Isolation::ReadCommitted => false,
                 Isolation::MonotonicView => {
-                    let earlier = self.reads[reader].iter().filter(|(_, _, at)| *at < action);
+                    let earlier = self.reads[reader].iter().filter(|(_, _, at)| *at <= action);
                     earlier
                         .into_iter()
                         .any(|(_, writer, _)| *writer == Some(other))
@@ -158,8 +159,12 @@ impl Case {
             })
     }
 
+    pub(crate) fn keeps(&self, promise: Promise) -> bool {
+        self.has_order(|commits| self.allows(promise, commits))
+    }
+
     /// Tries every order, with both outcomes of each transaction without an answer.
-    fn keeps(&self, promise: Promise) -> bool {
+    pub(crate) fn has_order(&self, mut holds: impl FnMut(&[usize]) -> bool) -> bool {
         let mut outcomes = vec![Vec::new()];
         for (one, operation) in self.history.operations.iter().enumerate() {
             let committed = outcomes.iter().map(|others| [others, &[one][..]].concat());
@@ -172,9 +177,7 @@ impl Case {
         }
         outcomes.into_iter().any(|mut commits| {
             let len = commits.len();
-            any_order(&mut commits, len, &mut |commits| {
-                self.allows(promise, commits)
-            })
+            any_order(&mut commits, len, &mut holds)
         })
     }
 }

@@ -1,9 +1,11 @@
 //! Checks which promises a history of transactions keeps.
 
+mod damaged;
 mod definitions;
 mod generate;
 mod monitor;
 mod notation;
+mod oracle;
 #[cfg(feature = "json")]
 mod packed;
 mod recorded;

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorate_consistency::isolation::{
-    Isolation, Monitor, Options, Order, Promise, Unusable, diagnose, verify_anomaly,
+    AnomalyKind, Isolation, Monitor, Options, Order, Promise, Unusable, diagnose, verify_anomaly,
 };
 use quorate_consistency::{Action, Outcome, Seen, Verdict};
 use quorate_test_kit::{bound, is_thorough, seeds};
 
-use super::watched::{Data, run};
+use super::notation::transactions;
+use super::watched::{Data, IDLE, run, watch};
 
 #[test]
 fn the_monitor_agrees_with_diagnose() {
@@ -102,6 +103,45 @@ fn a_hundred_thousand_transactions_take_no_more_memory_than_a_thousand() {
     }
     assert!(monitor.verdict().holds());
     assert!(most[1] <= most[0] && most[0] < 100, "{most:?}");
+}
+
+#[test]
+fn forgetting_hides_no_impossible_read() {
+    let options = Options {
+        initial: Some("0".into()),
+        ..Options::default()
+    };
+    for (notation, kind) in [
+        ("A: rx0 > B: rx-", AnomalyKind::GarbageRead),
+        ("A: rx- > B: rx0", AnomalyKind::GarbageRead),
+        ("A: rx- > B: wx1", AnomalyKind::GarbageRead),
+        (
+            "A: wx1 > A: wx2 > B: rx1 > C: ay1 rx-",
+            AnomalyKind::GarbageRead,
+        ),
+        (
+            "A: wx1 wy1 > A: wx2 wy2 > B: rx1 wy3 ry1",
+            AnomalyKind::OwnWrites,
+        ),
+    ] {
+        // The write makes each read one of a single value.
+        let history = transactions(&format!("{notation} > D: wz1"));
+        let monitor = watch(&history, &options, Isolation::ReadCommitted, IDLE);
+        let found = monitor.verdict().violation().map(|anomaly| anomaly.kind);
+        assert_eq!(found, Some(kind), "{notation}");
+    }
+}
+
+#[test]
+fn a_forgotten_value_is_stale_with_an_initial_value_too() {
+    let options = Options {
+        initial: Some("0".into()),
+        ..Options::default()
+    };
+    let history = transactions("A: wx1 > A: wx2 > B: rx1");
+    let monitor = watch(&history, &options, Isolation::Serializable, IDLE);
+    let found = monitor.verdict().violation().map(|anomaly| anomaly.kind);
+    assert_eq!(found, Some(AnomalyKind::StaleRead));
 }
 
 #[test]

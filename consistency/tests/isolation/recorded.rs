@@ -11,10 +11,11 @@ use std::time::Instant;
 
 use quorate_consistency::formats::{read_awdit, read_elle};
 use quorate_consistency::isolation::{
-    Isolation, Monitor, Options, Order, Promise, diagnose, verify_anomaly,
+    Isolation, Options, Order, Promise, diagnose, verify_anomaly,
 };
-use quorate_consistency::{Inconclusive, ReadLimits, Transactions, Verdict};
+use quorate_consistency::{Inconclusive, ReadLimits, Verdict};
 
+use super::watched::watch;
 use crate::common::published::folder_and_manifest;
 
 /// Returns the promises of a verdict such as `read committed: holds; serializable: violated`, and
@@ -121,36 +122,8 @@ fn examine(path: &Path, format: &str, verdict: &str) {
             }
             expected => expected,
         };
-        let monitor = watch(&history, isolation);
+        let monitor = watch(&history, &options, isolation, 0);
         let told = || format!("{}, {isolation:?}: {:?}", path.display(), monitor.verdict());
         assert_eq!(monitor.verdict().holds(), expected.holds(), "{}", told());
     }
-}
-
-/// Replays the transactions for a monitor, ordered by time.
-fn watch(history: &Transactions, isolation: Isolation) -> Monitor {
-    let mut events = Vec::new();
-    for (number, operation) in history.operations.iter().enumerate() {
-        events.push((operation.call, false, number));
-        events.push((operation.ret, true, number));
-    }
-    // At the same time, calls come first.
-    events.sort_unstable();
-    let mut monitor = Monitor::new(isolation, Options::default());
-    let mut running = vec![None; history.len()];
-    for (_, has_ended, number) in events {
-        let operation = &history.operations[number];
-        match running[number] {
-            Some(transaction) if has_ended => {
-                let ended = monitor.end(
-                    transaction,
-                    operation.input.clone(),
-                    operation.output.clone(),
-                );
-                assert_eq!(ended, Ok(()));
-            }
-            _ => running[number] = Some(monitor.begin(operation.process)),
-        }
-    }
-    monitor
 }

@@ -375,6 +375,29 @@ fn a_read_of_the_initial_value_breaks_a_promise_only_with_each_source() {
 }
 
 #[test]
+fn a_register_with_an_initial_value_cannot_be_empty() {
+    let options = Options {
+        initial: Some(text(0)),
+        ..Options::default()
+    };
+    let promise = Promise::READ_UNCOMMITTED;
+    for notation in ["A: rx0 wy1 ; rx- ry1", "A: rx- wx1", "A: wy1 ; rx-"] {
+        let history = transactions(notation);
+        let diagnosis = diagnose(&history, &options).unwrap();
+        let anomaly = *diagnosis.verdict(promise).violation().expect(notation);
+        assert_eq!(verify_anomaly(&history, &options, promise, anomaly), Ok(()));
+        assert!(verify_anomaly(&history, &Options::default(), promise, anomaly).is_err());
+        let explanation = anomaly.explain(&history);
+        let reason = "T1 found no value in x, but every register has an initial value.\n";
+        assert!(explanation.ends_with(reason), "{explanation}");
+    }
+    // Elle writes an empty list as nil.
+    let lists = transactions("A: rx- ry- ax1 wz1");
+    let diagnosis = diagnose(&lists, &options).unwrap();
+    assert_eq!(diagnosis.kept(), [Promise::STRICT_SERIALIZABLE]);
+}
+
+#[test]
 fn the_sources_of_initial_values_are_tried_within_limits() {
     let options = Options {
         initial: Some(text(0)),

@@ -7,7 +7,7 @@
 
 /// What a history is called, the history, and the strongest isolation that it keeps: in any order,
 /// with sessions and in real time, or once if they are equal.
-pub(crate) const SMALL: [(&str, &str, &str); 70] = [
+pub(crate) const SMALL: [(&str, &str, &str); 80] = [
     ("G0", "A: ax1 ay1 / B: ax2 ay2 > C: rx12 ry21", "-"),
     (
         "G0: half a transaction overtaken",
@@ -131,6 +131,32 @@ pub(crate) const SMALL: [(&str, &str, &str); 70] = [
         "incompatible order, with a hole",
         "A: ax1 / B: ax2 / C: ax3 > D: rx13 / E: rx123",
         "RU",
+    ),
+    ("first append lost", "A: ax1 ax2 ax3 > B: rx23", "RU"),
+    ("middle append lost", "A: ax1 ax2 ax3 > B: rx13", "RU"),
+    ("only the last append", "A: ax1 ax2 ax3 > B: rx3", "RU"),
+    ("appends swapped", "A: ax1 ax2 ax3 > B: rx213", "RU"),
+    (
+        "lost before another's",
+        "A: ax1 ax2 > B: ax3 > C: rx23",
+        "RU",
+    ),
+    ("lost before its own", "A: ax1 ax2 > B: ax3 rx23", "RU"),
+    ("lost by an unknown one", "A: ax1 ax2? > B: rx2", "RU"),
+    (
+        "retried appends: fine",
+        "A: ax1 ax2! ; ax2 ax1 > B: rx21",
+        "SER",
+    ),
+    (
+        "internal, in another order",
+        "A: ax1 rx2 / B: ax2 > C: rx12",
+        "-",
+    ),
+    (
+        "future read, in another order",
+        "A: rx1 ax1 / B: ax2 > C: rx21",
+        "-",
     ),
     (
         "G0 only if the unknown one committed",

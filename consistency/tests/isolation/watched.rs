@@ -7,6 +7,9 @@ use quorate_clocks::SplitMix64;
 use quorate_consistency::isolation::{Isolation, Monitor, Options};
 use quorate_consistency::{Action, Operation, OperationId, Outcome, Seen, Transactions};
 
+/// After this many further transactions, a monitor has forgotten all that it can.
+pub(crate) const IDLE: usize = 30;
+
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Data {
     Registers,
@@ -250,4 +253,36 @@ pub(crate) fn run(seed: u64, isolation: Isolation) -> (Run, Options) {
         random,
     };
     (run, options)
+}
+
+/// Replays a history. After each transaction, `idle` empty ones fail.
+pub(crate) fn watch(
+    history: &Transactions,
+    options: &Options,
+    isolation: Isolation,
+    idle: usize,
+) -> Monitor {
+    let mut events = Vec::new();
+    for (number, operation) in history.operations.iter().enumerate() {
+        events.push((operation.call, false, number));
+        events.push((operation.ret, true, number));
+    }
+    // At the same time, calls come first.
+    events.sort_unstable();
+    let mut monitor = Monitor::new(isolation, options.clone());
+    let mut running = vec![None; history.len()];
+    for (_, _, number) in events {
+        let operation = history.operations[number].clone();
+        let Some(transaction) = running[number] else {
+            running[number] = Some(monitor.begin(operation.process));
+            continue;
+        };
+        let ended = monitor.end(transaction, operation.input, operation.output);
+        assert_eq!(ended, Ok(()));
+        for _ in 0..idle {
+            let empty = monitor.begin(u64::MAX);
+            assert_eq!(monitor.end(empty, Vec::new(), Outcome::Failed), Ok(()));
+        }
+    }
+    monitor
 }

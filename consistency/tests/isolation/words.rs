@@ -106,6 +106,36 @@ fn an_explanation_shows_every_action_that_matters() {
 }
 
 #[test]
+fn a_lost_append_is_named_with_its_writer_and_its_reader() {
+    assert_eq!(
+        explained("A: ax1 ax2 ax3 > B: rx13"),
+        "T1, line 101, process 65: added 2 to x, added 3 to x\n\
+         T2, line 102, process 66: read x = [1 3]\n\n\
+         T1 added 2 to x before 3, but T2 read 3 without 2.\n"
+    );
+    let swapped = explained("A: ax1 ax2 ax3 > B: rx213");
+    let reason = "T1 added 1 to x before 2, but T2 read 2 before 1.\n";
+    assert!(swapped.ends_with(reason), "{swapped}");
+    let history = transactions("A: ax1 / B: ax2 ax3 > C: rx13");
+    assert_eq!(anomaly(&history).transactions(), [1, 2]);
+}
+
+#[test]
+fn a_list_with_the_appends_in_their_order_proves_nothing() {
+    let lost = anomaly(&transactions("A: ax1 ax2 ax3 > B: rx13"));
+    for text in [
+        "A: ax1 ax2 ax3 > B: rx123",
+        "A: ax1 ax2 ax3 > B: rx1",
+        "A: ax1 ay2 ax3 > B: rx13",
+        "A: ax1 ax2 ay3 > B: rx13",
+    ] {
+        let history = transactions(text);
+        let verified = verify_anomaly(&history, &Options::default(), Promise::SERIALIZABLE, &lost);
+        assert!(verified.is_err(), "{text}");
+    }
+}
+
+#[test]
 fn an_explanation_shows_how_the_order_of_a_register_is_known() {
     let history = transactions("A: wx1 > B: rx1 wx2 > C: rx2 wx3 > D: rx1");
     let cycle = vec![

@@ -75,7 +75,9 @@ pub fn read_awdit_file(reader: impl BufRead, limits: ReadLimits) -> Result<ElleF
 
 /// Reads the transactions of Plume and PolySI. Each line is `r(KEY,VALUE,SESSION,TRANSACTION)` or
 /// `w(...)`. Transaction -1 was aborted. A read of 0 saw the write of 0 to its key. If no
-/// transaction committed such a write, it saw the initial state. The files have no times.
+/// transaction committed such a write, it saw the initial state, and is returned as a read of no
+/// value. So leave [`Options::initial`](crate::isolation::Options::initial) unset. The files have
+/// no times.
 ///
 /// # Errors
 ///

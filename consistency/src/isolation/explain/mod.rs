@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use self::cast::Cast;
 pub(super) use self::cast::{name_of, text};
-use self::witness::{Assumed, Witnesses};
+use self::witness::{Assumed, At, Witnesses, written};
 use super::{Anomaly, Because, Edge, Misread, Proof};
 use crate::{Outcome, Transactions};
 
@@ -151,6 +151,10 @@ impl<'a> Story<'a> {
         };
         let values = self.witnesses.seen(reader, read);
         match misread {
+            Misread::Unwritten if values.is_empty() => {
+                let key = name_of(key);
+                format!("{name} found no value in {key}, but every register has an initial value.")
+            }
             Misread::Unwritten => {
                 let written = self.witnesses.writers(key);
                 let unwritten = values.iter().find(|value| !written.contains_key(value));
@@ -181,6 +185,9 @@ impl<'a> Story<'a> {
                 format!("{name} read what {writer} was still changing.")
             }
             Misread::Disordered { operation, action } => {
+                if let Some(sentence) = self.skipped_append(&name, values, (operation, action)) {
+                    return sentence;
+                }
                 let other = self.cast.read(operation, action);
                 let mut pairs = values.iter().zip(self.witnesses.seen(operation, action));
                 let Some((own, theirs)) = pairs.find(|(own, theirs)| own != theirs) else {
@@ -194,6 +201,27 @@ impl<'a> Story<'a> {
                 )
             }
         }
+    }
+
+    /// Says that a list has the append after `skipped`, without `skipped` before it. Returns `None`
+    /// if `skipped` is no append.
+    fn skipped_append(&mut self, reader: &str, list: &[Bytes], skipped: At) -> Option<String> {
+        let (key, earlier) = written(self.witnesses.action(skipped)?)?;
+        let (next, later) = self.witnesses.next_write(skipped)?;
+        let (writer, action) = skipped;
+        self.cast.action(writer, action);
+        let writer = self.cast.action(writer, next);
+        let relation = if list.contains(earlier) {
+            "before"
+        } else {
+            "without"
+        };
+        let key = name_of(key);
+        let [earlier, later] = [earlier, later].map(text);
+        let added = format!("{writer} added {earlier} to {key} before {later}");
+        Some(format!(
+            "{added}, but {reader} read {later} {relation} {earlier}."
+        ))
     }
 
     fn cycle(&mut self, cycle: &[Edge], indent: &str) {

@@ -36,7 +36,7 @@ impl<'a> Witnesses<'a> {
         }
     }
 
-    fn action(&self, (transaction, action): At) -> Option<&'a Action> {
+    pub(super) fn action(&self, (transaction, action): At) -> Option<&'a Action> {
         self.history.operations.get(transaction)?.input.get(action)
     }
 
@@ -45,6 +45,16 @@ impl<'a> Witnesses<'a> {
         transactions.flat_map(|(transaction, operation)| {
             let actions = operation.input.iter().enumerate();
             actions.map(move |(at, action)| ((transaction, at), action))
+        })
+    }
+
+    /// Returns the action and the value of the next write of a transaction to the same key.
+    pub(super) fn next_write(&self, (transaction, action): At) -> Option<(usize, &'a Bytes)> {
+        let key = self.action((transaction, action))?.key();
+        let actions = self.history.operations[transaction].input.iter();
+        actions.enumerate().skip(action + 1).find_map(|(at, next)| {
+            let (_, value) = written(next).filter(|(same, _)| *same == key)?;
+            Some((at, value))
         })
     }
 

@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::uses::{Transaction, Uses, overlaps, writes};
+use super::uses::{Transaction, Uses, is_empty, overlaps, writes};
 use super::{Isolation, Options};
 use crate::isolation::index::powers_of_two;
 use crate::{Action, Outcome, Seen, Transactions};
@@ -47,6 +47,11 @@ struct Key {
     order: usize,
     /// When the last writer ended.
     written: u64,
+    /// Whether a transaction wrote the key as a register, or read the initial value from it. Only
+    /// set with [`Options::initial`], like `was_empty`.
+    is_register: bool,
+    /// Whether a read found no value.
+    was_empty: bool,
 }
 
 impl Memory {
@@ -74,31 +79,56 @@ impl Memory {
         self.keys.get(key).is_some_and(|key| key.has_forgotten)
     }
 
+    pub(super) fn is_register(&self, key: &Bytes) -> bool {
+        self.keys.get(key).is_some_and(|key| key.is_register)
+    }
+
     pub(super) fn forget(&mut self, key: Bytes, now: u64) {
         self.unused.push((key, now));
     }
 
     /// Adds a transaction. Returns whether it can have run after all others, so that it contradicts
     /// none of them.
-    pub(super) fn add(&mut self, number: usize, transaction: Transaction) -> bool {
-        match &transaction.output {
-            Outcome::Failed => {
-                self.recent.insert(number, transaction);
-                true
-            }
-            Outcome::Unknown => {
-                self.keep(number, transaction, |_, action| {
-                    !matches!(action, Action::Read { .. })
-                });
-                true
-            }
-            Outcome::Ok(seen) => {
-                let fits = self.fits(&transaction.input, seen);
-                self.learn(&transaction, seen, fits);
-                self.recent.insert(number, transaction);
-                fits
-            }
+    pub(super) fn add(
+        &mut self,
+        number: usize,
+        transaction: Transaction,
+        options: &Options,
+    ) -> bool {
+        let mut fits = true;
+        if let Outcome::Ok(seen) = &transaction.output {
+            fits = self.fits(&transaction.input, seen);
+            self.learn(&transaction, seen, fits);
         }
+        if let Some(initial) = &options.initial {
+            fits &= !self.uses_empty_register(&transaction, initial);
+        }
+        if transaction.output == Outcome::Unknown {
+            self.keep(number, transaction, |_, action| {
+                !matches!(action, Action::Read { .. })
+            });
+        } else {
+            self.recent.insert(number, transaction);
+        }
+        fits
+    }
+
+    /// Notes which keys are registers, and which were found empty. Returns whether both are true of
+    /// a key of this transaction.
+    fn uses_empty_register(&mut self, transaction: &Transaction, initial: &Bytes) -> bool {
+        let seen = match &transaction.output {
+            Outcome::Ok(seen) => &seen[..],
+            Outcome::Failed | Outcome::Unknown => &[],
+        };
+        let mut is_found = false;
+        for (at, action) in transaction.input.iter().enumerate() {
+            let key = self.keys.entry(action.key().clone()).or_default();
+            key.is_register |= matches!(action, Action::Write { .. })
+                || matches!(seen.get(at), Some(Seen::Value(Some(value))) if value == initial);
+            key.was_empty |= seen.get(at).is_some_and(is_empty);
+            is_found |= key.is_register && key.was_empty;
+        }
+        is_found
     }
 
     /// Whether these actions read the latest state of each key, and nothing of their own.
@@ -206,7 +236,7 @@ impl Memory {
         }
         let (mut needed, mut unclear) = (BTreeSet::new(), Vec::new());
         for (key, numbers) in &users {
-            let open = self.uses(key, numbers).examine(options.sets, &mut needed);
+            let open = self.uses(key, numbers).examine(options, &mut needed);
             let is_unused = || {
                 self.unused
                     .iter()

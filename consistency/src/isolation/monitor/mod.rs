@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use memory::Memory;
-use uses::Transaction;
+use uses::{Transaction, is_empty, writes};
 
 use super::checker::{Wanted, examine};
 use super::index::powers_of_two;
@@ -59,6 +59,9 @@ const CHECKED_PART: usize = 64;
 /// - If a register returns a value that was replaced long ago, the monitor cannot know who wrote
 ///   it. From [read atomic](Isolation::ReadAtomic) on, this is a stale read, which is found when no
 ///   running transaction can have written the value. The weaker isolations allow it.
+///   Read uncommitted also skips a read of any key that returns a value rolled back long ago.
+/// - With [`Options::initial`], a read that finds no value is an anomaly as soon as a committed
+///   transaction writes the key or reads a value from it. Until then, the key may be an empty list.
 #[derive(Debug)]
 pub struct Monitor {
     promise: Promise,
@@ -135,6 +138,7 @@ impl Monitor {
                 call,
                 ret: self.now,
             },
+            &self.options,
         );
         if !fits || self.sees_running || self.unchecked > 0 {
             self.unchecked += 1;
@@ -185,6 +189,9 @@ impl Monitor {
 
     fn check(&mut self) -> Result<(), Unusable> {
         let (numbers, mut told) = self.memory.history();
+        if let Some(initial) = &self.options.initial {
+            self.resolve_empty_reads(&mut told, initial);
+        }
         let examine = |history: &_| {
             examine(
                 history,
@@ -225,6 +232,38 @@ impl Monitor {
         Ok(())
     }
 
+    /// Prepares the reads that found no value. They are impossible for registers with an initial
+    /// value, but the remembered transactions may not show which keys are registers.
+    fn resolve_empty_reads(&self, history: &mut Transactions, initial: &Bytes) {
+        let actions = history.operations.iter().flat_map(|one| &one.input);
+        let appends = actions.filter(|action| matches!(action, Action::Append { .. }));
+        let appended: BTreeSet<_> = appends.map(|action| action.key().clone()).collect();
+        let mut registers = BTreeSet::new();
+        for operation in &mut history.operations {
+            let Outcome::Ok(seen) = &mut operation.output else {
+                continue;
+            };
+            for (action, seen) in operation.input.iter().zip(seen) {
+                let key = action.key();
+                if !is_empty(seen) || appended.contains(key) {
+                    continue;
+                }
+                if self.memory.is_register(key) {
+                    registers.insert(key.clone());
+                } else if *seen == Seen::Value(None) {
+                    // A later transaction may append to the key.
+                    *seen = Seen::Untold;
+                }
+            }
+        }
+        // A failed write shows that its key is a register, and has no other effect.
+        for key in registers {
+            let value = initial.clone();
+            let write = alloc::vec![Action::Write { key, value }];
+            history.push(Transaction::failed(u64::MAX, write, self.now, self.now));
+        }
+    }
+
     /// Adds writers of the values that nobody has written so far, as far as running transactions
     /// may have written them. Other such values of registers may be old. Returns whether a running
     /// transaction was seen.
@@ -245,8 +284,9 @@ impl Monitor {
             let Outcome::Ok(seen) = &mut operation.output else {
                 continue;
             };
-            for (action, seen) in operation.input.iter().zip(seen) {
+            for (at, (action, seen)) in operation.input.iter().zip(seen).enumerate() {
                 let key = action.key();
+                let follows_own = || operation.input[..at].iter().any(|own| writes(own, key));
                 let (values, is_register) = match seen {
                     Seen::List(list) => (list.clone(), false),
                     Seen::Value(Some(sum)) if appended.contains(key) => {
@@ -269,10 +309,13 @@ impl Monitor {
                         } else {
                             Action::Append { key, value }
                         });
+                    } else if is_register && follows_own() {
+                        // The read had to return the write of its own transaction.
+                        break;
                     } else if self.memory.has_forgotten(key) {
                         let is_stale = self.promise.isolation.implies(Isolation::ReadAtomic);
                         *seen = if is_stale {
-                            Seen::Value(None)
+                            Seen::Value(self.options.initial.clone())
                         } else {
                             Seen::Untold
                         };

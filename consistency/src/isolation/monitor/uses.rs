@@ -6,6 +6,7 @@ use core::cmp::Reverse;
 
 use bytes::Bytes;
 
+use crate::isolation::Options;
 use crate::{Action, Operation, Outcome, Seen};
 
 pub(super) type Transaction = Operation<Vec<Action>, Vec<Seen>>;
@@ -22,13 +23,17 @@ pub(super) struct Uses<'a> {
 impl<'a> Uses<'a> {
     /// Adds the actions that later transactions can still contradict to `needed`. Returns the call
     /// and return times of the writes whose order is unknown.
-    pub(super) fn examine(&self, has_sets: bool, needed: &mut BTreeSet<At>) -> Vec<(u64, u64)> {
+    pub(super) fn examine(&self, options: &Options, needed: &mut BTreeSet<At>) -> Vec<(u64, u64)> {
         let appends = |action: &Action| matches!(action, Action::Append { .. });
         let mut actions = self.by.iter().flat_map(|(_, one)| &one.input);
         let is_appended = actions.any(|action| appends(action) && action.key() == self.key);
+        if !is_appended && options.initial.is_some() {
+            // This read is impossible if the key turns out to be a register.
+            needed.extend(self.empty_read());
+        }
         let open = if !is_appended {
             self.last_writers()
-        } else if has_sets {
+        } else if options.sets {
             BTreeSet::new()
         } else {
             self.unread(needed)
@@ -65,6 +70,14 @@ impl<'a> Uses<'a> {
             let actions = actions.filter(|(_, (action, _))| action.key() == self.key);
             let actions = actions.map(|(at, (action, seen))| (at, action, seen));
             Some((*number, *one, actions.collect()))
+        })
+    }
+
+    /// Returns a read that found the key empty.
+    fn empty_read(&self) -> Option<At> {
+        self.answered().find_map(|(number, _, actions)| {
+            let (at, ..) = actions.into_iter().find(|(.., seen)| is_empty(seen))?;
+            Some((number, at))
         })
     }
 
@@ -163,4 +176,13 @@ pub(super) fn overlaps(
 
 pub(super) fn writes(action: &Action, key: &Bytes) -> bool {
     !matches!(action, Action::Read { .. }) && action.key() == key
+}
+
+/// Whether a read found no value, or an empty list.
+pub(super) fn is_empty(seen: &Seen) -> bool {
+    match seen {
+        Seen::Value(value) => value.is_none(),
+        Seen::List(list) => list.is_empty(),
+        Seen::Untold | Seen::Done => false,
+    }
 }
