@@ -118,6 +118,33 @@ fn advice_follows_from_an_anomaly() {
 }
 
 #[test]
+fn a_lost_append_is_named_in_every_report() {
+    let appends = "[:append :x 1] [:append :x 2] [:append :x 3]";
+    let torn = concurrent(&[appends, "[:r :x [1 3]]"]);
+    let reason = "T1 added 2 to :x before 3, but T2 read 3 without 2.";
+    let directory = tempfile::tempdir().unwrap();
+    let page = directory.path().join("page.html");
+    let (code, out, _) = check(&["--html", page.to_str().unwrap()], &torn);
+    assert_eq!(code, Some(1));
+    assert_says(&out, &[reason, "T1, line 3,", "T2, line 4,"], &[]);
+    assert_says(&std::fs::read_to_string(page).unwrap(), &[reason], &[]);
+    let (_, out, _) = check(&["--json"], &torn);
+    assert_says(&out, &[reason, r#""lines":[3,4]"#], &[]);
+}
+
+#[test]
+fn a_row_with_an_initial_value_must_not_vanish() {
+    let vanished = concurrent(&["[:r :x 0]", "[:r :x nil]"]);
+    let (code, out, _) = check(&["--initial", "0"], &vanished);
+    assert_eq!(code, Some(1));
+    let said = ["found no value in :x", "leave out --initial"];
+    assert_says(&out, &said, &["record their setup"]);
+    // Plume writes the initial state as 0.
+    let (code, out, _) = check(&["--initial", "0"], "r(1,0,0,0)\nw(1,1,1,1)\n");
+    assert_eq!(code, Some(0), "{out}");
+}
+
+#[test]
 fn initial_is_suggested_only_if_it_helps() {
     let same = concurrent(&["[:r :a 100]", "[:r :b 100]"]);
     assert_says(&check(&[], &same).1, &["pass --initial 100\n"], &["bug"]);

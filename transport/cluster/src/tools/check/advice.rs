@@ -38,7 +38,10 @@ MySQL allows this at READ UNCOMMITTED, and PostgreSQL at no level.
 Check that the statements of the writer ran in one transaction, on one connection.";
 
 const REWRITTEN_LIST: &str = "\
-A write that had been read disappeared or moved. A client that appends by writing back a whole list can cause this by a lost update.";
+A write disappeared or moved. A client that appends by writing back a whole list can cause this by a lost update.";
+
+const EMPTY_REGISTER: &str = "\
+A row was missing. If the keys have no value before the test, leave out --initial.";
 
 const LOST_UPDATE: &str = "\
 PostgreSQL allows lost updates at READ COMMITTED, and prevents them at REPEATABLE READ.
@@ -62,6 +65,9 @@ pub(super) fn advice(
     options: &Options,
 ) -> String {
     let mut advice = match anomaly.kind {
+        AnomalyKind::GarbageRead if found_no_value(anomaly, history) => {
+            vec![EMPTY_REGISTER, DURABILITY]
+        }
         AnomalyKind::GarbageRead => return on_unwritten(history, options),
         AnomalyKind::DuplicateValue => vec![DUPLICATE],
         AnomalyKind::AbortedRead => vec![ABORTED_READ],
@@ -94,6 +100,24 @@ fn begins_in_the_past(case: &Proof) -> bool {
         !matches!(edge.because, Because::Missed(..))
             || matches!(before.because, Because::Session | Because::RealTime)
     })
+}
+
+/// Whether the anomaly is a read that found no value.
+fn found_no_value(anomaly: &Anomaly, history: &Transactions) -> bool {
+    let Proof::Misread {
+        operation, action, ..
+    } = anomaly.proof
+    else {
+        return false;
+    };
+    let Outcome::Ok(seen) = &history.operations[operation].output else {
+        return false;
+    };
+    match seen.get(action) {
+        Some(Seen::Value(value)) => value.is_none(),
+        Some(Seen::List(list)) => list.is_empty(),
+        _ => false,
+    }
 }
 
 /// Names `--initial` only if one value explains all reads of unwritten values.

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use quorate_consistency::formats::ElleFile;
+use quorate_consistency::formats::{ElleFile, Format};
 use quorate_consistency::isolation::{Effort, Options, Packed, Unusable};
-use quorate_consistency::{Budget, Verdict};
+use quorate_consistency::{Budget, Outcome, Seen, Transactions, Verdict};
 
 use super::args::CheckOptions;
 use super::bar::Bar;
@@ -27,6 +27,9 @@ pub(super) fn check(
     let mut packed = Packed::default();
     let (mut file, format) = read_transactions(path, args.format, &mut packed)
         .map_err(|error| hinted(error, path, args))?;
+    if format == Format::Plume && args.initial.is_some() {
+        restore_zeros(&mut file.transactions);
+    }
     let history = &file.transactions;
     let options = Options {
         sets: file.sets,
@@ -94,6 +97,18 @@ pub(super) fn check(
         report,
         is_drawn,
     })
+}
+
+/// Plume's reader turns a read of an unwritten 0 into a read of no value. With `--initial`, that
+/// would be a missing row.
+fn restore_zeros(history: &mut Transactions) {
+    for operation in &mut history.operations {
+        if let Outcome::Ok(seen) = &mut operation.output {
+            for seen in seen.iter_mut().filter(|seen| **seen == Seen::Value(None)) {
+                *seen = Seen::Value(Some(Bytes::from_static(b"0")));
+            }
+        }
+    }
 }
 
 /// Adds to an error the lines of the transactions that it names.
