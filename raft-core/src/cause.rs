@@ -53,6 +53,9 @@ pub enum Cause {
     Superseded {
         by: NodeId,
     },
+    /// This leader could not load the entries that its followers need within
+    /// [`Config::stall_timeout`](crate::Config::stall_timeout).
+    DiskStalled,
 }
 
 crate::saved::saved!(enum Cause {
@@ -71,6 +74,7 @@ crate::saved::saved!(enum Cause {
     12 => Voted { whom },
     13 => Recovered,
     14 => Superseded { by },
+    15 => DiskStalled,
 });
 
 impl fmt::Display for Cause {
@@ -93,6 +97,7 @@ impl fmt::Display for Cause {
             Self::Superseded { by } => {
                 write!(f, "{by} has recovered the cluster without this node")
             }
+            Self::DiskStalled => f.write_str("the disk did not return entries for the followers"),
         }
     }
 }

@@ -31,10 +31,15 @@ pub struct Config {
     /// The time between heartbeats of an idle leader. Default: 100 ms.
     pub heartbeat_interval: Duration,
     /// A leader hands over if an entry has been on another voter's disk for this time, and is not
-    /// on its own. If that disk was slow, too, it waits four times that delay longer. Each such
-    /// hand-over doubles the time, up to a minute, until ten minutes pass without one.
+    /// on its own. If that disk was slow, too, it waits four times that delay longer.
     ///
-    /// A node gives its state machine five times as long. Zero turns both off. Default: 1.5 s.
+    /// A leader also hands over if an [`Event::Load`](crate::Event::Load) is open for this time,
+    /// and followers that a commit needs wait for it. If the successor waits too, the leader steps
+    /// down, and its uncommitted entries may be lost. A load for its own application gets five
+    /// times as long.
+    ///
+    /// Each hand-over doubles the time, up to a minute, until ten minutes pass without one. A node
+    /// gives its state machine five times as long. Zero turns all of this off. Default: 1.5 s.
     pub stall_timeout: Duration,
     /// When this member founds a cluster, if it is a founder on an empty disk and has an
     /// [`Identity`](crate::Identity). Default: [`Founding::Auto`].

@@ -190,6 +190,9 @@ impl Raft {
         self.track_members();
         self.begin_admitting();
         self.disk_watch.begin_term();
+        if self.loading.is_some() {
+            self.disk_watch.begin_load(self.now);
+        }
         self.quorum_check_at = self.now + self.config.election_timeout;
         self.heartbeat_at = self.now + self.config.heartbeat_interval;
         self.reads.start_term();

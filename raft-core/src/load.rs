@@ -15,6 +15,7 @@ impl Raft {
             return;
         }
         self.loading = None;
+        self.disk_watch.end_load();
         let are_gone = entries.is_empty();
         let first = entries.first().map(|entry| entry.position.index);
         if first != Some(from) || !self.log.keep_loaded(entries) {
@@ -48,6 +49,7 @@ impl Raft {
             return None;
         }
         self.loading = Some((from, to));
+        self.disk_watch.begin_load(self.now);
         let config = &self.config;
         Some(Event::Load {
             from,

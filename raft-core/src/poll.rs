@@ -255,7 +255,7 @@ impl Raft {
     }
 
     /// The last entry that the application may apply: committed, and durable on this node.
-    fn applicable(&self) -> Index {
+    pub(crate) fn applicable(&self) -> Index {
         self.commit.min(self.gate.durable_index())
     }
 

@@ -330,6 +330,9 @@ impl Raft {
             if self.now >= self.quorum_check_at {
                 self.check_quorum();
             }
+            if self.role == Role::Leader && self.loading.is_some() {
+                self.watch_load();
+            }
             if self.role == Role::Leader && self.now >= self.heartbeat_at {
                 self.heartbeat_at = self.now + self.config.heartbeat_interval;
                 self.reads.want_round();

@@ -131,7 +131,7 @@ impl Raft {
     #[inline(never)]
     fn send_wanted_round(&mut self) {
         if self.gate.durable_index() < self.log.last().index {
-            self.watch_disk();
+            self.watch_writes();
         }
         self.reads.wanted = false;
         self.reads.round += 1;

@@ -1,4 +1,4 @@
-//! Damaged and deleted files, and state machines that hang.
+//! Damaged and deleted files, and disks and state machines that hang.
 
 use std::fs;
 use std::path::Path;
@@ -6,10 +6,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
-use quorate_raft_node::{Durable, Membership, Node, NodeId, NodeOptions, ReadLevel, Role, Stall};
-use quorate_test_kit::soon;
+use quorate_raft_core::{HardState, Persist, Snapshot};
+use quorate_raft_node::{
+    Bytes, Durable, Entry, Index, Log, LogStore, Membership, Node, NodeId, NodeOptions, ReadLevel,
+    Role, Stall, StoreError,
+};
+use quorate_test_kit::{eventually, soon, until};
 
-use crate::common::{Cluster, Lines, no_elections};
+use crate::common::{Cluster, Ledger, Lines, no_elections};
 
 /// Member 1 has applied three lines, and its log has lost two. Also counts what it applies.
 async fn with_state_ahead(stopped: &[usize]) -> (Cluster<Durable<Lines>>, Arc<AtomicUsize>) {
@@ -116,4 +120,97 @@ async fn a_leader_whose_state_machine_hangs_hands_over_once_another_one_works() 
     cluster
         .wait_status(0, "the end of the stall", |it| it.stall.is_none())
         .await;
+}
+
+/// A log that reads no entries while a test holds the lock.
+struct HangingReads(Box<dyn LogStore>, Arc<RwLock<()>>);
+
+impl LogStore for HangingReads {
+    fn hard_state(&mut self) -> Result<HardState, StoreError> {
+        self.0.hard_state()
+    }
+
+    fn snapshot(&mut self) -> Result<Option<Snapshot>, StoreError> {
+        self.0.snapshot()
+    }
+
+    fn identity(&mut self) -> Result<Bytes, StoreError> {
+        self.0.identity()
+    }
+
+    fn entries(&mut self, from: Index, to: Index, bytes: usize) -> Result<Vec<Entry>, StoreError> {
+        drop(self.1.read());
+        self.0.entries(from, to, bytes)
+    }
+
+    fn write(&mut self, persist: &Persist) -> Result<(), StoreError> {
+        self.0.write(persist)
+    }
+
+    fn save_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), StoreError> {
+        self.0.save_snapshot(snapshot)
+    }
+
+    fn save_identity(&mut self, identity: &Bytes) -> Result<(), StoreError> {
+        self.0.save_identity(identity)
+    }
+
+    fn purge(&mut self, through: Index) -> Result<(), StoreError> {
+        self.0.purge(through)
+    }
+
+    fn sync(&mut self) -> Result<(), StoreError> {
+        self.0.sync()
+    }
+}
+
+#[tokio::test]
+#[allow(clippy::await_holding_lock, reason = "it holds up the disk")]
+async fn a_leader_that_cannot_read_its_backlog_steps_down_and_releases_its_callers() {
+    let mut cluster = Cluster::start_with(3, |options| {
+        options.raft.stall_timeout = Duration::from_millis(200);
+        options.raft.window_bytes = 1;
+    });
+    let brakes: [Arc<RwLock<()>>; 3] = Default::default();
+    for (at, brake) in brakes.iter().cloned().enumerate() {
+        cluster.stop_node(at).await;
+        let directory = cluster.log_dir(at);
+        let (log, _) = Log::open(&directory, cluster.log_options.clone()).unwrap();
+        let node = Node::open_with_store(
+            &directory,
+            cluster.options(at),
+            HangingReads(Box::new(log), brake),
+            cluster.transport(at),
+            Ledger::default(),
+        );
+        cluster.nodes[at] = Some(node.unwrap());
+    }
+    let first = cluster.propose("first").await.position.index;
+    for at in 0..3 {
+        cluster.applied(at, first).await;
+    }
+
+    let bad = cluster.leader().await;
+    let lose_entries = |loses| {
+        let followers = cluster.tricks.loses_entries.iter();
+        followers.for_each(|it| it.store(loses, Ordering::Relaxed));
+    };
+    lose_entries(true);
+    let held = brakes[bad].write().unwrap();
+    let caller = tokio::spawn(cluster.node(bad).propose("backlog".into()));
+    let is_synced = || cluster.node(bad).status().raft.durable > first;
+    until("a backlog", || is_synced() || caller.is_finished()).await;
+    lose_entries(false);
+
+    let other = cluster.node((bad + 1) % 3);
+    let write = async || {
+        let leader = other.status().raft.leader;
+        leader.filter(|leader| *leader != cluster.node(bad).id())?;
+        other.propose_anywhere("next".into()).await.ok()
+    };
+    let next = eventually("a write under another leader", write).await;
+    assert!(soon("an answer", caller).await.unwrap().is_err());
+    drop(held);
+    let ledger = cluster.ledger(bad, next.position.index).await;
+    assert_eq!(ledger.last().unwrap(), "next");
 }

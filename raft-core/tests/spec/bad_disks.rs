@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_raft_core::{Commitment, HardState, LogRegression};
+use quorate_raft_core::{Commitment, Entries, Event, HardState, LogRegression};
 
 use super::admission::{leader, others, three};
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};
@@ -95,6 +95,97 @@ fn a_stall_without_a_hand_over_does_not_double_the_timeout() {
     cluster.restart(3);
     cluster.run(TIMEOUT);
     assert!(work(&mut cluster, HANGS, 100).unwrap() < Duration::from_secs(2));
+}
+
+/// Member 1 leads, and its reads hang. It has synced commands that the members in `behind` lack,
+/// and no longer has them in memory.
+fn with_backlog(count: u64, behind: &[u64]) -> Cluster {
+    let mut cluster = Cluster::with(count, |config| config.window_bytes = 1);
+    cluster.elect(1);
+    cluster.cut.extend(behind.iter().map(|id| (1, *id)));
+    for command in ["a", "b", "c"] {
+        cluster.propose(1, command);
+        cluster.settle();
+    }
+    cluster.node(1).withholds = true;
+    cluster.heal();
+    cluster
+}
+
+#[test]
+fn a_leader_that_cannot_load_its_backlog_steps_down() {
+    for periods in [HANGS, [0; 3]] {
+        let mut cluster = with_backlog(3, &[2, 3]);
+        cluster.sync_at_once = false;
+        work(&mut cluster, periods, 14);
+        assert_eq!(cluster.leaders(), [1]);
+        work(&mut cluster, periods, 30).expect("another leader");
+        let now = cluster.now;
+        assert_eq!(cluster.raft(1).explain(now).commit, Commitment::DiskStalls);
+
+        cluster.sync_at_once = true;
+        let next = leader(&cluster);
+        cluster.propose(next, "d");
+        cluster.run(HEARTBEAT);
+        assert_eq!(cluster.applied(next), ["d"]);
+    }
+}
+
+#[test]
+fn a_leader_that_cannot_load_its_backlog_transfers_to_a_voter_that_has_it() {
+    let mut cluster = with_backlog(5, &[2, 3, 4]);
+    cluster.run(TIMEOUT * 2);
+    assert_eq!(cluster.leaders(), [5]);
+    assert_eq!(cluster.applied(2), ["a", "b", "c"]);
+}
+
+#[test]
+fn a_leader_that_cannot_load_what_it_must_apply_hands_over_after_five_timeouts() {
+    let mut cluster = with_backlog(3, &[]);
+    // The entry leaves the leader's memory between its sync and its commit.
+    cluster.sync_at_once = false;
+    for command in ["d", "e"] {
+        cluster.propose(1, command);
+    }
+    cluster.sync_at_once = true;
+    cluster.run(TIMEOUT * 7);
+    assert_eq!(cluster.leaders(), [1]);
+    assert_eq!(cluster.applied(1), ["a", "b", "c"]);
+    cluster.run(TIMEOUT);
+    assert_eq!(cluster.leaders(), [2]);
+}
+
+#[test]
+fn a_load_moves_no_leadership_if_a_quorum_needs_none_or_the_others_are_no_quorum() {
+    let mut needed = with_backlog(3, &[2, 3]);
+    needed.crash(3);
+    for mut cluster in [with_backlog(3, &[3]), needed] {
+        cluster.run(TIMEOUT * 10);
+        assert_eq!(cluster.leaders(), [1]);
+        let counters = cluster.raft(1).counters();
+        assert_eq!((counters.elected, counters.transfers), (1, 0));
+    }
+}
+
+#[test]
+fn a_slow_load_doubles_the_timeout_once() {
+    let mut cluster = with_backlog(3, &[2, 3]);
+    cluster.run(TIMEOUT * 5);
+    let now = cluster.now;
+    let node = cluster.node(1);
+    let asked = node.events.iter().rev().find_map(|event| match event {
+        Event::Load { from, .. } => Some(*from),
+        _ => None,
+    });
+    node.withholds = false;
+    (node.raft).provide_entries(asked.unwrap(), Entries::new(), now);
+    assert_ne!(node.raft.explain(now).commit, Commitment::DiskStalls);
+    let first = node.raft.config().id;
+    let next = leader(&cluster);
+    cluster.raft(next).transfer_leadership(first, now).unwrap();
+    cluster.run(TIMEOUT);
+    let took = work(&mut cluster, HANGS, 100).unwrap().as_millis();
+    assert!((3_000..3_500).contains(&took), "{took}");
 }
 
 /// Only a member with peers repairs its log.

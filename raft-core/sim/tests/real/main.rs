@@ -292,6 +292,7 @@ fn bad_machines_cost_no_command() {
         "a majority is damaged",
         "a member has lost entries",
         "a stalled leader hands over",
+        "a stalled leader leaves a backlog",
         "damage meets other faults",
     ];
     sweep(bad_machines, 0..bound(3, 36), &paths);

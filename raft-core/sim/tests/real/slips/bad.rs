@@ -5,6 +5,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use quorate_clocks::NodeId;
 use quorate_raft_log::files::Operation;
@@ -12,10 +13,15 @@ use quorate_raft_node::{NodeStatus, Stall};
 use quorate_raft_sim::real::{Ailment, lock};
 use quorate_sim::Failure;
 
-use super::{Operator, Product, Start, program};
+use super::program::{self, Command};
+use super::{Operator, Product, Start};
 
 const LOOK_MS: u64 = 100;
 const PATIENCE_MS: u64 = 40_000;
+/// The first hand-over for a hanging disk takes at most this long.
+const HAND_OVER_MS: u64 = 3_000;
+/// The large commands of a burst. A small window holds fewer than four.
+const BURST: u64 = 64;
 
 impl Operator<'_, '_> {
     pub(super) fn endure_bad_machines(&mut self) -> Result<(), Failure> {
@@ -41,6 +47,41 @@ impl Operator<'_, '_> {
             }
             self.heal()?;
         }
+        self.hang_with_backlog()?;
+        self.heal()
+    }
+
+    /// The leader's disk hangs after a burst of large commands, which no longer fit in its memory.
+    fn hang_with_backlog(&mut self) -> Result<(), Failure> {
+        let setup = self.setup;
+        setup.has_small_windows.store(true, Ordering::Relaxed);
+        setup.ids.iter().for_each(|id| self.restart(*id));
+        self.heal()?;
+        self.await_writes_without(&[])?;
+        let bad = self.await_leader()?;
+        let (handle, before) = self.leader(0).expect("it was just seen");
+        let process = self.hands.process(bad).expect("it leads");
+        for _ in 0..BURST {
+            let command = Command::large(lock(&setup.groups[0]).command(None));
+            let handle = handle.clone();
+            process.spawn(async move { drop(handle.write(command).await) });
+        }
+        self.hands.pass_up_to(4)?;
+        let ailment = Ailment {
+            pools: "disk",
+            hangs: true,
+        };
+        self.hands.lab.afflict(bad, Some(ailment));
+        self.wait("no hand-over with a backlog", HAND_OVER_MS, &|it| {
+            it.leader(0).is_some_and(|(_, raft)| raft.id != bad)
+        })?;
+        // A transfer gives the successor the whole log first.
+        let (_, next) = self.leader(0).expect("it was just seen");
+        if next.last.index.0 < before.last.index.0 + BURST {
+            self.hands.count("a stalled leader leaves a backlog");
+        }
+        self.await_writes_without(&[bad])?;
+        self.hands.lab.afflict(bad, None);
         Ok(())
     }
 
@@ -97,7 +138,7 @@ impl Operator<'_, '_> {
             // Some clients write through the leader alone.
             let handle = lock(&self.setup.groups[0]).running.get(&bad).cloned();
             if let (Some(process), Some(handle)) = (self.hands.process(bad), handle) {
-                let command = lock(&self.setup.groups[0]).command(None);
+                let command = Command::Small(lock(&self.setup.groups[0]).command(None));
                 process.spawn(async move { drop(handle.write(command).await) });
             }
             // An earlier hand-over has doubled the timeout.
@@ -106,7 +147,7 @@ impl Operator<'_, '_> {
                     .status(0, bad)
                     .is_some_and(|it| it.counters.elections_won == 1);
             let limit_ms = if is_fresh && stall == Some(Stall::Disk) {
-                3_000
+                HAND_OVER_MS
             } else {
                 PATIENCE_MS
             };

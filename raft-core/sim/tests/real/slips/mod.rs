@@ -10,6 +10,7 @@ mod record;
 mod repair;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 
 use quorate_clocks::{NodeId, SplitMix64};
@@ -50,6 +51,8 @@ struct Setup {
     groups: Vec<Mutex<Record>>,
     /// The computers that may refuse to start, because of damage.
     beyond_repair: Mutex<BTreeSet<NodeId>>,
+    /// Whether processes that start keep only a few large commands in memory.
+    has_small_windows: AtomicBool,
 }
 
 impl Setup {
@@ -101,6 +104,7 @@ fn operate(
         },
         starts: Mutex::default(),
         beyond_repair: Mutex::default(),
+        has_small_windows: AtomicBool::new(false),
         groups: (0..groups).map(|_| Mutex::default()).collect(),
     });
     let script = |hands: Hands<'_>| {

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Buf;
@@ -15,22 +16,52 @@ use quorate_raft_sim::real::{Computer, Network, lock};
 use serde::{Deserialize, Serialize};
 
 use super::record::{Record, Volume};
-use super::{Setup, Start};
+use super::{Product, Setup, Start};
 use crate::dialer::Dialer;
 use crate::site::{TIMEOUT, crash, tune};
 
 const DIRECTORY: &str = "/data";
+
+/// The size of a large command.
+const LARGE_BYTES: usize = 1 << 10;
+
+#[derive(Deserialize, Serialize)]
+#[serde(untagged)]
+pub(super) enum Command {
+    Small(u64),
+    /// With a padding that the state ignores.
+    Large(u64, Bytes),
+}
+
+impl Command {
+    pub(super) fn large(number: u64) -> Self {
+        Self::Large(number, vec![1; LARGE_BYTES].into())
+    }
+
+    const fn number(&self) -> u64 {
+        let (Self::Small(number) | Self::Large(number, _)) = self;
+        *number
+    }
+
+    fn to_bytes(&self) -> Bytes {
+        let mut bytes = self.number().to_le_bytes().to_vec();
+        if let Self::Large(_, padding) = self {
+            bytes.extend_from_slice(padding);
+        }
+        bytes.into()
+    }
+}
 
 /// The response to a command is the whole list.
 #[derive(Default, Deserialize, Serialize)]
 pub(super) struct History(Vec<u64>);
 
 impl App for History {
-    type Command = u64;
+    type Command = Command;
     type Response = Vec<u64>;
 
-    fn apply(&mut self, command: u64) -> Result<Vec<u64>, StoreError> {
-        self.0.push(command);
+    fn apply(&mut self, command: Command) -> Result<Vec<u64>, StoreError> {
+        self.0.push(command.number());
         Ok(self.0.clone())
     }
 }
@@ -70,11 +101,11 @@ impl Handle {
         }
     }
 
-    pub(super) async fn write(&self, command: u64) -> Option<Vec<u64>> {
+    pub(super) async fn write(&self, command: Command) -> Option<Vec<u64>> {
         match self {
             Self::Node(node) => {
-                let bytes = Bytes::copy_from_slice(&command.to_le_bytes());
-                Some(node.propose_anywhere(bytes).await.ok()?.response)
+                let applied = node.propose_anywhere(command.to_bytes());
+                Some(applied.await.ok()?.response)
             }
             Self::Member(member) => member.write(command).await.ok(),
         }
@@ -131,8 +162,27 @@ impl Process {
         options.raft.founding = self.setup.founding;
         options.seed = self.computer.life().seed;
         options.address = self.setup.site.addresses.of(self.computer.id());
-        tune(&mut options, self.setup.seed);
+        self.tuning()(&mut options);
         options
+    }
+
+    fn tuning(&self) -> impl Fn(&mut NodeOptions) + Send + Sync + use<> {
+        let seed = self.setup.seed;
+        let is_host = self.setup.product == Product::Host;
+        let has_small_windows = self.setup.has_small_windows.load(Ordering::Relaxed);
+        move |options| {
+            tune(options, seed);
+            if !has_small_windows {
+                return;
+            }
+            options.raft.max_append_bytes = LARGE_BYTES;
+            options.raft.max_bytes_in_flight = LARGE_BYTES;
+            if is_host {
+                options.host_memory_bytes = Some(4 * LARGE_BYTES);
+            } else {
+                options.raft.window_bytes = 4 * LARGE_BYTES;
+            }
+        }
     }
 
     fn listen<M>(&self, network: &Network<M>, peers: &[NodeId]) -> Dialer<M> {
@@ -180,7 +230,8 @@ impl Process {
     }
 
     pub(super) async fn member(self, network: Network<Message>) {
-        let (id, setup, seed) = (self.computer.id(), &self.setup, self.setup.seed);
+        let id = self.computer.id();
+        let setup = &self.setup;
         let (site, address) = (&setup.site, setup.site.addresses.of(id));
         let mut settings = Settings::new(id, DIRECTORY, &address);
         settings.founders = site.addresses.table(setup.founders.iter().copied());
@@ -190,7 +241,7 @@ impl Process {
         settings.replaces_itself = setup.replaces_itself();
         settings.timeout = TIMEOUT;
         settings.founding = setup.founding;
-        settings.tune(move |options| tune(options, seed));
+        settings.tune(self.tuning());
         let transport = self.listen(&network, &setup.founders);
         let world = site.world(&self.computer);
         match world.start(settings, transport, None).await {
@@ -217,7 +268,7 @@ impl Process {
         let (computer, own) = (&self.computer, self.clone());
         if handle.status().raft.lost.is_some() {
             computer.count(match self.setup.product {
-                super::Product::Host => "a group has lost its snapshot",
+                Product::Host => "a group has lost its snapshot",
                 _ => "a member has lost entries",
             });
         }
@@ -300,7 +351,7 @@ impl Process {
             return;
         }
         let command = lock(record).command(Some(cluster));
-        if let Some(history) = handle.write(command).await {
+        if let Some(history) = handle.write(Command::Small(command)).await {
             self.computer
                 .note(|| format!("command {command} is acknowledged by {cluster}"));
             self.check(group, |record| record.acknowledge(id, cluster, &history));
@@ -322,7 +373,7 @@ pub(super) async fn client(outside: Computer, setup: Arc<Setup>) {
     loop {
         outside.sleep(outside.up_to(Duration::from_secs(1))).await;
         let command = lock(&setup.groups[0]).command(None);
-        if let Ok(history) = client.write(command).await
+        if let Ok(history) = client.write(Command::Small(command)).await
             && let Err(what) = lock(&setup.groups[0]).answer_client(&history)
         {
             outside.fail(what);
