@@ -1,6 +1,7 @@
 //! Calls a cluster from a process that is not a member.
 
 mod feed;
+mod query;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -158,6 +159,10 @@ impl<A: App> Client<A> {
 
     /// Lets [`App::query`] answer a command, without the log. It sees every write that has returned
     /// before.
+    ///
+    /// A query that has begun may take the whole timeout, and runs again only if its member fails
+    /// or misses a ping. A member that has not begun it within 2 s drops it, and the client asks
+    /// the next one, for twice as long. Members of 0.1.1 or earlier must answer within that time.
     pub fn read(
         &self,
         command: A::Command,
@@ -202,6 +207,7 @@ pub fn client<A>(addresses: Vec<String>, link: Link) -> Client<A> {
         refresh_at: Instant::ORIGIN,
         cluster: None,
         old_member: None,
+        member_without_pings: None,
         stranger: None,
         refused_at: BTreeMap::new(),
     };
@@ -237,6 +243,8 @@ struct Known {
     cluster: Option<u128>,
     /// The address in use, if its member cannot read a pin.
     old_member: Option<String>,
+    /// The address in use, if its member cannot read [`Ask::BeginWithin`] and [`Ask::Ping`].
+    member_without_pings: Option<String>,
     /// Describes the last address that was passed over, until a call succeeds.
     stranger: Option<String>,
     /// When an address has refused a call, if that was its last answer.
@@ -259,8 +267,13 @@ impl Known {
         Missed::NotDone("an address has refused the call".to_owned())
     }
 
-    fn leave(&mut self, address: &str) {
+    fn forget_release(&mut self) {
         self.old_member = None;
+        self.member_without_pings = None;
+    }
+
+    fn leave(&mut self, address: &str) {
+        self.forget_release();
         // Concurrent calls fail together. Only the first failure switches to the next address.
         if self.addresses[0] == address {
             self.addresses.rotate_left(1);
@@ -295,9 +308,12 @@ impl Remote {
     async fn retry(&self, ask: &Ask, timeout: Duration) -> Result<Reply, Error> {
         debug_assert!(matches!(ask, Ask::Read { .. } | Ask::Changes { .. }));
         let unable = &Mutex::new(BTreeSet::new());
+        let mut retries = Retries::within(&self.link, timeout);
+        let has_query = !matches!(ask, Ask::Changes { query: None, .. });
+        let query_deadline = has_query.then_some(retries.deadline());
         let attempt = |patience| async move {
             let address = lock(&self.known).addresses[0].clone();
-            let why = match self.ask(&address, ask, patience).await? {
+            let why = match self.ask(&address, ask, patience, query_deadline).await? {
                 Reply::Unable(why) => why,
                 reply => return Ok(reply),
             };
@@ -308,13 +324,21 @@ impl Remote {
             }
             Err(Missed::NotDone(why))
         };
-        Retries::within(&self.link, timeout).repeat(attempt).await
+        retries.repeat(attempt).await
     }
 
     /// Asks the member in use. After a failure, the next call asks another one.
-    async fn ask(&self, address: &str, ask: &Ask, patience: Duration) -> Result<Reply, Missed> {
+    ///
+    /// A request with a `query_deadline` can take longer than `patience`: see [`query`].
+    async fn ask(
+        &self,
+        address: &str,
+        ask: &Ask,
+        patience: Duration,
+        query_deadline: Option<Instant>,
+    ) -> Result<Reply, Missed> {
         self.refresh(address, patience).await;
-        let reply = self.call(address, ask, patience).await;
+        let reply = self.call(address, ask, patience, query_deadline).await;
         let mut known = lock(&self.known);
         let stranger = known.stranger.take();
         known.refused_at.remove(address);
@@ -351,14 +375,20 @@ impl Remote {
     }
 
     /// Sends a request with the pin, and pins the cluster that answers.
-    async fn call(&self, address: &str, ask: &Ask, patience: Duration) -> Result<Reply, CallError> {
+    async fn call(
+        &self,
+        address: &str,
+        ask: &Ask,
+        patience: Duration,
+        query_deadline: Option<Instant>,
+    ) -> Result<Reply, CallError> {
         debug_assert!(!matches!(ask, Ask::Pinned(..)));
         let send = |ask: &Ask| self.link.ask(address, Topic::Commands, ask, patience);
         let (pin, is_old) = {
             let mut known = lock(&self.known);
             // Another process may have taken the address.
             if matches!(ask, Ask::Members | Ask::Open { .. }) {
-                known.old_member = None;
+                known.forget_release();
             }
             (known.cluster, known.old_member.as_deref() == Some(address))
         };
@@ -371,7 +401,12 @@ impl Remote {
         if is_old {
             return send_old().await;
         }
-        match send(&Ask::Pinned(pin, Box::new(ask.clone()))).await {
+        let pinned = Ask::Pinned(pin, Box::new(ask.clone()));
+        let reply = match query_deadline {
+            Some(deadline) => self.query(address, &pinned, patience, deadline).await,
+            None => send(&pinned).await,
+        };
+        match reply {
             Err(error) if is_too_new(&error) => {
                 lock(&self.known).old_member = Some(address.to_owned());
                 send_old().await
@@ -400,7 +435,7 @@ impl Remote {
             known.refresh_at = now.saturating_add(REFRESH);
         }
         let patience = patience.min(REFRESH_TIMEOUT);
-        let reply = self.call(address, &Ask::Members, patience).await;
+        let reply = self.call(address, &Ask::Members, patience, None).await;
         let mut known = lock(&self.known);
         match reply {
             Ok(Reply::Members(members)) if !members.is_empty() => {
@@ -432,7 +467,7 @@ impl Route for Remote {
             _ => unreachable!("only a leader proposes {entry:?}"),
         };
         let address = lock(&self.known).addresses[0].clone();
-        match self.ask(&address, &ask, patience).await? {
+        match self.ask(&address, &ask, patience, None).await? {
             Reply::Answer(answer) => Ok(answer),
             _ => Err(Missed::Unknown(OTHER_ANSWER.to_owned())),
         }

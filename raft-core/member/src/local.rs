@@ -128,7 +128,7 @@ impl Local {
         timeout: Duration,
     ) -> impl Future<Output = Result<Bytes, Error>> + Send {
         self.writer
-            .write(Retries::within(&self.link, timeout), self, command)
+            .write(Retries::local(&self.link, timeout), self, command)
     }
 
     /// Retries until the timeout. `view` runs again if a majority does not confirm its first run.
@@ -138,7 +138,7 @@ impl Local {
         view: impl Fn(&Replica, ReadAt) -> R + Send + Sync + 'static,
         timeout: Duration,
     ) -> Result<R, Error> {
-        let mut retries = Retries::within(&self.link, timeout);
+        let mut retries = Retries::local(&self.link, timeout);
         if level == ReadLevel::Local {
             self.catch_up(timeout).await?;
         }
@@ -154,23 +154,22 @@ impl Local {
         view: Arc<impl Fn(&Replica, ReadAt) -> R + Send + Sync + 'static>,
         patience: Duration,
     ) -> Result<R, Missed> {
+        let deadline = self.link.env.now().saturating_add(patience);
         loop {
             let view = Arc::clone(&view);
             let read = self.read_once(level, move |replica, at| {
                 (replica.control.format() != Format::Unset).then(|| view(replica, at))
             });
-            match self.link.env.timeout(patience, read).await {
+            match self.link.env.timeout_at(deadline, read).await {
                 Ok(Ok(value)) => return value.ok_or_else(|| Missed::NotDone(self.no_leader())),
                 Ok(Err(ReadFailed::NotLeader { .. })) if level != ReadLevel::Anywhere => {
                     level = ReadLevel::Anywhere;
                 }
                 Ok(Err(failed)) => return Err(self.missed_read(failed).await),
                 Err(_) => {
-                    let why = format!(
-                        "{} has not answered a read within {patience:.1?}",
-                        self.roster.id()
-                    );
-                    return Err(Missed::Unknown(why));
+                    let id = self.roster.id();
+                    let why = format!("{id} has not answered a read within {patience:.1?}");
+                    return Err(self.unanswered(why));
                 }
             }
         }
@@ -200,16 +199,27 @@ impl Local {
                 return Ok(());
             }
             let view = &Arc::new(|_: &Replica, at: ReadAt| at.staleness);
-            let attempt = |patience| async move {
-                let read = |level| self.attempt_read(level, Arc::clone(view), patience);
+            let mut retries = Retries::local(&self.link, timeout);
+            let deadline = retries.deadline();
+            let attempt = |_| async move {
+                let left = || deadline.since(self.link.env.now());
+                let read = |level| self.attempt_read(level, Arc::clone(view), left());
                 if read(ReadLevel::Local).await?.is_none() {
                     read(ReadLevel::Anywhere).await?;
                 }
                 Ok(())
             };
-            Retries::within(&self.link, timeout).repeat(attempt).await?;
+            retries.repeat(attempt).await?;
             self.has_caught_up.store(true, Ordering::Relaxed);
             Ok(())
+        })
+    }
+
+    /// Adds the cause to `why`, if this member knows it.
+    pub(crate) fn unanswered(&self, why: String) -> Missed {
+        Missed::Unknown(match self.roster.hindrance() {
+            Some(cause) => format!("{why}: {cause}"),
+            None => why,
         })
     }
 
@@ -288,7 +298,7 @@ impl Local {
             }
             Some(Err(ProposeFailed::NotLeader { .. })) => Missed::NotDone(self.no_leader()),
             Some(Err(failed)) if failed.is_retryable() => Missed::NotDone(failed.to_string()),
-            Some(Err(_)) | None => Missed::Unknown(format!(
+            Some(Err(_)) | None => self.unanswered(format!(
                 "no majority confirmed the command to {}",
                 self.roster.id()
             )),
@@ -297,10 +307,13 @@ impl Local {
 }
 
 impl Route for Local {
-    async fn attempt(&self, entry: &Entry, patience: Duration) -> Result<Effect, Missed> {
+    async fn attempt(&self, entry: &Entry, mut patience: Duration) -> Result<Effect, Missed> {
+        let deadline = self.link.env.now().saturating_add(patience);
+        let left = || deadline.since(self.link.env.now());
         // A session before the first leader's entries would leave a new cluster in format 1.
         if !self.knows(Format::Released) {
             Box::pin(self.learn(ReadLevel::Local, patience)).await?;
+            patience = left();
         }
         if matches!(entry, Entry::Open { .. }) {
             self.check_founded().map_err(Missed::NotDone)?;
@@ -310,6 +323,7 @@ impl Route for Local {
         if let Entry::Write(_, command) = entry {
             if Encoding::of(&command.bytes) == Encoding::Second && !self.knows(Format::Exact) {
                 Box::pin(self.check_encoding(&command.bytes, patience)).await?;
+                patience = left();
             }
             if is_timed && stamp.is_none() {
                 let why = self.roster.hindrance().unwrap_or_else(|| format!(
@@ -320,7 +334,7 @@ impl Route for Local {
         }
         let answer = self.propose(entry, stamp, patience).await?.response;
         if answer == Effect::Busy {
-            Box::pin(self.learn(ReadLevel::Local, patience)).await?;
+            Box::pin(self.learn(ReadLevel::Local, left())).await?;
         }
         Ok(self.with_own_version(answer, since))
     }

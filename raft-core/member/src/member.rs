@@ -114,8 +114,9 @@ impl<A: Stored> Member<A> {
     /// | `Lease` | the same, if the [clocks](ReadLevel::Lease) are good | on the leader, nothing while it holds a lease |
     /// | `Local` | every write that has returned on this member. [`ReadAt::staleness`] bounds the age of the rest | that the member has caught up once since its start |
     ///
-    /// `view` runs on the thread that applies commands, so copy what you need and return. It runs
-    /// again if the call must retry.
+    /// `view` runs on the thread that applies commands, so copy what you need and return. It does
+    /// not run if the call has timed out or was dropped before. It runs again only for a `Lease`
+    /// read whose member has lost its leadership meanwhile.
     pub async fn read<R: Send + 'static>(
         &self,
         level: ReadLevel,

@@ -2,11 +2,13 @@
 //! attempt, and the client retries.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_raft_node::{Index, NodeId, ReadAt, ReadLevel};
+use quorate_raft_node::{Index, NodeId, ReadAt, ReadLevel, Stall};
 use quorate_tcp::{CallError, Origin};
 use serde::{Deserialize, Serialize};
 
@@ -56,6 +58,11 @@ pub(crate) enum Ask {
         query: Option<Bytes>,
         wait: Duration,
     },
+    /// A pinned request with a query. The member drops it unless the query begins within this time.
+    /// Members of 0.1.1 cannot read this and the next request.
+    BeginWithin(Duration, Box<Self>),
+    /// Whether a client should keep waiting for its query.
+    Ping,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -77,6 +84,7 @@ pub(crate) enum Reply {
     Refused(String),
     /// This member cannot answer, also later. Another one may.
     Unable(String),
+    Pong,
 }
 
 pub(crate) fn answer<'a>(
@@ -85,7 +93,11 @@ pub(crate) fn answer<'a>(
 ) -> Boxed<'a, Result<Bytes, CallError>> {
     Box::pin(async move {
         debug_assert_eq!(request.group, local.link.group);
-        let (pin, ask) = match request.body()? {
+        let (begin_within, ask) = match request.body()? {
+            Ask::BeginWithin(limit, ask) => (Some(limit), *ask),
+            ask => (None, ask),
+        };
+        let (pin, ask) = match ask {
             Ask::Pinned(pin, ask) => (Some(pin), *ask),
             ask => (None, ask),
         };
@@ -115,8 +127,9 @@ pub(crate) fn answer<'a>(
         } else {
             Encoding::Second
         };
+        let handled = handle(local, ask, request.origin, encoding, begin_within);
         // The application's code runs here only before a command is proposed.
-        let bytes = match caught(Box::pin(handle(local, ask, request.origin, encoding))).await {
+        let bytes = match caught(Box::pin(handled)).await {
             Ok(Ok(answer)) => send(answer),
             Ok(Err(Missed::Unknown(why))) => Err(CallError::Unanswered(why)),
             Ok(Err(Missed::NotDone(why))) => Err(CallError::NotSent(why)),
@@ -141,12 +154,13 @@ pub(crate) fn answer<'a>(
     })
 }
 
-/// `encoding` is that for the answer to a query.
+/// `encoding` and `begin_within` are those for a query.
 async fn handle(
     local: &Local,
     ask: Ask,
     origin: Origin,
     encoding: Encoding,
+    begin_within: Option<Duration>,
 ) -> Result<Reply, Missed> {
     let patience = local.link.timeout;
     // The client may be another program. A command that this member cannot read would stop all
@@ -164,6 +178,12 @@ async fn handle(
     }
     Ok(match ask {
         Ask::Pinned(..) => Reply::Refused("the request has two pins".to_owned()),
+        Ask::BeginWithin(..) => Reply::Refused("the request has a misplaced time limit".to_owned()),
+        // A query may hang with the disk. A state machine also stalls while a slow query runs.
+        Ask::Ping => match local.roster.stall_of_follower() {
+            Some(stall @ Stall::Disk) => return Err(Missed::NotDone(stall.to_string())),
+            _ => Reply::Pong,
+        },
         Ask::Card => Reply::Card(Card::of(local).await),
         Ask::Members => Reply::Members(addresses(local)),
         Ask::Hash(..) | Ask::Snapshot if origin != Origin::Node => {
@@ -190,11 +210,11 @@ async fn handle(
         Ask::Read { command, .. } => {
             let command = check(command, Purpose::Read)?.bytes;
             let view = Arc::new(move |replica: &Replica, _| query(replica, &command, encoding));
-            let read = local.attempt_read(ReadLevel::Linearizable, view, patience);
+            let read = read_for_client(local, view, begin_within);
             read.await?.map_or_else(|failed| failed, settled)
         }
         Ask::Changes { after, query, wait } => {
-            changes(local, after, query, wait.min(patience)).await?
+            changes(local, after, query, wait.min(patience), begin_within).await?
         }
     })
 }
@@ -214,7 +234,13 @@ impl Local {
             let failed = |why: &str| Missed::NotDone(format!("cannot ask {id}: {why}"));
             let left = deadline.since(env.now());
             let reply = if id == self.roster.id() {
-                let own = Box::pin(handle(self, ask.clone(), Origin::Node, Encoding::Second));
+                let own = Box::pin(handle(
+                    self,
+                    ask.clone(),
+                    Origin::Node,
+                    Encoding::Second,
+                    None,
+                ));
                 Ok(env
                     .timeout(left, own)
                     .await
@@ -250,11 +276,38 @@ fn query(replica: &Replica, command: &[u8], encoding: Encoding) -> Result<Outcom
     }
 }
 
+/// A linearizable read. If it has not begun within the limit, it never runs here, so the client can
+/// ask another member. Once it has begun, only the client's timeout limits it.
+async fn read_for_client<R: Send + 'static>(
+    local: &Local,
+    view: Arc<impl Fn(&Replica, ReadAt) -> R + Send + Sync + 'static>,
+    begin_within: Option<Duration>,
+) -> Result<R, Missed> {
+    let level = ReadLevel::Linearizable;
+    let Some(limit) = begin_within else {
+        return local.attempt_read(level, view, local.link.timeout).await;
+    };
+    // The apply thread and the timer race for the read. The first one to claim it decides.
+    let is_claimed = Arc::new(AtomicBool::new(false));
+    let claim = move || !is_claimed.swap(true, Ordering::Relaxed);
+    let claim_to_run = claim.clone();
+    let view = move |replica: &Replica, at| claim_to_run().then(|| view(replica, at));
+    let mut read = pin!(local.attempt_read(level, Arc::new(view), Duration::MAX));
+    let value = match local.link.env.timeout(limit, &mut read).await {
+        Ok(value) => value?,
+        Err(_) if claim() => None,
+        Err(_) => read.await?,
+    };
+    let id = local.roster.id();
+    value.ok_or_else(|| local.unanswered(format!("{id} has not begun a read within {limit:.1?}")))
+}
+
 async fn changes(
     local: &Local,
     after: Option<Index>,
     command: Option<Bytes>,
     wait: Duration,
+    begin_within: Option<Duration>,
 ) -> Result<Reply, Missed> {
     let view = Arc::new(move |replica: &Replica, at: ReadAt| {
         let answer = command
@@ -268,15 +321,15 @@ async fn changes(
             history.wait(),
         ))
     });
-    let read = |level| local.attempt_read(level, Arc::clone(&view), local.link.timeout);
     // A member that is cut off must not say that nothing happens.
-    let mut seen = read(ReadLevel::Linearizable).await?;
+    let mut seen = read_for_client(local, Arc::clone(&view), begin_within).await?;
     if let Ok((page, _, changed)) = &mut seen
         && page.changes.is_empty()
         && !wait.is_zero()
         && local.link.env.timeout(wait, changed).await.is_ok()
     {
-        seen = read(ReadLevel::Local).await?;
+        let read = local.attempt_read(ReadLevel::Local, view, local.link.timeout);
+        seen = read.await?;
     }
     let cluster = local.roster.clusters()[0];
     let cluster = cluster.ok_or_else(|| Missed::NotDone("it has no cluster yet".to_owned()))?;

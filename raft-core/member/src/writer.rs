@@ -22,7 +22,7 @@ use crate::{Error, codec, lock};
 
 /// Further writes of a handle are refused at once.
 pub(crate) const MAX_OPEN_WRITES: usize = 4_096;
-/// How long the first attempt waits for its answer. Each attempt without an answer doubles the
+/// How long the first attempt waits for another process. Each attempt without an answer doubles the
 /// time.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(2);
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
@@ -79,6 +79,20 @@ impl<'a> Retries<'a> {
             pause: FIRST_PAUSE,
             is_in_doubt: false,
         }
+    }
+
+    /// For calls to the node in this process, whose attempts wait until the deadline. The node
+    /// fails an attempt itself if a retry can help. Otherwise, a copy would only queue behind the
+    /// first.
+    pub(crate) fn local(link: &'a Link, timeout: Duration) -> Self {
+        Self {
+            patience: timeout,
+            ..Self::within(link, timeout)
+        }
+    }
+
+    pub(crate) const fn deadline(&self) -> Instant {
+        self.deadline
     }
 
     /// Repeats a call whose effect does not matter if its answer is lost.

@@ -12,6 +12,7 @@ mod joins;
 mod leading;
 mod migrations;
 mod slips;
+mod slow;
 mod upgrades;
 
 use std::fmt::Debug;

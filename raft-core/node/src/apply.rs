@@ -242,6 +242,9 @@ impl<S: Replicated> Apply<S> {
 
     fn serve(&mut self, read: Read<S::View>) {
         self.evidence.note(read.proof, self.state.applied().index);
+        if read.work.is_abandoned() {
+            return;
+        }
         let now = self.now();
         if read.until.is_some_and(|until| now >= until) {
             self.inbox

@@ -114,7 +114,8 @@ impl<S: Replicated> Node<S> {
     /// Runs `view` on this node's state when the state is as current as `level` requires.
     ///
     /// The closure runs on the thread that applies commands, and blocks it. So copy what you need
-    /// and return. A panic in the closure is passed on to the caller who awaits the read.
+    /// and return. A panic in the closure is passed on to the caller who awaits the read. If you
+    /// drop the future before the closure has begun, it does not run.
     ///
     /// [`ReadLevel::Local`] fails only if the node has stopped or is overloaded.
     pub fn read<R, F>(

@@ -94,6 +94,9 @@ pub(crate) trait ReadWork<S>: Send {
     /// Runs the closure, and keeps the result until the read is confirmed.
     fn run(self: Box<Self>, state: &mut S, at: ReadAt) -> ReadReply;
 
+    /// Whether the caller has dropped its future.
+    fn is_abandoned(&self) -> bool;
+
     /// Ends the read without running the closure.
     fn fail(self: Box<Self>, error: ReadFailed);
 }
@@ -122,6 +125,10 @@ where
             // Fails if the caller has dropped the future.
             let _ = reply.send(outcome.map(|()| value));
         })
+    }
+
+    fn is_abandoned(&self) -> bool {
+        self.reply.is_closed()
     }
 
     fn fail(self: Box<Self>, error: ReadFailed) {

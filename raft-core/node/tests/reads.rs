@@ -170,3 +170,29 @@ async fn a_read_that_waits_for_entries_ends_when_the_leader_is_lost() {
     let ended = soon("the end of a read", read).await.unwrap();
     assert_eq!(ended, Err(ReadFailed::NoLeader));
 }
+
+#[tokio::test]
+async fn a_read_whose_caller_has_gone_does_not_run() {
+    let cluster = Cluster::calm(1, |_| {}).await;
+    let node = cluster.node(0);
+    let (release, released) = std::sync::mpsc::channel::<()>();
+    let (begin, begun) = tokio::sync::oneshot::channel();
+    tokio::spawn(node.read(ReadLevel::Local, move |_, _| {
+        begin.send(()).unwrap();
+        let _ = released.recv();
+    }));
+    soon("the first read", begun).await.unwrap();
+
+    let (run, runs) = std::sync::mpsc::channel();
+    for level in [ReadLevel::Local, ReadLevel::Lease, ReadLevel::Linearizable] {
+        let run = run.clone();
+        tokio::select! {
+            biased;
+            _ = node.read(level, move |_, _| run.send(level)) => panic!("the thread is not busy"),
+            () = async {} => {}
+        }
+    }
+    drop(release);
+    read(node, ReadLevel::Linearizable).await.unwrap();
+    assert_eq!(Vec::from_iter(runs.try_iter()), []);
+}

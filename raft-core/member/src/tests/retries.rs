@@ -1,6 +1,7 @@
 //! When a caller may report a refusal.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use super::*;
 use crate::Error;
@@ -49,4 +50,28 @@ async fn the_address_of_a_former_member_delays_no_refusal() {
     link.calls = Arc::new(OneUnable(AtomicUsize::new(3), members));
     let client = client::<Counter>(vec!["n2:1".to_owned(), "n1:1".to_owned()], link);
     assert!(matches!(client.read(5).await, Err(Error::Refused(_))));
+}
+
+/// n1 accepts calls and never answers, like a frozen process or one behind a cut link. n2 answers.
+struct OneSilent;
+
+impl Calls for OneSilent {
+    fn call<'a>(&'a self, to: &'a str, _: Bytes) -> Boxed<'a, Result<Bytes, CallError>> {
+        Box::pin(async move {
+            if to == "n1:1" {
+                std::future::pending().await
+            }
+            reply(&Reply::Answer(response(7)))
+        })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_leaves_a_silent_member_after_its_first_attempt() {
+    let mut link = link();
+    link.calls = Arc::new(OneSilent);
+    let client = client::<Counter>(vec!["n1:1".to_owned(), "n2:1".to_owned()], link);
+    // On the paused clock: 1 s for the addresses, and 2 s for the attempt.
+    let read = tokio::time::timeout(Duration::from_millis(3_100), client.read(5));
+    assert_eq!(read.await.unwrap().unwrap(), 7);
 }

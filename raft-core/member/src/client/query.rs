@@ -1,0 +1,57 @@
+//! Waits for a query without running it twice.
+//!
+//! A timeout cannot tell a slow query from a failed member. So each side watches what it can see.
+//! The member drops a query that has not begun within the client's patience, and says so. The
+//! client pings the member, and waits for as long as the member answers.
+
+use std::time::Duration;
+
+use quorate_clocks::Instant;
+use quorate_tcp::CallError;
+
+use super::Remote;
+use crate::calls::{Topic, is_too_new};
+use crate::lock;
+use crate::serve::{Ask, Reply};
+
+impl Remote {
+    /// Sends a pinned request with a query. An older member must answer within `patience`.
+    pub(super) async fn query(
+        &self,
+        address: &str,
+        pinned: &Ask,
+        patience: Duration,
+        deadline: Instant,
+    ) -> Result<Reply, CallError> {
+        let link = &self.link;
+        let has_pings = lock(&self.known).member_without_pings.as_deref() != Some(address);
+        if has_pings {
+            let limited = Ask::BeginWithin(patience, Box::new(pinned.clone()));
+            let left = deadline.since(link.env.now());
+            let reply = tokio::select! {
+                biased;
+                reply = link.ask(address, Topic::Commands, &limited, left) => reply,
+                missed = self.miss_ping(address, patience) => return Err(missed),
+            };
+            if !reply.as_ref().is_err_and(is_too_new) {
+                return reply;
+            }
+            lock(&self.known).member_without_pings = Some(address.to_owned());
+        }
+        link.ask(address, Topic::Commands, pinned, patience).await
+    }
+
+    /// Pings in the middle of each `period`. Returns at the end of the first period without a pong.
+    async fn miss_ping(&self, address: &str, period: Duration) -> CallError {
+        let link = &self.link;
+        let half = period / 2;
+        loop {
+            link.env.sleep(half).await;
+            let ping = link.ask::<_, Reply>(address, Topic::Commands, &Ask::Ping, half);
+            let (pong, ()) = tokio::join!(ping, link.env.sleep(half));
+            if let Err(error) = pong {
+                return CallError::Unanswered(format!("a ping has failed during a read: {error}"));
+            }
+        }
+    }
+}
