@@ -128,8 +128,40 @@ pub trait App: Sized + Send + 'static {
     /// A command that cannot succeed has a response that says so. An error is a fault of the disk,
     /// and stops this member, like a panic. **If the command has caused it, all members stop**,
     /// until they get a program that responds to it. So never use `?` on bad input.
+    ///
+    /// With neither method, a program that starts a member fails in `cargo build`, but not in
+    /// `cargo check`:
+    ///
+    /// ```compile_fail,E0080
+    /// # use quorate_raft::{App, Member, Settings};
+    /// #[derive(Default, serde::Deserialize, serde::Serialize)]
+    /// struct Counter(u64);
+    ///
+    /// impl App for Counter {
+    ///     type Command = u64;
+    ///     type Response = u64;
+    /// }
+    ///
+    /// # #[tokio::main]
+    /// # async fn main() {
+    /// # let Ok(settings) = Settings::from_env() else { return };
+    /// let member = Member::<Counter>::start(settings).await;
+    /// # }
+    /// ```
+    ///
+    /// So does a call of this method on a type that has only `apply_in`. A wrapper of such a type
+    /// forwards only `apply_in`.
     fn apply(&mut self, command: Self::Command) -> Result<Self::Response, StoreError> {
         let _ = command;
+        // The compiler evaluates this only for the types whose default method it builds. With
+        // `-C link-dead-code`, it also builds the methods that nothing calls.
+        #[cfg(not(links_dead_code))]
+        const {
+            panic!(
+                "this type has no `App::apply`: implement `apply`, or implement and call `apply_in`"
+            )
+        }
+        #[cfg(links_dead_code)]
         Err("the program implements neither `App::apply` nor `App::apply_in`".into())
     }
 

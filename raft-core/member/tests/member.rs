@@ -3,6 +3,7 @@
 
 mod admin;
 mod agreement;
+mod apps;
 mod backups;
 mod calls;
 mod certificates;
