@@ -15,12 +15,17 @@ pub struct PgBouncer {
 impl PgBouncer {
     /// Starts a pooler in front of `postgres`.
     pub fn start(postgres: &Postgres) -> Option<Self> {
+        Self::start_with(postgres, "")
+    }
+
+    /// Like [`start`](Self::start), with further `parameters` in the line of the database.
+    pub fn start_with(postgres: &Postgres, parameters: &str) -> Option<Self> {
         let pgbouncer = find("pgbouncer")?;
         let home = Home::new();
         let port = free_address().port();
         let settings = format!(
             "[databases]\n\
-             * = host=127.0.0.1 port={} user=postgres\n\
+             * = host=127.0.0.1 port={} user=postgres {parameters}\n\
              [pgbouncer]\n\
              listen_addr = 127.0.0.1\n\
              listen_port = {port}\n\

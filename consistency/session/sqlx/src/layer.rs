@@ -4,18 +4,23 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use http::header::{COOKIE, SET_COOKIE};
-use http::{HeaderMap, HeaderName, Request, Response};
+use http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
 use quorate_session::session::Token;
 use tower_layer::Layer;
 use tower_service::Service;
 
-use crate::PgReplicas;
+use crate::session::Finished;
+use crate::{PgReplicas, caches};
+
+/// Ends the name of the second cookie.
+const OF_WRITES: &str = ".write";
 
 /// Puts a [`PgSession`](crate::PgSession) into the extensions of each request, and its token into
 /// the response, whatever the status.
 ///
-/// If a request can write (`POST`, `PUT`, `PATCH`, `DELETE`) and its handler asks for no
-/// [`Writer`](crate::Writer), the layer calls [`wrote`](crate::PgSession::wrote).
+/// After a request that can write (`POST`, `PUT`, `PATCH`, `DELETE`) or has taken a
+/// [`Writer`](crate::Writer), the layer records the primary's position. So the token also covers
+/// writes on your own pool. The layer [keeps tokens out of caches](crate#caches).
 #[derive(Clone, Debug)]
 pub struct SessionLayer {
     replicas: PgReplicas,
@@ -49,6 +54,9 @@ impl SessionLayer {
     /// Carries the token in a cookie instead, with `Path=/; HttpOnly; SameSite=Lax`. A name that
     /// begins with `__`, such as `__Host-seen`, adds `Secure`.
     ///
+    /// A second cookie, whose name ends with `.write`, keeps the token of the last write. So the
+    /// answer to a slow read cannot hide that write.
+    ///
     /// # Panics
     ///
     /// Panics if no cookie can have this name.
@@ -63,29 +71,53 @@ impl SessionLayer {
 }
 
 impl Carrier {
-    fn read<'a>(&self, headers: &'a HeaderMap) -> Option<&'a [u8]> {
-        match self {
-            Self::Header(name) => Some(headers.get(name)?.as_bytes()),
-            Self::Cookie(name) => (headers.get_all(COOKIE).iter())
-                .flat_map(|line| line.as_bytes().split(|&byte| byte == b';'))
-                .filter_map(|cookie| cookie.trim_ascii().strip_prefix(name.as_bytes()))
-                .find_map(|rest| rest.strip_prefix(b"=")),
-        }
+    /// Returns the tokens of a request.
+    fn read(&self, headers: &HeaderMap) -> Vec<String> {
+        let tokens = match self {
+            Self::Header(name) => [headers.get(name).map(HeaderValue::as_bytes), None],
+            Self::Cookie(name) => ["", OF_WRITES].map(|end| cookie(headers, name, end)),
+        };
+        let tokens = tokens.into_iter().flatten().map(String::from_utf8_lossy);
+        tokens.map(String::from).collect()
     }
 
-    fn write(self, headers: &mut HeaderMap, token: String, received: &str) {
+    fn write(self, headers: &mut HeaderMap, finished: &Finished, received: &Token) {
         let value = |text: String| text.try_into().expect("names and tokens are ASCII");
+        let token = &finished.token;
+        let is_new = token != received;
+        if is_new {
+            caches::forbid(headers);
+        }
         match self {
-            Self::Header(name) => drop(headers.insert(name, value(token))),
-            // The answer to a slow read must not replace the cookie of a later write.
-            Self::Cookie(_) if token == received || token == Token::new().to_string() => {}
-            Self::Cookie(name) => {
-                let mut cookie = format!("{name}={token}; Path=/; HttpOnly; SameSite=Lax");
-                cookie.extend(name.starts_with("__").then_some("; Secure"));
-                headers.append(SET_COOKIE, value(cookie));
+            Self::Header(name) if is_new => drop(headers.insert(name, value(token.to_string()))),
+            // Many CDNs ignore `Vary`, so they would give this token to other users.
+            Self::Header(_) if caches::is_shared(headers) => {}
+            Self::Header(name) => {
+                caches::restrict_to_sender(headers, &name);
+                headers.insert(name, value(token.to_string()));
             }
+            Self::Cookie(name) if is_new => {
+                // The first cookie always has the whole token. Version 0.1.1 reads only that one.
+                for end in [""]
+                    .into_iter()
+                    .chain(finished.has_moved.then_some(OF_WRITES))
+                {
+                    let mut cookie = format!("{name}{end}={token}; Path=/; HttpOnly; SameSite=Lax");
+                    cookie.extend(name.starts_with("__").then_some("; Secure"));
+                    headers.append(SET_COOKIE, value(cookie));
+                }
+            }
+            Self::Cookie(_) => {}
         }
     }
+}
+
+/// The value of the cookie whose name is `name` followed by `end`.
+fn cookie<'a>(headers: &'a HeaderMap, name: &str, end: &str) -> Option<&'a [u8]> {
+    let start = format!("{name}{end}=");
+    (headers.get_all(COOKIE).iter())
+        .flat_map(|line| line.as_bytes().split(|&byte| byte == b';'))
+        .find_map(|cookie| cookie.trim_ascii().strip_prefix(start.as_bytes()))
 }
 
 impl<S> Layer<S> for SessionLayer {
@@ -118,18 +150,16 @@ where
 
     fn call(&mut self, mut request: Request<In>) -> Self::Future {
         let carrier = self.layer.carrier.clone();
-        let received = carrier.read(request.headers()).unwrap_or_default();
-        let received = String::from_utf8_lossy(received).into_owned();
-        let session = self.layer.replicas.session(&received);
+        let session = self.layer.replicas.parse(&carrier.read(request.headers()));
+        let received = session.token().clone();
+        let session = self.layer.replicas.resume(session);
         request.extensions_mut().insert(session.clone());
         let can_write = !request.method().is_safe();
         let response = self.inner.call(request);
         Box::pin(async move {
             let mut response = response.await?;
-            if can_write && !session.state().await.asked_for_writer {
-                session.wrote().await;
-            }
-            carrier.write(response.headers_mut(), session.token().await, &received);
+            let finished = session.finish(can_write).await;
+            carrier.write(response.headers_mut(), &finished, &received);
             Ok(response)
         })
     }

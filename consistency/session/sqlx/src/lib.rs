@@ -1,5 +1,6 @@
 #![doc = include_str!("../README.md")]
 
+mod caches;
 mod epoch;
 mod error;
 mod extract;

@@ -24,28 +24,59 @@ pub struct PgSession {
 }
 
 #[derive(Debug)]
-pub(crate) struct State {
+struct State {
     session: Session,
     /// The connections whose last position the session lacks.
     loans: Vec<(Op, watch::Receiver<Option<Position>>)>,
-    pub(crate) asked_for_writer: bool,
+    /// Whether the session has written, or `carry_over` has replaced its positions. Otherwise only
+    /// its read position can have changed.
+    has_moved: bool,
+    writer: WriterUse,
+}
+
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+enum WriterUse {
+    None,
+    /// Each call of `writer` has failed.
+    Refused,
+    Lent,
+}
+
+/// A session at the end of its request.
+pub(crate) struct Finished {
+    pub(crate) token: Token,
+    /// False if the request has at most raised the read position.
+    pub(crate) has_moved: bool,
 }
 
 impl PgReplicas {
     /// Continues the session of a [token](PgSession::token). An empty text begins a new session.
     /// An invalid token is reported as [`SessionError::PossiblyLost`].
     pub fn session(&self, token: &str) -> PgSession {
+        self.resume(self.parse(&[token]))
+    }
+
+    /// A session that has seen everything in these tokens.
+    pub(crate) fn parse(&self, tokens: &[impl AsRef<str>]) -> Session {
         let session = Session::new(self.guarantees, WriteOrder::Everywhere);
         let mut session = session.expect("one log supports all guarantees");
-        match (token.len() <= MAX_TOKEN_BYTES).then(|| token.parse::<Token>()) {
-            Some(Ok(token)) if !token.is_coarsened() => session = session.with_token(token),
-            _ if token.is_empty() => {}
-            _ => require(&mut session, DOUBT),
+        for text in tokens.iter().map(AsRef::as_ref) {
+            let token = (text.len() <= MAX_TOKEN_BYTES).then(|| text.parse::<Token>());
+            let token = token.and_then(Result::ok).filter(|it| !it.is_coarsened());
+            let is_merged = token.is_some_and(|token| session.merge(&token).is_ok());
+            if !is_merged && !text.is_empty() {
+                require(&mut session, DOUBT);
+            }
         }
+        session
+    }
+
+    pub(crate) fn resume(&self, session: Session) -> PgSession {
         let state = State {
             session,
             loans: Vec::new(),
-            asked_for_writer: false,
+            has_moved: false,
+            writer: WriterUse::None,
         };
         PgSession {
             replicas: self.clone(),
@@ -69,15 +100,12 @@ impl PgSession {
     /// Records what the user has committed without a [`Writer`], for example on your own pool.
     /// Unlike a `Writer`, this misses a failover that happened between the commit and this call.
     pub async fn wrote(&self) {
-        let session = &mut self.state().await.session;
-        let mut reached = self.replicas.epoch().map_or(DOUBT, |it| it.at(UNRECORDED));
-        // No earlier status has `DOUBT`, so this gets a new one.
-        let ask = self.replicas.primary(Op::Write, &[DOUBT]);
-        if let Ok(Ok((_, primary))) = tokio::time::timeout(self.replicas.timeout, ask).await {
-            self.carry_over(session, &primary, &[]);
-            reached = primary.end();
+        let mut state = self.state().await;
+        let unrecorded = self.unrecorded();
+        if !self.reach_primary(&mut state).await {
+            require(&mut state.session, unrecorded);
         }
-        require(session, reached);
+        state.has_moved = true;
     }
 
     /// The token for the user's next request. Send it also after an error.
@@ -87,9 +115,49 @@ impl PgSession {
         self.state().await.session.token().to_string()
     }
 
+    /// Ends a request. `can_write` says whether its method permits writes.
+    ///
+    /// A request that may have written takes the primary's position now, even after a `Writer`.
+    /// That covers later writes on the program's own pool. It also covers the writes of the user's
+    /// other requests that were answered meanwhile, whose token this one will replace.
+    pub(crate) async fn finish(&self, can_write: bool) -> Finished {
+        let mut state = self.state().await;
+        if can_write || state.has_moved {
+            let unrecorded = self.unrecorded();
+            // While the primary is down, a refused write must not keep the user from the standbys.
+            let may_have_written = can_write && state.writer != WriterUse::Refused;
+            if !self.reach_primary(&mut state).await && may_have_written {
+                require(&mut state.session, unrecorded);
+            }
+        }
+        Finished {
+            token: state.session.token().clone(),
+            has_moved: can_write || state.has_moved,
+        }
+    }
+
+    /// Requires the primary's current position. Returns false if the primary does not tell it.
+    async fn reach_primary(&self, state: &mut State) -> bool {
+        // No earlier status has `DOUBT`, so this gets a new one.
+        let ask = self.replicas.primary(Op::Write, &[DOUBT]);
+        let Ok(Ok((_, primary))) = tokio::time::timeout(self.replicas.timeout, ask).await else {
+            return false;
+        };
+        self.carry_over(state, &primary, &[]);
+        require(&mut state.session, primary.end());
+        true
+    }
+
+    /// The position of a write whose real position is unknown.
+    fn unrecorded(&self) -> Position {
+        self.replicas.epoch().map_or(DOUBT, |it| it.at(UNRECORDED))
+    }
+
     async fn lend(&self, op: Op) -> Result<Loan, SessionError> {
         let mut state = self.state().await;
-        state.asked_for_writer |= op == Op::Write;
+        if op == Op::Write {
+            state.writer = state.writer.max(WriterUse::Refused);
+        }
         let needed = positions(&state.session, &[op]);
         let (link, epoch) = if op == Op::Read
             && let Some(found) = self.replicas.standby(&needed).await
@@ -98,11 +166,15 @@ impl PgSession {
         } else {
             let seen = positions(&state.session, &[Op::Read, Op::Write]);
             let (link, primary) = self.replicas.primary(op, &seen).await?;
-            if let Some(loss) = self.carry_over(&mut state.session, &primary, &needed) {
+            if let Some(loss) = self.carry_over(&mut state, &primary, &needed) {
                 return Err(loss);
             }
             (link, primary.epoch)
         };
+        if op == Op::Write {
+            state.has_moved = true;
+            state.writer = WriterUse::Lent;
+        }
         let (reached, receiver) = watch::channel(Some(epoch.at(UNRECORDED)));
         let ignoring_reads = Guarantees::READ_YOUR_WRITES | Guarantees::MONOTONIC_WRITES;
         if op == Op::Write || !ignoring_reads.contains(self.replicas.guarantees) {
@@ -121,14 +193,16 @@ impl PgSession {
     /// other loss stays in the token, for a later call.
     fn carry_over(
         &self,
-        session: &mut Session,
+        state: &mut State,
         primary: &Status,
         needed: &[Position],
     ) -> Option<SessionError> {
+        let session = &mut state.session;
         let seen = positions(session, &[Op::Read, Op::Write]);
         if seen.iter().all(|&seen| seen <= primary.end()) {
             return None;
         }
+        state.has_moved = true;
         *session = session.clone().with_token(Token::new());
         for seen in seen {
             let followed = self.replicas.replayed(primary, Epoch(seen.epoch)).is_some();
@@ -147,7 +221,7 @@ impl PgSession {
     }
 
     /// Locks the state, and adds the positions of the connections that were lent.
-    pub(crate) async fn state(&self) -> MutexGuard<'_, State> {
+    async fn state(&self) -> MutexGuard<'_, State> {
         let mut state = self.state.lock().await;
         for at in (0..state.loans.len()).rev() {
             let (op, loan) = &mut state.loans[at];

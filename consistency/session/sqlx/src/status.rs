@@ -6,9 +6,11 @@ use sqlx::{AssertSqlSafe, Executor, PgConnection, Row};
 use crate::SessionError;
 use crate::epoch::{Epoch, UNRECORDED};
 
-/// sqlx sends this setting when it connects. A pooler opens its own connections, and applies the
-/// settings of its clients with `SET`.
-const IS_DIRECT: &str = "(select source = 'client' from pg_settings where name = 'DateStyle')";
+/// sqlx sends these settings when it connects. A pooler opens its own connections, and applies the
+/// settings of its clients with `SET`, or drops them. PgBouncer can be configured to send
+/// `DateStyle` itself, but not `extra_float_digits`.
+const IS_DIRECT: &str = "(select bool_and(source = 'client') from pg_settings \
+    where name in ('DateStyle', 'extra_float_digits'))";
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Status {

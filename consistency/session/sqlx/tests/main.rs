@@ -1,6 +1,7 @@
 //! Sessions of an ordinary role on private PostgreSQL servers.
 #![allow(clippy::disallowed_types, reason = "uses sockets and processes")]
 
+mod browsers;
 mod layer;
 mod losses;
 mod standbys;

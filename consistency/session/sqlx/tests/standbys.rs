@@ -214,12 +214,24 @@ async fn restart(primary: &Postgres, standby: &Postgres) {
         until_true(standby, &format!("select ({open}) = 0")).await;
     }
 
+    // PgBouncer puts each of these into the startup packet of its own connections.
+    let parameters = "datestyle='ISO, MDY' timezone=UTC client_encoding=UTF8 application_name=a";
+    let tuned_pooler = PgBouncer::start_with(standby, parameters).unwrap();
+    let tuned =
+        PgReplicas::new(pool(&primary.url()), [pool(&tuned_pooler.url())]).with_timeout(PATIENCE);
+    assert_eq!(bob.read(&tuned).await, "Bob@standby");
+
     set(standby, "recovery_min_apply_delay = '1h'").await;
     crash(standby).await;
     // The program itself is the first to use the new connection.
     let name: String = sqlx::query_scalar(READ).fetch_one(&shared).await.unwrap();
     assert_eq!(name, "nobody@standby");
-    for replicas in [&direct, &pooled] {
+    // The program is also the first to use the pooler's new connection.
+    eventually("the pooler's new connection", async || {
+        pool(&tuned_pooler.url()).execute("select").await.ok()
+    })
+    .await;
+    for replicas in [&direct, &pooled, &tuned] {
         assert_eq!(bob.read(replicas).await, "Bob@primary");
         User::default().read_until(replicas, "nobody@standby").await;
         assert_eq!(bob.read(replicas).await, "Bob@primary");
