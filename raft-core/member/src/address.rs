@@ -2,18 +2,21 @@
 
 use std::net::SocketAddr;
 
+use quorate_tcp::secrets::without_credentials;
+
 /// The longest address that a membership can record.
 const MAX_BYTES: usize = 255;
 
 /// Checks a `host:port` that others shall use. The error continues a sentence that begins with the
 /// name of the setting.
 pub fn host_and_port(text: &str) -> Result<String, String> {
+    let shown = without_credentials(text);
     let port = match text.rsplit_once(':') {
         Some((host, port)) if !host.is_empty() && !host.contains(['/', '@', ' ']) => port.parse(),
-        _ => return Err(format!("{text:?} is not HOST:PORT")),
+        _ => return Err(format!("{shown:?} is not HOST:PORT")),
     };
     if !port.is_ok_and(|port: u16| port > 0) {
-        return Err(format!("{text:?} needs a port from 1 to 65535"));
+        return Err(format!("{shown:?} needs a port from 1 to 65535"));
     }
     let address: Option<SocketAddr> = text.parse().ok();
     if address.is_some_and(|address| address.ip().is_unspecified()) {

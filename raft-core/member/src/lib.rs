@@ -124,6 +124,7 @@ mod survey;
 mod tcp;
 #[cfg(test)]
 mod tests;
+mod variables;
 mod writer;
 
 use quorate_clocks::internal::lock;
@@ -165,4 +166,5 @@ pub mod seam {
     pub use crate::raft_thread::RaftThread;
     pub use crate::roster::{handle, steps};
     pub use crate::start::World;
+    pub use crate::variables::{NO_SECRETS, Unsupported, Variables};
 }

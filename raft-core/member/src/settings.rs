@@ -4,7 +4,6 @@
 mod tests;
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
 use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -18,6 +17,7 @@ use quorate_tcp::TlsOptions;
 use crate::address::host_and_port;
 use crate::agreement::digest_every;
 use crate::entry::MAX_HEAD_BYTES;
+use crate::variables::{Unsupported, Variables};
 use crate::{App, Error};
 
 pub(crate) const CLUSTER: &str = "quorate-raft";
@@ -25,6 +25,52 @@ pub(crate) const CLUSTER: &str = "quorate-raft";
 pub(crate) const RAISE_VERSION: &str =
     "Upgrade it, or raise its `hold_version` (QUORATE_HOLD_VERSION)";
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The variables that [`Settings::from_env`] reads.
+const VARIABLES: [&str; 20] = [
+    "QUORATE_ID",
+    "QUORATE_FOUNDERS",
+    "QUORATE_FOUNDER",
+    "QUORATE_JOIN",
+    "QUORATE_REPLACES",
+    "QUORATE_REPLACES_ITSELF",
+    "QUORATE_FOUND",
+    "QUORATE_DATA",
+    "QUORATE_LISTEN",
+    "QUORATE_ADVERTISE",
+    "QUORATE_CLUSTER",
+    "QUORATE_HOLD_VERSION",
+    "QUORATE_RESTORE",
+    "QUORATE_RESTORE_AFTER",
+    "QUORATE_MAX_READ_BACK_BYTES",
+    "QUORATE_INSECURE_ADMIN",
+    "QUORATE_TLS_DOMAIN",
+    "QUORATE_TLS_CERT",
+    "QUORATE_TLS_KEY",
+    "QUORATE_TLS_CA",
+];
+
+const USE_TLS: &str = "A member checks no tokens. Remove it, and set QUORATE_TLS_* instead";
+
+/// The variables of `quorate serve` that a member must not ignore.
+const OF_THE_SERVICE: [Unsupported; 4] = [
+    Unsupported {
+        name: "QUORATE_PEER",
+        advice: "Remove it, and list all founders in QUORATE_FOUNDERS",
+    },
+    Unsupported {
+        name: "QUORATE_DATA_TOKEN_FILE",
+        advice: USE_TLS,
+    },
+    Unsupported {
+        name: "QUORATE_ADMIN_TOKEN_FILE",
+        advice: USE_TLS,
+    },
+    Unsupported {
+        name: "QUORATE_CLOCK_DRIFT",
+        advice: "Remove it, and set `raft.clock_drift_ppm` with `Settings::tune`",
+    },
+];
 
 /// The settings of a [`Member`](crate::Member). The same ones are right for its first start and for
 /// every later one.
@@ -210,7 +256,7 @@ impl Settings {
     /// | variable | example | default |
     /// |---|---|---|
     /// | `QUORATE_ID` | `2`, or the name of a pod: `bank-2` | required |
-    /// | `QUORATE_FOUNDERS` | `1=n1:7000,2=n2:7000,3=n3:7000` | none |
+    /// | `QUORATE_FOUNDERS`, or `QUORATE_FOUNDER` | `1=n1:7000,2=n2:7000,3=n3:7000` | none |
     /// | `QUORATE_JOIN` | `n1:7000,n3:7000` | none |
     /// | `QUORATE_REPLACES` | `2` | none |
     /// | `QUORATE_REPLACES_ITSELF` | `true` | `false` |
@@ -228,29 +274,29 @@ impl Settings {
     ///
     /// Without any of the first four, the program is the only member of its cluster, with the id 1,
     /// at `127.0.0.1:7001`.
-    #[allow(
-        clippy::disallowed_methods,
-        reason = "the simulator passes its own settings"
-    )]
+    ///
+    /// Commas or white space separate the items of a list.
+    ///
+    /// # Errors
+    ///
+    /// Fails for an invalid value, and for a variable that would be unsafe to ignore:
+    ///
+    /// - a name that is close to one of these, such as `QUORATE_JOINS` or `QUORATE_DATA_DIR`,
+    ///   unless the right one is set too;
+    /// - `QUORATE_PEER`, `QUORATE_DATA_TOKEN_FILE`, `QUORATE_ADMIN_TOKEN_FILE` and
+    ///   `QUORATE_CLOCK_DRIFT`, which only `quorate serve` has.
+    ///
+    /// Other names are ignored, so your program can have its own.
     pub fn from_env() -> Result<Self, Error> {
-        Self::from_variables(|name| std::env::var_os(name)).map_err(Error::Start)
+        Self::from_variables(&Variables::from_env()).map_err(Error::Start)
     }
 
-    fn from_variables(get: impl Fn(&str) -> Option<OsString>) -> Result<Self, String> {
-        let path = |name: &str| {
-            get(name)
-                .filter(|value| !value.is_empty())
-                .map(PathBuf::from)
-        };
-        let text = |name: &str| {
-            let value = get(name)?.to_string_lossy().trim().to_owned();
-            Some(value).filter(|value| !value.is_empty())
-        };
-        let list = |name: &str| {
-            let value = text(name).unwrap_or_default();
-            let items = value.split(',').map(str::trim);
-            Vec::from_iter(items.filter(|item| !item.is_empty()).map(str::to_owned))
-        };
+    fn from_variables(variables: &Variables) -> Result<Self, String> {
+        variables.check_names(&VARIABLES, &OF_THE_SERVICE)?;
+        // The name of a cluster can be any text.
+        variables.check_secrets(VARIABLES.into_iter().filter(|it| *it != "QUORATE_CLUSTER"))?;
+        let path = |name: &str| variables.get(name).map(PathBuf::from);
+        let text = |name: &str| variables.text(name);
         let id_in = |name: &str, value: &str| {
             let pod = value
                 .trim()
@@ -265,18 +311,21 @@ impl Settings {
         let id = |name: &str| text(name).map(|value| id_in(name, &value)).transpose();
 
         let mut founders = BTreeMap::new();
-        for founder in list("QUORATE_FOUNDERS") {
+        let name = variables.name_of_founders()?;
+        // White space beside a `=` separates nothing.
+        let list = variables.list(name).join(",");
+        let list = list.replace(",=", "=").replace("=,", "=");
+        for founder in list.split_terminator(',') {
             let Some((id, address)) = founder.split_once('=') else {
-                return Err(format!(
-                    "QUORATE_FOUNDERS has {founder:?}; write ID=HOST:PORT"
-                ));
+                return Err(format!("{name} has {founder:?}; write ID=HOST:PORT"));
             };
-            let id = id_in("QUORATE_FOUNDERS", id)?;
-            if founders.insert(id, address.trim().to_owned()).is_some() {
-                return Err(format!("QUORATE_FOUNDERS has the id {} twice", id.0));
+            let id = id_in(name, id)?;
+            if founders.insert(id, address.to_owned()).is_some() {
+                return Err(format!("{name} has the id {} twice", id.0));
             }
         }
-        let (join, replaces) = (list("QUORATE_JOIN"), id("QUORATE_REPLACES")?);
+        let join = variables.list("QUORATE_JOIN");
+        let replaces = id("QUORATE_REPLACES")?;
         let flag = |name| parse(text, name, "true or false").map(Option::unwrap_or_default);
         let advertise = text("QUORATE_ADVERTISE");
         let mut listen = text("QUORATE_LISTEN").or_else(|| advertise.clone());

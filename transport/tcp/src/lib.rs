@@ -41,6 +41,8 @@ mod peers;
 mod peers_file;
 mod presence;
 mod registry;
+#[doc(hidden)]
+pub mod secrets;
 mod security;
 mod setup;
 mod socket;

@@ -19,6 +19,7 @@ use crate::Origin;
 use crate::handshake::HandshakeError;
 use crate::loader::{AUTHORITIES, Content, Files, Health, Loader, advice, provider};
 use crate::names::{self, AnyNode, SOME_NODE};
+use crate::secrets;
 use crate::setup::{Setup, closed};
 use crate::stream::Stream;
 
@@ -44,7 +45,7 @@ use crate::stream::Stream;
 /// };
 /// assert_eq!(tls.name_of(NodeId(7)), "node-7.prod.example");
 /// ```
-#[derive(Clone, Debug, Eq, PartialEq)]
+#[derive(Clone, Eq, PartialEq)]
 pub struct TlsOptions {
     /// The end of the names of all nodes: a DNS name. Clusters that share an authority need
     /// different domains, or a node of one cluster could pose as a node of the other.
@@ -55,6 +56,18 @@ pub struct TlsOptions {
     pub key: PathBuf,
     /// The certificates of the trusted authorities. To replace an authority, use both for a while.
     pub authorities: PathBuf,
+}
+
+/// Hides a path that may be the key itself.
+impl std::fmt::Debug for TlsOptions {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("TlsOptions")
+            .field("domain", &self.domain)
+            .field("certificate", &secrets::shown(&self.certificate))
+            .field("key", &secrets::shown(&self.key))
+            .field("authorities", &secrets::shown(&self.authorities))
+            .finish()
+    }
 }
 
 impl TlsOptions {
@@ -101,6 +114,7 @@ pub enum TlsError {
     File {
         /// The expected content.
         what: &'static str,
+        /// A placeholder if no such file exists, and the path may be a key instead.
         path: PathBuf,
         reason: String,
     },
@@ -135,8 +149,11 @@ pub enum TlsError {
 
 impl TlsError {
     pub(crate) fn file(what: &'static str, path: &Path, reason: impl ToString) -> Self {
-        let (path, reason) = (path.to_owned(), reason.to_string());
-        Self::File { what, path, reason }
+        Self::File {
+            what,
+            path: secrets::shown(path).to_owned(),
+            reason: reason.to_string(),
+        }
     }
 }
 

@@ -4,11 +4,9 @@ use super::*;
 
 /// `variables` has `NAME=value` without the prefix, separated by `;`.
 fn read(variables: &str) -> Result<Settings, String> {
-    Settings::from_variables(|name| {
-        let mut pairs = variables.split(';').filter_map(|pair| pair.split_once('='));
-        let found = pairs.find(|(short, _)| name.strip_prefix("QUORATE_") == Some(short));
-        found.map(|(_, value)| value.into())
-    })
+    let pairs = variables.split(';').filter_map(|pair| pair.split_once('='));
+    let pairs = pairs.map(|(name, value)| (format!("QUORATE_{name}").into(), value.into()));
+    Settings::from_variables(&Variables::new(pairs))
 }
 
 #[track_caller]
@@ -91,4 +89,81 @@ fn an_unusable_address_names_its_setting() {
         let why = read(variables).unwrap().address().unwrap_err().to_string();
         assert!(why.contains(expected), "{variables}: {why}");
     }
+}
+
+#[test]
+fn the_founders_have_two_spellings_and_lists_split_at_any_white_space() {
+    let expected = read("ID=2;FOUNDERS=1=a:1,2=b:2;JOIN=c:3,d:4").unwrap();
+    for founders in [
+        "FOUNDER=1=a:1,2=b:2",
+        "FOUNDERS=1=a:1\n2=b:2\n",
+        "FOUNDER=1=a:1 \t 2=b:2;FOUNDERS=1=a:1,2=b:2",
+        "FOUNDER= ;FOUNDERS=1=a:1\r\n2=b:2",
+    ] {
+        assert_reads(&format!("ID=2;{founders};JOIN=c:3\n  d:4"), &expected);
+    }
+    let why = read("ID=1;FOUNDER=1=a:1;FOUNDERS=1=a:1,2=b:2").unwrap_err();
+    assert!(why.contains("their values differ"), "{why}");
+}
+
+#[test]
+fn a_variable_that_is_unsafe_to_ignore_is_refused_with_the_right_name() {
+    for (variables, expected) in [
+        ("FOUNDRES=x", "mean QUORATE_FOUNDERS?"),
+        ("FOUND=all;FOUNDE=x", "mean QUORATE_FOUNDER?"),
+        ("founders=x", "mean QUORATE_FOUNDERS?"),
+        ("JOINS=x", "mean QUORATE_JOIN?"),
+        ("DATA_DIR=x", "mean QUORATE_DATA?"),
+        ("TLSKEY=x", "mean QUORATE_TLS_KEY?"),
+        ("TLS_CA_FILE=x", "mean QUORATE_TLS_CA?"),
+        ("REPLACE_ITSLEF=x", "mean QUORATE_REPLACES_ITSELF?"),
+        ("PEER=x", "in QUORATE_FOUNDERS"),
+        ("PEERS=x", "in QUORATE_FOUNDERS"),
+        ("DATA_TOKEN_FILE=x", "QUORATE_TLS_*"),
+        ("ADMIN_TOKEN_FILE=x", "QUORATE_TLS_*"),
+        ("CLOCK_DRIFT=20", "`Settings::tune`"),
+    ] {
+        let why = read(variables).unwrap_err();
+        assert!(why.contains(expected), "{variables}: {why}");
+    }
+    let misspelt = Variables::new([("QOURATE_JOIN".into(), "a:1".into())]);
+    assert!(Settings::from_variables(&misspelt).is_err());
+}
+
+#[test]
+fn the_variables_of_others_are_ignored() {
+    let alone = read("").unwrap();
+    let of_kubernetes = "SERVICE_HOST SERVICE_PORT SERVICE_PORT_RAFT PORT PORT_8101_TCP \
+        PORT_8101_TCP_ADDR PEER_PORT PEER_SERVICE_HOST DATA_PORT TLS_PORT";
+    let of_commands = "SERVER TOKEN_FILE CA_FILE CLUSTER_ID LEASE JOB JOB_WORD_0";
+    let of_the_service = "HTTP HTTP_CA ADVERTISE_HTTP LOG_FORMAT MAX_DATA SNAPSHOT_EVERY";
+    let of_programs = "THOROUGH SEEDS SCALE RUN SOURCE OLD_PROGRAM IP VERSION ADMIN_TOKEN";
+    for names in [of_kubernetes, of_commands, of_the_service, of_programs] {
+        for name in names.split_whitespace() {
+            assert_reads(&format!("{name}=x"), &alone);
+        }
+    }
+    assert_reads("PEER=;JOINS= ", &alone);
+    assert_reads("DATA_DIR=/;DATA=quorate-data/n1", &alone);
+}
+
+#[test]
+fn no_error_and_no_debug_output_has_a_secret() {
+    let tls = "TLS_DOMAIN=test;TLS_CERT=a.pem;TLS_CA=ca.pem";
+    for variables in [
+        format!("{tls};TLS_KEY=-----BEGIN PRIVATE KEY-----\ns3cret\n"),
+        format!("{tls};TLS_KEY=LS0tLS1CRUdJTiBQs3cret"),
+        format!("{tls};TLS_KEY=MIGHAgEA/s3cret"),
+        "ID=2;LISTEN=b:2;JOIN=ann:s3cret@a:1".to_owned(),
+        "ID=1;FOUNDERS=1=http://ann:s3cret,more@a:1".to_owned(),
+        "RESTORE=https://ann:s3cret@backups/monday".to_owned(),
+        "TLS_KEYS=s3cret".to_owned(),
+    ] {
+        let read = read(&variables);
+        let tls = read.as_ref().ok().and_then(|it| it.tls.as_ref());
+        let said = format!("{read:?} {:?}", tls.map(|tls| tls.check(NodeId(1))));
+        assert!(!said.contains("s3cret"), "{said}");
+    }
+    let said = host_and_port("ann:s3cret@a:1").unwrap_err();
+    assert!(!said.contains("s3cret"), "{said}");
 }

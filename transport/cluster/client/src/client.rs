@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::header::HeaderValue;
+use quorate_tcp::secrets::without_credentials;
 use tokio::sync::watch;
 
 use crate::address::{is_https, normalize};
@@ -89,7 +90,8 @@ impl Client {
     /// invalid address fail with [`Failure::Address`](crate::Failure::Address).
     pub fn new<N: Into<String>>(nodes: impl IntoIterator<Item = N>, timeout: Duration) -> Self {
         let nodes = nodes.into_iter().map(Into::into);
-        let nodes = nodes.map(|node: String| normalize(&node).unwrap_or(node));
+        let nodes = nodes
+            .map(|node: String| normalize(&node).unwrap_or_else(|_| without_credentials(&node)));
         let nodes: Vec<_> = nodes.collect();
         let pools = Pools::new(timeout);
         Self {

@@ -46,5 +46,5 @@ pub mod seam {
     pub use crate::env::{Body, Env, Observer, Pending};
     pub use crate::outcome::cause;
     pub use crate::retry::{PAUSE, Repeat, Retries};
-    pub use crate::token::{Token, TokenError, read_all};
+    pub use crate::token::{Lines, Token, TokenError, read_all, read_lines};
 }

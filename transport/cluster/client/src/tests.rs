@@ -281,3 +281,12 @@ async fn the_session_token_is_sent_back() {
         assert_eq!(client.session_token(), Some(expected));
     }
 }
+
+#[tokio::test]
+async fn a_password_in_an_address_is_never_shown() {
+    let mut client = Client::new(["http://ann:s3cret@127.0.0.1:1"], Duration::from_secs(1));
+    let read = client.get("a", Level::Session, Route::Only(0)).await;
+    let said = format!("{client:?} {read:?}");
+    assert!(said.contains("cannot have a user"), "{said}");
+    assert!(!said.contains("s3cret"), "{said}");
+}

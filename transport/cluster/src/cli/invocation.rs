@@ -7,10 +7,11 @@ use std::ffi::OsString;
 
 use clap::{Args, CommandFactory, FromArgMatches};
 
-use super::variables::{name_variables, prefer_join, with_variable};
+use super::variables::{self, name_variables, prefer_join, with_servers, with_variable};
 use super::{
     BackupArgs, CheckOptions, Cli, Command, CompletionsArgs, DemoArgs, KvArgs, LeaseArgs,
     MemberArgs, MembersArgs, PictureArgs, RestoreArgs, ServeArgs, SimArgs, SimOptions, StatusArgs,
+    secrets,
 };
 
 /// What `quorate` was asked to do. Only its binary needs this.
@@ -46,11 +47,13 @@ impl Invocation {
         I: IntoIterator<Item = T>,
         T: Into<OsString> + Clone,
     {
-        let arguments: Vec<OsString> = arguments.into_iter().map(Into::into).collect();
-        let matches = command()
-            .mut_subcommand("serve", |serve| prefer_join(serve, &arguments))
-            .try_get_matches_from(arguments)
-            .map_err(name_variables)?;
+        let mut arguments: Vec<OsString> = arguments.into_iter().map(Into::into).collect();
+        let mut quorate = command().mut_subcommand("serve", |serve| prefer_join(serve, &arguments));
+        variables::apply(&quorate, &mut arguments)?;
+        let matches = quorate
+            .try_get_matches_from_mut(&arguments)
+            .map_err(|error| secrets::hide(name_variables(error), &arguments))?;
+        secrets::check(&quorate, &matches)?;
         Ok(match matches.subcommand() {
             Some(("serve", serve)) => {
                 let mut args = ServeArgs::from_arg_matches(serve)?;
@@ -111,12 +114,12 @@ pub(super) fn command() -> clap::Command {
                 .after_help(check.get_after_help().cloned().unwrap_or_default())
         })
         .mut_subcommand("sim", SimOptions::augment)
-        .subcommand(MembersArgs::command())
-        .subcommand(BackupArgs::command())
+        .subcommand(with_servers(MembersArgs::command()))
+        .subcommand(with_servers(BackupArgs::command()))
         .subcommand(RestoreArgs::command())
-        .subcommand(StatusArgs::command())
-        .subcommand(KvArgs::command())
-        .subcommand(LeaseArgs::command())
+        .subcommand(with_servers(StatusArgs::command()))
+        .subcommand(with_servers(KvArgs::command()))
+        .subcommand(with_servers(LeaseArgs::command()))
         .subcommand(CompletionsArgs::command())
 }
 
@@ -136,6 +139,18 @@ mod tests {
             let help = command.get_after_help().map(ToString::to_string);
             let has_example = help.is_some_and(|help| help.starts_with("EXAMPLE"));
             assert!(has_example || command.is_hide_set(), "{command}");
+            commands.extend(command.get_subcommands().cloned());
+        }
+    }
+
+    #[test]
+    fn no_help_shows_the_value_of_a_variable() {
+        let mut commands = vec![command()];
+        while let Some(command) = commands.pop() {
+            for option in command.get_arguments() {
+                let is_hidden = option.get_env().is_none() || option.is_hide_env_values_set();
+                assert!(is_hidden, "{command} {}", option.get_id());
+            }
             commands.extend(command.get_subcommands().cloned());
         }
     }

@@ -3,6 +3,7 @@
 pub(crate) mod completions;
 mod invocation;
 mod run;
+mod secrets;
 mod variables;
 
 use clap::{Parser, Subcommand};
@@ -57,8 +58,8 @@ pub enum Command {
     ///
     /// Open the address of --http in a browser to watch the node.
     ///
-    /// Each option can also be an environment variable. QUORATE_PEER and QUORATE_FOUNDER take
-    /// several nodes, separated by spaces.
+    /// Each option can also be an environment variable. QUORATE_PEER and QUORATE_FOUNDER (or
+    /// QUORATE_FOUNDERS) take several nodes, separated by white space. A misspelt name is an error.
     ///
     /// Routes on --http: `PUT|GET|DELETE /v1/kv/{key}`, `POST|GET /v1/counters/{name}`,
     /// `POST|GET|PUT|DELETE /v1/leases/{name}`, `GET /v1/status`, `/v1/members`, `/healthz`,

@@ -4,30 +4,73 @@ use std::env;
 use std::ffi::OsString;
 
 use clap::builder::BoolishValueParser;
-use clap::error::{ContextKind, ContextValue};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction, Command};
+use quorate_raft::seam::{Unsupported, Variables};
 
-/// Also reads the option from its environment variable, unless that is empty.
+const SERVER: &str = "QUORATE_SERVER";
+
+/// If one of these is misspelt, a command uses another cluster or writes without its lease.
+const OF_CLIENTS: [&str; 3] = [SERVER, "QUORATE_CLUSTER_ID", "QUORATE_LEASE"];
+
+const USE_RESTORE: &str = "Remove it, and run `quorate restore` before the first start";
+
+/// The variables of `quorate-raft` that `quorate serve` must not ignore.
+const OF_THE_LIBRARY: [Unsupported; 4] = [
+    Unsupported {
+        name: "QUORATE_RESTORE",
+        advice: USE_RESTORE,
+    },
+    Unsupported {
+        name: "QUORATE_RESTORE_AFTER",
+        advice: USE_RESTORE,
+    },
+    Unsupported {
+        name: "QUORATE_REPLACES",
+        advice: "Remove it, and use QUORATE_REPLACES_ITSELF or `quorate members replace`",
+    },
+    Unsupported {
+        name: "QUORATE_HOLD_VERSION",
+        advice: "Remove it: only programs on quorate-raft can hold a version",
+    },
+];
+
+/// Also reads the option of `quorate serve` from its environment variable, unless that is empty.
 pub(super) fn with_variable(option: Arg) -> Arg {
     let Some(name) = option.get_long().map(variable) else {
         return option;
     };
-    if env::var_os(&name).is_some_and(|value| value.is_empty()) {
+    let is_list = matches!(option.get_long(), Some("peer" | "founder" | "join"));
+    if env::var(&name).is_ok_and(|value| value.is_empty() || is_list && value.trim().is_empty()) {
         return option;
     }
     let option = match option.get_action() {
         ArgAction::SetTrue => option.value_parser(BoolishValueParser::new()),
-        // Several values in one variable. They contain commas.
-        ArgAction::Append => option.value_delimiter(' '),
         _ => option,
     };
     option.env(name).hide_env_values(true)
 }
 
+/// Lets white space separate the addresses in `QUORATE_SERVER`. Clap knows only one separator.
+pub(super) fn with_servers(command: Command) -> Command {
+    let variables = Variables::from_env();
+    let text = variables.text(SERVER).unwrap_or_default();
+    if !text.contains(char::is_whitespace) {
+        return command;
+    }
+    let servers = variables.list(SERVER).join(",");
+    command.mut_args(|option| match option.get_long() {
+        Some("server") => option
+            .env(None)
+            .default_value(&servers)
+            .hide_default_value(true),
+        _ => option,
+    })
+}
+
 /// With `--join` among the arguments, ignores the variables with which it would conflict.
 pub(super) fn prefer_join(serve: Command, arguments: &[OsString]) -> Command {
-    let mut options = arguments.iter().filter_map(|argument| argument.to_str());
-    if !options.any(|option| option == "--join" || option.starts_with("--join=")) {
+    if !is_given("join", arguments) {
         return serve;
     }
     serve.mut_args(|option| match option.get_long() {
@@ -36,10 +79,94 @@ pub(super) fn prefer_join(serve: Command, arguments: &[OsString]) -> Command {
     })
 }
 
+/// Checks the names of the variables for the command in `arguments`. For `quorate serve`, adds the
+/// lists in variables to the arguments, because clap cannot split a value at any white space.
+pub(super) fn apply(quorate: &Command, arguments: &mut Vec<OsString>) -> Result<(), clap::Error> {
+    let name = arguments.get(1);
+    let Some(command) = name.and_then(|name| quorate.find_subcommand(name)) else {
+        return Ok(());
+    };
+    if arguments.iter().any(|it| it == "--help" || it == "-h") {
+        return Ok(());
+    }
+    let variables = Variables::from_env();
+    let mut wanted = variables_of(command, arguments);
+    let applied = if command.get_name() == "serve" {
+        let checked = variables.check_names(&wanted, &OF_THE_LIBRARY);
+        checked.and_then(|()| add_lists(&variables, arguments))
+    } else {
+        wanted.retain(|name| OF_CLIENTS.contains(name));
+        variables.check_names(&wanted, &[])
+    };
+    applied.map_err(|why| clap::Error::raw(ErrorKind::ValueValidation, why + "\n"))
+}
+
+/// The variables that a command and its subcommands read, unless `arguments` override them.
+fn variables_of<'a>(command: &'a Command, arguments: &[OsString]) -> Vec<&'a str> {
+    let mut names = Vec::new();
+    for option in command.get_arguments() {
+        if !is_given(option.get_long().unwrap_or_default(), arguments) {
+            names.extend(option.get_env().and_then(|name| name.to_str()));
+        }
+    }
+    if names.contains(&"QUORATE_FOUNDER") {
+        names.push("QUORATE_FOUNDERS");
+    }
+    for subcommand in command.get_subcommands() {
+        names.extend(variables_of(subcommand, arguments));
+    }
+    names
+}
+
+fn add_lists(variables: &Variables, arguments: &mut Vec<OsString>) -> Result<(), String> {
+    if is_given("join", arguments) {
+        return Ok(());
+    }
+    let mut added = Vec::new();
+    for option in ["peer", "founder"] {
+        if is_given(option, arguments) {
+            continue;
+        }
+        let name = match option {
+            "peer" => "QUORATE_PEER",
+            _ => variables.name_of_founders()?,
+        };
+        // A comma separates the two addresses of one node.
+        let nodes = variables.text(name).unwrap_or_default();
+        let nodes = nodes.split_whitespace();
+        added.extend(nodes.map(|node| format!("--{option}={node}")));
+    }
+    let join = variables.list("QUORATE_JOIN");
+    if !join.is_empty() {
+        added.push(format!("--join={}", join.join(",")));
+    }
+    arguments.splice(2..2, added.into_iter().map(OsString::from));
+    Ok(())
+}
+
+fn is_given(long: &str, arguments: &[OsString]) -> bool {
+    arguments.iter().any(|argument| {
+        let argument = argument.to_string_lossy();
+        argument
+            .split('=')
+            .next()
+            .and_then(|it| it.strip_prefix("--"))
+            == Some(long)
+    })
+}
+
 /// `--tls-cert` is `QUORATE_TLS_CERT`.
 fn variable(option: &str) -> String {
     let name = option.trim_start_matches('-').replace('-', "_");
     format!("QUORATE_{}", name.to_uppercase())
+}
+
+/// Like [`variable`], in the spelling that the user has chosen.
+pub(super) fn variable_in_use(option: &str) -> String {
+    match Variables::from_env().name_of_founders() {
+        Ok(name) if option.trim_start_matches('-') == "founder" => name.to_owned(),
+        _ => variable(option),
+    }
 }
 
 /// Names the environment variables that an error is about. Clap only names the options.
@@ -53,12 +180,12 @@ pub(super) fn name_variables(mut error: clap::Error) -> clap::Error {
     let mut tips = Vec::new();
     for option in options.into_iter().flatten() {
         let option = option.split(' ').next().unwrap_or_default();
-        let name = variable(option);
+        let name = variable_in_use(option);
         let Ok(set) = env::var(&name) else {
             continue;
         };
         // The command line may override the variable.
-        let mut values = set.split(' ').chain(set.split(','));
+        let mut values = set.split_whitespace().chain(set.split(','));
         if invalid.is_none_or(|invalid| values.any(|value| value == invalid)) {
             let tip = format!("the environment variable {name} sets {option}");
             tips.push(tip.into());

@@ -6,7 +6,7 @@ use axum::http::{HeaderMap, HeaderValue, header};
 
 use super::{Failure, MemberOptions, ServeError};
 use crate::api::ProblemKind;
-use crate::client::seam::{Token, read_all};
+use crate::client::seam::{Token, read_lines};
 use crate::sync::{Lock, lock};
 
 /// What a route asks of its clients.
@@ -112,5 +112,12 @@ impl TokenFile {
 }
 
 fn read(option: &str, path: &Path) -> Result<Vec<Token>, ServeError> {
-    read_all(path).map_err(|error| ServeError::file(option, path, error))
+    let lines = read_lines(path).map_err(|error| ServeError::file(option, path, error))?;
+    for line in lines.wrapped {
+        tracing::warn!(
+            "ignoring line {line} of {option}: it looks like the end of a wrapped token. Write \
+             each token on one line. If this is a token of its own, put an empty line before it"
+        );
+    }
+    Ok(lines.tokens)
 }

@@ -189,7 +189,7 @@ impl FromStr for Peer {
             .split_once('=')
             .ok_or("it has no `=`; write ID=ADDR,HTTP_ADDR")?;
         if addresses.contains('=') {
-            Err("it names several nodes; repeat the option for each")?;
+            Err("it names several nodes; repeat the option, or use spaces in a variable")?;
         }
         let id = id
             .parse()

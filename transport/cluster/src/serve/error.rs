@@ -9,6 +9,7 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::{Membership, Rejection};
 use quorate_raft_log::{ClaimError, OpenError, WriteError};
 use quorate_raft_node::StartError;
+use quorate_tcp::secrets::shown;
 
 use super::IdentityError;
 use super::identity::REPLACE;
@@ -230,7 +231,8 @@ impl ServeError {
 
     /// The file of an option cannot be used.
     pub(super) fn file(option: &str, path: &Path, why: impl Display) -> Self {
-        Self::usage(format!("cannot use {option} {}: {why}", path.display()))
+        let path = shown(path).display();
+        Self::usage(format!("cannot use {option} {path}: {why}"))
     }
 
     /// The other nodes could not reach this one.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::http::Uri;
 use quorate_tcp::TlsError;
-use quorate_tcp::loader::{Files, Loader, advice, check_alone, provider};
+use quorate_tcp::loader::{Files, KEY, Loader, advice, check_alone, provider};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::CertificateError::{Expired, ExpiredContext, NotValidYetContext};
 use tokio_rustls::rustls::Error::{self, InvalidCertificate};
@@ -40,10 +40,10 @@ pub(super) fn load(
         Box::new(move |_, new, old| build(&files, name.as_ref(), new, old)),
     );
     loader.map_err(|error| match error {
-        TlsError::File { path, reason, .. } if path == key => {
-            ServeError::file("--http-key", key, reason)
-        }
-        TlsError::File { path, reason, .. } => ServeError::file("--http-cert", &path, reason),
+        TlsError::File {
+            what: KEY, reason, ..
+        } => ServeError::file("--http-key", key, reason),
+        TlsError::File { reason, .. } => ServeError::file("--http-cert", certificate, reason),
         error => ServeError::usage(format!("{error}. Check --http-cert and --http-key")),
     })
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use quorate_clocks::NodeId;
 use quorate_raft_node::Founding;
 use quorate_tcp::TlsOptions;
+use quorate_tcp::secrets::without_credentials;
 
 use super::ServeError;
 use super::args::{MemberArgs, Peer, SNAPSHOT_EVERY, ServeArgs};
@@ -219,6 +220,7 @@ impl MemberOptions {
             let lacks_scheme = self.http_cert.is_some() && !text.contains("://");
             let scheme = if lacks_scheme { "https://" } else { "" };
             normalize(&format!("{scheme}{}", text.trim())).map_err(|what| {
+                let text = without_credentials(text);
                 ServeError::usage(format!("--join has the address {text:?}: {what}"))
             })
         };

@@ -31,4 +31,5 @@ pub(crate) mod support;
 mod tls;
 mod unit;
 mod upgrade;
+mod variables;
 mod watch;

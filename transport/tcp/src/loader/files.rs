@@ -21,7 +21,8 @@ use crate::TlsError;
 use crate::tls::explain;
 
 const CERTIFICATE: &str = "a certificate";
-const KEY: &str = "a private key";
+/// `what` of a [`TlsError::File`] about the key.
+pub const KEY: &str = "a private key";
 pub(crate) const AUTHORITIES: &str = "the authorities' certificates";
 
 /// The paths of PEM files. Links are followed at each read.

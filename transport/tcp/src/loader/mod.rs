@@ -18,7 +18,7 @@ use tokio::time::sleep;
 pub use self::advice::advice;
 use self::advice::span;
 pub(crate) use self::files::AUTHORITIES;
-pub use self::files::{Content, Files, check_alone, provider};
+pub use self::files::{Content, Files, KEY, check_alone, provider};
 use self::files::{Validity, first_to_expire};
 use crate::TlsError;
 
