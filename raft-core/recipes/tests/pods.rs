@@ -34,7 +34,8 @@ impl Pods {
     fn variables(&self, pod: usize) -> impl Iterator<Item = (&str, String)> {
         let addresses = &self.addresses;
         let volume = self.directory.path().join(pod.to_string());
-        GUIDE.lines().filter_map(move |line| {
+        let (template, _) = GUIDE.split_once("volumeClaimTemplates").unwrap();
+        template.lines().filter_map(move |line| {
             let variable = line.trim().strip_prefix("- {name: ")?.split_once("\"}")?.0;
             let (name, value) = variable.split_once(", value: \"")?;
             let mut value = value

@@ -80,6 +80,7 @@ async fn every_command_of_the_guide_has_its_effect() {
         roll,
         raise,
         back_up,
+        check,
         restore,
         unset,
         recover,
@@ -110,7 +111,16 @@ async fn every_command_of_the_guide_has_its_effect() {
 
     pods.run(back_up).await;
     assert_eq!(add(&pods, 50).await, 152);
+    let file = pods.path("backups/monday");
+    let intact = fs::read(&file).unwrap();
+    fs::write(&file, &intact[..intact.len() - 1]).unwrap();
+    assert!(!pods.succeeds(check).await);
+    pods.delete_trial();
+    fs::write(&file, &intact).unwrap();
+    pods.run(check).await;
+    assert_eq!(add(&pods, 0).await, 152);
     pods.run(restore).await;
+    assert_eq!(fs::read(&file).unwrap(), intact);
     three_vote(&mut pods).await;
     assert_eq!(add(&pods, 1).await, 103);
     pods.run(unset).await;

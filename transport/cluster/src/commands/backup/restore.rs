@@ -71,7 +71,7 @@ fn run(args: &RestoreArgs) -> Result<String, BackupError> {
          quorate serve --id {} --data {} --cluster {cluster} --listen ADDR --http ADDR\n\
          Start each other node with an empty directory and an id of its own:\n  \
          quorate serve --id ID --data DIR --cluster {cluster} --listen ADDR --http ADDR --join ADDR\n\
-         No node may have --peer or QUORATE_PEER.\n",
+         No node may have --peer, --founder, QUORATE_PEER, QUORATE_FOUNDER or QUORATE_FOUNDERS.\n",
         data.display(),
         file.display(),
         args.id,

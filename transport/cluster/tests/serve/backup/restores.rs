@@ -207,6 +207,48 @@ async fn a_large_state_is_restored_as_files_which_a_new_node_receives() {
     assert!(cluster.data(2).join("log/snapshots").exists());
 }
 
+/// The guide's commands need the `sed` of GNU, as systemd needs Linux.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn the_guide_for_systemd_removes_each_variable_of_the_old_cluster() {
+    let cluster = Cluster::steady();
+    let (_, guide) = include_str!("../../../RECOVERY.md")
+        .split_once("### With systemd")
+        .unwrap();
+    let edits = guide.lines().filter_map(|line| line.strip_prefix("# "));
+    let edits = Vec::from_iter(edits.filter(|line| line.ends_with("/etc/quorate.env")));
+    let (_, on_every_machine) = edits.split_last().unwrap();
+    let start = |id: u64, edits: &[&str]| {
+        let old = format!("7={},{}", nowhere(), nowhere());
+        let lines = ["PEER", "FOUNDER", "FOUNDERS"].map(|name| format!("QUORATE_{name}={old}\n"));
+        let file = written(cluster.dir.path().join("env"), lines.concat());
+        let script = (edits.join("\n").replace("10.0.0.1:8101", &cluster.http(1)))
+            .replace("/etc/quorate.env", file.to_str().unwrap());
+        let edited = Command::new("sh").args(["-ec", &script]).status();
+        assert!(edited.unwrap().success());
+        let text = fs::read_to_string(&file).unwrap();
+        assert!(!text.contains(&old), "{text}");
+        let mut command = cluster.command(id, &[]);
+        command.envs(text.lines().map(|line| line.split_once('=').unwrap()));
+        Node::start(command)
+    };
+    let file = written(cluster.dir.path().join("file"), file_of(9, 1, &["red"]));
+    let (said, _) = run(restore(&file, &cluster.data(1), &[]));
+    assert!(
+        said.contains("QUORATE_FOUNDER or QUORATE_FOUNDERS"),
+        "{said}"
+    );
+    let _first = start(1, on_every_machine);
+    let second = start(2, &edits);
+    second.sees_voters(&[1, 2]).await;
+    assert_eq!(
+        get(&[&second], "/v1/kv/0?consistency=eventual")
+            .await
+            .text(),
+        "red"
+    );
+}
+
 #[tokio::test]
 async fn an_empty_list_of_peers_counts_as_unset() {
     let dir = directory();

@@ -12,27 +12,37 @@ use super::{GUIDE, between};
 use crate::serve::processes::quorate;
 use crate::serve::support::{Http, directory};
 
+/// The number of the pod that tries a backup. It is no member.
+const TRIAL: usize = 4;
+
 pub(super) struct Pods {
     pub(super) running: BTreeMap<usize, Process>,
-    pub(super) raft: [String; 4],
-    http: [String; 4],
+    trial: Option<Process>,
+    pub(super) raft: [String; 5],
+    http: [String; 5],
     /// The variables of the template, and `IMAGE`.
     template: BTreeMap<&'static str, &'static str>,
     is_template_new: bool,
     directory: tempfile::TempDir,
 }
 
+/// The variables in the guide's manifest of this kind, and `IMAGE`.
+fn variables_in(kind: &str) -> BTreeMap<&'static str, &'static str> {
+    let manifest = between(GUIDE, &format!("kind: {kind}\n"), "```");
+    let variables = manifest.lines().filter(|line| line.contains(", value: "));
+    let variables = variables.map(|line| (between(line, "name: ", ","), between(line, "\"", "\"")));
+    let image = ("IMAGE", between(manifest, "image: ", "\n"));
+    variables.chain([image]).collect()
+}
+
 impl Pods {
     pub(super) fn new() -> Self {
-        let variables = GUIDE.lines().filter(|line| line.contains(", value: "));
-        let variables =
-            variables.map(|line| (between(line, "name: ", ","), between(line, "\"", "\"")));
-        let image = ("IMAGE", between(GUIDE, "image: ", "\n"));
         let pods = Self {
             running: BTreeMap::new(),
-            raft: [(); 4].map(|()| nowhere()),
-            http: [(); 4].map(|()| nowhere()),
-            template: variables.chain([image]).collect(),
+            raft: [(); 5].map(|()| nowhere()),
+            http: [(); 5].map(|()| nowhere()),
+            template: variables_in("StatefulSet"),
+            trial: None,
             is_template_new: false,
             directory: directory(),
         };
@@ -127,7 +137,40 @@ impl Pods {
         String::from_utf8(output.stdout).unwrap()
     }
 
+    fn start_trial(&mut self) {
+        let mut command = this_test("serve::production::program::main");
+        for (name, value) in variables_in("Pod") {
+            command.env(name, self.local(TRIAL, value));
+        }
+        self.trial = Some(Process::start(command.stdout(Stdio::piped())));
+    }
+
+    /// Returns false if the pod ends before it is ready.
+    async fn is_trial_ready(&mut self) -> bool {
+        let trial = self.trial.as_mut().unwrap();
+        until("the trial's probe, or its end", || {
+            trial.status().is_some() || TcpStream::connect(&self.http[TRIAL]).is_ok()
+        })
+        .await;
+        if trial.status().is_some() {
+            return false;
+        }
+        Http::new(&self.http[TRIAL]).ready().await;
+        true
+    }
+
+    pub(super) fn delete_trial(&mut self) {
+        self.trial = None;
+        // The pod may have ended before it created the directory.
+        let _ = fs::remove_dir_all(self.local(TRIAL, "/data"));
+    }
+
     pub(super) async fn run(&mut self, commands: &'static str) {
+        assert!(self.succeeds(commands).await, "{commands}");
+    }
+
+    /// Stops at a command whose failure the guide expects.
+    pub(super) async fn succeeds(&mut self, commands: &'static str) -> bool {
         let number = |word: &str, prefix| word.strip_prefix(prefix).unwrap().parse().unwrap();
         for line in commands.lines() {
             println!("{line}");
@@ -146,8 +189,23 @@ impl Pods {
                     };
                     self.is_template_new = true;
                 }
-                ["delete", "pvc", "-l", "app=bank"] => (0..3).for_each(|pod| self.wipe(pod)),
-                ["delete", "pvc", claim] => self.wipe(number(claim, "data-bank-")),
+                ["create", "-f", "trial.yaml"] => self.start_trial(),
+                ["wait", "pod/bank-trial", "--for=condition=Ready", _] => {
+                    if !self.is_trial_ready().await {
+                        return false;
+                    }
+                }
+                ["delete", "pod", "bank-trial"] => self.delete_trial(),
+                // Helm and Kustomize put the label on every claim.
+                ["delete", "pvc", "-l", "app=bank"] => {
+                    (0..3).for_each(|pod| self.wipe(pod));
+                    fs::remove_dir_all(self.path("backups")).unwrap();
+                }
+                ["delete", "pvc", ref claims @ ..] => {
+                    for claim in claims {
+                        self.wipe(number(claim, "data-bank-"));
+                    }
+                }
                 ["delete", "pod", "-l", "app=bank"] => {
                     self.scale(0);
                     self.scale(3);
@@ -155,5 +213,6 @@ impl Pods {
                 _ => panic!("cannot imitate {line}"),
             }
         }
+        true
     }
 }
