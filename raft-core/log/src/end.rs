@@ -129,18 +129,24 @@ impl Log {
     ///
     /// # Errors
     ///
-    /// If the disk fails, or if a segment or the directory was deleted. Writes to a deleted file
-    /// succeed, so the log refuses all further calls.
+    /// If the disk fails, if a segment or the directory was deleted, or if another file has
+    /// replaced the active segment. The log then refuses all further calls.
     pub fn tend(&mut self) -> Result<(), WriteError> {
         self.check_health()?;
         // This needs no file descriptor, of which a busy program can be short.
         let is_gone = |name: &str| matches!(self.disk.files.kind(&self.disk.path(name)), Ok(None));
         let mut segments = self.segments.iter().map(|it| segment_name(it.number));
         if let Some(name) = segments.find(|name| is_gone(name)) {
-            let deleted = io::Error::new(io::ErrorKind::NotFound, "it was deleted");
-            return self.done("find", &name, Err(deleted));
+            return self.miss_segment(&name);
         }
-        if is_gone(FILE.name) {
+        let lacks_end = is_gone(FILE.name);
+        self.check_active_name()?;
+        let is_replaced =
+            !lacks_end && matches!(self.end.file.is_at(&self.disk.path(FILE.name)), Ok(false));
+        if is_replaced {
+            self.done("move", FILE.name, self.disk.keep(&[FILE.name.to_owned()]))?;
+        }
+        if lacks_end || is_replaced {
             self.end = self.done("write", FILE.name, EndFile::open(&self.disk, self.end.end))?;
         }
         let synced = self.end.sync();

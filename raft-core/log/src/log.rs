@@ -234,6 +234,9 @@ impl Log {
     /// Makes all writes since the last call durable, with one `fdatasync`. A new term or vote takes
     /// a second one.
     ///
+    /// Fails if the name of the active segment no longer leads to the file that has the writes,
+    /// because somebody has deleted, moved or replaced it. Windows notices only a missing name.
+    ///
     /// After an error, the log refuses all further calls: the operating system may have dropped the
     /// data, and could report success for a second sync.
     pub fn sync(&mut self) -> Result<(), WriteError> {
@@ -265,6 +268,8 @@ impl Log {
         if synced.is_err() {
             self.done("sync", &segment_name(segment.number), synced)?;
         }
+        // After the sync, so that the batch was durable in a file that the next start reads.
+        self.check_active_name()?;
         self.note_end()?;
         // The batch is durable. Only now may the member send the votes and acknowledgements that
         // depend on it (Raft figure 2), and may the next batch begin.
@@ -284,6 +289,19 @@ impl Log {
             self.remove_old_snapshots(taken)?;
         }
         Ok(())
+    }
+
+    /// An error of the lookup proves nothing, and is ignored.
+    pub(crate) fn check_active_name(&mut self) -> Result<(), WriteError> {
+        if matches!(self.active.file.is_at(&self.active.path), Ok(false)) {
+            return self.miss_segment(&segment_name(self.segment().number));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn miss_segment(&mut self, name: &str) -> Result<(), WriteError> {
+        let gone = io::Error::new(io::ErrorKind::NotFound, "it was deleted, moved or replaced");
+        self.done("find", name, Err(gone))
     }
 
     fn note_end(&mut self) -> Result<(), WriteError> {

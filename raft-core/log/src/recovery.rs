@@ -136,7 +136,11 @@ pub(crate) fn recover(
         tail: replay.tail.into_entries(),
         sequence: replay.sequence,
         segments,
-        active: Active { file, room },
+        active: Active {
+            file,
+            path: disk.path(&name),
+            room,
+        },
         spares: spares.into_iter().cloned().collect(),
         snapshot: snapshots.newest,
         snapshots: snapshots.kept,

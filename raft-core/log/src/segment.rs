@@ -1,6 +1,7 @@
 //! Creating a segment.
 
 use std::io;
+use std::path::PathBuf;
 
 use bytes::BytesMut;
 use quorate_raft_core::{Entries, HardState, Position};
@@ -29,6 +30,8 @@ pub(crate) struct Segment {
 #[derive(Debug)]
 pub(crate) struct Active {
     pub(crate) file: Box<dyn OpenFile>,
+    /// Each sync checks that this still leads to `file`.
+    pub(crate) path: PathBuf,
     /// The length of the file.
     pub(crate) room: u64,
 }
@@ -97,5 +100,6 @@ pub(crate) fn begin(
         salt,
         end,
     };
-    Ok((segment, Active { file, room }))
+    let path = disk.path(&name);
+    Ok((segment, Active { file, path, room }))
 }

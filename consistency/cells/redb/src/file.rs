@@ -17,9 +17,36 @@ use crate::{checked, tables};
 /// type does that.
 pub(crate) struct CellFile {
     path: PathBuf,
+    /// The file that `path` led to when it was first opened.
+    id: FileId,
     /// `None` if the file could not be opened again.
     database: RwLock<Option<Database>>,
     has_failed: AtomicBool,
+}
+
+/// Tells two files apart on Unix. Elsewhere, all files have the same id.
+#[derive(Default, PartialEq)]
+struct FileId {
+    device: u64,
+    inode: u64,
+}
+
+impl FileId {
+    #[cfg(unix)]
+    fn of(path: &Path) -> io::Result<Self> {
+        use std::os::unix::fs::MetadataExt;
+
+        let found = path.metadata()?;
+        Ok(Self {
+            device: found.dev(),
+            inode: found.ino(),
+        })
+    }
+
+    #[cfg(not(unix))]
+    fn of(path: &Path) -> io::Result<Self> {
+        path.metadata().map(|_| Self::default())
+    }
 }
 
 impl CellFile {
@@ -43,6 +70,7 @@ impl CellFile {
         }
         tables::create(&database)?;
         Ok(Self {
+            id: FileId::of(&path)?,
             path,
             database: RwLock::new(Some(database)),
             has_failed: AtomicBool::new(false),
@@ -63,12 +91,15 @@ impl CellFile {
         result.inspect_err(|_| self.has_failed.store(true, Ordering::Relaxed))
     }
 
-    /// Writes to a deleted file succeed, and are lost when it is closed.
+    /// Writes to a deleted or replaced file succeed, and are lost when it is closed.
     pub(crate) fn check_name(&self) -> io::Result<()> {
-        if self.path.try_exists()? {
+        if self.path.try_exists()? && FileId::of(&self.path)? == self.id {
             return Ok(());
         }
-        let what = format!("{} was deleted or moved; put it back", self.path.display());
+        let what = format!(
+            "{} was deleted or moved, or another file has replaced it; put it back",
+            self.path.display()
+        );
         Err(io::Error::new(ErrorKind::NotFound, what))
     }
 

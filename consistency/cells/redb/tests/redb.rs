@@ -209,6 +209,21 @@ async fn writes_fail_while_the_file_has_no_name() {
     assert!(matches!(cells.swap(&swap).await, Ok(Swapped::Done { .. })));
 }
 
+#[cfg(unix)]
+#[tokio::test]
+async fn writes_fail_if_another_file_has_replaced_the_database() {
+    let directory = tempfile::tempdir().unwrap();
+    let [path, copy] = ["cells", "copy"].map(|name| directory.path().join(name));
+    let cells = RedbCells::open(&path).unwrap();
+    fs::copy(&path, &copy).unwrap();
+    fs::rename(&copy, &path).unwrap();
+    let swap = Swap::new("key", None, "value");
+    for _ in 0..2 {
+        let error = cells.swap(&swap).await.unwrap_err();
+        assert!(error.to_string().contains("replaced"), "{error}");
+    }
+}
+
 #[test]
 fn the_database_of_another_program_is_refused() {
     for name in ["orders", "cells", "about"] {

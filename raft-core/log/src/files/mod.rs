@@ -68,6 +68,29 @@ impl dyn FileSystem + '_ {
         // Until this sync, a crash can bring the old file back.
         self.sync_directory(directory)
     }
+
+    /// Fails unless a backup that begins with `magic` may replace `path`: the file is missing, is
+    /// empty, or begins like such a backup. Any other file could belong to a node.
+    pub fn check_backup_target(&self, path: &Path, magic: &[u8]) -> io::Result<()> {
+        let refuse = |what: &str| Err(io::Error::other(format!("{what}. Name another file")));
+        match self.kind(path)? {
+            None => return Ok(()),
+            Some(Kind::File) => {}
+            Some(Kind::Directory | Kind::Other) => return refuse("it is no regular file"),
+        }
+        let file = self.open(path, Mode::Read)?;
+        let mut beginning = vec![0; file.size()?.min(magic.len() as u64) as usize];
+        file.read_exact_at(&mut beginning, 0)?;
+        if !magic.starts_with(&beginning) {
+            return refuse("it exists, and is no backup of this kind");
+        }
+        // The lock file of a node is empty. Without it, a second process could open the directory.
+        let is_locked = |error: io::Error| error.kind() == io::ErrorKind::WouldBlock;
+        if beginning.is_empty() && self.lock(path).is_err_and(is_locked) {
+            return refuse("a running program has locked it");
+        }
+        Ok(())
+    }
 }
 
 /// An open file. A change is durable only after [`sync`](Self::sync).
@@ -81,6 +104,11 @@ pub trait OpenFile: Debug + Send + Sync {
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
     /// Makes the content and the size durable, but not the name.
     fn sync(&self) -> io::Result<()>;
+    /// Whether `path` leads to this file. Writes to a deleted or replaced file succeed, and are
+    /// lost when it is closed. Windows only tells whether the path exists.
+    fn is_at(&self, _path: &Path) -> io::Result<bool> {
+        Ok(true)
+    }
 }
 
 /// How a file is opened.

@@ -112,6 +112,42 @@ impl OpenFile for File {
     fn sync(&self) -> io::Result<()> {
         self.sync_data()
     }
+
+    #[cfg(unix)]
+    fn is_at(&self, path: &Path) -> io::Result<bool> {
+        use io::ErrorKind::{NotADirectory, NotFound};
+        use std::os::unix::fs::MetadataExt;
+
+        #[cfg(target_os = "linux")]
+        if has_same_inode(self, path) == Ok(true) {
+            return Ok(true);
+        }
+        let named = match fs::metadata(path) {
+            Err(error) if matches!(error.kind(), NotFound | NotADirectory) => return Ok(false),
+            named => named?,
+        };
+        // While this file is open, no other one can get its inode.
+        let own = self.metadata()?;
+        Ok(own.dev() == named.dev() && own.ino() == named.ino())
+    }
+
+    #[cfg(not(unix))]
+    fn is_at(&self, path: &Path) -> io::Result<bool> {
+        path.try_exists()
+    }
+}
+
+/// Compares two files without asking for their times. After such a question, Linux 6.13 and later
+/// give the next write a precise time, which makes its sync much slower.
+#[cfg(target_os = "linux")]
+fn has_same_inode(file: &File, path: &Path) -> rustix::io::Result<bool> {
+    use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+
+    let own = statx(file, c"", AtFlags::EMPTY_PATH, StatxFlags::INO)?;
+    let named = statx(CWD, path, AtFlags::empty(), StatxFlags::INO)?;
+    Ok(own.stx_ino == named.stx_ino
+        && own.stx_dev_major == named.stx_dev_major
+        && own.stx_dev_minor == named.stx_dev_minor)
 }
 
 /// The operating system releases the lock if the process is killed.

@@ -144,6 +144,13 @@ impl TestDisk {
         process.unwrap_or_else(|| self.start()).remove(&path(name))
     }
 
+    /// Gives the name of a file to another file, behind the back of the log.
+    pub(crate) fn replace_file(&self, name: &str, content: &[u8]) {
+        let process = self.process.lock().unwrap().clone().unwrap();
+        let replaced = process.replace(DIRECTORY.as_ref(), "other", name, content);
+        replaced.unwrap();
+    }
+
     pub(crate) fn bytes(&self, name: &str) -> Vec<u8> {
         self.disk.bytes(&path(name))
     }

@@ -280,6 +280,40 @@ fn tending_replaces_a_deleted_end_and_fails_for_a_deleted_segment() {
 }
 
 #[test]
+fn a_sync_and_tending_fail_unless_the_name_of_the_segment_leads_to_the_open_file() {
+    let harms: [fn(&TestDisk, &str); 2] = [
+        |disk, name| disk.remove(name).unwrap(),
+        |disk, name| disk.replace_file(name, &disk.bytes(name)),
+    ];
+    for harm in harms {
+        for has_write in [true, false] {
+            let disk = filled(true);
+            let (mut log, _) = open(&disk).unwrap();
+            write(&mut log, &vote(6));
+            harm(&disk, &segment_name(3));
+            let result = if has_write {
+                log.write(&entries(2, 61..=61)).unwrap();
+                log.sync()
+            } else {
+                log.tend()
+            };
+            assert!(result.unwrap_err().to_string().contains("was deleted"));
+            log.write(&vote(7)).unwrap_err();
+        }
+    }
+}
+
+#[test]
+fn tending_moves_aside_a_file_that_has_replaced_the_end() {
+    let disk = filled(true);
+    let (mut log, _) = open(&disk).unwrap();
+    disk.replace_file("end", b"another file");
+    log.tend().unwrap();
+    open(&disk.copy()).unwrap();
+    assert_eq!(disk.bytes("damaged-1/end"), b"another file");
+}
+
+#[test]
 fn a_log_that_is_half_set_aside_never_opens() {
     for steps in 0.. {
         let disk = filled(true);

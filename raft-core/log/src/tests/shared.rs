@@ -30,6 +30,19 @@ fn write(log: &SharedLog, group: u64, from: u64, to: u64) {
 }
 
 #[test]
+fn no_group_syncs_into_a_replaced_segment() {
+    let disk = TestDisk::default();
+    let log = open_large(&disk);
+    write(&log, 1, 1, 4);
+    disk.replace_file(&crate::format::segment_name(1), b"another file");
+    for id in [2, 3] {
+        let mut group = log.group(GroupId(id)).unwrap();
+        group.write(&entries(1, 1..=4)).unwrap();
+        assert!(group.sync().unwrap_err().to_string().contains("replaced"));
+    }
+}
+
+#[test]
 fn each_group_keeps_the_rules_of_a_store() {
     for seed in seeds(0..bound(1, 4)) {
         let disk = RefCell::new(TestDisk::default());

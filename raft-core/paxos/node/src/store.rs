@@ -13,6 +13,7 @@ use bytes::{Bytes, BytesMut};
 use quorate_cells::WriteId;
 use quorate_clocks::{Incarnation, Instant, NodeId};
 use quorate_paxos::{KnownDisk, Record, RecordKey, Recovered};
+use quorate_raft_log::files::{Mode, OpenFile};
 use quorate_raft_node::env::Env;
 use redb::{Database, Error, ReadableDatabase, ReadableTable, StorageBackend, WriteTransaction};
 
@@ -29,6 +30,9 @@ const MEMBERS: u8 = 2;
 /// The records of a node, in a file that this process has locked.
 pub(crate) struct Store {
     database: Database,
+    /// A second handle of the database's file, to check its name. Dropped after the database,
+    /// because closing a handle can release the locks of the others.
+    file: Box<dyn OpenFile>,
     commits: Commits,
     /// Absolute, because the working directory may change.
     directory: PathBuf,
@@ -78,6 +82,8 @@ impl Store {
             source,
         })?;
         let database = directory::open(files, backend, directory).map_err(failed)?;
+        let file = files.open(&path, Mode::Read);
+        let file = file.map_err(|error| failed(error.into()))?;
         let Some((identity, commits)) = start::begin(&**env, &database, directory, id)? else {
             return Ok(None);
         };
@@ -85,6 +91,7 @@ impl Store {
         let (recovered, resumed) = recover(&database).map_err(failed)?;
         let store = Self {
             database,
+            file,
             commits,
             directory: absolute(directory).map_err(|error| failed(error.into()))?,
             _lock: lock,
@@ -151,20 +158,37 @@ impl Store {
         }
         drop((table, about));
         transaction.commit()?;
+        // After the commit, so that the node answers only for records that its next start finds.
+        self.check_name()?;
         Ok(self.commits.write(count)?)
     }
 
-    /// Syncs the file `commits`, and checks that all files have names. Writes to a deleted file
-    /// succeed, and are lost when it is closed.
+    /// Syncs the file `commits`, and checks that all files have their names.
     pub(crate) fn check(&mut self) -> io::Result<()> {
-        for path in [FILE, DISK, COMMITS].map(|name| self.directory.join(name)) {
+        self.check_name()?;
+        for path in [DISK, COMMITS].map(|name| self.directory.join(name)) {
             if self.env.files().kind(&path)?.is_none() {
-                let what = format!("{} was deleted or moved", path.display());
-                return Err(io::Error::new(io::ErrorKind::NotFound, what));
+                return Err(gone(&path));
             }
         }
         self.commits.sync()
     }
+
+    /// Writes to a deleted or replaced file succeed, and are lost when it is closed.
+    fn check_name(&self) -> io::Result<()> {
+        let path = self.directory.join(FILE);
+        if self.file.is_at(&path)? {
+            Ok(())
+        } else {
+            Err(gone(&path))
+        }
+    }
+}
+
+fn gone(path: &Path) -> io::Error {
+    let path = path.display();
+    let what = format!("{path} was deleted or moved, or another file has replaced it");
+    io::Error::new(io::ErrorKind::NotFound, what)
 }
 
 /// One step of a search for expired cells.
@@ -335,6 +359,19 @@ mod tests {
         expected.apply(held("a", 2, None));
         assert_eq!(recovered, expected);
         assert!(incarnation > first);
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn a_write_and_a_check_fail_if_another_file_has_replaced_the_database() {
+        let directory = tempfile::tempdir().unwrap();
+        let (mut store, ..) = open(directory.path(), 1).unwrap();
+        let [path, copy] = [FILE, "copy"].map(|name| directory.path().join(name));
+        fs::copy(&path, &copy).unwrap();
+        fs::rename(&copy, &path).unwrap();
+        let refused = store.write([held("a", 1, None)].iter(), None).unwrap_err();
+        assert!(refused.to_string().contains("replaced"), "{refused}");
+        store.check().unwrap_err();
     }
 
     fn expired(store: &Store) -> Vec<Bytes> {

@@ -356,4 +356,12 @@ impl OpenFile for Handle {
         };
         self.process.run(Operation::Sync, &self.path, sync)
     }
+
+    /// This has no fate, because the system answers it from memory.
+    fn is_at(&self, path: &Path) -> io::Result<bool> {
+        self.process.check_alive()?;
+        let state = self.process.disk.state();
+        let named = state.names.find(path);
+        Ok(matches!(named, Ok(Node::File(file)) if Arc::ptr_eq(file, &self.file)))
+    }
 }
