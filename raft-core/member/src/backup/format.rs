@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::Backup;
 use super::files::chunks;
 
-const MAGIC: &[u8] = b"QRTBACK\n";
+pub(super) const MAGIC: &[u8] = b"QRTBACK\n";
 const FORMAT: u32 = 1;
 /// Enough for the names of about 100,000 files.
 const MAX_HEAD_BYTES: usize = 4 << 20;

@@ -42,7 +42,8 @@ impl<A: Stored> Member<A> {
     /// The file has every write that has returned before the call, and a checksum. Only its owner
     /// can read it. It replaces `path` when it is complete and durable, so a failure keeps an older
     /// backup. A crash can leave `<path>.unfinished-<number>` behind. If `path` has a later
-    /// entry, that backup is kept as `<path>.index-<number>`.
+    /// entry, that backup is kept as `<path>.index-<number>`. The call fails if `path` exists, and
+    /// is neither empty nor the beginning of a backup.
     ///
     /// Commands wait as for a snapshot. A state on disk is first [copied](crate::Stored::copy)
     /// within the member's directory, which needs room for that. That copy can overlap with others.

@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_raft_log::files::{Kind, Mode, OpenFile};
+use quorate_raft_log::files::{Mode, OpenFile};
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{Index, StoreError};
 
 use super::files::chunks;
-use super::format::{Head, Saved};
+use super::format::{Head, MAGIC, Saved};
 use super::{Backup, BackupCheck, Scratch, blocking};
 use crate::Error;
 use crate::calls::Boxed;
@@ -50,9 +50,7 @@ struct Sink {
 
 impl Sink {
     fn create(unfinished: Scratch, path: PathBuf) -> Result<Self, StoreError> {
-        if !matches!(unfinished.files.kind(&path)?, None | Some(Kind::File)) {
-            Err("it is no regular file")?;
-        }
+        unfinished.files.check_backup_target(&path, MAGIC)?;
         Ok(Self {
             file: unfinished.files.create_private(&unfinished.path)?,
             check: BackupCheck::default(),
@@ -71,6 +69,8 @@ impl Sink {
 
     fn publish(self) -> Result<Backup, StoreError> {
         let (new, files, path) = (self.check.finish()?, &*self.unfinished.files, &self.path);
+        // The file may have appeared while the backup arrived.
+        files.check_backup_target(path, MAGIC)?;
         let may_be_ahead =
             || Head::peek(files, path).is_none_or(|old| old.backup.index > new.index);
         if files.kind(path)?.is_some() && may_be_ahead() {

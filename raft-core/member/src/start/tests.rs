@@ -111,13 +111,14 @@ impl Chunks for std::slice::Chunks<'static, u8> {
 #[tokio::test]
 async fn a_crash_leaves_the_old_or_the_new_backup() {
     let (path, mut completed) = (Path::new("/backup"), 0);
+    let old = &BACKUP[..20];
     for seed in 0..300 {
-        let disk = disk_with(b"old").fork(seed);
+        let disk = disk_with(old).fork(seed);
         let env = process(&disk, seed / 10, Fate::Dies);
         let is_saved = save(&env, path, BACKUP.chunks(200)).await.is_ok();
         disk.lose_power();
         let found = disk.bytes(path);
-        assert!(found == BACKUP || !is_saved && found == b"old", "{seed}");
+        assert!(found == BACKUP || !is_saved && found == old, "{seed}");
         completed += u32::from(is_saved);
     }
     assert!((1..250).contains(&completed), "{completed}");

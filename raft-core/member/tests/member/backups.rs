@@ -368,6 +368,29 @@ async fn a_failed_or_older_backup_keeps_the_file() {
     );
 }
 
+#[tokio::test]
+async fn a_backup_replaces_only_a_backup_or_an_empty_file() {
+    let cluster = Cluster::of(1);
+    let mut settings = cluster.settings(1);
+    settings.insecure_admin = true;
+    let member = Member::<OnDisk>::start(settings).await.unwrap();
+    let admin = quorate_raft::Admin::new(cluster.client_settings()).unwrap();
+    member.write(5).await.unwrap();
+    let segment = format!("segment-{:020}.log", 1);
+    let downloaded = admin.backup(cluster.file("1").join(&segment)).await;
+    assert_refused(downloaded, "Name another file");
+    for name in [&segment, "owner", "disk", "end", "lock"] {
+        let file = cluster.file("1").join(name);
+        assert_refused(member.backup(&file).await, "Name another file");
+        assert_refused(member.backup_stale(&file).await, "Name another file");
+        assert!(!fs::read(file).unwrap().starts_with(b"QRTBACK"));
+    }
+    for old in [&[][..], &ON_DISK[..3], &ON_DISK[..200]] {
+        fs::write(cluster.file("backup"), old).unwrap();
+        member.backup(cluster.file("backup")).await.unwrap();
+    }
+}
+
 /// A state can have more files than a process may open.
 #[cfg(target_os = "linux")]
 #[tokio::test]

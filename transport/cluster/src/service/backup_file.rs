@@ -22,6 +22,8 @@ use crate::api::{CounterEntry, KeyEntry};
 use crate::numbers::grouped;
 use crate::service::{Contents, Limits};
 
+/// The first bytes of every backup.
+pub(crate) const MAGIC: &[u8] = br#"{"backup":"#;
 const VERSION: u32 = 1;
 /// The server sends pieces of about this size.
 const PIECE_BYTES: usize = 256 << 10;

@@ -40,6 +40,7 @@ async fn run(args: &BackupArgs) -> Result<(), BackupError> {
     let unwritable = |error| BackupError::write(&args.file, error);
     let mut client = connect(&args.servers, args.timeout, &args.client)?;
     let mut target = Target::of(&args.file).map_err(unwritable)?;
+    target.check_replaceable().map_err(unwritable)?;
     let mut sink = target.open().await.map_err(unwritable)?;
     let mut attempts = 0;
     loop {
@@ -81,10 +82,9 @@ fn finish(
 ) -> Result<(), BackupError> {
     let header = &downloaded.header;
     let unwritable = |error| BackupError::write(&args.file, error);
-    let old = match target.replaced() {
-        Err(_) if header.stale.is_none() => None,
-        old => old.map_err(unwritable)?,
-    };
+    // The file may have appeared while the backup arrived.
+    target.check_replaceable().map_err(unwritable)?;
+    let old = target.replaced().map_err(unwritable)?;
     if let Some(old) = old.filter(|it| it.revision > header.revision) {
         let is_same = old.cluster == header.cluster;
         let (old, new) = (old.revision, header.revision);

@@ -5,7 +5,7 @@ use std::io::{self, BufReader, ErrorKind, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::thread;
 
-use quorate_raft_log::files::sync_directory;
+use quorate_raft_log::files::{FileSystem, System, sync_directory};
 use tempfile::NamedTempFile;
 use tokio::sync::oneshot;
 
@@ -88,6 +88,14 @@ impl Target {
         };
         unfinished.as_file().set_len(0)?;
         unfinished.rewind()
+    }
+
+    /// Fails if the file exists, and is neither empty nor the beginning of a backup of the service.
+    pub(super) fn check_replaceable(&self) -> io::Result<()> {
+        let Self::File { path, .. } = self else {
+            return Ok(());
+        };
+        <dyn FileSystem>::check_backup_target(&System, path, backup_file::MAGIC)
     }
 
     /// The first line of the backup that would be replaced.

@@ -63,7 +63,7 @@ async fn a_backup_goes_through_pipes_and_links() {
     for _ in 0..2 {
         backup(&server, &dir.join("latest"));
         assert_eq!(fs::read_to_string(dir.join("share/latest")).unwrap(), text);
-        fs::write(dir.join("share/latest"), "old").unwrap();
+        fs::write(dir.join("share/latest"), file_of(8, 1, &["old"])).unwrap();
     }
     assert!(dir.join("latest").is_symlink());
     assert_eq!(
@@ -76,11 +76,12 @@ async fn a_backup_goes_through_pipes_and_links() {
 async fn a_bad_answer_replaces_nothing_and_the_next_server_is_asked() {
     let (dir, text) = (directory(), file_of(9, 1, &["red"]));
     let file = dir.path().join("file");
-    fs::write(&file, "good").unwrap();
+    let good = file_of(8, 1, &["good"]);
+    fs::write(&file, &good).unwrap();
     let damaged = sending(text.replace("red", "rod"), text.len()).await;
     let (_, error) = backup(&damaged, &file);
     assert!(error.contains("checksum"), "{error}");
-    assert_eq!(fs::read_to_string(&file).unwrap(), "good");
+    assert_eq!(fs::read_to_string(&file).unwrap(), good);
     assert_eq!(names_in(dir.path()), ["file"]);
     let output = backup_in(dir.path(), &damaged, &["-"]).output().unwrap();
     assert!(!output.status.success());
@@ -130,4 +131,23 @@ async fn a_cluster_that_went_back_destroys_no_backup() {
     assert!(output.status.success(), "{output:?}");
     let read = |name| fs::read_to_string(dir.join(name)).unwrap();
     assert_eq!(["file", "file.revision-9"].map(read), [empty, good]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_replaces_only_a_backup_or_an_empty_file() {
+    let (dir, text) = (directory(), file_of(9, 1, &["red"]));
+    let (dir, server) = (dir.path(), sending(text.clone(), text.len()).await);
+    fs::write(dir.join("file"), "the log of a node").unwrap();
+    symlink("file", dir.join("link")).unwrap();
+    for name in ["file", "link"] {
+        let (_, error) = backup(&server, &dir.join(name));
+        assert!(error.contains("Name another file"), "{error}");
+        assert_eq!(fs::read(dir.join("file")).unwrap(), b"the log of a node");
+        assert_eq!(names_in(dir), ["file", "link"]);
+    }
+    for old in ["", &text[..3], &text[..30]] {
+        fs::write(dir.join("file"), old).unwrap();
+        backup(&server, &dir.join("file"));
+        assert_eq!(fs::read_to_string(dir.join("file")).unwrap(), text);
+    }
 }
