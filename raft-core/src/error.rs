@@ -407,7 +407,7 @@ pub enum MembershipError {
 #[allow(missing_docs)]
 pub enum Rejection {
     /// A reachable node was started with other founders. Both lists together could make two
-    /// clusters.
+    /// clusters. `peer` is this member itself if its disk has adopted a cluster with `theirs`.
     #[error(
         "this member was started with the founders {ours}, but {peer} with {theirs}; use the same list on all founders, or \
          empty its directory, and let it join the running cluster"

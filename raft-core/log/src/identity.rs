@@ -100,7 +100,10 @@ impl dyn LogStore {
     /// If the log belongs to another member, or if the cluster has other founders.
     pub fn founders(&mut self, id: NodeId, asked: &Membership) -> Result<Membership, ClaimError> {
         let identity = Identity::decode(&self.identity()?)?;
-        founders(identity.owner.as_ref(), id, asked, || self.location())
+        let record = identity.disk.as_ref();
+        founders(identity.owner.as_ref(), record, id, asked, || {
+            self.location()
+        })
     }
 
     /// Like [`Log::claim`](crate::Log::claim), and returns the record of the disk, for

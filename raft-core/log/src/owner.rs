@@ -14,8 +14,8 @@ use std::path::PathBuf;
 
 use bytes::{Buf, BufMut};
 use quorate_clocks::NodeId;
-use quorate_raft_core::Membership;
 use quorate_raft_core::wire::{decode_membership, encode_membership};
+use quorate_raft_core::{DiskRecord, Membership};
 use thiserror::Error;
 
 use crate::disk::LockedDirectory;
@@ -115,31 +115,36 @@ impl From<StoreError> for ClaimError {
 
 /// Checks that a log with this owner belongs to `id`, and that `asked` are the founders of its
 /// cluster. Returns the founders.
+///
+/// If the owner is lost, the `record` of the disk has the founders. The command line must not
+/// decide: a member that has joined may run with settings that would bootstrap a new cluster.
 pub(crate) fn founders(
     owner: Option<&Owner>,
+    record: Option<&DiskRecord>,
     id: NodeId,
     asked: &Membership,
     directory: impl FnOnce() -> PathBuf,
 ) -> Result<Membership, ClaimError> {
-    let Some(owner) = owner else {
-        return Ok(asked.clone());
-    };
-    if owner.id != id {
+    if let Some(owner) = owner.filter(|owner| owner.id != id) {
         return Err(ClaimError::OtherMember {
             directory: directory(),
             found: owner.id,
             asked: id,
         });
     }
-    if !asked.members().is_empty() && *asked != owner.founders {
+    let saved = owner.map(|owner| owner.founders.clone());
+    let Some(found) = saved.or_else(|| record?.first_founders(id, asked)) else {
+        return Ok(asked.clone());
+    };
+    if !asked.members().is_empty() && *asked != found {
         return Err(ClaimError::OtherFounders {
             directory: directory(),
             id,
-            found: owner.founders.clone(),
+            found,
             asked: asked.clone(),
         });
     }
-    Ok(owner.founders.clone())
+    Ok(found)
 }
 
 fn owner_name(id: NodeId) -> String {
@@ -168,7 +173,8 @@ impl Log {
     ///
     /// Fails if the log belongs to another member, or if the cluster has other founders.
     pub fn founders(&self, id: NodeId, asked: &Membership) -> Result<Membership, ClaimError> {
-        founders(self.owner.as_ref(), id, asked, || self.directory())
+        let record = self.disk_record.as_ref();
+        founders(self.owner.as_ref(), record, id, asked, || self.directory())
     }
 
     /// Like [`founders`](Self::founders), and durably writes the owner and the founders at the

@@ -217,9 +217,19 @@ impl Raft {
         } = identity;
         let (me, founders) = (self.config.id, &self.config.founders);
         // `==` ignores the seats, so a charter stays.
-        if !founders.members().is_empty() && record.founders != *founders {
+        let differ = !founders.members().is_empty() && record.founders != *founders;
+        // A disk keeps the founders of the cluster that it has adopted.
+        let is_fixed = record.cluster().is_some() && !record.founders.members().is_empty();
+        if differ && !is_fixed {
             record.founders = founders.with_records(Records::default());
         }
+        // Until the log has a membership, the configured founders would decide about quorums.
+        let is_unsafe = differ && is_fixed && self.membership_index() == Index::ZERO;
+        let rejection = is_unsafe.then(|| Rejection::OtherFounders {
+            peer: me,
+            ours: founders.clone(),
+            theirs: record.founders.clone(),
+        });
         let random = self.random.next_u64();
         let starts = copies::next_start(record.starts.get(&me), random ^ record.disk.0 as u64);
         record.starts.insert(me, starts);
@@ -245,6 +255,9 @@ impl Raft {
             superseded: None,
             recovery: None,
         });
+        if let Some(rejection) = rejection {
+            self.reject(rejection);
+        }
         self.remember();
         self.notice_healing();
         self.adopt_committed();

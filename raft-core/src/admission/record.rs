@@ -131,6 +131,27 @@ impl DiskRecord {
         !self.others.is_empty() || self.lost.is_some()
     }
 
+    /// The founders with which the member `id` has started on this disk, for a log that has lost
+    /// them. `None` if this record does not tell.
+    ///
+    /// A disk that was admitted later can belong to a founder, or to a member that has joined under
+    /// a founder's id. Then `asked`, the founders of this start, decide.
+    #[doc(hidden)]
+    pub fn first_founders(&self, id: NodeId, asked: &Membership) -> Option<Membership> {
+        let DiskState::Admitted { since } = self.state else {
+            return None;
+        };
+        if self.founders.members().is_empty() {
+            return None;
+        }
+        let has_bootstrapped = since == Index::ZERO || *asked == self.founders;
+        Some(if has_bootstrapped && self.founders.contains(id) {
+            self.founders.with_records(Records::default())
+        } else {
+            Membership::default()
+        })
+    }
+
     pub(super) fn charter(&self) -> Option<&Membership> {
         self.founders.cluster().map(|_| &self.founders)
     }

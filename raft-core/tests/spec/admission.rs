@@ -187,6 +187,43 @@ fn two_clusters_ignore_each_other_when_they_meet() {
     }
 }
 
+/// The release 0.1.1 takes the founders from the command line when it repairs the file `owner`.
+#[test]
+fn a_member_of_the_same_cluster_counts_although_its_record_has_other_founders() {
+    let mut cluster = grown();
+    let mut disk = cluster.node(3).disk.clone();
+    disk.record.as_mut().unwrap().founders = voters(&[3]);
+    cluster.boot(3, disk);
+    cluster.propose(1, "a");
+    cluster.run(TIMEOUT * 3);
+    assert_eq!(conflicts(&mut cluster, 3), []);
+    assert_eq!(cluster.raft(3).commit(), cluster.raft(1).commit());
+}
+
+#[test]
+fn a_disk_keeps_the_founders_of_its_cluster() {
+    let mut cluster = grown();
+    cluster.config.founders = voters(&[3]);
+    cluster.restart(3);
+    cluster.run(TIMEOUT * 3);
+    let record = cluster.raft(3).disk_record().unwrap();
+    assert_eq!(record.founders, voters(&[1]));
+    assert_eq!(rejection(&mut cluster, 3), None);
+
+    // Without a membership in its log, it would take itself for a majority.
+    let disk = Disk {
+        record: cluster.node(3).disk.record.clone(),
+        ..Disk::default()
+    };
+    cluster.boot(3, disk);
+    cluster.run(TIMEOUT * 3);
+    assert!(matches!(
+        rejection(&mut cluster, 3),
+        Some(Rejection::OtherFounders { .. })
+    ));
+    assert_eq!(cluster.leaders(), [1]);
+}
+
 /// 50 acknowledged writes are on the leader and on one disk that is lost.
 #[test]
 fn a_founder_on_a_new_disk_neither_votes_nor_acknowledges() {

@@ -1,7 +1,7 @@
 //! The owner of a log, on a disk that crashes and is damaged.
 
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Index, Membership};
+use quorate_raft_core::{DiskId, DiskRecord, DiskState, Index, Membership};
 
 use super::{TestDisk, entries, open};
 use crate::format::segment_name;
@@ -48,6 +48,32 @@ fn a_member_that_joined_never_has_founders() {
     assert_eq!(log.claim(NodeId(4), &nobody).unwrap(), nobody);
     let refused = log.claim(NodeId(4), &voters(1..=4)).unwrap_err();
     assert!(refused.to_string().contains("has (none)"));
+}
+
+#[test]
+fn the_record_of_the_disk_has_the_founders_if_the_owner_is_lost() {
+    let (founders, nobody) = (voters(1..=2), Membership::default());
+    for (id, since, own) in [(1, 0, &founders), (3, 7, &nobody), (2, 7, &nobody)] {
+        let (disk, id) = (TestDisk::default(), NodeId(id));
+        let (mut log, _) = open(&disk).unwrap();
+        let mut record = DiskRecord::new(DiskId(1));
+        record.state = DiskState::Admitted {
+            since: Index(since),
+        };
+        record.founders = founders.clone();
+        log.remember(&record).unwrap();
+        log.claim(id, own).unwrap();
+        disk.remove(owner::FILE.name).unwrap();
+
+        let (mut log, _) = open(&disk).unwrap();
+        for asked in [voters([id.0]), voters(1..=3)] {
+            let refused = log.claim(id, &asked).unwrap_err();
+            assert!(matches!(refused, ClaimError::OtherFounders { found, .. } if found == *own));
+        }
+        // A founder that was seated late has these founders, too.
+        assert_eq!(log.founders(id, &founders).is_ok(), founders.contains(id));
+        assert_eq!(log.claim(id, &nobody).unwrap(), *own);
+    }
 }
 
 #[test]

@@ -48,7 +48,8 @@ impl Operator<'_, '_> {
             self.heal()?;
         }
         self.hang_with_backlog()?;
-        self.heal()
+        self.heal()?;
+        self.damage_owner_and_change_founders()
     }
 
     /// The leader's disk hangs after a burst of large commands, which no longer fit in its memory.
@@ -83,6 +84,23 @@ impl Operator<'_, '_> {
         self.await_writes_without(&[bad])?;
         self.hands.lab.afflict(bad, None);
         Ok(())
+    }
+
+    /// The start that repairs the file `owner` has another command line than the first one.
+    fn damage_owner_and_change_founders(&mut self) -> Result<(), Failure> {
+        // The groups of a host have their founders in its log.
+        if self.setup.product == Product::Host {
+            return Ok(());
+        }
+        let id = self.hands.pick(&self.setup.ids);
+        let volume = self.setup.site.volumes(id) - 1;
+        // A member may list only the members that its log names.
+        self.await_writes_without(&[])?;
+        self.damage(id, &|path| path.ends_with("owner"));
+        lock(&self.setup.starts).insert((id, volume), Start::Resumes);
+        self.restart(id);
+        self.heal()?;
+        self.await_writes_without(&[])
     }
 
     /// Crashes, partitions and failing disks hit all computers meanwhile.

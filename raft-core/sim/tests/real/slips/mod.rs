@@ -37,6 +37,9 @@ enum Start {
     Joins,
     /// Joins in place of the member with the same id.
     Replaces,
+    /// Has taken part, and needs its first list of founders no more. A `Node` names no founders,
+    /// and a `Member` names all members.
+    Resumes,
 }
 
 struct Setup {

@@ -234,7 +234,11 @@ impl Process {
         let setup = &self.setup;
         let (site, address) = (&setup.site, setup.site.addresses.of(id));
         let mut settings = Settings::new(id, DIRECTORY, &address);
-        settings.founders = site.addresses.table(setup.founders.iter().copied());
+        let founders = match self.start {
+            Start::Resumes => &setup.ids,
+            Start::Founds | Start::Joins | Start::Replaces => &setup.founders,
+        };
+        settings.founders = site.addresses.table(founders.iter().copied());
         let others = setup.ids.iter().filter(|other| **other != id);
         settings.join = others.map(|other| site.addresses.of(*other)).collect();
         settings.replaces = (self.start == Start::Replaces).then_some(id);
