@@ -209,7 +209,9 @@ impl<S: Replicated> Apply<S> {
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), Fault> {
         let position = snapshot.position;
         self.state.restore(&self.folder, snapshot)?;
-        self.inbox.published.note_restored(position.index);
+        self.inbox
+            .published
+            .note_restored(self.state.applied().index);
         self.serve_waiting();
         self.inbox.report(ApplyReport::Restored {
             position,

@@ -69,18 +69,23 @@ pub(crate) fn assemble<S: Replicated>(
             start: recovered.start,
         });
     }
+    let lost = log.lost().map_err(StartError::Store)?;
+    let folder = folder.with_loss(lost.is_some());
     // Every worker that uses the folder keeps the log open, and with it the lock of the directory.
     let log = Arc::new(Mutex::new(log));
     let mut folder = folder.locked_by(Arc::clone(&log) as _);
     let (standing, with_state) = Standing::at_start(snapshot);
-    let state = state.start(&folder, with_state.as_ref())?;
+    let mut state = state.start(&folder, with_state.as_ref())?;
     let state_bytes = with_state.and_then(|snapshot| folder.state_bytes(&snapshot));
     folder.distrust();
-    let (mut applied, mut ahead) = (state.applied().max(newest), None);
-    if !holds(&recovered, applied) && lock(&log).lost().map_err(StartError::Store)? >= Some(applied)
-    {
+    let mut applied = state.applied().max(newest);
+    let mut ahead = None;
+    if holds(&recovered, applied) {
+        state.confirm();
+    } else if lost >= Some(applied) {
         // The log gets these entries again, and the state skips them.
-        (applied, ahead) = (newest, Some(applied));
+        ahead = Some(applied);
+        applied = newest;
     }
     if !holds(&recovered, applied) {
         let last = recovered.last;

@@ -15,6 +15,10 @@ use crate::{Batch, Fault, Pace, Replicated, StartError, StoreError};
 /// It is opened in place after a restart, however large it is. The node decides which directory it
 /// is in: a snapshot from another member is opened as a new state, in a new directory.
 ///
+/// The node deletes a state only if it knows that such a snapshot has all its commands. After a
+/// repair of the log, it may not know. Then the state moves to the folder `set-aside` beside the
+/// log, and the node logs a warning. Nothing deletes that folder.
+///
 /// # Rules
 ///
 /// 1. **The position is part of the data.** [`apply`](Self::apply) saves the position of the last
@@ -154,6 +158,12 @@ fn open_in<D>(open: &Open<D>, folder: &Folder, directory: &Path) -> Result<D, St
     Ok(state)
 }
 
+/// Whether a state that ends at `applied` has the entries of a snapshot, and later ones. A snapshot
+/// with a higher term has other entries: a recovery has dropped those of the state.
+pub(crate) fn is_ahead_of(applied: Position, snapshot: Position) -> bool {
+    applied.index > snapshot.index && applied.term >= snapshot.term
+}
+
 /// An open state.
 #[doc(hidden)]
 pub struct OnDisk<D> {
@@ -161,6 +171,8 @@ pub struct OnDisk<D> {
     applied: Position,
     /// The snapshot from which the state began. It names its directory.
     origin: Position,
+    /// Whether the log has had the last entry of this state, since its last repair.
+    is_confirmed: bool,
     unsynced_bytes: usize,
     durable: Durable<D>,
 }
@@ -171,15 +183,38 @@ impl<D: DurableStateMachine> OnDisk<D> {
         folder: &Folder,
         newest: Option<&Snapshot>,
     ) -> Result<Self, StoreError> {
+        // A repair can take a snapshot out of the log. The state that began with it is still the
+        // newest one, and may have the only copy of its commands.
+        let found = folder.newest_state()?;
         let Some(snapshot) = newest else {
-            return Self::open(durable, folder, &folder.new_state()?, Position::ZERO);
+            let origin = found.unwrap_or(Position::ZERO);
+            let state = Self::open(durable, folder, &folder.establish_state(origin)?, origin)?;
+            state.check_reaches(folder, origin)?;
+            return Ok(state);
         };
-        let (origin, directory) = match SnapshotData::decode(&snapshot.data)? {
-            SnapshotData::InEngine { origin } => (origin, folder.state(origin)?),
-            SnapshotData::Files(files) => {
-                let directory = folder.adopt(snapshot.position, &files)?;
-                (snapshot.position, directory)
+        let position = snapshot.position;
+        // Unless entries were lost, an older state has only entries that the snapshot has.
+        let is_whole = !folder.has_lost() && !snapshot.membership.was_recovered();
+        let state = match SnapshotData::decode(&snapshot.data)? {
+            SnapshotData::InEngine { origin } => {
+                let origin = match found {
+                    Some(later) if later.index > position.index && !folder.has_state(origin)? => {
+                        later
+                    }
+                    _ => origin,
+                };
+                Self::open(durable, folder, &folder.state(origin)?, origin)?
             }
+            SnapshotData::Files(files) => match found.filter(|origin| *origin != position) {
+                // An earlier process has kept this state, or has ended before it could replace it.
+                Some(origin) => {
+                    let mut state = Self::open(durable, folder, &folder.state(origin)?, origin)?;
+                    state.is_confirmed = is_whole || state.applied == Position::ZERO;
+                    state.install(folder, snapshot)?;
+                    state
+                }
+                None => Self::open(durable, folder, &folder.adopt(position, &files)?, position)?,
+            },
             SnapshotData::Inline(_) => {
                 return Err(
                     "the log has a snapshot of a state machine in memory. Start it with that one"
@@ -187,18 +222,22 @@ impl<D: DurableStateMachine> OnDisk<D> {
                 );
             }
         };
-        let state = Self::open(durable, folder, &directory, origin)?;
-        let (applied, needed) = (state.applied, snapshot.position);
-        if applied.index < needed.index {
-            return Err(format!(
-                "the state in {} ends at {applied}, but it was durable up to {needed}. Check the disk. If the data is lost, replace \
-                 this member",
-                directory.display()
-            )
-            .into());
-        }
-        folder.remove_other_states(origin)?;
+        state.check_reaches(folder, position.max(state.origin))?;
+        folder.drop_other_states(state.origin, is_whole)?;
         Ok(state)
+    }
+
+    fn check_reaches(&self, folder: &Folder, durable: Position) -> Result<(), StoreError> {
+        if self.applied.index >= durable.index {
+            return Ok(());
+        }
+        Err(format!(
+            "the state in {} ends at {}, but it was durable up to {durable}. Check the disk. If \
+             the data is lost, replace this member",
+            folder.state(self.origin)?.display(),
+            self.applied
+        )
+        .into())
     }
 
     fn open(
@@ -212,16 +251,27 @@ impl<D: DurableStateMachine> OnDisk<D> {
             applied: state.applied()?,
             state,
             origin,
+            is_confirmed: false,
             unsynced_bytes: 0,
             durable,
         })
     }
 
-    fn replace(&mut self, folder: &Folder, snapshot: &Snapshot) -> Result<(), StoreError> {
+    /// Replaces the state by a snapshot from the leader, unless the state already has its entries.
+    fn install(&mut self, folder: &Folder, snapshot: &Snapshot) -> Result<(), StoreError> {
         let position = snapshot.position;
         let SnapshotData::Files(files) = SnapshotData::decode(&snapshot.data)? else {
             return Err("the snapshot is not from a durable state machine".into());
         };
+        // The leader sends a snapshot because the log is short. After a repair, the state can be
+        // further than the log.
+        if self.origin == position || is_ahead_of(self.applied, position) {
+            return Ok(folder.keep_unused(position, &files)?);
+        }
+        // The snapshot has all entries that this log has committed, and all earlier ones of its own
+        // term. Any other entry of the state may have been dropped by a recovery.
+        let is_redundant = self.applied.index <= position.index
+            && (self.is_confirmed || self.applied.term == position.term);
         let directory = folder.adopt(position, &files)?;
         let state = open_in(&*self.durable.open, folder, &directory)?;
         let applied = state.applied()?;
@@ -230,9 +280,11 @@ impl<D: DurableStateMachine> OnDisk<D> {
                  must save the position of each batch").into());
         }
         self.state = state;
-        (self.applied, self.origin) = (applied, position);
+        self.applied = applied;
+        self.origin = position;
+        self.is_confirmed = true;
         self.unsynced_bytes = 0;
-        folder.remove_other_states(position)?;
+        folder.drop_other_states(position, is_redundant)?;
         Ok(())
     }
 
@@ -251,6 +303,10 @@ impl<D: DurableStateMachine> Running for OnDisk<D> {
         self.applied
     }
 
+    fn confirm(&mut self) {
+        self.is_confirmed = true;
+    }
+
     fn view(&mut self) -> &mut D {
         &mut self.state
     }
@@ -261,6 +317,7 @@ impl<D: DurableStateMachine> Running for OnDisk<D> {
             .apply(batch)
             .map_err(Fault::of_state("apply commands"))?;
         self.applied = batch.last();
+        self.is_confirmed = true;
         self.unsynced_bytes += batch
             .commands()
             .map(|(_, command)| command.len())
@@ -285,7 +342,7 @@ impl<D: DurableStateMachine> Running for OnDisk<D> {
     }
 
     fn restore(&mut self, folder: &Folder, snapshot: &Snapshot) -> Result<(), Fault> {
-        self.replace(folder, snapshot)
+        self.install(folder, snapshot)
             .map_err(Fault::of_state("open a snapshot"))
     }
 

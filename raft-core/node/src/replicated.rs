@@ -44,6 +44,8 @@ pub trait Running: Send + 'static {
 
     /// The last entry that the state contains.
     fn applied(&self) -> Position;
+    /// Notes that the log has that entry, too.
+    fn confirm(&mut self) {}
     fn view(&mut self) -> &mut Self::View;
     /// Applies at least one entry, and returns how many, with the responses to their commands.
     fn apply(&mut self, batch: Batch<'_>) -> Result<(usize, Vec<Self::Response>), Fault>;

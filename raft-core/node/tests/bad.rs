@@ -1,19 +1,20 @@
 //! Damaged and deleted files, and disks and state machines that hang.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
 use quorate_raft_core::{HardState, Persist, Snapshot};
+use quorate_raft_node::env::System;
 use quorate_raft_node::{
-    Bytes, Durable, Entry, Index, Log, LogStore, Membership, Node, NodeId, NodeOptions, ReadLevel,
-    Role, Stall, StoreError,
+    Bytes, Config, Durable, Entry, Index, Log, LogOptions, LogStore, Membership, Node, NodeId,
+    NodeOptions, ReadLevel, Role, Stall, StartError, StoreError, discard_prepared, prepare_log,
 };
 use quorate_test_kit::{eventually, soon, until};
 
-use crate::common::{Cluster, Ledger, Lines, no_elections};
+use crate::common::{Cluster, Ledger, Lines, alone, no_elections};
 
 /// Member 1 has applied three lines, and its log has lost two. Also counts what it applies.
 async fn with_state_ahead(stopped: &[usize]) -> (Cluster<Durable<Lines>>, Arc<AtomicUsize>) {
@@ -71,6 +72,251 @@ async fn a_state_on_disk_that_is_ahead_of_its_repaired_log_applies_nothing_twice
     let last = cluster.propose("fourth line").await;
     cluster.applied(1, last.position.index).await;
     assert_eq!(count.load(Ordering::Relaxed), last.response);
+}
+
+type OnDisk = Cluster<Durable<Lines>>;
+
+fn lines_on_disk() -> Durable<Lines> {
+    Durable::new(|place: &Path| Lines::open(place, Arc::default()))
+}
+
+/// Three members that take a snapshot only on request, and then keep no entries.
+async fn without_old_entries() -> OnDisk {
+    let adjust = |options: &mut NodeOptions| {
+        no_elections(options);
+        // A lease would forbid a second election for an election timeout.
+        options.raft.leases = false;
+        options.keep_entries = 0;
+        options.keep_bytes_for_followers = 0;
+    };
+    let cluster = Cluster::of(3, Box::new(adjust), Box::new(|_| lines_on_disk()));
+    cluster.elect().await;
+    write_everywhere(&cluster, "one").await;
+    cluster
+}
+
+async fn write_everywhere(cluster: &OnDisk, line: &'static str) -> Index {
+    let index = cluster.propose(line).await.position.index;
+    for (at, _) in cluster.running() {
+        cluster.applied(at, index).await;
+    }
+    index
+}
+
+/// Writes a line, and removes all entries from the log of the `leader`.
+async fn write_and_compact(cluster: &OnDisk, leader: usize, line: &'static str) -> Index {
+    let index = write_everywhere(cluster, line).await;
+    cluster.node(leader).request_snapshot();
+    cluster
+        .wait_status(leader, "a compaction", |it| it.raft.start.index == index)
+        .await;
+    index
+}
+
+/// The member `late` has received the lines up to "two" in a snapshot. All have applied "three".
+async fn with_received_snapshot(late: usize) -> OnDisk {
+    let mut cluster = without_old_entries().await;
+    cluster.stop_node(late).await;
+    let index = write_and_compact(&cluster, 0, "two").await;
+    cluster.start_node(late);
+    cluster.applied(late, index).await;
+    write_everywhere(&cluster, "three").await;
+    cluster
+}
+
+fn paths_in(directory: &Path, prefix: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).unwrap().map(Result::unwrap);
+    let found = entries.filter(|it| it.file_name().to_string_lossy().starts_with(prefix));
+    found.map(|it| it.path()).collect()
+}
+
+fn overwrite(directory: &Path, prefix: &str) {
+    let files = paths_in(directory, prefix);
+    assert!(!files.is_empty(), "no file begins with {prefix}");
+    for file in files {
+        fs::write(file, "rot").unwrap();
+    }
+}
+
+/// Starts the stopped member 1 after its files with this prefix were damaged.
+fn repair(cluster: &mut OnDisk, prefix: &str) {
+    let directory = cluster.log_dir(1);
+    overwrite(&directory, prefix);
+    let options = cluster.options(1);
+    let node = Node::open(&directory, options, cluster.transport(1), lines_on_disk());
+    cluster.nodes[1] = Some(node.unwrap());
+}
+
+/// A repaired member starts in a higher term, which ends the term of the leader.
+async fn elect_again(cluster: &OnDisk) {
+    cluster
+        .wait_status(0, "a new term", |it| it.raft.role != Role::Leader)
+        .await;
+    cluster.elect().await;
+}
+
+async fn lines_of(node: &Node<Durable<Lines>>) -> Vec<String> {
+    let read = node.read(ReadLevel::Local, |state, _| state.lines.clone());
+    soon("a local read", read).await.unwrap()
+}
+
+/// The lines of the only state in a folder.
+fn lines_in(folder: &Path) -> Vec<String> {
+    let [state] = &paths_in(folder, "")[..] else {
+        panic!("{} does not have one state", folder.display());
+    };
+    Lines::open(state, Arc::default()).unwrap().lines
+}
+
+#[tokio::test]
+async fn a_received_state_outlives_the_record_of_its_snapshot() {
+    let mut cluster = with_received_snapshot(1).await;
+    for at in 0..3 {
+        cluster.stop_node(at).await;
+    }
+    repair(&mut cluster, "snapshot-");
+    assert_eq!(lines_of(cluster.node(1)).await, ["one", "two", "three"]);
+    let refused = soon("a recovery", cluster.node(1).recover(&[0, 2].map(NodeId))).await;
+    assert!(refused.unwrap_err().to_string().contains("stale backup"));
+}
+
+#[tokio::test]
+async fn a_repaired_member_receives_the_snapshot_that_its_state_began_with() {
+    let mut cluster = with_received_snapshot(1).await;
+    cluster.stop_node(1).await;
+    repair(&mut cluster, "snapshot-");
+    elect_again(&cluster).await;
+    write_everywhere(&cluster, "four").await;
+    let all = ["one", "two", "three", "four"];
+    assert_eq!(lines_of(cluster.node(1)).await, all);
+    assert_eq!(lines_in(&cluster.log_dir(1).join("states")), all);
+}
+
+#[tokio::test]
+async fn an_older_snapshot_does_not_replace_a_state() {
+    let mut cluster = with_received_snapshot(2).await;
+    cluster.stop_node(1).await;
+    let states = cluster.log_dir(1).join("states");
+    let before = paths_in(&states, "");
+    // The leader still has the copy that it made for member 2.
+    repair(&mut cluster, "segment-");
+    elect_again(&cluster).await;
+    cluster
+        .wait_status(1, "healing", |it| {
+            it.raft.lost.is_none() && it.counters.snapshots_restored == 1
+        })
+        .await;
+    assert_eq!(paths_in(&states, ""), before);
+
+    cluster.stop_node(1).await;
+    let options = cluster.options(1);
+    let transport = cluster.transport(1);
+    let node = Node::open(&cluster.log_dir(1), options, transport, lines_on_disk());
+    cluster.nodes[1] = Some(node.unwrap());
+    write_everywhere(&cluster, "four").await;
+    assert_eq!(paths_in(&states, ""), before);
+    assert_eq!(lines_in(&states), ["one", "two", "three", "four"]);
+    assert!(paths_in(&cluster.log_dir(1), "damaged-2").is_empty());
+}
+
+#[tokio::test]
+async fn a_state_with_commands_that_a_recovery_has_dropped_is_set_aside() {
+    let mut cluster = without_old_entries().await;
+    cluster.stop_node(2).await;
+    write_everywhere(&cluster, "dropped").await;
+    cluster.stop_node(1).await;
+    cluster.stop_node(0).await;
+
+    cluster.start_node(2);
+    let members = Membership::of_voters([NodeId(2)]).unwrap();
+    let members = members.with_learners([NodeId(1)]).unwrap();
+    let forced = cluster.node(2).force_membership(members);
+    soon("the change", forced).await.unwrap();
+    let index = write_and_compact(&cluster, 2, "two").await;
+
+    repair(&mut cluster, "segment-");
+    cluster.applied(1, index).await;
+    assert_eq!(lines_of(cluster.node(1)).await, ["one", "two"]);
+    let kept = cluster.log_dir(1).join("set-aside");
+    assert_eq!(lines_in(&kept), ["one", "dropped"]);
+}
+
+const SOLE: NodeId = NodeId(1);
+
+fn prepare_first_state(directory: &Path) -> Log {
+    let (mut log, _) = Log::open(directory, LogOptions::default()).unwrap();
+    let elsewhere = tempfile::tempdir().unwrap();
+    let mut first = Lines::open(elsewhere.path(), Arc::default()).unwrap();
+    first.lines.push("first".into());
+    let env = System::without_runtime();
+    let config = Config::new(SOLE, [SOLE]);
+    prepare_log::<Durable<Lines>>(&env, &mut log, &config, Index::ZERO, &mut first).unwrap();
+    log
+}
+
+fn open_sole(directory: &Path) -> Result<Node<Durable<Lines>>, StartError> {
+    let config = Config::new(SOLE, [SOLE]);
+    Node::open(directory, config, alone(SOLE), lines_on_disk())
+}
+
+/// The directory of a sole member that has begun with a first state, and has added a line.
+async fn with_first_state() -> tempfile::TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    drop(prepare_first_state(directory.path()));
+    let node = open_sole(directory.path()).unwrap();
+    soon("a leader", node.leader()).await.unwrap();
+    soon("a line", node.propose("next".into())).await.unwrap();
+    soon("a shutdown", node.shutdown()).await.unwrap();
+    directory
+}
+
+#[tokio::test]
+async fn a_salvaged_log_does_not_hide_a_first_state() {
+    let directory = with_first_state().await;
+    let directory = directory.path();
+    overwrite(directory, "snapshot-");
+    Log::salvage(directory, LogOptions::default()).unwrap();
+    let refused = open_sole(directory).unwrap_err().to_string();
+    assert!(refused.contains("which is not in the log"), "{refused}");
+    assert_eq!(lines_in(&directory.join("states")), ["first", "next"]);
+}
+
+#[tokio::test]
+async fn a_first_state_does_not_replace_a_state_that_has_lost_its_log() {
+    let directory = with_first_state().await;
+    let directory = directory.path();
+    for file in paths_in(directory, "").iter().filter(|it| it.is_file()) {
+        fs::remove_file(file).unwrap();
+    }
+    discard_prepared(&System::without_runtime(), prepare_first_state(directory)).unwrap();
+    assert_eq!(lines_in(&directory.join("set-aside")), ["first", "next"]);
+}
+
+#[tokio::test]
+async fn a_repair_keeps_the_files_of_a_snapshot_whose_record_it_has_lost() {
+    let mut cluster = with_received_snapshot(1).await;
+    cluster.stop_node(1).await;
+    let newer = format!("snapshots/{:020}-{:020}", 99, 1);
+    let newer = cluster.log_dir(1).join(newer);
+    fs::create_dir(&newer).unwrap();
+    fs::write(newer.join("lines"), "1 99\nlater").unwrap();
+    fs::write(newer.join("name"), "lines").unwrap();
+    repair(&mut cluster, "segment-");
+    assert_eq!(lines_in(&cluster.log_dir(1).join("set-aside")), ["later"]);
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn a_node_acknowledges_no_write_into_a_replaced_segment() {
+    let cluster = Cluster::calm(1, no_elections).await;
+    cluster.propose("a").await;
+    let other = cluster.log_dir(1);
+    fs::write(&other, "another file").unwrap();
+    fs::rename(other, &paths_in(&cluster.log_dir(0), "segment-")[0]).unwrap();
+    let answer = soon("an answer", cluster.node(0).propose("b".into())).await;
+    assert!(answer.is_err());
+    let fault = soon("the end", cluster.node(0).failed()).await.unwrap();
+    assert!(fault.to_string().contains("replaced"), "{fault}");
 }
 
 #[tokio::test]

@@ -110,7 +110,7 @@ impl GroupLog {
 
 impl SharedLog {
     /// Like [`Log::give_up_snapshot`](crate::Log::give_up_snapshot), for a group whose log ends at
-    /// `last`. Its `folder` moves aside.
+    /// `last`. The `folder` with its snapshots moves aside.
     #[doc(hidden)]
     pub fn give_up_snapshot(
         &self,

@@ -12,6 +12,7 @@ use super::Driver;
 use crate::addresses::{Clue, Source};
 use crate::apply::ApplyJob;
 use crate::disk::{DiskJob, Load};
+use crate::durable::is_ahead_of;
 use crate::replicated::Running;
 use crate::{Fault, ProposeFailed, Replicated};
 
@@ -127,7 +128,9 @@ impl<S: Replicated> Driver<'_, S> {
             Event::Committed { entries } => self.apply_entries(entries),
             Event::Restore { snapshot } => {
                 self.settle_covered_changes(&snapshot);
-                self.member.apply.ahead = None;
+                // A state that is ahead of the snapshot stays, and skips the entries that it has.
+                let ahead = &mut self.member.apply.ahead;
+                *ahead = ahead.filter(|applied| is_ahead_of(*applied, snapshot.position));
                 self.restore(snapshot);
             }
             Event::Load {

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `groups/<id>/` | the large snapshots and the durable state of a group; it exists only if there are some |
 //! | `removed/<id>/` | a group that is being removed |
+//! | `set-aside/<id>/` | states and snapshots that may have commands which the group lacks; nothing removes them |
 //! | [`tombstones`](super::tombstones) | the ids of all removed groups |
 //!
 //! A group has data in the log and in its folder, and no single operation removes both. So the move
@@ -24,6 +25,7 @@ use crate::snapshots::{Folder, about};
 
 pub(super) struct Folders {
     env: Arc<dyn Env>,
+    directory: Arc<Path>,
     groups: PathBuf,
     removed: PathBuf,
     tombstones: Tombstones,
@@ -39,6 +41,7 @@ impl Folders {
         let mut folders = Self {
             tombstones: Tombstones::open(Arc::clone(env.files()), directory)?,
             env,
+            directory: directory.into(),
             groups: directory.join("groups"),
             removed: directory.join("removed"),
         };
@@ -57,10 +60,8 @@ impl Folders {
                 "the removal of {group} has failed. Remove it again"
             ))?;
         }
-        Ok(Folder::in_directory(
-            Arc::clone(&self.env),
-            &place(&self.groups, group),
-        ))
+        let folder = Folder::in_directory(Arc::clone(&self.env), &place(&self.groups, group));
+        Ok(folder.on_host(Arc::clone(&self.directory)))
     }
 
     /// Removes a group. Each step can be repeated. A group that has never run here gets no

@@ -363,12 +363,14 @@ impl Open {
             && let Some(damage) = folder.find_damage(opened.snapshot.as_ref())
         {
             drop(log);
-            let (old, place) = (&opened.recovered, folder.path().with_file_name(""));
+            let old = &opened.recovered;
             let last = Position {
                 index: old.last,
                 ..*old.runs.last().unwrap_or(&old.start)
             };
-            let repair = self.log.give_up_snapshot(group, last, &place, damage);
+            let repair = self
+                .log
+                .give_up_snapshot(group, last, folder.path(), damage);
             warn_of_repair(
                 self.options.raft.id,
                 repair.map_err(StartError::Store)?.as_ref(),

@@ -47,6 +47,9 @@ pub fn prepare_log<S: Replicated>(
     log.disk_record()?;
     log.claim(config.id, &config.founders)?;
     let folder = Folder::in_directory(Arc::clone(env), &log.directory());
+    // These states have lost their log. The first state does not have their commands, and
+    // `discard_prepared` deletes all states.
+    folder.set_states_aside()?;
     let (position, what) = S::initial_snapshot(state, &folder)?;
     let job = SaveJob {
         position: position.max(first_after(last)),

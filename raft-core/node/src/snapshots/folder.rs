@@ -21,16 +21,21 @@ use crate::{RestoreError, StateMachine};
 const UNFINISHED: &str = "unfinished-";
 const COPY: &str = "copy-";
 const INCOMING: &str = "incoming-";
+/// The folder beside the log for intact data that the node cannot use, and must not delete.
+const SET_ASIDE: &str = "set-aside";
 
 /// The folder with the files of large snapshots. The [module](super) lists their names.
 #[derive(Clone)]
 pub struct Folder {
     env: Arc<dyn Env>,
     path: Arc<Path>,
+    /// The directory of the host, if the folder belongs to a group.
+    host: Option<Arc<Path>>,
     /// The state and a transfer to a follower can need the same received snapshot at the same time.
     unpacking: Arc<Mutex<()>>,
     /// The snapshot whose files this start has checked already.
     checked: Option<Position>,
+    has_lost: bool,
     _lock: Option<Arc<dyn Send + Sync>>,
 }
 
@@ -53,16 +58,33 @@ impl Folder {
         Self {
             env,
             path: log.join("snapshots").into(),
+            host: None,
             unpacking: Arc::default(),
             checked: None,
+            has_lost: false,
             _lock: None,
         }
+    }
+
+    /// Sets data aside in the directory of a host, where it outlives the removal of the group.
+    pub(crate) fn on_host(self, directory: Arc<Path>) -> Self {
+        let host = Some(directory);
+        Self { host, ..self }
     }
 
     /// Keeps the lock of the directory until the last clone is dropped.
     pub(crate) fn locked_by(self, lock: Arc<dyn Send + Sync>) -> Self {
         let _lock = Some(lock);
         Self { _lock, ..self }
+    }
+
+    pub(crate) fn with_loss(self, has_lost: bool) -> Self {
+        Self { has_lost, ..self }
+    }
+
+    /// Whether the log lacked entries at the start, because of a repair.
+    pub(crate) const fn has_lost(&self) -> bool {
+        self.has_lost
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -82,9 +104,7 @@ impl Folder {
     pub(crate) fn find_damage(&mut self, newest: Option<&Snapshot>) -> Option<String> {
         let position = newest?.position;
         let checked = match SnapshotData::decode(&newest?.data).ok()? {
-            SnapshotData::Files(files)
-                if !self.exists(&self.states().join(name(position))).ok()? =>
-            {
+            SnapshotData::Files(files) if !self.has_state(position).ok()? => {
                 self.open(FilesOf::Snapshot, position, &files).map(drop)
             }
             // Only its engine can judge a durable state.
@@ -170,9 +190,24 @@ impl Folder {
         self.path.with_file_name("states")
     }
 
-    /// The directory of a state that began empty.
-    pub(crate) fn new_state(&self) -> io::Result<PathBuf> {
-        let place = self.states().join(name(Position::ZERO));
+    /// The origins of all states, oldest first.
+    fn origins(&self) -> io::Result<Vec<Position>> {
+        let names = self.names_in(&self.states())?;
+        Ok(names.iter().filter_map(|name| position(name)).collect())
+    }
+
+    /// The origin of the state that began with the newest snapshot.
+    pub(crate) fn newest_state(&self) -> io::Result<Option<Position>> {
+        Ok(self.origins()?.pop())
+    }
+
+    pub(crate) fn has_state(&self, origin: Position) -> io::Result<bool> {
+        self.exists(&self.states().join(name(origin)))
+    }
+
+    /// Like [`state`](Self::state), but creates the directory if needed, and makes it durable.
+    pub(crate) fn establish_state(&self, origin: Position) -> io::Result<PathBuf> {
+        let place = self.states().join(name(origin));
         self.files().establish(&place)?;
         Ok(place)
     }
@@ -229,13 +264,56 @@ impl Folder {
         Ok(place)
     }
 
-    pub(crate) fn remove_other_states(&self, origin: Position) -> io::Result<()> {
-        let kept = name(origin);
-        for name in self.files().list(&self.states())? {
-            if name != kept.as_str() {
-                self.remove(&self.states().join(name))?;
+    /// Keeps the files of a received snapshot that the state does not need. The log names them, so
+    /// a start looks for them until the next snapshot.
+    pub(crate) fn keep_unused(&self, position: Position, files: &[StateFile]) -> io::Result<()> {
+        if !self.has_state(position)? {
+            self.unpack(position, files)?;
+        }
+        Ok(())
+    }
+
+    /// Leaves only the state with the origin `kept`. Deletes those with an earlier origin if they
+    /// `are_redundant`, and sets all others aside.
+    pub(crate) fn drop_other_states(&self, kept: Position, are_redundant: bool) -> io::Result<()> {
+        for origin in self.origins()?.into_iter().filter(|origin| *origin != kept) {
+            if are_redundant && origin.index < kept.index {
+                self.remove(&self.states().join(name(origin)))?;
+            } else {
+                self.set_aside(&self.states(), origin)?;
             }
         }
+        Ok(())
+    }
+
+    pub(super) fn set_states_aside(&self) -> io::Result<()> {
+        let mut origins = self.origins()?.into_iter();
+        origins.try_for_each(|origin| self.set_aside(&self.states(), origin))
+    }
+
+    /// Durably moves a state or a snapshot from `parent` to a free name in [`SET_ASIDE`].
+    fn set_aside(&self, parent: &Path, position: Position) -> io::Result<()> {
+        let group = self.path.parent().and_then(Path::file_name);
+        let folder = match self.host.as_ref().zip(group) {
+            Some((host, group)) => host.join(SET_ASIDE).join(group),
+            None => self.path.with_file_name(SET_ASIDE),
+        };
+        self.files().establish(&folder)?;
+        let mut kept_in = folder.join(name(position));
+        while self.exists(&kept_in)? {
+            kept_in.as_mut_os_string().push("+");
+        }
+        let old = parent.join(name(position));
+        self.files().rename(&old, &kept_in).map_err(about(&old))?;
+        // The new name first, so that a crash leaves at least one.
+        self.files().sync_directory(&folder)?;
+        self.files().sync_directory(parent)?;
+        tracing::warn!(
+            from = %old.display(),
+            kept_in = %kept_in.display(),
+            "set data aside that may have commands which the cluster lacks. Delete it if you do \
+             not need them"
+        );
         Ok(())
     }
 
@@ -375,7 +453,17 @@ impl Folder {
     }
 
     /// Removes everything that no record of the log names. Transfers can go on.
+    ///
+    /// An intact log has the entries of a later snapshot, or has never acknowledged them. A
+    /// repaired log may have lost the record, so such a snapshot is set aside.
     pub(crate) fn clean_at_start(&self, newest: Position) -> io::Result<()> {
+        if self.has_lost {
+            let names = self.names()?;
+            let snapshots = names.iter().filter_map(|name| position(name));
+            for later in snapshots.filter(|found| found.index > newest.index) {
+                self.set_aside(&self.path, later)?;
+            }
+        }
         // The node may have ended before the received file was unpacked.
         let is_unpacked = self.exists(&self.of(newest))?;
         self.remove_if(|_, of| match of {
@@ -397,9 +485,14 @@ impl Folder {
     }
 
     fn names(&self) -> io::Result<Vec<String>> {
-        let names = match self.files().list(&self.path) {
+        self.names_in(&self.path)
+    }
+
+    /// Sorted. A missing folder has no names.
+    fn names_in(&self, folder: &Path) -> io::Result<Vec<String>> {
+        let names = match self.files().list(folder) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-            names => names.map_err(about(&self.path))?,
+            names => names.map_err(about(folder))?,
         };
         // All names are in UTF-8.
         Ok(names.into_iter().flat_map(OsString::into_string).collect())

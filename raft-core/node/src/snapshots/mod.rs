@@ -13,6 +13,13 @@
 //!
 //! A snapshot counts once the log has its record, and its files are durable before that.
 //! [`Folder::clean`] removes the files of older ones.
+//!
+//! Two more folders are beside the log:
+//!
+//! | name | content |
+//! |---|---|
+//! | `states/<index>-<term>/` | a state on disk, named after its *origin*: the snapshot from which it began |
+//! | `set-aside/<index>-<term>/` | a state or a snapshot that may have commands which the cluster lacks; nothing reads or removes it |
 
 #[cfg(test)]
 pub(crate) mod crashes;

@@ -357,3 +357,27 @@ async fn an_idle_group_does_not_keep_the_files_of_a_busy_one() {
     let idle = cluster.host(SPARE).group(GroupId(1), [], Ledger::default());
     assert_eq!(commands(&idle.unwrap(), &last).await, ["old"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_that_gives_up_a_snapshot_keeps_its_state_on_disk() {
+    let open = |directory: &Path| Lines::open(directory, Arc::default());
+    let directory = tempfile::tempdir().unwrap();
+    let first = open(directory.path()).unwrap();
+    let (mut cluster, _) = later_member(first, || Durable::new(open)).await;
+    for id in [SPARE, FOUNDERS[0]] {
+        soon("a shutdown", cluster.host(id).shutdown()).await;
+    }
+    // The state has another origin, and the files of the snapshot in the log are gone.
+    let states = cluster.path(SPARE).join("groups/7/states");
+    let state = fs::read_dir(&states).unwrap().next().unwrap().unwrap();
+    fs::rename(state.path(), states.join(format!("{0:020}-{0:020}", 0))).unwrap();
+
+    cluster.open(SPARE);
+    let repaired = cluster
+        .host(SPARE)
+        .group(GroupId(7), [], Durable::new(open));
+    let repaired = repaired.unwrap();
+    assert!(repaired.status().raft.lost.is_some());
+    let found = repaired.read(ReadLevel::Local, |state, _| state.lines.clone());
+    assert_eq!(found.await.unwrap(), ["next"]);
+}
