@@ -12,11 +12,17 @@
 //! | `done`, `not-done` | the same failure, and then `resolve` |
 //! | `running`, `slow` | `run`, dropped before and after the first heartbeat |
 //! | `marked` | `mark_in` |
+//!
+//! The release 0.1.1 (commit b2e991ff) wrote `format-0.1.1/cells.txt` in the two seconds after
+//! [`EPOCH`], with two hourly jobs of `every`. `done` has run, and `failing` has failed twice.
+
+use std::sync::Mutex;
+use std::time::UNIX_EPOCH;
 
 use quorate_cells::{CellStore as _, Faults, FaultyCells, Swap, Swapped};
 use quorate_clocks::WallTime;
 use quorate_idempotency_tokio::{AttemptToken, Fingerprint, Key, Once, Outcome, Resolution, Run};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::world::{ANY, Database, SECOND, Transaction, key, listed, ran, replayed, succeed};
 
@@ -27,8 +33,12 @@ const TOKEN: AttemptToken = AttemptToken(1_700_000_000_000_000);
 
 /// The cells, and a `Once` whose store's clock shows [`EPOCH`].
 async fn open() -> (Database, Once) {
+    open_cells(include_str!("format-0.1.0/cells.txt")).await
+}
+
+async fn open_cells(cells: &'static str) -> (Database, Once) {
     let database = Database::default();
-    for line in include_str!("format-0.1.0/cells.txt").lines() {
+    for line in cells.lines() {
         let (name, hex) = line.split_once('=').unwrap();
         let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
         let value: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
@@ -106,5 +116,25 @@ async fn a_mark_of_0_1_0_stops_a_duplicate() {
         let transaction = &mut Transaction::default();
         let marked = once.mark_in(&database, transaction, &key(name)).await;
         assert_eq!(marked.unwrap(), is_new);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn jobs_of_0_1_1_go_on_where_they_were() {
+    const CURRENT: u64 = 1_699_999_200;
+    const NEXT: u64 = CURRENT + 3_600;
+    for (name, expected) in [
+        ("done", &[(NEXT, false)][..]),
+        ("failing", &[(CURRENT, true), (NEXT, false)]),
+    ] {
+        let (_, once) = open_cells(include_str!("format-0.1.1/cells.txt")).await;
+        let runs = Mutex::new(Vec::new());
+        let job = once.every(name, 3_600 * SECOND, async |run: Run| {
+            let slot = run.slot().unwrap().duration_since(UNIX_EPOCH).unwrap();
+            runs.lock().unwrap().push((slot.as_secs(), run.in_doubt()));
+            Ok::<_, String>(())
+        });
+        timeout(3_600 * SECOND, job).await.unwrap_err();
+        assert_eq!(*runs.lock().unwrap(), expected, "{name}");
     }
 }

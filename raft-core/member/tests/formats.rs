@@ -14,8 +14,10 @@
     reason = "the tests use files"
 )]
 
+mod cluster;
 mod format_2;
 mod release_0_1_0;
+mod release_0_1_1;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -37,3 +37,23 @@ impl Epoch {
         Position::new(self.0, index)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use quorate_session::session::{Op, Session, WriteOrder};
+
+    use super::*;
+    use crate::Guarantees;
+
+    /// The release 0.1.1 (commit b2e991ff) gave out this token after a write.
+    #[test]
+    fn a_token_of_0_1_1_names_the_position_of_its_primary() {
+        let token = include_str!("../tests/format-0.1.1/token.txt").trim_end();
+        let session = Session::new(Guarantees::READ_YOUR_WRITES, WriteOrder::Everywhere);
+        let session = session.unwrap().with_token(token.parse().unwrap());
+        let needed = Vec::from_iter(session.requirement(Op::Read, 0).positions());
+        // The status of that primary: its database, its start, its timeline and the end of its log.
+        let epoch = Epoch::new(7_725_079_105_637_267_256, Some(1_798_635_141_349_911), 1);
+        assert_eq!(needed, [epoch.at(22_112_104)]);
+    }
+}

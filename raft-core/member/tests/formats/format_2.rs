@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use quorate_raft::{Context, Error};
 use quorate_test_kit::eventually;
 
-use super::release_0_1_0::{Cluster, IDS};
+use super::cluster::{Cluster, IDS};
 use super::*;
 
 type Mark = Option<Option<u8>>;
@@ -81,7 +81,7 @@ async fn state(member: &Member<Marks>) -> Marks {
 
 #[tokio::test]
 async fn a_new_version_brings_time_and_migrations_and_only_a_request_the_encoding() {
-    let cluster = Cluster::copy_of("memory");
+    let cluster = Cluster::copy_of("0.1.0", "memory");
     let members = start::<Marks>(&cluster, &IDS).await;
     for member in &members {
         member.write(marked(0, None, Some(Some(1)))).await.unwrap();
@@ -118,7 +118,7 @@ async fn check_switch<A: Stored<Command = Add, Response = u64>>(
     name: &'static str,
     sum: fn(&A) -> u64,
 ) {
-    let cluster = Cluster::copy_of(name);
+    let cluster = Cluster::copy_of("0.1.0", name);
     let mut members = start::<A>(&cluster, &IDS[..2]).await;
     cluster.check(&members, 0, sum).await;
     let early = members[0].with_timeout(Duration::from_secs(1));

@@ -3,6 +3,7 @@
 #![allow(clippy::disallowed_methods, reason = "writes a file")]
 
 mod release_0_1_0;
+mod release_0_1_1;
 
 use std::fs;
 use std::path::Path;

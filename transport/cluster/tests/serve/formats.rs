@@ -1,6 +1,7 @@
 //! Data directories and backups of older versions.
 
 mod release_0_1_0;
+mod release_0_1_1;
 
 use std::fs::{self, File};
 use std::path::Path;

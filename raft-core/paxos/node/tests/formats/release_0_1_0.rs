@@ -15,10 +15,10 @@ use quorate_test_kit::{PATIENCE, soon};
 
 use crate::cluster::{Cluster, exists, stop};
 
-/// A cluster in which these nodes have their directories.
-fn copy_of(ids: &[u64]) -> Cluster {
+/// A cluster in which these nodes have the directories that a release has written.
+pub(super) fn copy_of(release: &str, ids: &[u64]) -> Cluster {
     let cluster = Cluster::new();
-    let written = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/format-0.1.0");
+    let written = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/format-{release}"));
     for &id in ids {
         let (from, to) = (written.join(format!("n{id}")), cluster.directory(id));
         fs::create_dir(&to).unwrap();
@@ -34,7 +34,7 @@ fn copy_of(ids: &[u64]) -> Cluster {
 
 #[tokio::test]
 async fn a_cluster_keeps_its_members_keys_and_cells() {
-    let cluster = copy_of(&[1, 2, 4]);
+    let cluster = copy_of("0.1.0", &[1, 2, 4]);
     // Each pair is a quorum only with the members in the directories.
     for founder in [1, 2] {
         let (founder, four) = (cluster.open(founder).await, cluster.open(4).await);
@@ -66,7 +66,7 @@ async fn a_cluster_keeps_its_members_keys_and_cells() {
 
 #[tokio::test]
 async fn a_node_remembers_the_disk_of_its_peer() {
-    let cluster = copy_of(&[1]);
+    let cluster = copy_of("0.1.0", &[1]);
     let (one, wiped) = (cluster.open(1).await, cluster.open(2).await);
     let fault = soon("the end of the node", wiped.failed()).await;
     assert!(matches!(fault, Some(Fault::LostDisk { .. })), "{fault:?}");

@@ -32,7 +32,7 @@ fn written(name: &str) -> PathBuf {
 }
 
 /// Retries a write through changes of the leader.
-async fn write(
+pub(super) async fn write(
     nodes: &[Node],
     method: Method,
     path: &str,
