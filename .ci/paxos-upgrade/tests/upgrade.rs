@@ -1,4 +1,4 @@
-//! Nodes of 0.1.0 and of this workspace add to one number over TCP, while they replace each other.
+//! Nodes of a release and of this workspace add to one number over TCP, and replace each other.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -161,9 +161,15 @@ async fn a_cluster_goes_back_before_its_last_upgrade_and_gets_an_id_after_it() {
     cluster.restart(&[3, 2, 1], New).await;
     cluster.restart(&[1, 2, 3], New).await;
 
-    cluster.stop(3).await;
-    let refused = open!(old, old_tcp, cluster, 3).unwrap_err().to_string();
-    assert!(refused.contains("has format 2"), "{refused}");
+    if cfg!(feature = "since-0-1-1") {
+        cluster.restart(&[1, 2, 3], Old).await;
+        cluster.restart(&[1, 2], New).await;
+        cluster.stop(3).await;
+    } else {
+        cluster.stop(3).await;
+        let refused = open!(old, old_tcp, cluster, 3).unwrap_err().to_string();
+        assert!(refused.contains("has format 2"), "{refused}");
+    }
     std::fs::remove_dir_all(cluster.directory.path().join("n3")).unwrap();
     let wiped = open!(old, old_tcp, cluster, 3).unwrap();
     let fault = soon("the end of the node", wiped.failed()).await;

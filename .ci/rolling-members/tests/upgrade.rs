@@ -1,5 +1,5 @@
 //! Three nodes change their version one by one, while clients of both versions count. At last, they
-//! switch the encoding.
+//! switch the encoding. Since 0.1.1, they can roll back even after that.
 
 use std::any::Any;
 use std::pin::Pin;
@@ -10,6 +10,8 @@ use std::time::Duration;
 use quorate_test_kit::{eventually, nowhere, until};
 
 use self::Version::{New, Old};
+
+const OLD_READS_ENCODING_2: bool = cfg!(feature = "since-0-1-1");
 
 #[derive(Default, serde::Deserialize, serde::Serialize)]
 struct Counter(u64);
@@ -174,7 +176,7 @@ async fn upgrade(first: Version, groups: &'static [u64], busy: &[Option<u64>]) {
             New => new::start(&cluster, at, false).await,
         };
         progress(&loads).await;
-        if nodes.iter().any(|node| node.members.is_empty()) {
+        if !OLD_READS_ENCODING_2 && nodes.iter().any(|node| node.members.is_empty()) {
             for member in &nodes[at].members {
                 let refused = member.upgrade_encoding().await.unwrap_err().to_string();
                 assert!(refused.contains("0.1.0 runs on"), "{refused}");
@@ -187,6 +189,20 @@ async fn upgrade(first: Version, groups: &'static [u64], busy: &[Option<u64>]) {
         member.upgrade_encoding().await.unwrap();
         progress(&loads).await;
         assert_eq!(member.verify().await.unwrap(), []);
+    }
+
+    if OLD_READS_ENCODING_2 {
+        for at in 0..3 {
+            println!("node {} rolls back", at + 1);
+            nodes[at].stop.as_mut().await;
+            progress(&loads).await;
+            nodes[at] = old::start(&cluster, at, false).await;
+            progress(&loads).await;
+            // The last node compares its state with those of the old version.
+            for member in &nodes[2].members {
+                assert_eq!(member.verify().await.unwrap(), []);
+            }
+        }
     }
 
     for load in loads {

@@ -1,0 +1,46 @@
+//! Processes of both versions take turns with one scheduled job.
+
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, SystemTime};
+
+use new_cells::MemoryCells;
+use tokio::time::timeout;
+
+use crate::Old;
+
+const PERIOD: Duration = Duration::from_secs(600);
+
+/// Runs the job for some time, and notes the slot of each run.
+macro_rules! process {
+    ($version:ident, $store:expr, $slots:expr, $time:expr) => {
+        async {
+            let once = $version::Once::new($store);
+            let job = once.every("report", PERIOD, async |run: $version::Run| {
+                $slots.lock().unwrap().push(run.slot().unwrap());
+                Ok::<_, String>(())
+            });
+            timeout($time, job).await.unwrap_err();
+        }
+    };
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_slot_runs_once_through_a_deploy_and_its_rollback() {
+    let cells = MemoryCells::new();
+    let old = Old(Arc::new(cells.clone()));
+    let slots = Mutex::new(Vec::<SystemTime>::new());
+    let time = 5 * PERIOD / 2;
+    process!(old_once, old.clone(), slots, time).await;
+    tokio::join!(
+        process!(old_once, old.clone(), slots, time),
+        process!(new_once, cells.clone(), slots, time)
+    );
+    process!(new_once, cells.clone(), slots, time).await;
+    process!(old_once, old.clone(), slots, time).await;
+
+    let slots = slots.into_inner().unwrap();
+    assert!(slots.len() >= 10, "{slots:?}");
+    for pair in slots.windows(2) {
+        assert_eq!(pair[0] + PERIOD, pair[1], "{slots:?}");
+    }
+}
