@@ -16,8 +16,8 @@ jobs:
     container:
       # The packages that `.ci/run tools` installs are Debian's. Lints and counts of instructions depend on the version of Rust.
       image: rust:1.95-bookworm
-      # Tests wait until orphans have ended, and keep files in shared memory.
-      options: --init --shm-size 2g
+      # Tests wait until orphans have ended, keep files in shared memory, and create a container of their own.
+      options: --init --shm-size 2g --privileged
     timeout-minutes: ${{ inputs.minutes }}
     steps:
       - uses: actions/checkout@v5

@@ -6,6 +6,7 @@
 )]
 
 mod architecture;
+mod catches;
 mod comments;
 mod layers;
 mod packages;

@@ -94,6 +94,7 @@ fn published_scripts_decide_the_same() {
         all.wrong.len()
     );
     assert!(all.wrong.is_empty(), "\n{}", all.wrong.join("\n"));
+    assert!(all.equal > 0, "the scripts compare nothing");
 }
 
 const ELECTION: &str = "\

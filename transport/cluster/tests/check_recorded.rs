@@ -1,9 +1,10 @@
 //! Runs `quorate check` on what a recorder in another language writes: JSON, and standard input.
 
-use std::env;
-use std::io::{self, ErrorKind, Write};
+use std::io::{ErrorKind, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
+
+use quorate_test_kit::not_tested;
 
 /// Runs `quorate check`, and writes its standard input in pieces of this size. Returns the exit
 /// code and all output.
@@ -104,9 +105,8 @@ fn the_recorder_in_python_passes_only_with_transactions() {
         (Some("--no-transaction"), 1, "lost update"),
     ] {
         let recorded = match Command::new("python3").arg(&recorder).args(flag).output() {
-            Err(error) if error.kind() == ErrorKind::NotFound && env::var_os("CI").is_none() => {
-                // Unlike `eprintln!`, this is also shown for tests that pass.
-                return writeln!(io::stderr(), "NOT TESTED: `python3` is not installed").unwrap();
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                return not_tested("`python3` is not installed");
             }
             recorded => recorded.expect("python3 is installed"),
         };

@@ -10,6 +10,7 @@
 //! | cut a TCP connection at a certain request | [`Proxy`] |
 //! | let the caller choose the seeds of a simulation | [`seeds`] |
 //! | explore less in `cargo test` than in `cargo thorough` | [`bound`], [`scaled`], [`is_thorough`] |
+//! | skip a test whose tools are missing, except in CI | [`not_tested`] |
 //! | check every state of a small system | [`search`] |
 //!
 //! Random numbers come from `quorate_clocks::SplitMix64`, and database servers from
@@ -22,6 +23,7 @@
 
 mod bounds;
 mod cable;
+mod missing;
 // With loom, tokio has no sockets.
 #[cfg(not(loom))]
 mod ports;
@@ -32,6 +34,7 @@ mod wait;
 
 pub use bounds::{bound, is_thorough, scaled, seeds};
 pub use cable::{Cable, Switch};
+pub use missing::not_tested;
 #[cfg(not(loom))]
 pub use ports::{free_address, nowhere};
 pub use process::{Process, Signal, run_with_small_files, this_test};

@@ -3,13 +3,13 @@
 use std::env;
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::fs::{MetadataExt, chown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use quorate_test_kit::{Process, block_until};
+use quorate_test_kit::{Process, block_until, not_tested};
 use tempfile::TempDir;
 
 /// Runs a server until its own stdin ends, then stops the server and deletes the directory. The
@@ -41,10 +41,7 @@ pub(crate) fn find(name: &str) -> Option<PathBuf> {
         .map(|directory| directory.join(name))
         .find(|program| program.is_file());
     if found.is_none() {
-        let message = format!("NOT TESTED: `{name}` is not installed");
-        assert!(env::var_os("CI").is_none(), "{message}");
-        // Unlike `eprintln!`, this is also shown for tests that pass.
-        writeln!(io::stderr(), "{message}").expect("stderr is open");
+        not_tested(&format!("`{name}` is not installed"));
     }
     found
 }

@@ -1,6 +1,5 @@
 //! A headless Chromium, controlled by ChromeDriver over HTTP (W3C WebDriver).
 
-use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -13,7 +12,7 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
-use quorate_test_kit::{PATIENCE, Process, free_address, soon};
+use quorate_test_kit::{PATIENCE, Process, free_address, not_tested, soon};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::{Value, json};
 
@@ -207,10 +206,7 @@ fn find(name: &str) -> Option<PathBuf> {
     let mut found = env::split_paths(&path).map(|directory| directory.join(name));
     let found = found.find(|program| program.is_file());
     if found.is_none() {
-        let message = format!("NOT TESTED: `{name}` is not installed");
-        assert!(env::var_os("CI").is_none(), "{message}");
-        // Unlike `eprintln!`, this is also shown for tests that pass.
-        writeln!(std::io::stderr(), "{message}").expect("stderr is open");
+        not_tested(&format!("`{name}` is not installed"));
     }
     found
 }

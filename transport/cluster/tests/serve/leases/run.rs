@@ -9,7 +9,7 @@ use std::thread;
 use clap::Parser;
 use quorate::api::LeaseState;
 use quorate::cli::LeaseArgs;
-use quorate_test_kit::{Process, Signal, block_until, this_test};
+use quorate_test_kit::{Process, Signal, block_until, not_tested, this_test};
 use rustix::process::{Pid, kill_process, kill_process_group};
 
 use crate::serve::processes::{Node, quorate, start};
@@ -260,11 +260,7 @@ fn a_stopped_job_ends_in_a_container() {
         unshare.status().ok()?.code()
     };
     if in_container(&Command::new("true")) != Some(0) {
-        let _ = writeln!(
-            std::io::stderr(),
-            "NOT TESTED: `unshare` cannot create a container here"
-        );
-        return;
+        return not_tested("`unshare` cannot create a container here");
     }
     assert_eq!(in_container(&job), Some(124));
 }
