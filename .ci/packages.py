@@ -6,7 +6,6 @@
 published   on crates.io
 pure        with the category `no-std`
 portable    published, and without `portable = false` in `[package.metadata.ci]`
-plain       default members that `.cargo/thorough.toml` does not name
 loom        with models for loom
 slow        with tests that are ignored as "slow"
 """
@@ -14,7 +13,6 @@ slow        with tests that are ignored as "slow"
 import json
 import subprocess
 import sys
-import tomllib
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -23,11 +21,9 @@ ROOT = Path(__file__).resolve().parent.parent
 def names(kind: str) -> list[str]:
     command = ["cargo", "metadata", "--no-deps", "--format-version", "1"]
     workspace = json.loads(subprocess.check_output(command, cwd=ROOT))
-    thorough = tomllib.loads((ROOT / ".cargo/thorough.toml").read_text())
     found = []
     for package in workspace["packages"]:
         is_published = package["publish"] is None
-        is_default = package["id"] in workspace["workspace_default_members"]
         settings = (package["metadata"] or {}).get("ci", {})
         folder = Path(package["manifest_path"]).parent
         sources = [*folder.glob("src/**/*.rs"), *folder.glob("tests/**/*.rs")]
@@ -35,7 +31,6 @@ def names(kind: str) -> list[str]:
             "published": is_published,
             "pure": "no-std" in package["categories"],
             "portable": is_published and settings.get("portable", True),
-            "plain": is_default and package["name"] not in thorough["profile"]["dev"]["package"],
             "loom": any(it["name"] == "loom" for it in package["dependencies"]),
             "slow": any(b'#[ignore = "slow' in source.read_bytes() for source in sources),
         }

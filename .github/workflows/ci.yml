@@ -13,7 +13,6 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # The step `published` needs data of others, which this repository does not have.
         command:
           - .ci/run format lock_files python planted_bugs_fit clippy
           - .ci/run tests
@@ -21,6 +20,7 @@ jobs:
           - .ci/long embedding
           - .ci/run thorough
           - .ci/run loom
+          - .ci/etcd-scripts target/raft-scripts && QUORATE_RAFT_SCRIPTS=target/raft-scripts .ci/run published_scripts
           - .ci/long docs no_std tls outside front_pages
     uses: ./.github/workflows/steps.yml
     with:
@@ -34,7 +34,9 @@ jobs:
       - run: |
           version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
           rustup toolchain install "$version" --profile minimal
-          RUSTFLAGS="-D warnings" cargo "+$version" build --locked
+          export RUSTFLAGS="-D warnings"
+          cargo "+$version" build --locked
+          cargo "+$version" build --locked --package quorate-idempotency-http --package quorate-test-kit
 
   other-systems:
     runs-on: ubuntu-latest

@@ -21,7 +21,7 @@ jobs:
           - exactly_once failovers
           - hot_paths
           - clusters rivals
-          - slow_servers
+          - slow_servers small_bounds
           - rolling_deploy rolling_members upgrade paxos_upgrade hanging_disk
           - lowest_versions newest_versions
     uses: ./.github/workflows/steps.yml

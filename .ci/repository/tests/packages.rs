@@ -53,14 +53,21 @@ fn cargo_run_in_the_workspace_starts_quorate() {
 }
 
 #[test]
-fn cargo_run_builds_quorate_with_the_same_features_as_cargo_build() {
-    let alone = tree("--edges normal,build --package quorate");
-    let with_others = tree("--edges normal,build");
-    let differing = Vec::from_iter(alone.difference(&with_others));
+fn cargo_test_needs_no_other_features_than_cargo_run() {
+    let of_run = tree("--edges normal,build");
+    let of_test = tree("--edges normal,build,dev");
+    let differing = Vec::from_iter(of_run.difference(&of_test));
     assert!(
         differing.is_empty(),
-        "other default members enable more features of {differing:?}; enable them in transport/cluster/Cargo.toml too"
+        "tests enable more features of {differing:?}; enable them in .ci/features too"
     );
+}
+
+#[test]
+fn the_installed_command_has_no_features_for_tests() {
+    let installed = tree("--edges normal,build --package quorate");
+    let tokio = installed.iter().find(|line| line.starts_with("tokio "));
+    assert!(!tokio.unwrap().contains("test-util"));
 }
 
 /// With `autotests = false`, cargo ignores a file that is neither a module of `tests/main.rs` nor

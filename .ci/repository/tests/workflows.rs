@@ -13,7 +13,7 @@ fn a_workflow_runs_each_step() {
         let text = read(script);
         let (_, steps) = text.split_once("\nsteps=(").unwrap();
         for step in steps.split_once(')').unwrap().0.split_whitespace() {
-            // Each job begins with `tools`, and `published` needs data of others.
+            // Each job begins with `tools`, and the histories of `published` are in no one place.
             let is_exempt = ["tools", "published"].contains(&step);
             assert!(
                 is_exempt || run.contains(&step),

@@ -12,7 +12,7 @@ use super::subjects::{CasRegisters, PriorityQueues, Queues, Registers, Sets, Sta
 use crate::Quick;
 
 /// Multiplies the number of histories. To check many millions, run
-/// `QUORATE_SCALE=100 cargo thorough --release -p quorate-consistency`. Default: 1.
+/// `QUORATE_SCALE=100 cargo thorough --release -p quorate-consistency --lib`. Default: 1.
 pub(super) fn scale() -> usize {
     scaled(1) as usize
 }

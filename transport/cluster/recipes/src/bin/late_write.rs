@@ -1,6 +1,6 @@
 //! A worker is paused for longer than its lease. The service refuses its late write.
 //!
-//! Run it with `cargo run -p quorate --example late_write`.
+//! Run it with `cargo run -p quorate-service-recipes`.
 
 use std::error::Error;
 use std::time::Duration;
