@@ -145,6 +145,17 @@ fn a_row_with_an_initial_value_must_not_vanish() {
 }
 
 #[test]
+fn an_initial_nil_is_no_value() {
+    let history = concurrent(&["[:r :x nil] [:w :x 1]", "[:r :x 1]"]);
+    for model in [&[][..], &["--model", "multi-register"]] {
+        for nothing in ["nil", "null"] {
+            let (code, out, _) = check(&[model, &["--initial", nothing]].concat(), &history);
+            assert_eq!(code, Some(0), "{model:?}, {nothing}: {out}");
+        }
+    }
+}
+
+#[test]
 fn initial_is_suggested_only_if_it_helps() {
     let same = concurrent(&["[:r :a 100]", "[:r :b 100]"]);
     assert_says(&check(&[], &same).1, &["pass --initial 100\n"], &["bug"]);

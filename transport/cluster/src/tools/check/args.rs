@@ -31,8 +31,9 @@ pub struct CheckOptions {
     #[arg(long, value_enum)]
     pub format: Option<AnyFormat>,
     /// The initial value of each register, counter or key, as the file writes it. By default there
-    /// is none. A read of nil found no value. If a transaction writes this value again, some levels
-    /// may stay undecided.
+    /// is none. A read of nil found no value. In transactions, only registers have this value:
+    /// lists, sets and counters begin empty. If a transaction writes it again, some levels may stay
+    /// undecided.
     #[arg(long, value_name = "VALUE")]
     pub initial: Option<String>,
     /// The time limit for each history, in seconds, from opening its file to the report.
@@ -84,6 +85,14 @@ pub struct CheckArgs {
     /// The histories. Each is checked separately. - is standard input.
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
+}
+
+impl CheckOptions {
+    /// The value of `--initial`. Files write "no value" as nil or null.
+    pub(super) fn initial_value(&self) -> Option<&str> {
+        let initial = self.initial.as_deref();
+        initial.filter(|value| !["nil", "null"].contains(value))
+    }
 }
 
 impl From<CheckArgs> for CheckOptions {

@@ -91,7 +91,7 @@ fn formats_to_try(error: &LoadError, named: Option<AnyFormat>) -> Vec<Option<Any
 
 /// Whether a model can start with the value of `--initial`.
 fn starts(model: Model, args: &CheckOptions) -> bool {
-    args.initial.as_ref().is_none_or(|initial| match model {
+    args.initial_value().is_none_or(|initial| match model {
         Model::Counter => initial.parse::<i64>().is_ok(),
         _ => matches!(model, Model::Register | Model::Kv | Model::MultiRegister),
     })

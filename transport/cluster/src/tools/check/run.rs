@@ -190,7 +190,7 @@ fn check_path(args: &CheckOptions, path: &Path, found: Found<'_>) -> Result<Deci
             check_file(args, limits, &model, loaded, path, found, $name)
         }};
     }
-    let initial = args.initial.as_deref();
+    let initial = args.initial_value();
     let bytes = |text: &str| Bytes::from(text.to_owned());
     let Some(model) = args.model else {
         return transactions::check(args, path, found);

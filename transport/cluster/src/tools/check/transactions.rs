@@ -27,13 +27,13 @@ pub(super) fn check(
     let mut packed = Packed::default();
     let (mut file, format) = read_transactions(path, args.format, &mut packed)
         .map_err(|error| hinted(error, path, args))?;
-    if format == Format::Plume && args.initial.is_some() {
+    if format == Format::Plume && args.initial_value().is_some() {
         restore_zeros(&mut file.transactions);
     }
     let history = &file.transactions;
     let options = Options {
         sets: file.sets,
-        initial: args.initial.clone().map(Bytes::from),
+        initial: args.initial_value().map(|value| value.to_owned().into()),
         budget: Budget {
             steps: u64::MAX,
             memory_bytes: limits.search_bytes(),
