@@ -15,7 +15,9 @@ const PREFIX: &str = "QUORATE_";
 const FOUNDERS: [&str; 2] = ["QUORATE_FOUNDERS", "QUORATE_FOUNDER"];
 
 /// Endings that users add to a name, or leave out.
-const ENDINGS: [&str; 6] = ["FILE", "PATH", "DIR", "ADDR", "ADDRESS", "MS"];
+const ENDINGS: [&str; 8] = [
+    "FILE", "PATH", "DIR", "ADDR", "ADDRESS", "URL", "LIST", "MS",
+];
 
 /// A variable that a program lacks, and that would be unsafe to ignore.
 #[derive(Clone, Copy, Debug)]
@@ -75,6 +77,28 @@ impl Variables {
     /// Fails if a variable is `unsupported`, or is a misspelling of one of `wanted`. These are the
     /// variables that the program reads, without those that its command line overrides.
     pub fn check_names(&self, wanted: &[&str], unsupported: &[Unsupported]) -> Result<(), String> {
+        self.check(wanted, unsupported, mistakes)
+    }
+
+    /// Like [`check_names`](Self::check_names), but a name with another ending is no misspelling.
+    /// This is for commands that run in scripts, whose own variables have such names.
+    pub fn check_typos(&self, wanted: &[&str]) -> Result<(), String> {
+        self.check(wanted, &[], typos)
+    }
+
+    /// The names that begin like ours, and are neither `known` nor set by Kubernetes.
+    pub fn unknown(&self, known: &[&str]) -> Vec<&str> {
+        let names = self.0.keys().map(String::as_str);
+        let ours = names.filter(|name| name.to_ascii_uppercase().starts_with("QUOR"));
+        Vec::from_iter(ours.filter(|name| !is_known(name, known)))
+    }
+
+    fn check(
+        &self,
+        wanted: &[&str],
+        unsupported: &[Unsupported],
+        distance: fn(&str, &str) -> Option<usize>,
+    ) -> Result<(), String> {
         let is_set = |name: &str| {
             if FOUNDERS.contains(&name) {
                 FOUNDERS.iter().any(|name| self.text(name).is_some())
@@ -84,12 +108,12 @@ impl Variables {
         };
         let names = self.0.keys().map(String::as_str);
         for name in names.filter(|name| is_set(name)) {
-            if wanted.contains(&name) || FOUNDERS.contains(&name) || is_of_kubernetes(name) {
+            if is_known(name, wanted) {
                 continue;
             }
             let lacking = unsupported.iter().find(|it| it.name == name);
             let unset = wanted.iter().filter(|wanted| !is_set(wanted));
-            let close = unset.filter_map(|wanted| Some((mistakes(name, wanted)?, wanted)));
+            let close = unset.filter_map(|wanted| Some((distance(name, wanted)?, wanted)));
             if let (None, Some((_, meant))) = (lacking, close.min()) {
                 return Err(format!(
                     "unknown environment variable {name}. Did you mean {meant}? \
@@ -122,6 +146,10 @@ impl Variables {
 /// Continues a sentence that begins with the name of a variable or an option.
 pub const NO_SECRETS: &str = "seems to contain a key, a token or a password, so its value is not \
     shown. For a file, give the path of an existing file. An address cannot have credentials";
+
+fn is_known(name: &str, known: &[&str]) -> bool {
+    known.contains(&name) || FOUNDERS.contains(&name) || is_of_kubernetes(name)
+}
 
 /// For a Service `quorate-http`, Kubernetes sets `QUORATE_HTTP_SERVICE_HOST`, `QUORATE_HTTP_PORT`
 /// and more. No setting has one of these words in its name.

@@ -20,6 +20,7 @@ fn main() -> ExitCode {
     }
     let invocation = Invocation::parse();
     show_log(&invocation);
+    invocation.warn_of_unknown_variables();
     let code = match invocation {
         Invocation::Check(options) => quorate::check::run_in_workers(&options),
         other => other.run(),

@@ -12,8 +12,8 @@ const SCHEME: &str = "Bearer ";
 
 /// The widths at which `openssl`, `base64`, `xxd`, `fold` and editors wrap their output.
 const WRAP_WIDTHS: [usize; 5] = [60, 64, 72, 76, 80];
-/// 128 bits in base64. A line of this length is safe as a token, even if it is only a part of one.
-const STRONG_BYTES: usize = 22;
+/// 96 bits in base64. A line of this length is safe as a token, even if it is only a part of one.
+const STRONG_BYTES: usize = 16;
 
 /// A secret that a client sends as `Authorization: Bearer <token>`. `Debug` does not show it.
 #[derive(Clone, Debug)]
@@ -187,7 +187,7 @@ mod tests {
             (hex(60), "\n0f9c", 1),
             (base64(64), &format!("\n{}\nQk==", base64(64)), 2),
             // These lines are tokens of their own.
-            (base64(64), &format!("\n{}", base64(24)), 2),
+            (base64(64), &format!("\n{}", base64(16)), 2),
             (base64(64), "\n\nshort", 2),
             (base64(44), "\nshort", 2),
             (base64(60) + "Qk0=", "\nshort", 2),

@@ -89,6 +89,13 @@ impl Invocation {
             }
         })
     }
+
+    /// For `quorate serve`, logs the variables that it ignores. Call it once the log is set up.
+    pub fn warn_of_unknown_variables(&self) {
+        if let Self::Serve(..) = self {
+            variables::warn_of_unknown(&command());
+        }
+    }
 }
 
 /// The whole command line.

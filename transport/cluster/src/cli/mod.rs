@@ -59,7 +59,8 @@ pub enum Command {
     /// Open the address of --http in a browser to watch the node.
     ///
     /// Each option can also be an environment variable. QUORATE_PEER and QUORATE_FOUNDER (or
-    /// QUORATE_FOUNDERS) take several nodes, separated by white space. A misspelt name is an error.
+    /// QUORATE_FOUNDERS) take several nodes, separated by white space. A near miss of a name is an
+    /// error.
     ///
     /// Routes on --http: `PUT|GET|DELETE /v1/kv/{key}`, `POST|GET /v1/counters/{name}`,
     /// `POST|GET|PUT|DELETE /v1/leases/{name}`, `GET /v1/status`, `/v1/members`, `/healthz`,

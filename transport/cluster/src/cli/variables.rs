@@ -40,8 +40,7 @@ pub(super) fn with_variable(option: Arg) -> Arg {
     let Some(name) = option.get_long().map(variable) else {
         return option;
     };
-    let is_list = matches!(option.get_long(), Some("peer" | "founder" | "join"));
-    if env::var(&name).is_ok_and(|value| value.is_empty() || is_list && value.trim().is_empty()) {
+    if env::var(&name).is_ok_and(|value| value.is_empty()) {
         return option;
     }
     let option = match option.get_action() {
@@ -90,27 +89,41 @@ pub(super) fn apply(quorate: &Command, arguments: &mut Vec<OsString>) -> Result<
         return Ok(());
     }
     let variables = Variables::from_env();
-    let mut wanted = variables_of(command, arguments);
+    let wanted = variables_of(command, arguments);
+    let mut wanted = Vec::from_iter(wanted.iter().map(String::as_str));
     let applied = if command.get_name() == "serve" {
         let checked = variables.check_names(&wanted, &OF_THE_LIBRARY);
         checked.and_then(|()| add_lists(&variables, arguments))
     } else {
         wanted.retain(|name| OF_CLIENTS.contains(name));
-        variables.check_names(&wanted, &[])
+        variables.check_typos(&wanted)
     };
     applied.map_err(|why| clap::Error::raw(ErrorKind::ValueValidation, why + "\n"))
 }
 
+/// Warns of each variable that no command reads. It may be meant for the service.
+pub(super) fn warn_of_unknown(quorate: &Command) {
+    let known = variables_of(quorate, &[]);
+    let known = Vec::from_iter(known.iter().map(String::as_str));
+    for name in Variables::from_env().unknown(&known) {
+        tracing::warn!("ignoring the unknown environment variable {name}");
+    }
+}
+
 /// The variables that a command and its subcommands read, unless `arguments` override them.
-fn variables_of<'a>(command: &'a Command, arguments: &[OsString]) -> Vec<&'a str> {
+fn variables_of(command: &Command, arguments: &[OsString]) -> Vec<String> {
     let mut names = Vec::new();
     for option in command.get_arguments() {
-        if !is_given(option.get_long().unwrap_or_default(), arguments) {
-            names.extend(option.get_env().and_then(|name| name.to_str()));
+        let long = option.get_long().unwrap_or_default();
+        // Clap does not know a variable of `serve` that is set, but empty.
+        let has_variable = option.get_env().is_some() || command.get_name() == "serve";
+        if has_variable && !is_given(long, arguments) {
+            let name = option.get_env().and_then(|name| name.to_str());
+            names.push(name.map_or_else(|| variable(long), str::to_owned));
         }
     }
-    if names.contains(&"QUORATE_FOUNDER") {
-        names.push("QUORATE_FOUNDERS");
+    if names.iter().any(|name| name == "QUORATE_FOUNDER") {
+        names.push("QUORATE_FOUNDERS".to_owned());
     }
     for subcommand in command.get_subcommands() {
         names.extend(variables_of(subcommand, arguments));

@@ -17,6 +17,12 @@ use super::support::{Answer, Http, REQUEST_TIMEOUT, STEADY, directory, nowhere};
 /// The command, with its output piped.
 pub(crate) fn quorate(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
+    // A node would warn of the variables of the tests.
+    for (name, _) in std::env::vars_os() {
+        if name.as_encoded_bytes().starts_with(b"QUORATE_") {
+            command.env_remove(name);
+        }
+    }
     command
         .args(arguments)
         .env("RUST_LOG", "warn")

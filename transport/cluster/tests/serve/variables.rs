@@ -38,7 +38,7 @@ async fn lists_split_at_any_white_space_and_the_founders_have_two_spellings() {
         vec![
             ("QUORATE_FOUNDER", founders.join("  ")),
             ("QUORATE_FOUNDERS", founders.join("\r\n\t")),
-            ("QUORATE_PEER", "\n".to_owned()),
+            ("QUORATE_PEER", String::new()),
         ],
         vec![("QUORATE_PEER", founders[1..].join(" \n"))],
     ] {
@@ -72,6 +72,7 @@ fn a_variable_that_is_unsafe_to_ignore_is_refused_with_the_right_name() {
     let data = dir.path().join("data");
     for (name, expected) in [
         ("QUORATE_PEERS", "mean QUORATE_PEER?"),
+        ("QUORATE_PEER_LIST", "mean QUORATE_PEER?"),
         ("QUORATE_FOUNDRES", "mean QUORATE_FOUNDERS?"),
         ("QUORATE_DATA_TOKEN", "mean QUORATE_DATA_TOKEN_FILE?"),
         ("QUORATE_ADMIN_TOKEN", "mean QUORATE_ADMIN_TOKEN_FILE?"),
@@ -84,6 +85,14 @@ fn a_variable_that_is_unsafe_to_ignore_is_refused_with_the_right_name() {
         let said = refusal(serve(&data, &[]).env(name, "s3cret"));
         assert!(said.contains(name) && said.contains(expected), "{said}");
         assert!(!said.contains("s3cret") && !data.exists(), "{said}");
+    }
+
+    // Templates leave variables empty, and scripts build lists from unset parts.
+    let variables = [("QUORATE_PEER", ""), ("QUORATE_PEERS", "2=a:1,a:2")];
+    let said = refusal(serve(&data, &[]).envs(variables));
+    assert!(said.contains("mean QUORATE_PEER?"), "{said}");
+    for name in ["QUORATE_PEER", "QUORATE_FOUNDER", "QUORATE_JOIN"] {
+        refusal(serve(&data, &[]).env(name, " "));
     }
 
     let mut command = serve(&data, &[]);
@@ -116,14 +125,17 @@ async fn the_variables_of_others_stop_nothing() {
     for names in [of_kubernetes, of_commands, of_programs, "DATA_DIR"] {
         set(&mut command, names);
     }
-    let node = Node::start(command);
+    let mut node = Node::start(command);
     put(&[&node], "1").await;
+    node.logs("unknown environment variable QUORATE_TOKEN")
+        .await;
+    assert!(!node.log().contains("QUORATE_SERV"), "{}", node.log());
 
     let mut command = quorate(&["kv", "get", "a", "--server", node.http.address()]);
     for names in [
         of_kubernetes,
         of_programs,
-        "CLUSTER PEER MAX_LEASES RESTORE",
+        "CLUSTER PEER MAX_LEASES RESTORE LEASE_MS LEASE_FILE",
     ] {
         set(&mut command, names);
     }
