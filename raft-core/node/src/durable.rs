@@ -17,7 +17,9 @@ use crate::{Batch, Fault, Pace, Replicated, StartError, StoreError};
 ///
 /// The node deletes a state only if it knows that such a snapshot has all its commands. After a
 /// repair of the log, it may not know. Then the state moves to the folder `set-aside` beside the
-/// log, and the node logs a warning. Nothing deletes that folder.
+/// log, and the node logs a warning. Nothing deletes that folder. The exception is
+/// [`force_membership`](crate::Node::force_membership), which other members cannot detect: a
+/// snapshot then also replaces a state with commands that the forced member lacked.
 ///
 /// # Rules
 ///
@@ -158,6 +160,15 @@ fn open_in<D>(open: &Open<D>, folder: &Folder, directory: &Path) -> Result<D, St
     Ok(state)
 }
 
+fn can_open<D: DurableStateMachine>(
+    durable: &Durable<D>,
+    folder: &Folder,
+    origin: Position,
+) -> bool {
+    let applied = || open_in(&*durable.open, folder, &folder.state(origin)?)?.applied();
+    applied().is_ok()
+}
+
 /// Whether a state that ends at `applied` has the entries of a snapshot, and later ones. A snapshot
 /// with a higher term has other entries: a recovery has dropped those of the state.
 pub(crate) fn is_ahead_of(applied: Position, snapshot: Position) -> bool {
@@ -187,9 +198,12 @@ impl<D: DurableStateMachine> OnDisk<D> {
         // newest one, and may have the only copy of its commands.
         let found = folder.newest_state()?;
         let Some(snapshot) = newest else {
-            let origin = found.unwrap_or(Position::ZERO);
+            // A log that has lost nothing continues the state that began empty, if there is one.
+            let began_empty = !folder.has_lost() && folder.has_state(Position::ZERO)?;
+            let origin = found.filter(|_| !began_empty).unwrap_or(Position::ZERO);
             let state = Self::open(durable, folder, &folder.establish_state(origin)?, origin)?;
             state.check_reaches(folder, origin)?;
+            folder.drop_other_states(origin, false)?;
             return Ok(state);
         };
         let position = snapshot.position;
@@ -207,13 +221,21 @@ impl<D: DurableStateMachine> OnDisk<D> {
             }
             SnapshotData::Files(files) => match found.filter(|origin| *origin != position) {
                 // An earlier process has kept this state, or has ended before it could replace it.
-                Some(origin) => {
+                // If it is older and unreadable, the snapshot takes its place, and it is set aside.
+                Some(origin)
+                    if origin.index >= position.index || can_open(&durable, folder, origin) =>
+                {
                     let mut state = Self::open(durable, folder, &folder.state(origin)?, origin)?;
                     state.is_confirmed = is_whole || state.applied == Position::ZERO;
                     state.install(folder, snapshot)?;
                     state
                 }
-                None => Self::open(durable, folder, &folder.adopt(position, &files)?, position)?,
+                unreadable => {
+                    if unreadable.is_some() {
+                        folder.set_states_aside()?;
+                    }
+                    Self::open(durable, folder, &folder.adopt(position, &files)?, position)?
+                }
             },
             SnapshotData::Inline(_) => {
                 return Err(

@@ -10,7 +10,8 @@ use quorate_raft_core::{HardState, Persist, Snapshot};
 use quorate_raft_node::env::System;
 use quorate_raft_node::{
     Bytes, Config, Durable, Entry, Index, Log, LogOptions, LogStore, Membership, Node, NodeId,
-    NodeOptions, ReadLevel, Role, Stall, StartError, StoreError, discard_prepared, prepare_log,
+    NodeOptions, ReadLevel, Role, Stall, StartError, StoreError, discard_prepared, is_prepared,
+    prepare_log,
 };
 use quorate_test_kit::{eventually, soon, until};
 
@@ -290,6 +291,52 @@ async fn a_first_state_does_not_replace_a_state_that_has_lost_its_log() {
     }
     discard_prepared(&System::without_runtime(), prepare_first_state(directory)).unwrap();
     assert_eq!(lines_in(&directory.join("set-aside")), ["first", "next"]);
+}
+
+#[tokio::test]
+async fn a_salvaged_log_that_looks_prepared_keeps_its_state() {
+    let directory = with_first_state().await;
+    let directory = directory.path();
+    fs::remove_file(directory.join("disk")).unwrap();
+    overwrite(directory, "segment-");
+    Log::salvage(directory, LogOptions::default()).unwrap();
+    let (log, opened) = Log::open(directory, LogOptions::default()).unwrap();
+    assert!(is_prepared(SOLE, &opened));
+    discard_prepared(&System::without_runtime(), log).unwrap();
+    assert_eq!(lines_in(&directory.join("set-aside")), ["first", "next"]);
+}
+
+/// After a repair, 0.1.1 began an empty state beside the old one.
+#[tokio::test]
+async fn a_whole_log_without_a_snapshot_continues_the_state_that_began_empty() {
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
+    let node = open_sole(directory).unwrap();
+    soon("a leader", node.leader()).await.unwrap();
+    soon("a line", node.propose("new".into())).await.unwrap();
+    soon("a shutdown", node.shutdown()).await.unwrap();
+    let old = directory.join(format!("states/{:020}-{:020}", 98, 1));
+    fs::create_dir(&old).unwrap();
+    fs::write(old.join("lines"), "1 99\nold").unwrap();
+    fs::write(old.join("name"), "lines").unwrap();
+
+    let node = open_sole(directory).unwrap();
+    assert_eq!(lines_of(&node).await, ["new"]);
+    assert_eq!(lines_in(&directory.join("set-aside")), ["old"]);
+}
+
+#[tokio::test]
+async fn an_unreadable_state_does_not_keep_a_later_snapshot_from_opening() {
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
+    drop(prepare_first_state(directory));
+    let old = directory.join(format!("states/{0:020}-{0:020}", 0));
+    fs::create_dir_all(&old).unwrap();
+    fs::write(old.join("lines"), "rot").unwrap();
+
+    let node = open_sole(directory).unwrap();
+    assert_eq!(lines_of(&node).await, ["first"]);
+    assert_eq!(paths_in(&directory.join("set-aside"), "").len(), 1);
 }
 
 #[tokio::test]

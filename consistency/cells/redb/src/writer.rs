@@ -58,6 +58,7 @@ fn write(file: &CellFile, clock: Clock, batch: &[Request]) -> Result<Vec<Swapped
         } else {
             may_be_done = true;
             transaction.commit()?;
+            file.check_name()?;
         }
         Ok(answers)
     });

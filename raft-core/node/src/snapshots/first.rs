@@ -3,6 +3,7 @@
 //! The log begins after the snapshot. So every later member receives the snapshot, whatever state
 //! it was started with.
 
+use std::ffi::OsString;
 use std::io;
 use std::sync::Arc;
 
@@ -74,6 +75,12 @@ pub fn is_prepared(id: NodeId, opened: &Opened) -> bool {
 pub fn discard_prepared(env: &Arc<dyn Env>, log: Log) -> io::Result<()> {
     // The next first state may have the same position, and must not be mistaken for this one.
     let folder = Folder::in_directory(Arc::clone(env), &log.directory());
+    // A salvaged log can look prepared, although its state has later commands.
+    let names = folder.files().list(&log.directory())?;
+    let is_damaged = |name: &OsString| name.to_string_lossy().starts_with("damaged-");
+    if names.iter().any(is_damaged) {
+        folder.set_states_aside()?;
+    }
     folder.remove(&folder.states())?;
     folder.remove(folder.path())?;
     folder.files().sync_directory(&log.directory())?;

@@ -286,7 +286,7 @@ impl Folder {
         Ok(())
     }
 
-    pub(super) fn set_states_aside(&self) -> io::Result<()> {
+    pub(crate) fn set_states_aside(&self) -> io::Result<()> {
         let mut origins = self.origins()?.into_iter();
         origins.try_for_each(|origin| self.set_aside(&self.states(), origin))
     }
