@@ -243,6 +243,21 @@ async fn an_older_host_takes_no_part_in_a_newer_group() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_event_reports_a_removal_only_when_the_copy_is_gone() {
+    let hosts = Hosts::<Lines>::start(0).await;
+    let host = Groups::open(hosts.settings(1)).await.unwrap();
+    let id = GroupId(1);
+    host.create(id, &FIRST[..1], one_line("a")).await.unwrap();
+    // The event of the start still waits when the deletion begins.
+    let reader = async { (host.next_event().await, host.ids()) };
+    let both = async { tokio::join!(biased; host.delete(id), reader) };
+    let (deleted, (event, ids)) = soon("a deletion", both).await;
+    deleted.unwrap();
+    assert!(matches!(event, Some((_, Err(Error::Removed)))));
+    assert_eq!(ids, []);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_last_handle_stops_the_host_and_events_name_all_groups() {
     let hosts = Hosts::<Lines>::start(0).await;
     let (host, ids) = (

@@ -161,10 +161,18 @@ impl<A: Stored> Groups<A> {
     /// one caller, and dropping the future loses none.
     pub async fn next_event(&self) -> Option<(GroupId, Result<Member<A>, Error>)> {
         let mut stopped = self.stop.subscribe();
-        tokio::select! {
-            biased;
-            _ = stopped.wait_for(|is_stopped| *is_stopped) => None,
-            id = self.table.events.next() => Some((id, self.table.member(id))),
+        loop {
+            let id = tokio::select! {
+                biased;
+                _ = stopped.wait_for(|is_stopped| *is_stopped) => return None,
+                id = self.table.events.next() => id,
+            };
+            match self.table.get(id).map(|group| group.member()) {
+                // The copy is being deleted. The end of that causes another event.
+                Some(Err(Error::Removed)) => {}
+                Some(member) => return Some((id, member)),
+                None => return Some((id, self.table.member(id))),
+            }
         }
     }
 
