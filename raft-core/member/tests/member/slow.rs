@@ -79,7 +79,10 @@ async fn a_member_queues_each_call_once_and_skips_a_read_that_has_timed_out() {
     let member = cluster.start::<Gated>(1).await;
     // After this, the leader appends no entries of its own.
     let (lead, mut leads) = tokio::sync::mpsc::unbounded_channel();
-    member.while_leading(move |_, _| std::future::ready(lead.send(()).unwrap()));
+    member.while_leading(move |_, _| {
+        lead.send(()).unwrap();
+        std::future::ready(())
+    });
     soon("a leader", leads.recv()).await;
     member.write(()).await.unwrap();
     let applied = async || {
