@@ -312,7 +312,7 @@ fn groups_keep_their_keys() {
         "an earlier volume returns",
         "the power fails everywhere",
     ];
-    sweep(groups, 0..bound(1, 8), &paths);
+    sweep(groups, 0..bound(1, 24), &paths);
 }
 
 #[test]
