@@ -19,7 +19,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-TEST = re.compile(r"^ *#\[(?:tokio::)?test\b.*?\bfn (\$?\w+)", re.MULTILINE | re.DOTALL)
+# A line with a backslash is part of a string.
+TEST = re.compile(r"^ *#\[(?:tokio::)?test\b[^\\\n]*$.*?\bfn (\$?\w+)", re.MULTILINE | re.DOTALL)
 # `.ci/run loom` counts these models, and fails unless it has run each.
 LOOM_MODULE = re.compile(r"^mod loom_tests \{.*?^\}", re.MULTILINE | re.DOTALL)
 # Folders that the given command does not build, and the command in `.ci/long` that tests each.
