@@ -317,8 +317,8 @@ pub enum RecoverError {
     )]
     Behind { newer: NodeId },
     #[error(
-        "this member cannot lead: it is a witness, has not caught up since it joined, or no longer belongs to the cluster. Recover the \
-         cluster on another member"
+        "this member cannot lead: it is a witness, has not caught up since it joined, or no longer \
+         belongs to the cluster. Recover the cluster on another member, or restore a backup"
     )]
     CanNotLead,
     #[error("{member} runs a version that cannot take part in a recovery. Upgrade it")]
@@ -338,6 +338,12 @@ pub enum RecoverError {
          stale backup of this one, and restore that"
     )]
     StateIsAhead,
+    /// Damage has left no survivor with a log that the cluster could continue.
+    #[error(
+        "the survivors have lost their entries up to {lost}, and nothing is left to recover. \
+         Start a member that has them. If none has, restore a backup"
+    )]
+    NothingLeft { lost: Position },
 }
 
 crate::saved::saved!(enum RecoverError {
@@ -350,6 +356,7 @@ crate::saved::saved!(enum RecoverError {
     6 => Interrupted,
     7 => NoIdentity,
     8 => StateIsAhead,
+    9 => NothingLeft { lost },
 });
 
 fn names(ids: &[NodeId]) -> String {

@@ -69,6 +69,9 @@ pub struct Status {
     /// The last entry that this member's disk has lost, until it has healed. Meanwhile it does not
     /// stand, and votes only for a log that reaches this entry.
     pub lost: Option<Position>,
+    /// While entries are [`lost`](Self::lost), the other members that the disk's record names. The
+    /// shortened log can have an older `membership` without them.
+    pub remembered: Vec<NodeId>,
 }
 
 /// A leader's view of another member.
@@ -178,6 +181,7 @@ impl Raft {
             cluster: self.durable_cluster(),
             previous_cluster: self.adopted().and_then(|lineage| lineage.previous),
             lost: (self.log.last() < self.lost).then_some(self.lost),
+            remembered: self.remembered_members(),
             paused_by: self.is_paused.then(|| self.paused_by()).flatten(),
         }
     }

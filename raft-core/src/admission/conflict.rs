@@ -175,6 +175,12 @@ impl Raft {
         }
     }
 
+    /// Whether a node has the id from a recovery of this cluster, and does not seat this member.
+    pub(super) fn seems_superseded_by(&self, id: NodeId) -> bool {
+        let conflict = self.peer(id).and_then(|peer| self.conflict(peer));
+        matches!(conflict, Some(Conflict::Superseded { .. }))
+    }
+
     /// Stops voting for a while, because `peer` has recovered the cluster without this member.
     fn give_way_to(&mut self, peer: NodeId) {
         if let Some(own) = self.admission.as_mut() {

@@ -145,14 +145,28 @@ impl Raft {
         } else {
             self.now + self.config.election_timeout * SPARED_FOR
         };
-        let seats = committed.other_seats(me);
-        if committed.cluster().is_none() {
-            self.forget_removed_disks(before);
-        } else if own.record.others != seats {
+        // A damaged member replays older memberships. Its record must keep the newer members, or a
+        // recovery would not ask them.
+        let keeps_others = own.record.lost.is_some() && own.record.lineage.is_some();
+        match committed.cluster() {
+            _ if keeps_others => {}
+            Some(_) => self.remember_seats(),
+            None => self.forget_removed_disks(before),
+        }
+        self.recount();
+    }
+
+    /// Saves the committed seats of the other members in the record of the disk.
+    pub(super) fn remember_seats(&mut self) {
+        let committed = self.log.members().at(self.commit);
+        let committed = committed.filter(|members| members.cluster().is_some());
+        if let Some(seats) = committed.map(|members| members.other_seats(self.config.id))
+            && let Some(own) = self.admission.as_mut()
+            && own.record.others != seats
+        {
             own.record.others = seats;
             self.remember();
         }
-        self.recount();
     }
 
     /// Handles a new membership in the log.

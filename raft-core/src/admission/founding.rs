@@ -86,8 +86,12 @@ impl Raft {
         let Some(own) = self.admission.as_ref() else {
             return Vec::new();
         };
-        let is_known =
-            |id| self.known_disk(id).is_some() || self.is_new() && self.disk_of(id).is_some();
+        let remembered = self.remembered_members();
+        let is_known = |id| {
+            self.known_disk(id).is_some()
+                || self.is_new() && self.disk_of(id).is_some()
+                || remembered.contains(&id)
+        };
         let founders = own.record.founders.members().iter().copied();
         founders
             .filter(|&id| id != self.config.id && !is_known(id) && self.is_founder(id))

@@ -48,7 +48,12 @@ impl Raft {
         own.peers.meet(from, said, &told.client_address);
         own.has_news = true;
         self.recount();
-        self.report_conflict(from);
+        // The log of a member that has just been admitted may be empty. It cannot tell whether a
+        // recovery has kept this member.
+        let knows_members = told.admitted_since <= Some(told.decided_at);
+        if knows_members || !self.seems_superseded_by(from) {
+            self.report_conflict(from);
+        }
         // Also from a stranger: a member that was removed before the cluster had an id can be one
         // to its own leader.
         self.hear_verdict(from, told, credentials);

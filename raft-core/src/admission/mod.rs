@@ -63,6 +63,7 @@ mod filter;
 mod founding;
 mod introduce;
 mod legacy;
+mod loss;
 mod meet;
 mod peers;
 mod record;
@@ -306,6 +307,10 @@ impl Raft {
         let durable = self.log.position_at(self.gate.durable_index());
         if self.is_healing() && self.restoring.is_none() && durable >= Some(self.lost) {
             self.forget_loss();
+            // Otherwise the commit of the newest membership does that.
+            if self.membership_index() <= self.commit {
+                self.remember_seats();
+            }
         }
     }
 

@@ -44,7 +44,7 @@ pub struct DiskRecord {
     pub founders: Membership,
     /// The committed seats of the other members, and before the first commit those that have
     /// admitted this disk. In a cluster without an id, the first disk that this member has heard of
-    /// for each.
+    /// for each. The shorter log after a repair does not change the seats.
     pub others: Disks,
     pub(crate) lineage: Option<Lineage>,
     /// The founder that this new disk backs.

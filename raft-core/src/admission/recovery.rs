@@ -10,6 +10,7 @@ use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 
 use super::introduce::Purpose;
+use super::loss::Loss;
 use super::peers::{Link, Peer};
 use super::survivors::Survivors;
 use crate::membership::sorted;
@@ -36,8 +37,9 @@ pub struct Recovery {
     pub position: Position,
     /// The members that were given up.
     pub lost: Vec<NodeId>,
-    /// The survivors whose logs have entries that the cluster drops, each with its last entry. No
-    /// survivor knew these entries as committed, but a lost leader may have acknowledged them.
+    /// The survivors that had entries which the cluster drops, each with its last entry. The
+    /// entries are in its log, or damage has removed them from there. They may have been
+    /// acknowledged.
     pub dropped: Vec<(NodeId, Position)>,
 }
 
@@ -71,7 +73,7 @@ impl Raft {
     ///
     /// 1. This member asks all others for four election timeouts. It refuses if other members are
     ///    silent than the lost ones, if a survivor knows a leader, if the survivors can elect one,
-    ///    or if one of them has newer entries.
+    ///    if one of them has newer entries, or if damage has left them none.
     /// 2. Every survivor votes for it durably, and so accepts no more entries. Then it repeats the
     ///    checks.
     /// 3. It leads the survivors, under a new [`ClusterId`](crate::ClusterId). A lost member that
@@ -287,24 +289,30 @@ impl Raft {
         // A leader that was about to remove itself may have the newest entries.
         let was_added = self.has_reached_admission()
             && memberships.iter().any(|(_, members)| members.contains(id));
-        let is_whole =
-            self.restoring.is_none() && self.superseded_by().is_none() && self.log.has_room();
+        let is_whole = self.superseded_by().is_none() && self.log.has_room();
+        // Versions without tags cannot read this.
+        let has_lost =
+            self.log.last() < self.lost && (candidate == id || self.tag_of(candidate) != Tag::NONE);
+        let mut records = self.seats().records().clone();
+        if has_lost {
+            let loss = Loss {
+                last: self.lost,
+                members: self.remembered_members(),
+            };
+            records.removed = loss.into_list();
+        }
         SurveyReply {
             to,
             term: self.hard_state.term,
             leader: self.leader,
-            membership: self
-                .membership()
-                .with_records(self.seats().records().clone()),
+            membership: self.membership().with_records(records),
             last: self.log.last(),
             commit: self.log.position_at(self.commit).unwrap_or_default(),
             holds_committed: to.committed.index <= self.log.start().index
                 || self.log.holds(to.committed),
             is_admitted: self.is_admitted(),
             is_witness,
-            // Versions without tags cannot read this.
-            has_lost: self.log.last() < self.lost
-                && (candidate == id || self.tag_of(candidate) != Tag::NONE),
+            has_lost,
             has_state: was_added && !is_witness && is_whole,
             has_voted: self.has_vote_for(candidate, to)
                 && self.gate.is_durable(self.hard_state_gate),
@@ -317,6 +325,8 @@ impl Raft {
         survivors: &Survivors<'_>,
         command: Option<Bytes>,
     ) -> Result<Recovery, RecoverError> {
+        // A snapshot from the old leader was written before the vote, which is durable.
+        debug_assert!(self.restoring.is_none());
         let holds = |position: Position| {
             position.index <= self.log.start().index || self.log.holds(position)
         };
@@ -326,8 +336,12 @@ impl Raft {
             (id == self.config.id || self.membership().contains(id)) && holds(reply.commit)
         };
         let staying = Vec::from_iter(survivors.all().filter(|(id, reply)| stays(*id, reply)));
-        let forked = survivors.all().filter(|(_, reply)| !holds(reply.last));
-        let dropped = forked.map(|(id, reply)| (id, reply.last)).collect();
+        let dropped = survivors.all().filter_map(|(id, reply)| {
+            let had = Loss::of(reply).map(|loss| loss.last).into_iter();
+            let last = had.chain([reply.last]).find(|last| !holds(*last))?;
+            Some((id, last))
+        });
+        let dropped = dropped.collect();
         let members = self
             .members_of(&staying)
             .map_err(|_| RecoverError::CanNotLead)?;

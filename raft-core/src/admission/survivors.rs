@@ -7,7 +7,8 @@ use alloc::vec::Vec;
 use quorate_clocks::NodeId;
 
 use super::Disks;
-use crate::{Position, RecoverError, SurveyReply};
+use super::loss::Loss;
+use crate::{Index, Position, RecoverError, SurveyReply};
 
 /// The newest answer of each survivor, and that of the member that recovers.
 pub(super) struct Survivors<'a> {
@@ -23,13 +24,20 @@ impl Survivors<'_> {
         others.chain([(self.me, self.own)])
     }
 
-    /// The other members, and those that a survivor with a newer log names.
+    /// The other members, and those that a survivor with a newer log names, or named before damage.
     pub(super) fn asked(&self) -> BTreeSet<NodeId> {
         let current = self
             .all()
             .filter(|(id, reply)| *id == self.me || reply.last > self.own.last);
         let members = current.flat_map(|(_, reply)| reply.membership.members());
-        members.copied().filter(|id| *id != self.me).collect()
+        let newer_losses = self.losses().filter(|loss| loss.last > self.own.last);
+        let remembered = newer_losses.flat_map(|loss| loss.members);
+        let all = members.copied().chain(remembered);
+        all.filter(|id| *id != self.me).collect()
+    }
+
+    fn losses(&self) -> impl Iterator<Item = Loss> {
+        self.all().filter_map(|(_, reply)| Loss::of(reply))
     }
 
     pub(super) fn silent(&self) -> Vec<NodeId> {
@@ -37,10 +45,10 @@ impl Survivors<'_> {
         asked.filter(|id| !self.others.contains_key(id)).collect()
     }
 
-    /// The last entry that a survivor knows as committed, and that survivor. A witness cannot pass
-    /// its entries on.
+    /// The last entry that a survivor knows as committed, and that survivor. Only members that can
+    /// lead count, because only a leader passes its entries on.
     pub(super) fn committed(&self) -> (Position, NodeId) {
-        let known = self.all().filter(|(_, reply)| !reply.is_witness);
+        let known = self.all().filter(|(_, reply)| reply.has_state);
         let known = known.map(|(id, reply)| (reply.commit, id));
         known.max().unwrap_or((Position::ZERO, self.me))
     }
@@ -97,7 +105,15 @@ impl Survivors<'_> {
             reply.has_state && (reply.holds_committed || reply.to.committed != committed)
         };
         let eligible = self.all().filter(|(_, reply)| is_eligible(reply));
-        match eligible.max_by_key(|(id, reply)| (reply.last, reply.is_admitted, *id == self.me)) {
+        let best =
+            eligible.max_by_key(|(id, reply)| (reply.last, reply.is_admitted, *id == self.me));
+        // An empty state must not pass for the recovered one.
+        if best.is_none_or(|(_, reply)| reply.last.index == Index::ZERO)
+            && let Some(lost) = self.losses().map(|loss| loss.last).max()
+        {
+            return Err(RecoverError::NothingLeft { lost });
+        }
+        match best {
             Some((id, _)) if id == self.me => Ok(()),
             Some((newer, _)) => Err(RecoverError::Behind { newer }),
             None if self.own.has_state => Err(RecoverError::Behind { newer: knower }),

@@ -20,7 +20,7 @@ pub(super) fn three() -> Cluster {
 }
 
 /// Three members. The first one has founded the cluster alone, and leads.
-fn grown() -> Cluster {
+pub(super) fn grown() -> Cluster {
     let mut cluster = Cluster::with_identities(1, |_| {});
     cluster.boot(1, Disk::default());
     cluster.run(TIMEOUT * 3);

@@ -1,9 +1,11 @@
 //! Recovery after a quorum is lost.
 
 use quorate_clocks::NodeId;
-use quorate_raft_core::{Conflict, Event, MembershipChange, Message, RecoverError, Recovery};
+use quorate_raft_core::{
+    Conflict, Event, HardState, Index, MembershipChange, Message, Position, RecoverError, Recovery,
+};
 
-use super::admission::{conflicts, rejection};
+use super::admission::{conflicts, grown, leader, others, rejection, three};
 use super::clusters::id;
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};
 
@@ -342,4 +344,183 @@ fn a_leader_that_was_about_to_remove_itself_can_recover() {
     );
     recover(&mut cluster, 1, None).unwrap();
     assert_eq!(cluster.applied(2), ["a", "b", "first"]);
+}
+
+/// Starts a member with only its first `kept` entries, as after a repair of its log. Returns the
+/// last entry that it had.
+fn damage(cluster: &mut Cluster, id: u64, kept: u64) -> Position {
+    let disk = &mut cluster.node(id).disk;
+    let last = disk.entries.last().unwrap().position;
+    disk.entries.truncate(kept as usize);
+    disk.record.as_mut().unwrap().note_loss(last);
+    let term = disk.hard_state.term.next();
+    disk.hard_state = HardState { term, vote: None };
+    cluster.restart(id);
+    last
+}
+
+fn remembered(cluster: &mut Cluster, id: u64) -> Vec<u64> {
+    let record = cluster.node(id).disk.record.as_ref().unwrap();
+    record.others.keys().map(|id| id.0).collect()
+}
+
+#[test]
+fn a_damaged_member_names_the_members_and_the_entries_that_its_log_has_lost() {
+    let mut cluster = grown();
+    lose(&mut cluster, &[2, 3]);
+    // The first two entries name only n1.
+    cluster.node(1).disk.applied = Index(2);
+    let last = damage(&mut cluster, 1, 2);
+    assert_eq!(cluster.members(1), "voters n1");
+    let silent = Vec::from([2, 3].map(NodeId));
+    assert_eq!(
+        recover(&mut cluster, 1, Some(&[])),
+        Err(RecoverError::OthersAreSilent { silent })
+    );
+    let recovery = recover(&mut cluster, 1, Some(&[2, 3])).unwrap();
+    assert_eq!(recovery.lost, [2, 3].map(NodeId));
+    assert_eq!(recovery.dropped, [(NodeId(1), last)]);
+    assert_eq!(remembered(&mut cluster, 1), [0; 0]);
+}
+
+#[test]
+fn a_damaged_member_remembers_the_others_while_it_replays_older_memberships() {
+    let mut cluster = grown();
+    let now = cluster.now;
+    cluster.raft(1).transfer_leadership(NodeId(2), now).unwrap();
+    cluster.config.max_append_bytes = 1;
+    cluster.run(TIMEOUT);
+    // The next leader sends one entry at a time.
+    cluster.crash(1);
+    (2..=3).for_each(|id| cluster.restart(id));
+    cluster.run(TIMEOUT * 6);
+    damage(&mut cluster, 1, 0);
+    for _ in 0..100 {
+        cluster.pass(HEARTBEAT / 4);
+        (1..=3).for_each(|id| cluster.tick(id));
+        while let Some(next) = cluster.network.pop_front() {
+            cluster.deliver(next);
+            assert_eq!(remembered(&mut cluster, 1), [2, 3]);
+        }
+    }
+    assert_eq!(cluster.raft(1).status().lost, None);
+}
+
+#[test]
+fn a_member_that_was_removed_during_a_repair_is_forgotten_after_it() {
+    let mut cluster = grown();
+    cluster.crash(2);
+    cluster
+        .change(1, |change| change.remove(NodeId(2)))
+        .unwrap();
+    cluster.settle();
+    cluster.boot(4, Disk::default());
+    cluster
+        .change(1, |change| change.learner(NodeId(4)))
+        .unwrap();
+    cluster.run(TIMEOUT);
+    cluster.crash(4);
+    cluster
+        .change(1, |change| change.remove(NodeId(3)))
+        .unwrap();
+    cluster.run(TIMEOUT);
+    cluster.propose(1, "a");
+    assert_eq!(remembered(&mut cluster, 4), [1, 3]);
+    damage(&mut cluster, 4, 0);
+    cluster.run(TIMEOUT * 2);
+    assert_eq!(remembered(&mut cluster, 4), [1]);
+}
+
+/// n5 is down while n6 is added. Then n4 loses that part of its log.
+#[test]
+fn a_recovery_names_the_members_and_the_entries_that_another_survivor_has_lost() {
+    let mut cluster = five();
+    cluster.crash(5);
+    let kept = cluster.raft(5).last().index.0 - 1;
+    cluster.boot(6, Disk::default());
+    cluster
+        .change(1, |change| change.learner(NodeId(6)))
+        .unwrap();
+    cluster.run(TIMEOUT);
+    lose(&mut cluster, &[1, 2, 3, 6]);
+    let last = damage(&mut cluster, 4, kept);
+    cluster.restart(5);
+    let recovery = recover(&mut cluster, 5, None).unwrap();
+    assert_eq!(recovery.lost, [1, 2, 3, 6].map(NodeId));
+    assert_eq!(recovery.dropped, [(NodeId(4), last)]);
+}
+
+#[test]
+fn lost_entries_that_another_survivor_has_are_not_dropped() {
+    let mut cluster = five();
+    lose(&mut cluster, &[1, 2, 3]);
+    damage(&mut cluster, 4, 1);
+    assert_eq!(recover(&mut cluster, 5, None).unwrap().dropped, []);
+    assert_eq!(cluster.applied(4), ["a", "first"]);
+}
+
+#[test]
+fn a_recovery_is_refused_if_nothing_is_left() {
+    let mut cluster = three();
+    let first = leader(&cluster);
+    lose(&mut cluster, &others(first));
+    let lost = damage(&mut cluster, first, 0);
+    assert_eq!(
+        recover(&mut cluster, first, None),
+        Err(RecoverError::NothingLeft { lost })
+    );
+
+    // These entries do not show whether n2 was added as a witness, which gets no commands.
+    let mut cluster = grown();
+    lose(&mut cluster, &[1, 3]);
+    let lost = damage(&mut cluster, 2, 1);
+    assert_eq!(
+        recover(&mut cluster, 2, None),
+        Err(RecoverError::NothingLeft { lost })
+    );
+}
+
+#[test]
+fn a_survivor_that_cannot_lead_is_never_named_as_the_newer_one() {
+    let mut cluster = grown();
+    cluster.crash(2);
+    let kept = cluster.raft(3).status().membership_index.0 - 3;
+    cluster.node(3).disk.applied = Index(kept);
+    let last = damage(&mut cluster, 3, kept);
+    damage(&mut cluster, 1, 2);
+    assert_eq!(
+        recover(&mut cluster, 3, None),
+        Err(RecoverError::Behind { newer: NodeId(1) })
+    );
+    let recovery = recover(&mut cluster, 1, None).unwrap();
+    assert!(recovery.dropped.contains(&(NodeId(3), last)));
+}
+
+/// n6 adopts the new id from a greeting. Its empty log cannot vouch for n5.
+#[test]
+fn an_empty_survivor_does_not_supersede_one_that_lacks_the_recovery() {
+    let mut cluster = five();
+    cluster
+        .change(1, |change| change.learner(NodeId(6)))
+        .unwrap();
+    cluster.run(HEARTBEAT);
+    lose(&mut cluster, &[1, 2, 3]);
+    cluster.run(TIMEOUT * 3);
+    cluster.boot(6, Disk::default());
+    begin(&mut cluster, 4, None);
+    // The entries for n5 and n6 are slow.
+    while cluster.raft(6).status().cluster.is_none() {
+        assert!(!matches!(result(&mut cluster, 4), Some(Err(_))));
+        cluster.pass(HEARTBEAT / 4);
+        (4..=6).for_each(|id| cluster.tick(id));
+        while let Some(next) = cluster.network.pop_front() {
+            if !matches!(next.2.clone().untagged(), Message::Append(_)) {
+                cluster.deliver(next);
+            }
+        }
+    }
+    assert_eq!(conflicts(&mut cluster, 5), []);
+    assert!(cluster.raft(5).is_admitted());
+    cluster.run(TIMEOUT * 2);
+    assert_eq!(cluster.applied(6), ["a", "first"]);
 }
