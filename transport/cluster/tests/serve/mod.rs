@@ -27,6 +27,7 @@ mod process;
 pub(crate) mod processes;
 mod production;
 mod slips;
+mod starts;
 pub(crate) mod support;
 mod tls;
 mod unit;
