@@ -29,7 +29,7 @@ pub(crate) struct Card {
     id: Option<NodeId>,
     /// The id of its cluster, and the one before the last recovery.
     clusters: Vec<u128>,
-    is_empty: bool,
+    pub(crate) is_empty: bool,
     /// The [`App::VERSION`](crate::App::VERSION) that its state has reached, or 0 if it is busy.
     version: u32,
     /// Identifies the first state with which this empty founder waits.
@@ -60,7 +60,7 @@ impl Card {
         self.is_empty || self.id == Some(asker) && self.clusters.is_empty()
     }
 
-    async fn at(link: &Link, address: &str) -> Option<Self> {
+    pub(crate) async fn at(link: &Link, address: &str) -> Option<Self> {
         let ask = |ask| link.ask(address, Topic::Commands, &ask, PATIENCE);
         let reply = match ask(Ask::Card).await {
             Err(error) if is_too_new(&error) => ask(Ask::Members).await,

@@ -114,6 +114,7 @@ mod local;
 mod member;
 mod notes;
 mod raft_thread;
+mod recovery;
 mod replica;
 mod roster;
 mod serve;
@@ -146,6 +147,7 @@ pub use quorate_raft_node::{
 };
 #[cfg(feature = "tls-no-provider")]
 pub use quorate_tcp::TlsOptions;
+pub use recovery::RecoveryPlan;
 pub use roster::Roster;
 pub use settings::Settings;
 
@@ -167,4 +169,11 @@ pub mod seam {
     pub use crate::roster::{handle, steps};
     pub use crate::start::World;
     pub use crate::variables::{NO_SECRETS, Unsupported, Variables};
+
+    /// The plan of a recovery, and its guards.
+    pub mod recovery {
+        pub use crate::recovery::{
+            Answer, Details, Failed, Listed, PATIENCE, Refusal, Sighting, Survey, run,
+        };
+    }
 }

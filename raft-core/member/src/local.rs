@@ -68,8 +68,16 @@ impl Local {
         settings: Arc<Settings>,
         contacts: Vec<String>,
     ) -> Self {
+        let roster = on_node!(&node, |node| {
+            let reader = node.clone();
+            Roster::new(node, link.clone(), contacts).with_tokens(Arc::new(move || {
+                let reader = reader.clone();
+                let token = |replica: &Replica, _| replica.control.token();
+                Box::pin(async move { reader.read(ReadLevel::Local, token).await })
+            }))
+        });
         Self {
-            roster: on_node!(&node, |node| Roster::new(node, link.clone(), contacts)),
+            roster,
             admin: crate::admin::State::default(),
             node,
             link,

@@ -12,6 +12,7 @@ mod gauges;
 mod joins;
 mod leading;
 mod migrations;
+mod recovery;
 mod slips;
 mod slow;
 mod upgrades;

@@ -22,7 +22,8 @@ pub use self::report::{Report, Seat};
 pub(crate) use self::requests::answer;
 use self::requests::{Ask, Envelope};
 use crate::calls::{Link, Topic, is_too_new};
-use crate::{Backup, ClientSettings, Error, lock};
+use crate::recovery::{self, PATIENCE, Survey};
+use crate::{Backup, ClientSettings, Error, RecoveryPlan, lock};
 
 /// How long a call may take in addition to the member's work.
 const MAX_RTT: Duration = Duration::from_secs(2);
@@ -39,7 +40,7 @@ const RECOVERY: Duration = Duration::from_secs(90);
 ///
 /// | call | with TLS | without TLS |
 /// |---|---|---|
-/// | `status`, `status_of` | any certificate | allowed |
+/// | `status`, `status_of`, `plan_recovery` | any certificate | allowed |
 /// | `change`, `transfer`, `verify`, `upgrade_encoding` | a node's certificate | allowed |
 /// | `backup`, `recover` | a node's certificate | only with [`insecure_admin`](crate::Settings::insecure_admin) |
 ///
@@ -127,12 +128,39 @@ impl Admin {
         self.download().await?.save(to.as_ref()).await
     }
 
+    /// Shows what [`recover`](Self::recover) would do, and on which member to call it. Changes
+    /// nothing.
+    ///
+    /// This process and the first member that answers both ask all addresses that they know.
+    pub async fn plan_recovery(&self) -> Result<RecoveryPlan, Error> {
+        self.plan_recovery_without(None).await
+    }
+
+    /// With the members that the operator has named as lost.
+    #[doc(hidden)]
+    pub async fn plan_recovery_without(
+        &self,
+        lost: Option<&[NodeId]>,
+    ) -> Result<RecoveryPlan, Error> {
+        let (address, report) = self.retry(Ask::Status).await?;
+        let (mut survey, of_member) = self.surveys(&address, report).await;
+        survey
+            .found
+            .extend(of_member.into_iter().flat_map(|it| it.found));
+        let mut plan = survey.plan(lost);
+        if plan.recover_on == Some(survey.own.id) {
+            plan.address = Some(address);
+        }
+        Ok(plan)
+    }
+
     /// Continues the cluster **without a majority**, like
     /// [`Roster::recover`](crate::Roster::recover). With `None`, all members that do not answer
     /// count as lost.
     ///
-    /// The settings must have one address, that of a survivor. It refuses if its calendar is behind
-    /// the fencing tokens. The request is sent once, and has at least 90 s.
+    /// The settings must have one address, that of the survivor which the
+    /// [plan](Self::plan_recovery) names. The call also refuses to give up a member that answers
+    /// only this process. The request is sent once, and has at least 90 s.
     pub async fn recover(&self, lost: Option<&[NodeId]>) -> Result<Recovery, Error> {
         let [address] = &self.settings.addresses[..] else {
             let why = "only one member can recover the cluster. Name only the address of the one with the newest data";
@@ -140,10 +168,22 @@ impl Admin {
         };
         // The member may have been started a moment ago.
         self.status().await?;
-        let cluster = self.meet(address).await?.cluster_id;
-        let ask = Ask::Recover(lost.map(<[_]>::to_vec));
+        let report = self.meet(address).await?;
+        let cluster = report.cluster_id.clone();
+        let (survey, of_member) = self.surveys(address, report).await;
+        let lost = survey.lost_to_send(of_member, lost);
+        let ask = Ask::Recover(lost.map_err(|why| Error::Refused(why.to_string()))?);
         let wait = self.link.timeout.max(RECOVERY);
         self.call(address, cluster, ask, wait).await
+    }
+
+    /// The survey of this process, and that of the member at `address`. 0.1.1 makes none.
+    async fn surveys(&self, address: &str, report: Report) -> (Survey, Option<Survey>) {
+        let cluster = report.cluster_id.clone();
+        let of_member = self.call(address, cluster, Ask::Survey, 4 * PATIENCE);
+        let own = recovery::survey(&self.link, report.into(), self.addresses());
+        let (own, of_member) = tokio::join!(own, of_member);
+        (own, of_member.ok())
     }
 
     /// Repeats a request at each member in turn. Returns the answer, and its sender's address.
@@ -243,6 +283,16 @@ impl Admin {
             error => Error::Unknown(error.to_string()),
         })
     }
+}
+
+/// Asks the process at `address` once for its report.
+pub(crate) async fn ask_status(link: &Link, address: &str) -> Result<Report, CallError> {
+    let envelope = Envelope {
+        cluster: None,
+        wait: Duration::ZERO,
+        ask: Ask::Status,
+    };
+    link.ask(address, Topic::Admin, &envelope, PATIENCE).await
 }
 
 impl fmt::Debug for Admin {

@@ -5,6 +5,8 @@ use std::fmt::Display;
 use quorate_raft_node::{Index, NodeId, NodeStatus, Position, Role, Stall, Term};
 use serde::{Deserialize, Serialize};
 
+use crate::recovery::Details;
+
 /// What one member knows about itself and its cluster. [`Admin::status`](super::Admin::status)
 /// returns it.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -23,7 +25,7 @@ pub struct Report {
     pub last: Position,
     pub commit: Index,
     pub applied: Index,
-    /// Sorted by id.
+    /// Sorted by id. A member that heals also lists those that only its lost entries named.
     pub members: Vec<Seat>,
     /// See [`Status::paused_by`](crate::Status::paused_by).
     pub paused_by: Option<NodeId>,
@@ -42,6 +44,9 @@ pub struct Report {
     pub state_version: Option<u32>,
     /// The encoding of new values: 1 or 2. `None` while the state is busy.
     pub encoding: Option<u8>,
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub survivor: Option<Details>,
 }
 
 /// A member in a [`Report`].
@@ -68,7 +73,10 @@ impl Report {
     pub fn of(node: &NodeStatus) -> Self {
         let raft = &node.raft;
         let mut members = raft.membership.members().to_vec();
+        members.extend(&raft.remembered);
+        members.extend(raft.lost.map(|_| raft.id));
         members.sort_unstable();
+        members.dedup();
         Self {
             id: raft.id,
             cluster_id: raft.cluster.map(|id| id.to_string()),
@@ -97,6 +105,7 @@ impl Report {
             hold_version: None,
             state_version: None,
             encoding: None,
+            survivor: Details::of(node),
         }
     }
 
@@ -125,12 +134,13 @@ fn seat(node: &NodeStatus, id: NodeId) -> Seat {
     let peer = raft.peers.iter().find(|peer| peer.id == id);
     let behind = peer.map(|peer| raft.last.index.0.saturating_sub(peer.matched.0));
     let diverged = node.diverged.iter().find(|(member, _)| *member == id);
+    // The log records no disks before a cluster has its id, and a damaged log may have lost them.
+    let knows_disks = raft.cluster.is_some() && raft.lost.is_none();
     Seat {
         id,
         address: address.filter(|address| !address.is_empty()),
         is_learner: raft.membership.is_learner(id),
-        // Before a cluster has its id, the log records no disks.
-        is_open: raft.cluster.is_some() && contact.is_none_or(|told| told.disk.is_none()),
+        is_open: knows_disks && contact.is_none_or(|told| told.disk.is_none()),
         behind: behind.or_else(|| leads.then_some(0)),
         is_active: leads || peer.is_some_and(|peer| peer.active),
         diverged_at: diverged.map(|(_, index)| *index),

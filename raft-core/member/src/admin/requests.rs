@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_raft_node::{NodeId, ReadLevel, Recovery};
+use quorate_raft_node::{NodeId, ReadLevel};
 use quorate_tcp::{CallError, Origin};
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +14,7 @@ use crate::calls::{Request, reply};
 use crate::format::Format;
 use crate::local::Local;
 use crate::roster::handle::NotReady;
-use crate::{Error, Roster, Settings};
+use crate::{Error, Settings};
 
 /// The body of a call with [`Topic::Admin`](crate::calls::Topic::Admin).
 #[derive(Deserialize, Serialize)]
@@ -46,6 +46,8 @@ pub(super) enum Ask {
     StaleBackup,
     /// The key of a backup, and the number of one of its chunks, from 1.
     Chunk(u64, u64),
+    /// Who answers this member, for the plan of a recovery.
+    Survey,
 }
 
 impl Ask {
@@ -53,14 +55,14 @@ impl Ask {
     pub(super) const fn is_change(&self) -> bool {
         !matches!(
             self,
-            Self::Status | Self::Leader | Self::Verify | Self::Backup
+            Self::Status | Self::Leader | Self::Verify | Self::Backup | Self::Survey
         )
     }
 
     /// Without TLS, every caller counts as a node.
     fn check_rights(&self, origin: Origin, settings: &Settings) -> Result<(), &'static str> {
         match self {
-            Self::Status | Self::Leader => Ok(()),
+            Self::Status | Self::Leader | Self::Survey => Ok(()),
             _ if origin != Origin::Node => Err(
                 "the certificate of a client only permits the status. Use the certificate of a node",
             ),
@@ -89,7 +91,8 @@ pub(crate) async fn answer(local: &Arc<Local>, request: &Request) -> Result<Byte
     }
     match ask {
         Ask::Status => send(report(local).await),
-        Ask::Recover(lost) => send(recover(local, &roster, lost).await),
+        Ask::Recover(lost) => send(roster.recover_without(lost).await),
+        Ask::Survey => send(roster.survey().await),
         Ask::StaleBackup => send(download::begin(local, false)),
         Ask::Chunk(key, number) => reply(&download::chunk(local, key, number).await),
         // This member may be cut off, so let the caller try another one.
@@ -154,23 +157,4 @@ async fn report(local: &Local) -> Result<Report, Error> {
         seat.address = seat.address.take().or_else(|| addresses.remove(&seat.id));
     }
     Ok(report)
-}
-
-/// Lost leaders may have had higher fencing tokens than this member knows. Only the calendar keeps
-/// the next token above them.
-async fn recover(
-    local: &Local,
-    roster: &Roster,
-    lost: Option<Vec<NodeId>>,
-) -> Result<Recovery, Error> {
-    let token = local.read_once(ReadLevel::Local, |replica, _| replica.control.token());
-    let token = token.await.map_err(|why| Error::NotDone(why.to_string()))?;
-    let now = local.link.micros();
-    if now <= token {
-        return Err(Error::Refused(format!(
-            "the fencing tokens reach {token}, but this member's calendar is at {now} microseconds, so tokens could repeat. Correct \
-             its clock. If that is right, restore a backup with `restore_after` (QUORATE_RESTORE_AFTER)"
-        )));
-    }
-    roster.recover_without(lost).await
 }

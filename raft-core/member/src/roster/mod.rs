@@ -3,6 +3,7 @@
 mod ask;
 pub mod handle;
 mod join;
+mod recover;
 mod requests;
 pub mod steps;
 #[cfg(test)]
@@ -15,13 +16,13 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use quorate_raft_node::{
-    DiskState, Fault, Node, NodeId, NodeStatus, RecoverFailed, Recovery, Rejection, Replicated,
-    Stall, Status,
+    DiskState, Fault, Node, NodeId, NodeStatus, Rejection, Replicated, Stall, Status,
 };
 
 use self::handle::{Handle, catch_up, hand_over, is_removed, removed};
 use self::join::Delay;
 pub(crate) use self::join::{Gate, is_empty};
+use self::recover::TokenReader;
 use self::requests::MemberChange;
 use self::steps::Obstacle;
 use crate::address::host_and_port;
@@ -52,6 +53,8 @@ pub struct Roster {
     /// these steps, because that member may be the last old one. A timeout or an election
     /// between them ends this protection.
     pub(crate) replacing: Arc<tokio::sync::RwLock<()>>,
+    /// `None` for a state without fencing tokens.
+    newest_token: Option<TokenReader>,
 }
 
 impl Roster {
@@ -66,6 +69,7 @@ impl Roster {
             needed_version: Arc::default(),
             needs_format_2: Arc::default(),
             replacing: Arc::default(),
+            newest_token: None,
         }
     }
 
@@ -83,6 +87,7 @@ impl Roster {
             needed_version: Arc::clone(&self.needed_version),
             needs_format_2: Arc::clone(&self.needs_format_2),
             replacing: Arc::clone(&self.replacing),
+            newest_token: self.newest_token.clone(),
         }
     }
 
@@ -220,30 +225,6 @@ impl Roster {
                 Error::Unknown(format!("node {} was added as a learner, but {why}", id.0)),
             ),
             ended => ended,
-        }
-    }
-
-    /// Continues the cluster **without a majority**, after the `lost` members are gone for good.
-    /// Call it on one survivor, while all survivors run. It takes about five election timeouts.
-    ///
-    /// **Commands that only the lost members had are lost.** The call refuses to lose more: its
-    /// error names the survivor with newer entries, or the members that really do not answer.
-    pub async fn recover(&self, lost: &[NodeId]) -> Result<(), Error> {
-        self.recover_without(Some(lost.to_vec())).await.map(drop)
-    }
-
-    /// With `None`, all members that do not answer are lost.
-    pub(crate) async fn recover_without(
-        &self,
-        lost: Option<Vec<NodeId>>,
-    ) -> Result<Recovery, Error> {
-        let recovery = self.node.recover(lost);
-        let recovered = self.link.env.timeout(self.link.timeout, recovery).await;
-        match recovered.unwrap_or(Err(RecoverFailed::Unknown)) {
-            Ok(recovery) => Ok(recovery),
-            Err(RecoverFailed::Refused(why)) => Err(Error::Refused(why.to_string())),
-            Err(RecoverFailed::Stopped) => Err(self.end().await),
-            Err(unknown) => Err(Error::Unknown(unknown.to_string())),
         }
     }
 

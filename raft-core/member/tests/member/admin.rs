@@ -36,7 +36,7 @@ impl<F: Fn(&str, Bytes) -> Result<Bytes, CallError> + Send + Sync> Calls for Alt
 }
 
 impl Cluster {
-    fn admin_at(&self, id: u64) -> Admin {
+    pub(super) fn admin_at(&self, id: u64) -> Admin {
         let mut settings = self.client_settings();
         settings.addresses = vec![self.address(id)];
         Admin::new(settings).unwrap()

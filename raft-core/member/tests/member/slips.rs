@@ -13,14 +13,18 @@ use super::*;
 const SHORT: Duration = Duration::from_millis(300);
 
 impl Cluster {
-    async fn start_with(&self, id: u64, change: impl FnOnce(&mut Settings)) -> Member<Counter> {
+    pub(super) async fn start_with(
+        &self,
+        id: u64,
+        change: impl FnOnce(&mut Settings),
+    ) -> Member<Counter> {
         let mut settings = self.settings(id);
         change(&mut settings);
         Member::start(settings).await.unwrap()
     }
 
     /// Founds the cluster with all seats bound, and with the sum 100 on every member.
-    async fn found_all(&self) -> Vec<Member<Counter>> {
+    pub(super) async fn found_all(&self) -> Vec<Member<Counter>> {
         let members = self.found().await;
         members[0].write(Command::Add(100)).await.unwrap();
         for member in &members {

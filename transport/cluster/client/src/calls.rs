@@ -307,6 +307,25 @@ impl Client {
         self.call(call, opened).await
     }
 
+    /// Sends a `GET`. Returns the address and the id of the node, and its successful answer.
+    #[doc(hidden)]
+    pub async fn read_with_sender<T: DeserializeOwned>(
+        &mut self,
+        path: &str,
+        route: Route,
+    ) -> Outcome<(String, u64, T)> {
+        let read = |answer: Answer| {
+            let Some(id) = header(&answer.headers, names::NODE) else {
+                return Outcome::Unknown(answer.unintelligible("the answer names no node"));
+            };
+            match serde_json::from_slice(&answer.body) {
+                Ok(value) => Outcome::Ok((answer.node, id, value)),
+                Err(error) => Outcome::Unknown(answer.unintelligible(error)),
+            }
+        };
+        self.call(Call::get(path, route), read).await
+    }
+
     async fn read<T: DeserializeOwned>(&mut self, path: &str, route: Route) -> Outcome<T> {
         self.call(Call::get(path, route), json).await
     }

@@ -193,12 +193,13 @@ mod tests {
     }
 
     #[test]
-    fn recovery_needs_the_flag_that_accepts_the_loss() {
+    fn a_recovery_accepts_the_loss_only_with_its_flag() {
         let parse = |more: &[&str]| {
             let start = ["quorate", "members", "recover"];
             Invocation::try_parse_from(start.iter().chain(more))
         };
-        assert!(parse(&[]).is_err());
-        assert!(parse(&["--accept-data-loss"]).is_ok());
+        let parsed = |more| format!("{:?}", parse(more).unwrap());
+        assert!(parsed(&[]).contains("accept_data_loss: false"));
+        assert!(parsed(&["--accept-data-loss"]).contains("accept_data_loss: true"));
     }
 }

@@ -23,6 +23,7 @@ use super::options::WantedLimits;
 use super::permits::{Permit, Permits, RunningKeys};
 use super::{Failure, Replica};
 use crate::api::{Faults, Problem, ProblemKind, header as names};
+use crate::client::Client;
 use crate::service::{Answer, Command, Limits, LogClock, Operation, Service, Sizes};
 use crate::sync::Lock;
 
@@ -52,6 +53,8 @@ pub(super) struct App {
     pub(super) addresses: Addresses,
     pub(super) hints: Hints,
     pub(super) credentials: Arc<Credentials>,
+    /// For calls to other nodes. It has no token.
+    pub(super) client: Client,
     /// Whether the node is shutting down.
     pub(super) is_stopping: AtomicBool,
     /// Is true when the last requests should end.

@@ -28,6 +28,7 @@ use super::watch::check_age;
 use super::write::tick;
 use super::{FaultSwitch, Replica, ServeError};
 use crate::api::MAX_VALUE_BYTES;
+use crate::client::Client;
 use crate::service::LogClock;
 
 /// How long running requests may take to finish when the node stops.
@@ -42,6 +43,8 @@ pub(crate) struct Links {
     pub(crate) faults: Option<FaultSwitch>,
     /// Maximum number of connections of clients.
     pub(crate) max_connections: usize,
+    /// For calls to the HTTP addresses of other nodes. It has no token.
+    pub(crate) client: Client,
 }
 
 /// A running node. Its background tasks end when it is dropped.
@@ -109,6 +112,7 @@ impl Member {
             },
             hints: settings.hints,
             credentials: settings.credentials,
+            client: links.client,
             is_stopping: AtomicBool::new(false),
             stopping,
             running_keys: Default::default(),

@@ -75,6 +75,7 @@ mod search;
 mod server;
 mod socket;
 mod start;
+pub(crate) mod survey;
 mod watch;
 mod write;
 

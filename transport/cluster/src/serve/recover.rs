@@ -1,22 +1,49 @@
-//! `POST /v1/recover`: going on after a majority is lost for good.
+//! `/v1/recover`: going on after a majority is lost for good.
 
 use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State;
 use quorate_clocks::{Instant, NodeId};
+use quorate_raft::seam::recovery::{self, Failed, Survey};
 use quorate_raft_node::{RecoverError, RecoverFailed};
 
+use super::access::Needs;
 use super::answer::{Answered, json};
 use super::app::App;
 use super::members::{conflict, members};
+use super::survey::Surveyor;
 use super::{Failure, request};
 use crate::api::{ProblemKind, RecoverWithout};
-use crate::serve::report::recovery_of;
+use crate::serve::report::{answer_of, recovery_of};
 use crate::service::{Command, Operation};
 
 /// How long the survivors may take to answer and to vote, in election timeouts.
 const TIMEOUT_IN_ELECTIONS: u32 = 10;
+
+/// Who answers this node. The command makes its plan from that, and from its own survey.
+pub(super) async fn list_answers(State(app): State<Arc<App>>) -> Answered {
+    Ok(json(&survey(&app).await?))
+}
+
+async fn survey(app: &App) -> Result<Survey, Failure> {
+    let node = app.fresh_status().await?;
+    let own = answer_of(app.id.0, members(app, &node));
+    let mut with_token = app.client.clone();
+    if let Some(file) = app.credentials.tokens.required(Needs::Data) {
+        with_token = with_token.with_bearer(file.token());
+    }
+    // A client that knows an address with HTTPS sends its token to no address without it.
+    if let Some(url) = app.addresses.url(&node.raft.membership, app.id) {
+        with_token.turn_to(url);
+    }
+    let surveyor = Surveyor {
+        anonymous: app.client.clone(),
+        with_token,
+    };
+    let further = &app.hints.joined_through;
+    Ok(surveyor.survey(&app.cluster, own, further).await)
+}
 
 pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered {
     let RecoverWithout {
@@ -29,6 +56,7 @@ pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered
         ));
     }
     let lost = lost.map(|lost| lost.into_iter().map(NodeId).collect());
+    let survey = survey(&app).await?;
     // The lost members may have granted leases. Like a restore, continue at the calendar time in
     // microseconds.
     let next = app.env.wall().as_nanos() / 1_000;
@@ -45,24 +73,27 @@ pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered
         idempotency_key: None,
         operation: Operation::RaiseTokens { next },
     };
-    let recovered = app.node.recover_with(lost, Some(raise.encode()));
     let limit = app.election_timeout * TIMEOUT_IN_ELECTIONS + app.request_timeout;
-    let recovered = app.env.timeout(limit, recovered).await;
-    let recovered = recovered
-        .unwrap_or(Err(RecoverFailed::Unknown))
-        .map_err(failure)?;
+    let attempt = |lost| {
+        let recovered = app.node.recover_with(lost, Some(raise.encode()));
+        let recovered = app.env.timeout(limit, recovered);
+        async { recovered.await.unwrap_or(Err(RecoverFailed::Unknown)) }
+    };
+    let recovered = recovery::run(&survey, lost, attempt).await;
+    let recovered = recovered.map_err(failure)?;
     let mut members = members(&app, &app.fresh_status().await?);
     members.recovery = Some(recovery_of(&recovered));
     Ok(json(&members))
 }
 
-fn failure(failed: RecoverFailed) -> Failure {
+fn failure(failed: Failed) -> Failure {
     match failed {
-        RecoverFailed::Refused(error) => {
+        Failed::Guard(refusal) => conflict(format!("{refusal}. Nothing was changed")),
+        Failed::Node(RecoverFailed::Refused(error)) => {
             conflict(format!("{}. Nothing was changed", advice(&error)))
         }
-        RecoverFailed::Stopped => Failure::stopped(),
-        _ => Failure::new(
+        Failed::Node(RecoverFailed::Stopped) => Failure::stopped(),
+        Failed::Node(_) => Failure::new(
             ProblemKind::UnknownOutcome,
             "this node cannot tell whether the recovery completes. If quorate members shows no leader, retry",
         ),
@@ -84,7 +115,7 @@ fn advice(error: &RecoverError) -> String {
             newer.0
         ),
         RecoverError::CanNotLead => {
-            "this node has not caught up since it joined, or no longer belongs to the cluster. Run the command at another node".to_owned()
+            "this node has not caught up since it joined, or no longer belongs to the cluster. Run the command at another node, or restore a backup".to_owned()
         }
         RecoverError::OldVersion { member } => format!("node {} runs an older version. Upgrade it, and retry", member.0),
         other => other.to_string(),

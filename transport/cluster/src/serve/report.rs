@@ -1,6 +1,7 @@
 //! The reports of `quorate-raft` as the bodies of the HTTP API.
 
-use quorate_raft::{Position, Report};
+use quorate_raft::seam::recovery::{Answer, Listed};
+use quorate_raft::{Index, NodeId, Position, Report, Term};
 
 use crate::api::{LogEntry, Member, MemberProgress, MemberRole, Members, Recovery};
 
@@ -29,7 +30,29 @@ pub(crate) fn members_of(cluster: &str, report: &Report) -> Members {
     body.paused_by = report.paused_by.map(|id| id.0);
     body.stall = report.stall.clone();
     body.healing = report.is_healing;
+    let survivor = report.survivor.as_ref();
+    body.survivor = survivor.and_then(|details| serde_json::to_value(details).ok());
     body
+}
+
+/// What the node `id` says with `body` for the plan of a recovery.
+pub(crate) fn answer_of(id: u64, body: Members) -> Answer {
+    let members = body.members.into_iter().map(|member| Listed {
+        id: NodeId(member.id),
+        address: member.http,
+        is_voter: member.role == MemberRole::Voter,
+    });
+    Answer {
+        id: NodeId(id),
+        cluster_id: body.cluster_id,
+        leader: body.leader.map(NodeId),
+        last: Position {
+            term: Term(body.last_entry.term),
+            index: Index(body.last_entry.index),
+        },
+        members: members.collect(),
+        details: body.survivor.and_then(|it| serde_json::from_value(it).ok()),
+    }
 }
 
 pub(crate) fn recovery_of(recovery: &quorate_raft::Recovery) -> Recovery {

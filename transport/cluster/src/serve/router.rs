@@ -52,6 +52,7 @@ fn routes() -> Vec<Route> {
         route(Method::DELETE, "/v1/members/{id}",     Admin,   Refused, members::remove),
         route(Method::GET,    "/v1/direct",           Admin,   Ignored, direct::candidates),
         route(Method::GET,    "/v1/backup",           Admin,   Parsed,  backup::get_backup),
+        route(Method::GET,    "/v1/recover",          Admin,   Ignored, recover::list_answers),
         route(Method::POST,   "/v1/recover",          Admin,   Refused, recover::recover),
         route(Method::GET,    "/v1/faults",           Admin,   Ignored, admin::get_faults),
         route(Method::PUT,    "/v1/faults",           Admin,   Refused, admin::put_faults),

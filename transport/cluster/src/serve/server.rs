@@ -144,6 +144,11 @@ impl Server {
                 },
                 faults,
                 max_connections,
+                // An unusable --http-ca is only a warning for a node that need not join.
+                client: anonymous.as_ref().map_or_else(
+                    |_| Client::new([""; 0], settings.options.request_timeout),
+                    Client::clone,
+                ),
             };
             Member::start(prepared, current_env()?, links)?
         };

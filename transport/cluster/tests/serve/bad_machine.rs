@@ -14,10 +14,10 @@ use super::process::{failure, files};
 use super::processes::{Cluster, Node, get, put, quorate, serve, start};
 use super::support::{Http, directory, nowhere};
 
-const SEGMENT: &str = "log/segment-00000000000000000001.log";
+pub(super) const SEGMENT: &str = "log/segment-00000000000000000001.log";
 
 /// Flips a bit in the last place of a file that has this text.
-fn flip(file: &Path, text: &str) {
+pub(super) fn flip(file: &Path, text: &str) {
     let mut bytes = fs::read(file).unwrap();
     let at = bytes
         .windows(text.len())

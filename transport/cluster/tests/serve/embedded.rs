@@ -167,7 +167,8 @@ async fn an_operator_saves_and_recovers_a_cluster_without_a_majority() {
         &std::fs::read(dir.path().join("file")).unwrap()
     ));
 
-    shows(run("members recover --raft @"), 2, "--accept-data-loss").await;
+    let next = format!("quorate members recover --raft {address} --lost 2 --accept-data-loss");
+    shows(run("members recover --raft @"), 2, &next).await;
     shows(
         run("members recover --raft @ --lost 3 --accept-data-loss"),
         1,

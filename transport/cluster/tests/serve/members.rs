@@ -39,7 +39,7 @@ impl Cluster {
     }
 
     /// Runs `quorate members` until it is refused with these words. It must never succeed.
-    fn is_refused(&self, id: u64, arguments: &[&str], words: &str) {
+    pub(super) fn is_refused(&self, id: u64, arguments: &[&str], words: &str) {
         block_until(words, || {
             let output = self.members(id, arguments);
             assert_eq!(output.status.code(), Some(1), "{output:?}");

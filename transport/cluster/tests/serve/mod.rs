@@ -26,6 +26,7 @@ mod pods;
 mod process;
 pub(crate) mod processes;
 mod production;
+mod recovery;
 mod slips;
 mod starts;
 pub(crate) mod support;

@@ -51,7 +51,7 @@ impl Cluster {
 }
 
 impl Node {
-    async fn members(&self) -> Members {
+    pub(super) async fn members(&self) -> Members {
         self.http.get("/v1/members").await.json()
     }
 }

@@ -36,6 +36,10 @@ pub struct Members {
     /// Only in the answer to a recovery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<Recovery>,
+    /// What a node without a leader adds for the plan of a recovery.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub survivor: Option<serde_json::Value>,
 }
 
 impl Members {
@@ -56,8 +60,8 @@ impl Members {
 pub struct Recovery {
     /// The ids of the lost members.
     pub lost: Vec<u64>,
-    /// By the id of a survivor, the last of its entries that were dropped. No survivor knew them as
-    /// committed.
+    /// By the id of a survivor, the last of its entries that were dropped. They were in its log, or
+    /// damage had removed them from there. They may have been acknowledged.
     pub dropped: BTreeMap<u64, LogEntry>,
 }
 

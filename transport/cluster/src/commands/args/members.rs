@@ -96,10 +96,13 @@ pub enum MembersCommand {
     },
     /// Go on with the members that answer, when a majority is lost for good.
     ///
-    /// Start all remaining nodes first. The command is refused if they are a majority, or if
-    /// another one has newer data than the node at --server, which must be one address. Without
-    /// --lost, all members that do not answer count as lost. Once the node has answered, the
-    /// command waits for the result for at least 90 s.
+    /// Start all remaining nodes first. Without --accept-data-loss, the command changes nothing. It
+    /// prints the plan with the command to run next, and exits with code 2.
+    ///
+    /// The recovery is refused if a majority works, if a lost member answers with its data, if no
+    /// data is left, or if another node has newer data than the node at --server, which must be one
+    /// address. Without --lost, all members that do not answer count as lost. Once the node has
+    /// answered, the command waits for the result for at least 90 s.
     ///
     /// The revisions of lost writes are given to new ones. So watchers must list the keys again,
     /// and clients must read a key again before they send `If-Match`. New fencing tokens are larger
@@ -110,8 +113,8 @@ pub enum MembersCommand {
         after_help = "EXAMPLE:\n  quorate members recover --server 127.0.0.1:8101 --lost 2,3 --accept-data-loss"
     )]
     Recover {
-        /// Accept that writes are lost which only the lost members had.
-        #[arg(long, required = true)]
+        /// Recover, and accept that writes are lost which only the lost members had.
+        #[arg(long)]
         accept_data_loss: bool,
     },
     /// Hand over the leadership. Needs --raft.

@@ -1,6 +1,7 @@
 //! `quorate members`.
 
 mod raft;
+mod recover;
 
 use std::io::ErrorKind;
 use std::process::ExitCode;
@@ -9,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
-use crate::api::{AddMember, Member, MemberRole, Members, RecoverWithout, Recovery};
+use crate::api::{AddMember, Member, MemberRole, Members, Recovery};
 use crate::client::seam::{PAUSE, normalize};
 use crate::client::{Outcome, Route};
 use crate::commands::args::{MembersArgs, MembersCommand};
@@ -20,8 +21,6 @@ use crate::terminal::{Table, print};
 /// The time that the leader has for a change. Longer than the default `--request-timeout-ms` of a
 /// node.
 const CHANGE: Duration = Duration::from_secs(8);
-/// The least time that a node has for a recovery.
-const RECOVERY: Duration = Duration::from_secs(90);
 /// How long the command waits for the end of an election.
 const ELECTION: Duration = Duration::from_secs(5);
 /// How long each member has to answer, and how long a majority must be silent before it counts as
@@ -53,8 +52,11 @@ async fn ask_and_print(args: MembersArgs) -> Result<(), CommandError> {
         ));
     }
     let embedded = Embedded::connect(&args.raft, args.timeout, &args.client).await?;
-    let (members, silent) = if let Some(cluster) = &embedded {
-        let members = raft::run(cluster, command, args.lost).await?;
+    if matches!(command, MembersCommand::Recover { accept_data_loss } if !accept_data_loss) {
+        return recover::print_plan(&args, embedded.as_ref()).await;
+    }
+    let (mut members, silent) = if let Some(cluster) = &embedded {
+        let members = raft::run(cluster, command, recover::named_as_lost(&args)).await?;
         let ask = async |address: &String| {
             let report = cluster.admin.status_of(address).await;
             // A member that refuses the question runs, so it must not count as lost.
@@ -66,6 +68,8 @@ async fn ask_and_print(args: MembersArgs) -> Result<(), CommandError> {
     } else {
         ask_service(&args, command, deadline).await?
     };
+    // Only the plan of a recovery needs this.
+    members.survivor = None;
     // A change has just been confirmed by a majority.
     let silent = if is_list { &silent[..] } else { &[] };
     Ok(print(if args.json {
@@ -75,11 +79,7 @@ async fn ask_and_print(args: MembersArgs) -> Result<(), CommandError> {
     })?)
 }
 
-async fn ask_service(
-    args: &MembersArgs,
-    command: MembersCommand,
-    deadline: Instant,
-) -> Result<(Members, Vec<u64>), CommandError> {
+fn servers(args: &MembersArgs) -> Result<Vec<String>, CommandError> {
     let servers = args.server.split(',').map(|server| {
         normalize(server).map_err(|what| {
             CommandError::Input(format!(
@@ -87,9 +87,16 @@ async fn ask_service(
             ))
         })
     });
-    let servers = servers.collect::<Result<Vec<_>, _>>()?;
+    servers.collect()
+}
+
+async fn ask_service(
+    args: &MembersArgs,
+    command: MembersCommand,
+    deadline: Instant,
+) -> Result<(Members, Vec<u64>), CommandError> {
+    let servers = servers(args)?;
     let client = connect(&servers, args.timeout, &args.client)?;
-    let timeout = Duration::from_secs(args.timeout);
     let mut asking = client.clone();
     match command {
         MembersCommand::Transfer { .. }
@@ -116,14 +123,7 @@ async fn ask_service(
         MembersCommand::Promote { id } => asking.promote_member(id, None).await,
         MembersCommand::Remove { id } => asking.remove_member(id).await,
         MembersCommand::Replace { old, new } => asking.promote_member(new, Some(old)).await,
-        MembersCommand::Recover { accept_data_loss } => {
-            let request = RecoverWithout {
-                accept_data_loss,
-                lost: args.lost.clone(),
-            };
-            asking.timeout = timeout.max(RECOVERY);
-            asking.recover_without(0, &request).await
-        }
+        MembersCommand::Recover { .. } => recover::run(args, &mut asking).await?,
         _ => Outcome::Ok(listed),
     })?;
     let ask = async |address: &String| {
@@ -244,7 +244,7 @@ fn table(members: &Members, silent: &[u64]) -> String {
         let silent: Vec<_> = silent.iter().map(u64::to_string).collect();
         table += &format!(
             "Too few voters answer; these do not: {}. Start them again. If they are lost for good, run\n\
-             `quorate members recover` at one of the others.\n",
+             `quorate members recover` at one of the others. It shows a plan first.\n",
             silent.join(", ")
         );
     } else {
@@ -261,7 +261,8 @@ fn losses(recovery: &Recovery) -> String {
     };
     for (id, last) in &recovery.dropped {
         text += &format!(
-            "Node {id} had entries up to index {} of term {}, which were dropped. A lost leader may have acknowledged them.\n",
+            "Node {id} had entries up to index {} of term {}, which were dropped. They may have \
+             been acknowledged. If its log was damaged, keep the folder damaged-* beside it.\n",
             last.index, last.term
         );
     }

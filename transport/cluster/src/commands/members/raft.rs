@@ -11,7 +11,7 @@ use crate::serve::report::recovery_of;
 pub(super) async fn run(
     cluster: &Embedded,
     command: MembersCommand,
-    lost: Option<Vec<u64>>,
+    lost: Option<Vec<NodeId>>,
 ) -> Result<Members, CommandError> {
     let (admin, mut recovery) = (&cluster.admin, None);
     let promote = async |id, old| -> Result<(), CommandError> {
@@ -45,7 +45,6 @@ pub(super) async fn run(
             say("members", "all members have the same state");
         }
         MembersCommand::Recover { .. } => {
-            let lost = lost.map(|lost| Vec::from_iter(lost.into_iter().map(NodeId)));
             recovery = Some(recovery_of(&admin.recover(lost.as_deref()).await?));
         }
     }

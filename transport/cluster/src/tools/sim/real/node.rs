@@ -12,7 +12,7 @@ use quorate_raft_sim::real::{Computer, Network, Program};
 use tokio::sync::mpsc;
 
 use super::cluster::{Cluster, Listener, Order};
-use super::user::User;
+use super::user::{User, client_of_node};
 use crate::api::Join;
 use crate::serve::{AnyTransport, Links, Member, Replica, ServeError, Settings, join_with};
 
@@ -82,6 +82,7 @@ async fn serve(
         faults: None,
         // Two of them may be watchers.
         max_connections: 8,
+        client: client_of_node(cluster, computer),
     };
     let member = Member::start(prepared, env, links)?;
     if member.node().status().raft.lost.is_some() {

@@ -49,6 +49,17 @@ pub(super) async fn run(mut user: User) {
     }
 }
 
+/// The client with which a node calls other nodes.
+pub(super) fn client_of_node(cluster: &Arc<Cluster>, computer: &Computer) -> Client {
+    let mut client = Client::new([""; 0], REQUEST_TIMEOUT);
+    client.env = Arc::new(Wire {
+        cluster: cluster.clone(),
+        computer: computer.clone(),
+        number: 0,
+    });
+    client
+}
+
 impl Deref for User {
     type Target = Wire;
 

@@ -1,0 +1,120 @@
+//! What one member says for the plan of a recovery.
+
+use quorate_raft_node::{DiskState, Index, NodeId, NodeStatus, Position};
+use serde::{Deserialize, Serialize};
+
+use crate::Report;
+
+/// The part of a member's report that a plan needs.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[allow(missing_docs)]
+pub struct Answer {
+    pub id: NodeId,
+    pub cluster_id: Option<String>,
+    pub leader: Option<NodeId>,
+    pub last: Position,
+    pub members: Vec<Listed>,
+    /// `None` from a member that knows a leader, or that runs 0.1.1.
+    pub details: Option<Details>,
+}
+
+/// A member in an [`Answer`].
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[allow(missing_docs)]
+pub struct Listed {
+    pub id: NodeId,
+    /// Where it answers an operator.
+    pub address: Option<String>,
+    pub is_voter: bool,
+}
+
+/// What a member without a leader adds to its report.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[allow(missing_docs)]
+pub struct Details {
+    pub disk: String,
+    /// Whether the disk has joined no cluster. With entries, it is a copy without its file `disk`.
+    pub is_new: bool,
+    /// The cluster id in the log.
+    pub logged_cluster_id: Option<String>,
+    /// The disks that the log records for the members.
+    pub seats: Vec<(NodeId, String)>,
+    pub can_lead: bool,
+    /// See [`Status::lost`](crate::Status::lost).
+    pub lost: Option<Position>,
+    /// See [`Status::remembered`](crate::Status::remembered).
+    pub remembered: Vec<NodeId>,
+}
+
+impl Details {
+    /// `None` if the member knows a leader.
+    pub fn of(node: &NodeStatus) -> Option<Self> {
+        let raft = &node.raft;
+        let members = &raft.membership;
+        let (disk, state) = node.disk.filter(|_| raft.leader.is_none())?;
+        let contacts = members.contacts().iter();
+        let seats = contacts.filter_map(|(id, contact)| Some((*id, contact.disk?.to_string())));
+        let was_added = members.contains(raft.id) || members.removed().contains(&raft.id);
+        let lags = matches!(state, DiskState::Admitted { since } if raft.last.index < since);
+        Some(Self {
+            disk: disk.to_string(),
+            is_new: state == DiskState::New,
+            logged_cluster_id: members.cluster().map(|id| id.to_string()),
+            seats: seats.collect(),
+            can_lead: was_added && !lags && !members.is_witness(raft.id),
+            lost: raft.lost,
+            remembered: raft.remembered.clone(),
+        })
+    }
+}
+
+impl Answer {
+    /// The cluster to which the member's data belongs.
+    pub fn cluster(&self) -> Option<&str> {
+        let logged = || self.details.as_ref()?.logged_cluster_id.as_deref();
+        self.cluster_id.as_deref().or_else(logged)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.cluster_id.is_none() && self.last.index == Index::ZERO && self.lost().is_none()
+    }
+
+    pub(super) fn is_new(&self) -> bool {
+        self.details.as_ref().is_some_and(|details| details.is_new)
+    }
+
+    pub(super) fn can_lead(&self) -> bool {
+        self.details.as_ref().is_none_or(|details| details.can_lead)
+    }
+
+    pub(super) fn lost(&self) -> Option<Position> {
+        self.details.as_ref()?.lost
+    }
+
+    pub(super) fn listed(&self, id: NodeId) -> Option<&Listed> {
+        self.members.iter().find(|member| member.id == id)
+    }
+
+    pub(super) fn seat(&self, id: NodeId) -> Option<&str> {
+        let mut seats = self.details.as_ref()?.seats.iter();
+        seats.find_map(|(member, disk)| (*member == id).then_some(&**disk))
+    }
+}
+
+impl From<Report> for Answer {
+    fn from(report: Report) -> Self {
+        let members = report.members.into_iter().map(|seat| Listed {
+            id: seat.id,
+            address: seat.address,
+            is_voter: !seat.is_learner,
+        });
+        Self {
+            id: report.id,
+            cluster_id: report.cluster_id,
+            leader: report.leader,
+            last: report.last,
+            members: members.collect(),
+            details: report.survivor,
+        }
+    }
+}

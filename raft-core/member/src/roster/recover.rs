@@ -1,0 +1,92 @@
+//! Continuing a cluster or group that has lost its majority.
+
+use std::sync::Arc;
+
+use quorate_raft_node::{NodeId, ReadFailed, RecoverFailed, Recovery};
+
+use super::Roster;
+use crate::calls::Boxed;
+use crate::recovery::{self, Failed, Survey};
+use crate::{Error, Report};
+
+/// Reads the newest fencing token in the state of this member.
+pub(crate) type TokenReader =
+    Arc<dyn Fn() -> Boxed<'static, Result<u64, ReadFailed>> + Send + Sync>;
+
+impl Roster {
+    /// Continues the cluster **without a majority**, after the `lost` members are gone for good.
+    /// Call it on one survivor, while all survivors run. It takes about five election timeouts.
+    /// [`Admin::plan_recovery`](crate::Admin::plan_recovery) shows beforehand what it would do.
+    ///
+    /// **Commands that only the lost members had are lost.** The call refuses to lose more: its
+    /// error names the survivor with newer entries, or the members that really do not answer. It
+    /// also refuses
+    ///
+    /// - beside a working leader, or if a lost member answers from its recorded disk;
+    /// - if damage has left no entries. Then restore a backup;
+    /// - if the wall clock of this member is behind the fencing tokens.
+    pub async fn recover(&self, lost: &[NodeId]) -> Result<(), Error> {
+        self.recover_without(Some(lost.to_vec())).await.map(drop)
+    }
+
+    /// With `None`, all members that do not answer are lost.
+    pub(crate) async fn recover_without(
+        &self,
+        lost: Option<Vec<NodeId>>,
+    ) -> Result<Recovery, Error> {
+        let survey = self.survey().await?;
+        self.check_wall_clock().await?;
+        let attempt = |lost| async move {
+            let recovery = self.node.recover(lost);
+            let recovered = self.link.env.timeout(self.link.timeout, recovery).await;
+            recovered.unwrap_or(Err(RecoverFailed::Unknown))
+        };
+        match recovery::run(&survey, lost, attempt).await {
+            Ok(recovery) => Ok(recovery),
+            Err(Failed::Guard(why)) => Err(Error::Refused(why.to_string())),
+            Err(Failed::Node(RecoverFailed::Refused(why))) => Err(Error::Refused(why.to_string())),
+            Err(Failed::Node(RecoverFailed::Stopped)) => Err(self.end().await),
+            Err(Failed::Node(unknown)) => Err(Error::Unknown(unknown.to_string())),
+        }
+    }
+
+    /// Asks the recorded addresses, and those in the settings.
+    pub(crate) async fn survey(&self) -> Result<Survey, Error> {
+        let Ok(node) = self.node.fresh_status().await else {
+            return Err(self.end().await);
+        };
+        let own = Report::of(&node).into();
+        Ok(recovery::survey(&self.link, own, self.contacts.clone()).await)
+    }
+
+    pub(crate) fn with_tokens(mut self, newest: TokenReader) -> Self {
+        self.newest_token = Some(newest);
+        self
+    }
+
+    /// Lost leaders may have had higher fencing tokens than this member knows. Only the wall clock
+    /// keeps the next token above them.
+    async fn check_wall_clock(&self) -> Result<(), Error> {
+        let Some(read) = &self.newest_token else {
+            return Ok(());
+        };
+        let token = match self.link.env.timeout(self.link.timeout, read()).await {
+            Ok(Ok(token)) => token,
+            Ok(Err(ReadFailed::Stopped)) => return Err(self.end().await),
+            Ok(Err(failed)) => return Err(Error::NotDone(failed.to_string())),
+            Err(_) => {
+                let why = "the state of this member does not answer. Restart the member, and retry";
+                return Err(Error::NotDone(why.to_owned()));
+            }
+        };
+        let now = self.link.micros();
+        if now <= token {
+            return Err(Error::Refused(format!(
+                "the fencing tokens reach {token}, but this member's wall clock is at {now} \
+                 microseconds, so tokens could repeat. Correct its clock. If that is right, \
+                 restore a backup with `restore_after` (QUORATE_RESTORE_AFTER)"
+            )));
+        }
+        Ok(())
+    }
+}

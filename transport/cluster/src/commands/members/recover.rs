@@ -1,0 +1,138 @@
+//! `quorate members recover`: the plan, and the command's own check before a recovery.
+
+use std::time::Duration;
+
+use quorate_raft::seam::recovery::{PATIENCE, Survey};
+use quorate_raft::{NodeId, RecoveryPlan};
+use serde_json::json;
+
+use crate::api::{Members, RecoverWithout};
+use crate::client::{Client, Outcome, Route};
+use crate::commands::args::{ClientArgs, MembersArgs};
+use crate::commands::connect::{answer, connect};
+use crate::commands::{CommandError, Embedded, indented};
+use crate::serve::report::answer_of;
+use crate::serve::survey::Surveyor;
+use crate::terminal::{print, visible};
+
+/// The least time that a node has for a recovery.
+const RECOVERY: Duration = Duration::from_secs(90);
+
+/// Who answers the command, and who answers the node that it has reached.
+struct Surveys {
+    /// The address of that node.
+    address: String,
+    of_command: Survey,
+    /// `None` if the node runs 0.1.1, or refuses the token.
+    of_node: Option<Survey>,
+}
+
+/// Prints the plan. Always fails, because no recovery has happened.
+pub(super) async fn print_plan(
+    args: &MembersArgs,
+    embedded: Option<&Embedded>,
+) -> Result<(), CommandError> {
+    let lost = named_as_lost(args);
+    let (plan, option) = if let Some(cluster) = embedded {
+        let plan = cluster.admin.plan_recovery_without(lost.as_deref());
+        (plan.await?, "--raft")
+    } else {
+        (plan_of_service(args, lost.as_deref()).await?, "--server")
+    };
+    let command = next_command(&plan, option);
+    let text = if args.json {
+        let mut body = json!(plan);
+        body["command"] = json!(command);
+        indented(&body)
+    } else if let Some((id, command)) = plan.recover_on.zip(command) {
+        let command = visible(&command);
+        format!("{plan}\nTo recover on {id}, run this with your other options:\n  {command}\n")
+    } else {
+        plan.to_string()
+    };
+    // A script must not take the plan for a recovery, also if nobody reads it.
+    let _ = print(text);
+    let why = "this is only the plan, and nothing was changed. A recovery needs --accept-data-loss";
+    Err(CommandError::Input(why.to_owned()))
+}
+
+/// Lets the only node of `client` recover, unless a member that answers the command forbids it.
+pub(super) async fn run(
+    args: &MembersArgs,
+    client: &mut Client,
+) -> Result<Outcome<Members>, CommandError> {
+    let surveys = surveys(args, client).await?;
+    let lost = named_as_lost(args);
+    let lost = surveys
+        .of_command
+        .lost_to_send(surveys.of_node, lost.as_deref());
+    let lost = lost.map_err(|why| CommandError::Refused(format!("{why}. Nothing was changed")))?;
+    let request = RecoverWithout {
+        accept_data_loss: true,
+        lost: lost.map(|lost| lost.iter().map(|id| id.0).collect()),
+    };
+    client.timeout = RECOVERY.max(Duration::from_secs(args.timeout));
+    Ok(client.recover_without(0, &request).await)
+}
+
+pub(super) fn named_as_lost(args: &MembersArgs) -> Option<Vec<NodeId>> {
+    Some(args.lost.as_ref()?.iter().copied().map(NodeId).collect())
+}
+
+async fn plan_of_service(
+    args: &MembersArgs,
+    lost: Option<&[NodeId]>,
+) -> Result<RecoveryPlan, CommandError> {
+    let mut client = connect(&super::servers(args)?, args.timeout, &args.client)?;
+    let surveys = surveys(args, &mut client).await?;
+    let mut survey = surveys.of_command;
+    survey
+        .found
+        .extend(surveys.of_node.into_iter().flat_map(|it| it.found));
+    let mut plan = survey.plan(lost);
+    if plan.recover_on == Some(survey.own.id) {
+        plan.address = Some(surveys.address);
+    }
+    Ok(plan)
+}
+
+async fn surveys(args: &MembersArgs, client: &mut Client) -> Result<Surveys, CommandError> {
+    let first = client.read_with_sender("/v1/members", Route::Leader).await;
+    let (address, id, members): (_, _, Members) = answer(first)?;
+    let servers = super::servers(args)?;
+    let without_token = ClientArgs {
+        token_file: None,
+        ..args.client.clone()
+    };
+    let surveyor = Surveyor {
+        anonymous: connect(&servers, args.timeout, &without_token)?,
+        with_token: client.clone(),
+    };
+    let name = members.cluster.clone();
+    let of_command = surveyor.survey(&name, answer_of(id, members), &servers);
+    let of_node = async {
+        let mut client = client.only_for(&address)?;
+        client.timeout = 5 * PATIENCE;
+        let read = client.read_with_sender("/v1/recover", Route::Only(0));
+        read.await.ok().map(|(_, _, survey)| survey)
+    };
+    let (of_command, of_node) = tokio::join!(of_command, of_node);
+    Ok(Surveys {
+        address,
+        of_command,
+        of_node,
+    })
+}
+
+/// `None` if the recovery would be refused.
+fn next_command(plan: &RecoveryPlan, option: &str) -> Option<String> {
+    plan.recover_on?;
+    let address = plan.address.as_deref().unwrap_or("ADDRESS");
+    let address = address.trim_start_matches("http://");
+    let mut command = format!("quorate members recover {option} {address}");
+    if !plan.lost.is_empty() {
+        let lost = Vec::from_iter(plan.lost.iter().map(|id| id.0.to_string()));
+        command += &format!(" --lost {}", lost.join(","));
+    }
+    Some(command + " --accept-data-loss")
+}

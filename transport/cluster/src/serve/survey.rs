@@ -1,0 +1,56 @@
+//! Asks who answers at the HTTP addresses of a cluster, before a recovery. The node that recovers
+//! and the command both do that.
+
+use quorate_clocks::NodeId;
+use quorate_raft::seam::recovery::{Answer, PATIENCE, Sighting, Survey};
+
+use super::direct::health;
+use super::report::answer_of;
+use crate::api::{Members, header as names};
+use crate::client::{Client, Outcome, Route};
+
+/// Two clients that differ in the token.
+pub(crate) struct Surveyor {
+    pub(crate) anonymous: Client,
+    pub(crate) with_token: Client,
+}
+
+impl Surveyor {
+    /// `name` is that of the cluster. `addresses` are asked beside the recorded ones.
+    pub(crate) async fn survey(mut self, name: &str, own: Answer, addresses: &[String]) -> Survey {
+        for client in [&mut self.anonymous, &mut self.with_token] {
+            client.timeout = PATIENCE;
+            client.patience = None;
+        }
+        let cluster = own.cluster().map(str::to_owned);
+        let ask = |address| self.ask(address, name, cluster.as_deref());
+        Survey::make(own, addresses.to_vec(), ask).await
+    }
+
+    async fn ask(&self, address: String, name: &str, ours: Option<&str>) -> Sighting {
+        let health = health(&self.anonymous, &address).await;
+        let header = |name| health.get(name)?.to_str().ok();
+        if health.contains_key(names::EMPTY) {
+            return Sighting::Empty;
+        }
+        let Some(id) = header(names::NODE).and_then(|id| id.parse().ok()) else {
+            return Sighting::Silent;
+        };
+        // Another program or cluster may listen there, and must not get the token. A node without a
+        // cluster id has shown nothing: it may be a restored copy of a member.
+        let is_member = match header(names::CLUSTER_ID) {
+            Some(theirs) if Some(theirs) != ours => return Sighting::OtherCluster,
+            theirs => theirs.is_some(),
+        };
+        let trusting = self.with_token.only_for(&address).filter(|_| is_member);
+        let Some(client) = trusting.or_else(|| self.anonymous.only_for(&address)) else {
+            return Sighting::Silent;
+        };
+        match client.unpinned().members(Route::Only(0)).await {
+            Outcome::Ok(Members { cluster, .. }) if cluster != name => Sighting::OtherCluster,
+            Outcome::Ok(members) => Sighting::Member(Box::new(answer_of(id, members))),
+            _ if is_member => Sighting::Unreadable(NodeId(id)),
+            _ => Sighting::Silent,
+        }
+    }
+}
