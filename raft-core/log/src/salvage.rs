@@ -40,7 +40,8 @@ impl Wreck<'_> {
             }
             Ok(())
         })?;
-        Ok(end.sequence >= durable_before)
+        // Records count from 1, and the file `end` of a new log says 0 until the first sync.
+        Ok(end.sequence.max(1) >= durable_before)
     }
 
     /// Writes a segment with the readable entries that continue `opening.last`.

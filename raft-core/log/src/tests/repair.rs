@@ -172,6 +172,19 @@ fn the_only_member_keeps_its_intact_part_only_on_request() {
 }
 
 /// Writes as an earlier release does, which leaves the file `end` behind.
+#[test]
+fn a_log_without_a_write_is_repaired() {
+    let disk = TestDisk::default();
+    let (mut log, _) = open(&disk).unwrap();
+    let mut record = DiskRecord::of_member(DiskId(1));
+    record.others.insert(NodeId(2), DiskId(2));
+    log.remember(&record).unwrap();
+    drop(log);
+    disk.damage(&segment_name(1), |header| header[25] ^= 1);
+    let (log, _) = repair(&disk).unwrap();
+    assert_eq!(log.repaired().unwrap().lost, Position::ZERO);
+}
+
 fn written_on(disk: &TestDisk) -> &TestDisk {
     let (end, (mut log, _)) = (disk.bytes("end"), open(disk).unwrap());
     (61..=62).for_each(|index| write(&mut log, &entries(2, index..=index)));
