@@ -5,6 +5,7 @@
 
 mod book;
 mod clients;
+mod damage;
 mod dialer;
 mod groups;
 mod host;
@@ -33,6 +34,7 @@ use quorate_sim::{Failure, Faults};
 use quorate_test_kit::{bound, is_thorough, seeds};
 
 use book::Book;
+use damage::damage;
 use groups::groups;
 use ledger::{ledgers, operations};
 use script::Script;
@@ -299,6 +301,29 @@ fn bad_machines_cost_no_command() {
 }
 
 #[test]
+fn damage_and_recoveries_hide_no_command() {
+    let paths = [
+        "a group is repaired",
+        "a learner is repaired",
+        "a lease read meets a repair",
+        "a member is repaired",
+        "a node is repaired",
+        "a recovery reports dropped commands",
+        "a repair meets a joint membership",
+        "a repair meets a state on disk",
+        "a repaired member recovers after a loss",
+        "a repaired member survives",
+        "a state on disk refuses a recovery",
+        "a witness is repaired",
+        "an empty member survives",
+        "dies in the start after damage",
+        "several members heal at once",
+        "states on disk are recovered",
+    ];
+    sweep(damage, 0..bound(3, 32), &paths);
+}
+
+#[test]
 fn groups_keep_their_keys() {
     let paths = [
         "a copy is deleted",
@@ -384,6 +409,7 @@ fn print_a_trace() {
         Ok("operations") => operations,
         Ok("slips") => slips,
         Ok("bad") => bad_machines,
+        Ok("damage") => damage,
         Ok("groups") => groups,
         _ => nodes,
     };

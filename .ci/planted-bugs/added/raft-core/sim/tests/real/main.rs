@@ -11,6 +11,7 @@ fn planted_bugs_are_caught() {
             "ledgers" => ledgers,
             "slips" => slips,
             "bad" => bad_machines,
+            "damage" => damage,
             "groups" => groups,
             _ => continue,
         };

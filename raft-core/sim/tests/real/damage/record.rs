@@ -1,0 +1,171 @@
+//! What clients have seen and what disks have held, and the checks of safety.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use quorate_clocks::NodeId;
+use quorate_raft_node::{Index, Recovery, Status, Term};
+
+use super::handle::Handle;
+use super::state::Applied;
+use crate::site::extend;
+
+#[derive(Default)]
+pub(super) struct Record {
+    /// The member in the newest process of each computer, until it ends.
+    pub(super) running: BTreeMap<NodeId, Arc<dyn Handle>>,
+    /// The members that the operator has tried to remove.
+    pub(super) leaving: BTreeSet<NodeId>,
+    /// The members that have ended for good.
+    pub(super) ended: BTreeSet<NodeId>,
+    /// The members that have written since this was cleared.
+    pub(super) have_written: BTreeSet<NodeId>,
+    /// The damaged members that have not started since, each with its last status.
+    pub(super) damaged: BTreeMap<NodeId, Status>,
+    /// Clients make no calls meanwhile.
+    pub(super) is_recovering: bool,
+    /// The last status before each damage since the last recovery. The operator cannot see it.
+    before_damage: Vec<Status>,
+    /// Counts the times that clients were stopped. Calls from before that are ignored.
+    epoch: u64,
+    calls: u64,
+    /// By place.
+    acknowledged: BTreeMap<usize, Acknowledged>,
+    /// The longest list that a read has returned.
+    longest: Vec<u64>,
+}
+
+/// A call that has begun.
+#[derive(Clone, Copy)]
+pub(super) struct Call {
+    /// The command, if the call is a write.
+    pub(super) number: u64,
+    epoch: u64,
+    /// The number of commands that clients knew to have run when the call began.
+    seen: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Acknowledged {
+    command: u64,
+    index: Index,
+    /// The command was committed in this term or before.
+    term: Term,
+}
+
+impl Acknowledged {
+    /// Whether a status proves that the disk has the entry. The leaders of `term` and later terms
+    /// have it, and so does a long enough log that ends with one of their entries.
+    fn is_on_disk_of(&self, raft: &Status) -> bool {
+        raft.durable >= self.index && (raft.commit >= self.index || raft.last.term >= self.term)
+    }
+}
+
+/// Whether a member has a state, and a log that names it. Only such a member can pass commands on.
+pub(super) fn has_commands(raft: &Status) -> bool {
+    let members = &raft.membership;
+    raft.last.index > Index::ZERO && members.contains(raft.id) && !members.is_witness(raft.id)
+}
+
+impl Record {
+    pub(super) fn begin_call(&mut self) -> Option<Call> {
+        self.calls += 1;
+        let last = self.acknowledged.last_key_value();
+        let acknowledged = last.map_or(0, |(place, _)| place + 1);
+        (!self.is_recovering).then(|| Call {
+            number: self.calls,
+            epoch: self.epoch,
+            seen: acknowledged.max(self.longest.len()),
+        })
+    }
+
+    pub(super) fn acknowledge(
+        &mut self,
+        call: Call,
+        Applied { place, index }: Applied,
+        by: &Status,
+    ) -> Result<(), String> {
+        if call.epoch != self.epoch {
+            return Ok(());
+        }
+        self.have_written.insert(by.id);
+        let acknowledged = Acknowledged {
+            command: call.number,
+            index,
+            term: by.term,
+        };
+        if self.acknowledged.insert(place, acknowledged).is_some() || place < call.seen {
+            return Err(format!("lost: {} uses the place {place} again", by.id));
+        }
+        Ok(())
+    }
+
+    pub(super) fn read(&mut self, call: Call, commands: &[u64], by: NodeId) -> Result<(), String> {
+        if call.epoch != self.epoch {
+            return Ok(());
+        }
+        let count = commands.len();
+        if count < call.seen {
+            return Err(format!(
+                "stale: {by} reads {count} of {} commands",
+                call.seen
+            ));
+        }
+        let mut covered = self.acknowledged.range(..count);
+        if let Some((_, lost)) = covered.find(|(place, it)| commands[**place] != it.command) {
+            return Err(format!("lost: {by} lacks {lost:?}"));
+        }
+        extend(&mut self.longest, commands).map_err(|what| format!("lost: {what} on {by}"))
+    }
+
+    pub(super) fn note_damage(&mut self, before: Status) {
+        self.before_damage.push(before.clone());
+        self.damaged.insert(before.id, before);
+    }
+
+    pub(super) fn stop_clients(&mut self) {
+        self.is_recovering = true;
+        self.epoch += 1;
+    }
+
+    /// Checks the commands that a recovery has `kept`, and continues with them. Returns whether it
+    /// has dropped an acknowledged command that a survivor's disk once had.
+    ///
+    /// `survivors` are the statuses before the recovery. `results` is `None` if the operator has
+    /// been told that a result is unknown.
+    pub(super) fn judge_recovery(
+        &mut self,
+        survivors: &[Status],
+        results: Option<&[Recovery]>,
+        kept: Vec<u64>,
+    ) -> Result<bool, String> {
+        let is_missing =
+            |place: &usize, it: &mut Acknowledged| kept.get(*place) != Some(&it.command);
+        let mut has_dropped = false;
+        for (_, missing) in self.acknowledged.extract_if(.., is_missing) {
+            let mut holders = survivors.iter().filter(|it| missing.is_on_disk_of(it));
+            if let Some(Status { id, .. }) = holders.find(|it| has_commands(it)) {
+                return Err(format!("dropped: the survivor {id} has {missing:?}"));
+            }
+            let has_survived = |it: &&Status| survivors.iter().any(|alive| alive.id == it.id);
+            let disks = self
+                .before_damage
+                .iter()
+                .filter(has_survived)
+                .chain(survivors);
+            for &Status { id, .. } in disks.filter(|it| missing.is_on_disk_of(it)) {
+                has_dropped = true;
+                let reports = |result: &Recovery| {
+                    let mut dropped = result.dropped.iter();
+                    dropped.any(|(of, last)| *of == id && last.index >= missing.index)
+                };
+                if results.is_some_and(|results| !results.iter().any(reports)) {
+                    return Err(format!("hidden: {id} had {missing:?}, but got {results:?}"));
+                }
+            }
+        }
+        self.before_damage.clear();
+        self.longest = kept;
+        Ok(has_dropped)
+    }
+}
