@@ -37,6 +37,15 @@ pub fn set_aside(files: Arc<dyn FileSystem>, directory: &Path) -> Result<PathBuf
     move_all().map_err(failed("set aside the files of", directory))
 }
 
+/// Whether the directory of a log has damaged files that were set aside.
+#[doc(hidden)]
+pub fn has_damaged_files(files: &dyn FileSystem, log: &Path) -> io::Result<bool> {
+    let names = files.list(log)?;
+    Ok(names
+        .iter()
+        .any(|it| it.to_string_lossy().starts_with(PREFIX)))
+}
+
 /// The newest members that a damaged log still names. The folders count, too, because a crash can
 /// follow [`set_aside`].
 #[doc(hidden)]

@@ -116,7 +116,7 @@ mod tail;
 mod tests;
 
 #[doc(hidden)]
-pub use aside::{last_members, set_aside};
+pub use aside::{has_damaged_files, last_members, set_aside};
 pub use error::{OpenError, ReadError, StoreError, WriteError};
 pub use log::{Log, Opened};
 pub use memory::{MemoryDisk, MemoryLog};

@@ -7,6 +7,7 @@
 //!
 //! A body is [MessagePack](crate::codec).
 
+use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,11 +33,30 @@ pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 pub trait Calls: Send + Sync {
     /// The process at `address` handles the request at most once.
     fn call<'a>(&'a self, address: &'a str, request: Bytes) -> Boxed<'a, Result<Bytes, CallError>>;
+
+    /// One address for each IP address of a name. Just the name if it has one, or none.
+    fn resolve<'a>(&'a self, address: &'a str) -> Boxed<'a, Vec<String>> {
+        Box::pin(async move { vec![address.to_owned()] })
+    }
 }
+
+/// Answers the calls that arrive at a port.
+pub type Answerer = Arc<dyn Fn(Origin, Bytes) -> Boxed<'static, Bytes> + Send + Sync>;
 
 impl Calls for TcpCalls {
     fn call<'a>(&'a self, address: &'a str, request: Bytes) -> Boxed<'a, Result<Bytes, CallError>> {
         Box::pin(Self::call(self, address, request))
+    }
+
+    fn resolve<'a>(&'a self, address: &'a str) -> Boxed<'a, Vec<String>> {
+        Box::pin(async move {
+            let found = tokio::net::lookup_host(address).await.into_iter().flatten();
+            let found = BTreeSet::from_iter(found);
+            if found.len() < 2 {
+                return vec![address.to_owned()];
+            }
+            found.iter().map(ToString::to_string).collect()
+        })
     }
 }
 

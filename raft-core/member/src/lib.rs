@@ -10,7 +10,8 @@
 //!
 //! | to | use |
 //! |---|---|
-//! | found a cluster, restart, join, or replace a member | [`Member::start`] with [`Settings`] |
+//! | start or restart a member, join, or replace one | [`Member::start`] with [`Settings`] |
+//! | bootstrap a cluster, once | [`Admin::init`], or `quorate init` |
 //! | run a command exactly once | [`Member::write`], or [`Client::write`] in another process |
 //! | repeat a command safely after its caller has restarted | [`App::number`] |
 //! | read the state | [`Member::read`], or [`Client::read`] |
@@ -20,7 +21,7 @@
 //! | use the time or random numbers in a command | [`App::apply_in`] |
 //! | refuse bad input before the log | [`App::check`] |
 //! | find members whose states differ | [`Member::verify`] |
-//! | back up and restore | [`Member::backup`] and [`Settings::restore`] |
+//! | back up and restore | [`Member::backup`] and [`Init::from`] |
 //! | begin with existing data, or move it to disk | [`Member::found`], [`Member::found_from`] |
 //! | start a member for a unit test | [`Member::for_test`] |
 //! | change the commands or the state in a rolling upgrade | [`App::VERSION`](App#upgrades) |
@@ -63,6 +64,9 @@
 //!
 //! A new cluster or group begins in the last row, unless a founder or a known host answers as
 //! 0.1.0. That release cannot read format 2, but its clients work with all formats.
+//!
+//! The member that creates a cluster has a file `bootstrap` until a second member votes. Its line
+//! is `nodes=` and their number. Earlier releases ignore it.
 //!
 //! The directory of [`Groups`] is that of a `Host`, with version 2 of the shared log. It also has a
 //! record of each group, in format 1. 0.1.0 skips its field for the replacement of a lost copy. The
@@ -109,6 +113,7 @@ mod format;
 mod gauges;
 mod groups;
 mod history;
+mod init;
 mod leading;
 mod local;
 mod member;
@@ -138,6 +143,7 @@ pub use client::{Client, ClientSettings};
 pub use context::Context;
 pub use error::Error;
 pub use groups::Groups;
+pub use init::{Init, InitMode, Initialized};
 pub use member::Member;
 /// Types of the node, so that you need not depend on `quorate-raft-node`.
 pub use quorate_raft_node::{
@@ -160,7 +166,7 @@ pub mod seam {
     pub use crate::admin::Download;
     pub use crate::alone::Alone;
     pub use crate::backup::{BackupCheck, continue_after};
-    pub use crate::calls::{Boxed, Calls, Link};
+    pub use crate::calls::{Answerer, Boxed, Calls, Link};
     pub use crate::client::client;
     pub use crate::entry::SessionLimits;
     pub use crate::groups::simulated::open_groups;
@@ -168,6 +174,16 @@ pub mod seam {
     pub use crate::raft_thread::RaftThread;
     pub use crate::roster::{handle, steps};
     pub use crate::start::World;
+
+    /// The machine that decides a start, and what its drivers share.
+    pub mod start {
+        pub use crate::backup::blocking;
+        pub use crate::init::initialize;
+        pub use crate::roster::Gate;
+        pub use crate::start::machine::*;
+        pub use crate::start::peers::Peers;
+        pub use crate::start::{Desk, begin_bootstrap, end_bootstrap};
+    }
     pub use crate::variables::{NO_SECRETS, Unsupported, Variables};
 
     /// The plan of a recovery, and its guards.

@@ -23,6 +23,7 @@ use crate::history::Page;
 use crate::leading::caught;
 use crate::local::Local;
 use crate::replica::Replica;
+use crate::start::machine;
 use crate::writer::{Missed, Route};
 
 /// The longest answer to a call. A client of 0.1.0 reads half as much.
@@ -59,10 +60,12 @@ pub(crate) enum Ask {
         wait: Duration,
     },
     /// A pinned request with a query. The member drops it unless the query begins within this time.
-    /// Members of 0.1.1 cannot read this and the next request.
+    /// Members of 0.1.1 cannot read this and the next requests.
     BeginWithin(Duration, Box<Self>),
     /// Whether a client should keep waiting for its query.
     Ping,
+    /// Like `Card`, with all that a start needs. A member answers it while it loads or waits, too.
+    StartCard,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -85,6 +88,7 @@ pub(crate) enum Reply {
     /// This member cannot answer, also later. Another one may.
     Unable(String),
     Pong,
+    StartCard(machine::Card),
 }
 
 pub(crate) fn answer<'a>(
@@ -183,6 +187,10 @@ async fn handle(
         Ask::Ping => match local.roster.stall_of_follower() {
             Some(stall @ Stall::Disk) => return Err(Missed::NotDone(stall.to_string())),
             _ => Reply::Pong,
+        },
+        Ask::StartCard => match local.roster.desk() {
+            Some(desk) => Reply::StartCard(desk.card()),
+            None => Reply::Card(Card::of(local).await),
         },
         Ask::Card => Reply::Card(Card::of(local).await),
         Ask::Members => Reply::Members(addresses(local)),

@@ -14,11 +14,12 @@ use quorate_raft_node::{Config, Founding, NodeId, NodeOptions};
 #[cfg(feature = "tls-no-provider")]
 use quorate_tcp::TlsOptions;
 
-use crate::address::host_and_port;
+use crate::address::{cluster_number, host_and_port};
 use crate::agreement::digest_every;
 use crate::entry::MAX_HEAD_BYTES;
+use crate::start::machine::{Bootstrap, Kind, Plan};
 use crate::variables::{Unsupported, Variables};
-use crate::{App, Error};
+use crate::{App, Error, InitMode};
 
 pub(crate) const CLUSTER: &str = "quorate-raft";
 /// The advice for a member that announces a lower version than its cluster has.
@@ -27,8 +28,9 @@ pub(crate) const RAISE_VERSION: &str =
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The variables that [`Settings::from_env`] reads.
-const VARIABLES: [&str; 20] = [
+const VARIABLES: [&str; 21] = [
     "QUORATE_ID",
+    "QUORATE_INIT",
     "QUORATE_FOUNDERS",
     "QUORATE_FOUNDER",
     "QUORATE_JOIN",
@@ -75,16 +77,21 @@ const OF_THE_SERVICE: [Unsupported; 4] = [
 /// The settings of a [`Member`](crate::Member). The same ones are right for its first start and for
 /// every later one.
 ///
-/// On an empty directory, a member **founds** the cluster if it is one of the `founders`, replaces
-/// nobody, and finds no cluster. Otherwise it **joins**. With data in its directory, it continues.
+/// In production, all members have these settings, apart from their ids and addresses. A member with
+/// data continues. An empty one joins the cluster at its seeds, or waits until
+/// [`Admin::init`](crate::Admin::init) creates it.
 ///
 /// ```
-/// use quorate_raft::{NodeId, Settings};
+/// use quorate_raft::{InitMode, NodeId, Settings};
 ///
-/// let mut settings = Settings::new(NodeId(4), "/var/lib/bank", "n4.example:7000");
-/// settings.join = vec!["n1.example:7000".into(), "n3.example:7000".into()];
-/// settings.replaces = Some(NodeId(2));
+/// let mut settings = Settings::new(NodeId(2), "/var/lib/bank", "n2.example:7000");
+/// settings.init = InitMode::Manual;
+/// settings.join = vec!["bank.example:7000".into()];
+/// settings.replaces_itself = true;
 /// ```
+///
+/// Without `init`, an empty member bootstraps the cluster if it is one of the
+/// [`founders`](Self::founders), replaces nobody, and finds no cluster. Otherwise it joins.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Settings {
@@ -107,12 +114,18 @@ pub struct Settings {
     /// Give each cluster its own name if an address can pass from one to another. A new client or
     /// an empty member cannot tell two clusters with one name apart.
     pub cluster: String,
-    /// The first members of the cluster, with their `host:port`. All founders need the same ids,
-    /// also after the members have changed. The addresses may change. On a directory with data, the
-    /// list only gives addresses, and may also name later members.
+    /// Who decides that the cluster is created. The default is `Auto`. Use `Manual` in production.
+    /// That needs [`join`](Self::join), excludes `founders` and `restore`, and ignores `founding`.
+    pub init: InitMode,
+    /// The initial members of a cluster without `init`, with their `host:port`. All of them need the
+    /// same ids, also after the members have changed. The addresses may change. On a directory with
+    /// data, the list only gives addresses, and may also name later members.
+    ///
+    /// **If the listed members all lose their disks, they bootstrap a second cluster**, even beside
+    /// later members that still have the data.
     pub founders: BTreeMap<NodeId, String>,
-    /// When a founder with an empty directory may found a cluster. The default is `Auto`. Use `All`
-    /// in production. It replaces a value from [`tune`](Self::tune).
+    /// When one of the `founders` with an empty directory may bootstrap a cluster. The default is
+    /// `Auto`. It replaces a value from [`tune`](Self::tune).
     ///
     /// | value | founds when these have answered that they are empty |
     /// |---|---|
@@ -120,8 +133,11 @@ pub struct Settings {
     /// | `All` | all founders and all `join` addresses |
     /// | `Never` | never: the member joins or waits |
     pub founding: Founding,
-    /// The `host:port` of members, besides the founders. An empty member asks any of them for a
-    /// place. A member without a leader looks there for members that have moved.
+    /// The seeds: the `host:port` of members, besides the founders. An empty member asks any of them
+    /// for a place. A member without a leader looks there for members that have moved.
+    ///
+    /// With a manual [`init`](Self::init), the seeds must lead to all members, and may include this
+    /// one. A name then stands for all of its IP addresses, as that of a headless Service does.
     pub join: Vec<String>,
     /// The lost member whose place this one takes. It may be the own id, after the loss of a disk.
     pub replaces: Option<NodeId>,
@@ -130,7 +146,8 @@ pub struct Settings {
     /// set from the first start on. The default is false.
     ///
     /// A damaged log that cannot be repaired then moves to a folder `damaged-<number>`, and the
-    /// member starts empty, unless it is the only founder. It founds no cluster beside that folder.
+    /// member starts empty, unless it is the only founder. With a manual `init`, the log moves only
+    /// when the seeds show a leader. No cluster is bootstrapped beside that folder.
     pub replaces_itself: bool,
     /// Certificates for members and clients. Changed files are read again, so a renewal needs no
     /// restart. Without TLS, every process that reaches the port can read and change the state.
@@ -147,8 +164,8 @@ pub struct Settings {
     /// restore a backup. Set it on all members, since one that is being replaced may not count. The
     /// default is `None`.
     pub hold_version: Option<u32>,
-    /// A [backup](crate::Member::backup) with which a **new cluster** begins. The default is
-    /// `None`.
+    /// A [backup](crate::Member::backup) with which the `founders` begin a **new cluster**. The
+    /// default is `None`. With a manual `init`, use [`Init::from`](crate::Init::from) instead.
     ///
     /// Stop the old members. Give all founders an empty directory and the same file. They wait for
     /// each other as with [`Founding::All`]. The one with the lowest id restores the state, and the
@@ -177,30 +194,9 @@ pub struct Settings {
     /// A state with a value such as `Some(None)` is always read back, and so is one that has failed
     /// the check since the start. The default is `None`, which reads back all.
     pub max_read_back_bytes: Option<u64>,
-    /// The start sets it.
-    pub(crate) beginning: Beginning,
     /// Whether the start was given a backup or a first state, even one that it does not use.
     pub(crate) has_first_state: bool,
     tune: Tune,
-}
-
-/// The state with which a founder would begin a cluster.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Beginning {
-    Empty,
-    /// A backup with this checksum, or with 0 a value of the program.
-    Given(u32),
-    /// A first state was given, but the cluster exists.
-    Skipped,
-}
-
-impl Beginning {
-    pub(crate) const fn given(self) -> Option<u32> {
-        match self {
-            Self::Given(checksum) => Some(checksum),
-            Self::Empty | Self::Skipped => None,
-        }
-    }
 }
 
 #[derive(Clone)]
@@ -213,7 +209,7 @@ impl fmt::Debug for Tune {
 }
 
 impl Settings {
-    /// The default settings. Set `founders` or `join` before the first start.
+    /// The default settings. Set `init` and `join`, or `founders`, before the first start.
     pub fn new(id: NodeId, data: impl Into<PathBuf>, listen: impl ToString) -> Self {
         Self {
             id,
@@ -221,6 +217,7 @@ impl Settings {
             listen: listen.to_string(),
             advertise: None,
             cluster: CLUSTER.to_owned(),
+            init: InitMode::Auto,
             founders: BTreeMap::new(),
             founding: Founding::Auto,
             join: Vec::new(),
@@ -234,7 +231,6 @@ impl Settings {
             restore: None,
             restore_after: None,
             max_read_back_bytes: None,
-            beginning: Beginning::Empty,
             has_first_state: false,
             tune: Tune(Arc::new(|_| {})),
         }
@@ -256,6 +252,7 @@ impl Settings {
     /// | variable | example | default |
     /// |---|---|---|
     /// | `QUORATE_ID` | `2`, or the name of a pod: `bank-2` | required |
+    /// | `QUORATE_INIT` | `manual` | `auto` |
     /// | `QUORATE_FOUNDERS`, or `QUORATE_FOUNDER` | `1=n1:7000,2=n2:7000,3=n3:7000` | none |
     /// | `QUORATE_JOIN` | `n1:7000,n3:7000` | none |
     /// | `QUORATE_REPLACES` | `2` | none |
@@ -272,8 +269,8 @@ impl Settings {
     /// | `QUORATE_INSECURE_ADMIN` | `true` | `false` |
     /// | `QUORATE_TLS_DOMAIN`, `QUORATE_TLS_CERT`, `QUORATE_TLS_KEY`, `QUORATE_TLS_CA` | the fields of `TlsOptions` | no TLS |
     ///
-    /// Without any of the first four, the program is the only member of its cluster, with the id 1,
-    /// at `127.0.0.1:7001`.
+    /// Without an id, `QUORATE_FOUNDERS`, `QUORATE_JOIN` and `QUORATE_REPLACES`, the program is the
+    /// only member of its cluster, with the id 1, at `127.0.0.1:7001`.
     ///
     /// Commas or white space separate the items of a list.
     ///
@@ -329,9 +326,11 @@ impl Settings {
         let flag = |name| parse(text, name, "true or false").map(Option::unwrap_or_default);
         let advertise = text("QUORATE_ADVERTISE");
         let mut listen = text("QUORATE_LISTEN").or_else(|| advertise.clone());
+        let init = parse(text, "QUORATE_INIT", "manual or auto")?.unwrap_or_default();
+        let is_alone = founders.is_empty() && join.is_empty() && replaces.is_none();
         let id = match id("QUORATE_ID")? {
             Some(id) => id,
-            None if founders.is_empty() && join.is_empty() && replaces.is_none() => {
+            None if is_alone && init == InitMode::Auto => {
                 let listen = listen.get_or_insert_with(|| "127.0.0.1:7001".to_owned());
                 founders.insert(NodeId(1), advertise.as_ref().unwrap_or(listen).clone());
                 NodeId(1)
@@ -364,6 +363,7 @@ impl Settings {
         Ok(Self {
             advertise,
             cluster: text("QUORATE_CLUSTER").unwrap_or_else(|| CLUSTER.to_owned()),
+            init,
             founders,
             founding: parse(text, "QUORATE_FOUND", "auto, all or never")?.unwrap_or_default(),
             join,
@@ -380,29 +380,49 @@ impl Settings {
         })
     }
 
-    /// Whether this member founds the cluster if its directory is empty.
-    pub(crate) fn is_founder(&self) -> bool {
+    /// Whether this member is one of the initial members, and replaces nobody.
+    fn is_founder(&self) -> bool {
         self.founders.contains_key(&self.id) && self.replaces.is_none()
     }
 
-    /// Whether an empty founder asks a running cluster for a place.
-    pub(crate) fn may_join(&self) -> bool {
-        self.replaces_itself
-            || !self.join.is_empty()
-            || self.founding == Founding::Never
-            || self.beginning != Beginning::Empty
+    /// With `init`, no single mistake in the other settings may bootstrap a cluster, not even after
+    /// a rollback to a release that ignores it.
+    pub(crate) fn check_init(&self) -> Result<(), Error> {
+        let advice = if self.init == InitMode::Auto {
+            return Ok(());
+        } else if !self.founders.is_empty() {
+            "excludes `founders` (QUORATE_FOUNDERS). Move their addresses to `join` (QUORATE_JOIN)"
+        } else if self.restore.is_some() {
+            "excludes `restore` (QUORATE_RESTORE). Remove it, and use `quorate init --from FILE`"
+        } else if self.join.is_empty() {
+            "needs `join` (QUORATE_JOIN), with addresses or a name that lead to all members"
+        } else {
+            return Ok(());
+        };
+        Err(Error::Start(format!(
+            "a manual `init` (QUORATE_INIT) {advice}"
+        )))
     }
 
-    /// Whether this founder brings the first state into the cluster.
-    pub(crate) fn prepares(&self) -> bool {
-        self.beginning.given().is_some() && self.founders.keys().next() == Some(&self.id)
-    }
-
-    /// The `join` addresses of other members than the founders.
-    pub(crate) fn further_addresses(&self) -> Vec<String> {
-        let mut further = self.join.clone();
-        further.retain(|address| !self.founders.values().any(|known| known == address));
-        further
+    /// What these settings ask of the start of a program with this [`App::VERSION`].
+    pub(crate) fn plan(&self, version: u32) -> Plan {
+        let has_first_state = self.has_first_state;
+        let list = self.founders.iter();
+        Plan {
+            id: self.id,
+            kind: Kind::Member,
+            bootstrap: match self.init {
+                InitMode::Manual => Bootstrap::Manual,
+                InitMode::Auto if self.is_founder() => Bootstrap::Listed { has_first_state },
+                InitMode::Auto => Bootstrap::Never,
+            },
+            founding: self.founding,
+            list: list.map(|(id, at)| (*id, Some(at.clone()))).collect(),
+            seeds: self.join.clone(),
+            replaces_itself: self.replaces_itself,
+            name: cluster_number(&self.cluster) as u64,
+            version: self.held(version),
+        }
     }
 
     /// The addresses of other members that these settings know.
@@ -434,7 +454,7 @@ impl Settings {
         }
     }
 
-    /// Whether a member that cannot repair its log starts empty. A sole founder would found again.
+    /// Whether a host of groups that cannot repair its log starts empty.
     pub(crate) fn sets_damage_aside(&self) -> bool {
         self.replaces_itself
             && (self.founders.len() > 1 || !self.is_founder() && !self.contacts().is_empty())
@@ -461,7 +481,7 @@ impl Settings {
         (self.tune.0)(options);
         options.address = self.address()?;
         options.state_version = self.held(version);
-        options.raft.waits_for_seat = self.may_join() && !self.prepares();
+        options.raft.waits_for_seat = self.replaces_itself || self.founding == Founding::Never;
         options.digest_every = digest_every(options.digest_every);
         options.keeps_diverged = true;
         // The user's limit is for the command alone.

@@ -1,41 +1,56 @@
-//! Starting a member: as a founder, as a newcomer, or with what its directory has.
+//! Starting a member. The [`machine`] decides, and the other files execute its actions.
 
+mod desk;
 mod directory;
+mod disk;
 mod first;
+mod front;
+pub(crate) mod machine;
+pub(crate) mod peers;
 #[cfg(test)]
 mod tests;
 
 use std::sync::Arc;
 
 use quorate_raft_node::env::Env;
-use quorate_raft_node::{Durable, Founding, LogOptions, Message, Transport};
+use quorate_raft_node::{Durable, LogOptions, Message, Transport};
 
+pub use self::desk::Desk;
 use self::directory::Directory;
+pub use self::disk::{begin_bootstrap, end_bootstrap};
 use self::first::First;
+use self::front::Front;
+use self::machine::{Action, Event, Phase, Role};
+use self::peers::ask;
 use crate::any_node::{AnyNode, on_node};
 use crate::backup::blocking;
-use crate::calls::{Boxed, Calls, Link};
-use crate::discovery::{
-    await_cluster, await_no_cluster, find_members, is_new, refuse_empty_founding,
-};
+use crate::calls::{Answerer, Boxed, Calls, Link};
 use crate::entry::SessionLimits;
 use crate::local::Local;
 use crate::member::answerer;
 use crate::replica::{Replica, State};
 use crate::roster::Gate;
-use crate::settings::Beginning;
 use crate::{Error, Member, Settings, Stored, tcp};
 
-type Started = (AnyNode, Gate, Settings);
+/// A Raft node that has just started.
+struct Started {
+    node: AnyNode,
+    gate: Gate,
+    settings: Settings,
+}
 
 impl<A: Stored> Member<A> {
-    /// Starts a member, whether it founds a cluster, joins one, replaces a lost member or restarts:
-    /// see [`Settings`].
+    /// Starts a member, whether it bootstraps a cluster, joins one, replaces a lost member or
+    /// restarts: see [`Settings`].
     ///
     /// Call it inside a tokio runtime with I/O and time. It returns when the port and the directory
     /// are open, before there is a leader. Writes and reads wait for one, and so does
     /// [`ready`](crate::Roster::ready). If the cluster refuses this member, they fail with the
     /// reason.
+    ///
+    /// With [`InitMode::Manual`](crate::InitMode::Manual) and an empty directory, it returns only
+    /// when a cluster exists, and logs what it waits for. So serve your probes and watch for signals
+    /// before you call it. Dropping the future ends the wait.
     pub async fn start(settings: Settings) -> Result<Self, Error> {
         Self::start_with(settings, First::of::<A>(None)).await
     }
@@ -47,90 +62,119 @@ impl<A: Stored> Member<A> {
     }
 
     async fn start_with(settings: Settings, first: First) -> Result<Self, Error> {
-        let (started, calls, link) = on_tcp(settings, first, State::of::<A>, A::VERSION).await?;
-        let member = Self::joined(started, link, SessionLimits::default());
-        let serve = calls.serve(answerer(&member));
-        member.local().link.env.spawn(Box::pin(serve));
-        Ok(member)
+        let (started, front, link) = on_tcp(settings, first, State::of::<A>).await?;
+        Ok(Self::running(
+            started,
+            &front,
+            link,
+            SessionLimits::default(),
+        ))
     }
 
-    fn joined((node, gate, settings): Started, link: Link, limits: SessionLimits) -> Self {
-        let shared = Arc::new(settings.clone());
-        let member = Self::around(node, link, shared, settings.contacts(), limits);
-        let local = Arc::clone(member.local());
-        member.local().spawn(take_part(local, settings, gate));
+    fn running(started: Started, front: &Front, link: Link, limits: SessionLimits) -> Self {
+        let contacts = started.settings.contacts();
+        let settings = Arc::new(started.settings);
+        let member = Self::around(started.node, link, settings, contacts, limits);
+        let local = member.local();
+        local.roster.begin(&front.desk);
+        local.suggest_addresses(&local.settings.founders);
+        front.hand_over(Arc::new(answerer(&member)));
+        let desk = Arc::clone(&front.desk);
+        local.spawn(follow(Arc::clone(local), desk, started.gate));
         member
     }
-}
-
-/// Gets the member a vote, and helps its node to reach the others.
-fn take_part(local: Arc<Local>, settings: Settings, gate: Gate) -> Boxed<'static, ()> {
-    Box::pin(async move {
-        local.suggest_addresses(&settings.founders);
-        let join = async {
-            let itself = settings.replaces_itself.then_some(settings.id);
-            let replaces = settings.replaces.or(itself);
-            let version = local.announced_version();
-            // The start has seen the cluster, which may be gone before a second look.
-            let has_seen =
-                settings.beginning == Beginning::Skipped && settings.founding == Founding::Never;
-            if settings.is_founder() && !settings.may_join() && !local.roster.was_added().await {
-                return;
-            }
-            local.roster.want_vote();
-            loop {
-                if settings.is_founder() && !has_seen {
-                    await_cluster(&local, &settings).await;
-                    if settings.prepares() && is_new(&local) {
-                        let why = "another member has a cluster, so no backup or first state is used. Start this member again to \
-                                   join it, or stop that cluster first";
-                        return local.roster.refuse(why.to_owned()).await;
-                    }
-                    gate.open();
-                }
-                let Ok(address) = settings.address() else {
-                    return;
-                };
-                tokio::select! {
-                    biased;
-                    () = local.roster.join(&address, version, replaces, &gate) => return,
-                    () = await_no_cluster(&local, &settings) => {}
-                }
-                if has_seen {
-                    let why = "the cluster that it has found is gone. Start it again to use its backup or first state";
-                    return local.roster.refuse(why.to_owned()).await;
-                }
-            }
-        };
-        let guard = refuse_empty_founding(&local, &settings);
-        tokio::join!(join, guard, find_members(&local, &settings.join));
-    })
 }
 
 fn on_tcp(
     mut settings: Settings,
     first: First,
     state: fn() -> State,
-    version: u32,
-) -> Boxed<'static, Result<(Started, quorate_tcp::TcpCalls, Link), Error>> {
+) -> Boxed<'static, Result<(Started, Arc<Front>, Link), Error>> {
     Box::pin(async move {
+        settings.check_init()?;
         let port = tcp::bind(&mut settings).await?;
-        // Reading the log and restoring the state can take minutes. A panic of the application is
-        // passed to the caller, unlike in a host of groups, where it must end only one group.
-        let (log, has_value) = (LogOptions::default(), first.value.is_some());
-        let open = move || Directory::open(settings, port.node_env, log, has_value);
-        let mut directory = blocking(&port.link.env, open).await?;
-        directory.refuse_second_cluster(&port.link).await?;
-        directory.ask_others(&port.link).await;
+        let directory = Directory::new(settings, first, port.node_env, LogOptions::default());
+        let front = Front::new(&directory, &port.link);
+        let answer = front.answerer();
+        let serve = port.calls.serve(move |from, bytes| answer(from, bytes));
+        port.link.env.spawn(Box::pin(serve));
+        let (directory, role) = decide(directory, &front.desk, &port.link).await?;
+        // Restoring the state can take minutes. A panic of the application is passed to the caller,
+        // unlike in a host of groups, where it must end only one group.
         let started = blocking(&port.link.env, move || {
             let started = {
                 let _inside = port.thread.runtime().enter();
-                directory.start(first, port.transport, state(), version)?
+                directory.start_node(role, port.transport, state())?
             };
-            on_node!(&started.0, |node| port.thread.end_with(node.failed()));
+            on_node!(&started.node, |node| port.thread.end_with(node.failed()));
             Ok(started)
         });
-        Ok((started.await?, port.calls, port.link))
+        Ok((started.await?, front, port.link))
+    })
+}
+
+/// Executes the actions before the start of the Raft node.
+async fn decide(
+    mut directory: Directory,
+    desk: &Desk,
+    link: &Link,
+) -> Result<(Directory, Role), Error> {
+    loop {
+        let action = desk.next(link).await;
+        match action.expect("a start ends with a node or a refusal") {
+            Action::StartNode(role) => return Ok((directory, role)),
+            Action::Stop(refusal) => return Err(directory.explain(refusal)),
+            Action::Wait(why) => desk.wait(why),
+            Action::FindCopy { address } => {
+                let card = ask(&link.env, link, address).await.card;
+                let disk = card.ok().and_then(|card| match card.phase {
+                    Phase::Member(cluster) => cluster.disk,
+                    _ => None,
+                });
+                desk.handle(Event::FoundCopy(disk.is_some() && disk == directory.disk()));
+            }
+            on_disk => {
+                let execute = move || directory.execute(on_disk).map(|event| (directory, event));
+                let event;
+                (directory, event) = blocking(&link.env, execute).await?;
+                desk.handle(event);
+            }
+        }
+    }
+}
+
+/// Executes the actions for a running node.
+fn follow(local: Arc<Local>, desk: Arc<Desk>, gate: Gate) -> Boxed<'static, ()> {
+    Box::pin(async move {
+        let (roster, settings) = (&local.roster, &local.settings);
+        let address = settings.address().unwrap_or_default();
+        let itself = settings.replaces_itself.then_some(settings.id);
+        let replaces = settings.replaces.or(itself);
+        while let Some(action) = desk.next(&local.link).await {
+            match action {
+                Action::Join { through, .. } => {
+                    roster.ask_through(through);
+                    let version = local.announced_version();
+                    let joined = roster.try_to_join(&address, version, replaces, &gate);
+                    desk.handle(Event::Joined(joined.await));
+                }
+                Action::Campaign => on_node!(&local.node, |node| drop(node.campaign().await)),
+                Action::Allow(founding) => on_node!(&local.node, |it| it.set_founding(founding)),
+                Action::OpenGate => gate.open(),
+                Action::Suggest { id, address } => local.suggest_addresses(&[(id, address)].into()),
+                Action::FinishBootstrap => {
+                    let (env, data) = (&local.link.env, settings.data.clone());
+                    let files = Arc::clone(env.files());
+                    // After a failure, the next start removes the file.
+                    let _ = blocking(env, move || end_bootstrap(&*files, &data)).await;
+                }
+                Action::Wait(why) => roster.note_delay(why),
+                Action::Stop(refusal) => {
+                    return roster.refuse(directory::advice(settings, refusal)).await;
+                }
+                other => unreachable!("{other:?} precedes the start of the node"),
+            }
+        }
     })
 }
 
@@ -154,6 +198,28 @@ impl World {
         transport: impl Transport<Message = Message> + Send + 'static,
         first: Option<A>,
     ) -> Result<Member<A>, Error> {
+        self.start_serving(settings, transport, first, drop).await
+    }
+
+    /// Like [`start`](Self::start), but first gives `serve` the function that answers all calls.
+    pub async fn start_serving<A: Stored>(
+        self,
+        settings: Settings,
+        transport: impl Transport<Message = Message> + Send + 'static,
+        first: Option<A>,
+        serve: impl FnOnce(Answerer),
+    ) -> Result<Member<A>, Error> {
+        settings.check_init()?;
+        let link = Link {
+            env: Arc::clone(&self.env),
+            calls: self.calls,
+            group: None,
+            timeout: settings.timeout,
+        };
+        let directory = Directory::new(settings, First::of(first), self.env, self.log);
+        let front = Front::new(&directory, &link);
+        serve(front.answerer());
+        let (directory, role) = decide(directory, &front.desk, &link).await?;
         let state = match State::of::<A>() {
             State::OnDisk(_) => {
                 let state = Durable::new(|directory| {
@@ -165,16 +231,7 @@ impl World {
             }
             in_memory => in_memory,
         };
-        let link = Link {
-            env: Arc::clone(&self.env),
-            calls: self.calls,
-            group: None,
-            timeout: settings.timeout,
-        };
-        let mut directory = Directory::open(settings, self.env, self.log, first.is_some())?;
-        directory.refuse_second_cluster(&link).await?;
-        directory.ask_others(&link).await;
-        let started = directory.start(First::of(first), transport, state, A::VERSION)?;
-        Ok(Member::joined(started, link, self.sessions))
+        let started = directory.start_node(role, transport, state)?;
+        Ok(Member::running(started, &front, link, self.sessions))
     }
 }

@@ -19,11 +19,12 @@ use serde::de::DeserializeOwned;
 pub use self::download::Download;
 pub(crate) use self::download::State;
 pub use self::report::{Report, Seat};
-pub(crate) use self::requests::answer;
 use self::requests::{Ask, Envelope};
+pub(crate) use self::requests::{answer, answer_init, request_init};
 use crate::calls::{Link, Topic, is_too_new};
+use crate::init::initialize;
 use crate::recovery::{self, PATIENCE, Survey};
-use crate::{Backup, ClientSettings, Error, RecoveryPlan, lock};
+use crate::{Backup, ClientSettings, Error, Init, Initialized, RecoveryPlan, lock};
 
 /// How long a call may take in addition to the member's work.
 const MAX_RTT: Duration = Duration::from_secs(2);
@@ -41,8 +42,8 @@ const RECOVERY: Duration = Duration::from_secs(90);
 /// | call | with TLS | without TLS |
 /// |---|---|---|
 /// | `status`, `status_of`, `plan_recovery` | any certificate | allowed |
-/// | `change`, `transfer`, `verify`, `upgrade_encoding` | a node's certificate | allowed |
-/// | `backup`, `recover` | a node's certificate | only with [`insecure_admin`](crate::Settings::insecure_admin) |
+/// | `init`, `change`, `transfer`, `verify`, `upgrade_encoding` | a node's certificate | allowed |
+/// | `backup`, `recover`, `init` from a backup | a node's certificate | only with [`insecure_admin`](crate::Settings::insecure_admin) |
 ///
 /// ```
 /// use quorate_raft::{Admin, ClientSettings, Error, NodeId};
@@ -76,6 +77,37 @@ impl Admin {
             settings,
             last: Arc::default(),
         }
+    }
+
+    /// Creates the cluster of members that wait with [`InitMode::Manual`](crate::InitMode::Manual),
+    /// and returns when all of them vote. **Call it once**, never from a job that repeats: after the
+    /// loss of all disks, it would create an empty cluster in place of a restore.
+    ///
+    /// Exactly [`Init::nodes`] members must answer at the seeds, and all must be empty. The call
+    /// retries until then. It waits beyond the timeout while a member reads a backup, and the others
+    /// have another timeout to join.
+    ///
+    /// If a cluster exists, the call changes nothing. It succeeds if that cluster takes writes,
+    /// unless it was asked to restore a backup.
+    ///
+    /// ```
+    /// use quorate_raft::{Admin, ClientSettings, Error, Init};
+    ///
+    /// async fn install() -> Result<(), Error> {
+    ///     let admin = Admin::new(ClientSettings::new(["bank.example:7000"]))?;
+    ///     admin.init(Init::nodes(3)).await.map(drop)
+    /// }
+    /// ```
+    pub async fn init(&self, init: Init) -> Result<Initialized, Error> {
+        let link = &self.link;
+        initialize(
+            &link.env,
+            link,
+            &self.settings.addresses,
+            &init,
+            link.timeout,
+        )
+        .await
     }
 
     /// The report of the first member that answers. Needs no majority.

@@ -10,10 +10,12 @@ use serde::{Deserialize, Serialize};
 
 use super::{MAX_RTT, Report, download};
 use crate::any_node::on_node;
-use crate::calls::{Request, reply};
+use crate::calls::{Link, Request, Topic, reply};
 use crate::format::Format;
 use crate::local::Local;
 use crate::roster::handle::NotReady;
+use crate::start::Desk;
+use crate::start::machine::{InitAnswer, InitRequest};
 use crate::{Error, Settings};
 
 /// The body of a call with [`Topic::Admin`](crate::calls::Topic::Admin).
@@ -48,6 +50,7 @@ pub(super) enum Ask {
     Chunk(u64, u64),
     /// Who answers this member, for the plan of a recovery.
     Survey,
+    Init(InitRequest),
 }
 
 impl Ask {
@@ -69,15 +72,45 @@ impl Ask {
             Self::Change { .. } | Self::Transfer { .. } | Self::Verify | Self::UpgradeEncoding => {
                 Ok(())
             }
+            Self::Init(request) if request.from.is_none() => Ok(()),
             #[cfg(feature = "tls-no-provider")]
             _ if settings.tls.is_some() => Ok(()),
             _ if settings.insecure_admin => Ok(()),
             _ => Err(
-                "without TLS, remote backup and recovery are disabled. Use TLS, or restart this member with `insecure_admin` \
+                "without TLS, remote backup, restore and recovery are disabled. Use TLS, or restart this member with `insecure_admin` \
                  (QUORATE_INSECURE_ADMIN=true)",
             ),
         }
     }
+}
+
+/// Sends a request to create the cluster once.
+pub(crate) async fn request_init(
+    link: &Link,
+    address: &str,
+    request: &InitRequest,
+) -> Result<InitAnswer, CallError> {
+    let envelope = Envelope {
+        cluster: None,
+        wait: Duration::ZERO,
+        ask: Ask::Init(request.clone()),
+    };
+    link.ask(address, Topic::Admin, &envelope, MAX_RTT).await
+}
+
+/// Answers a request to create the cluster, which needs no Raft node. `None` for any other request.
+pub(crate) fn answer_init(
+    desk: &Desk,
+    settings: &Settings,
+    request: &Request,
+) -> Option<Result<Bytes, CallError>> {
+    let Envelope { ask, .. } = request.body().ok()?;
+    let rights = ask.check_rights(request.origin, settings);
+    let Ask::Init(init) = ask else {
+        return None;
+    };
+    let rights = rights.map_err(|why| CallError::Refused(why.to_owned()));
+    Some(rights.and_then(|()| reply(&desk.request_init(init))))
 }
 
 pub(crate) async fn answer(local: &Arc<Local>, request: &Request) -> Result<Bytes, CallError> {
@@ -93,6 +126,10 @@ pub(crate) async fn answer(local: &Arc<Local>, request: &Request) -> Result<Byte
         Ask::Status => send(report(local).await),
         Ask::Recover(lost) => send(roster.recover_without(lost).await),
         Ask::Survey => send(roster.survey().await),
+        Ask::Init(init) => match local.roster.desk() {
+            Some(desk) => reply(&desk.request_init(init)),
+            None => reply(&InitAnswer::Exists),
+        },
         Ask::StaleBackup => send(download::begin(local, false)),
         Ask::Chunk(key, number) => reply(&download::chunk(local, key, number).await),
         // This member may be cut off, so let the caller try another one.

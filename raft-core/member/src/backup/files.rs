@@ -71,7 +71,7 @@ pub(super) fn chunks(
 }
 
 /// Runs `work` on a thread that may block. A panic continues in the caller.
-pub(crate) async fn blocking<T: Send + 'static>(
+pub async fn blocking<T: Send + 'static>(
     env: &Arc<dyn Env>,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> T {

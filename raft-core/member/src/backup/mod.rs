@@ -12,7 +12,8 @@ use std::path::Path;
 use quorate_raft_node::Index;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::files::{Scratch, blocking};
+pub(crate) use self::files::Scratch;
+pub use self::files::blocking;
 pub use self::format::BackupCheck;
 pub use self::restore::continue_after;
 pub(crate) use self::save::{Chunks, save};
@@ -36,8 +37,7 @@ pub struct Backup {
 
 impl<A: Stored> Member<A> {
     /// Saves the state and the writers' [numbers](crate::App::number) in one file, for
-    /// [`Settings::restore`](crate::Settings::restore). Works on every member, and needs a
-    /// majority.
+    /// [`Init::from`](crate::Init::from). Works on every member, and needs a majority.
     ///
     /// The file has every write that has returned before the call, and a checksum. Only its owner
     /// can read it. It replaces `path` when it is complete and durable, so a failure keeps an older

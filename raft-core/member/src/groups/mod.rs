@@ -56,6 +56,11 @@ impl<A: Stored> Groups<A> {
                 "a host of groups joins nothing by itself. Unset `join` and `replaces`, and move groups to it with `change`".to_owned(),
             ));
         }
+        if settings.init != crate::InitMode::Auto {
+            let why =
+                "a host of groups creates a group only in `create`. Unset `init` (QUORATE_INIT)";
+            return Err(Error::Start(why.to_owned()));
+        }
         if settings.restore.is_some() {
             return Err(Error::Start(
                 "a host of groups restores no backup. Unset `restore`; restore the file in a `Member`, and pass its state to `create`".to_owned(),

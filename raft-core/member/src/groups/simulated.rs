@@ -2,16 +2,12 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use quorate_raft_node::{Host, HostOptions, Parcel, Transport};
-use quorate_tcp::Origin;
 
 use super::{Groups, Table, route, work};
-use crate::calls::{self, Boxed, Link};
+use crate::calls::{self, Answerer, Link};
 use crate::start::World;
 use crate::{Error, Settings, Stored};
-
-type Answerer = Arc<dyn Fn(Origin, Bytes) -> Boxed<'static, Bytes> + Send + Sync>;
 
 /// [`Groups::open`] without sockets and threads. Pass the calls that arrive to the function.
 pub fn open_groups<A: Stored>(

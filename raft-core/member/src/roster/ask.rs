@@ -9,8 +9,8 @@ use quorate_tcp::CallError;
 
 use super::requests::{Content, Envelope, MemberChange, Reply, TURN};
 use super::{PAUSE, Roster};
-use crate::Error;
 use crate::calls::{Topic, is_too_new};
+use crate::{Error, lock};
 
 /// How long a call may take in addition to the leader's work.
 const MAX_RTT: Duration = Duration::from_secs(2);
@@ -142,7 +142,7 @@ impl Roster {
         members.retain(|(id, contact)| *id != raft.id && !contact.address.is_empty());
         members.sort_by_key(|(id, _)| Some(*id) != raft.leader);
         let recorded = members.into_iter().map(|(_, contact)| &contact.address);
-        recorded.chain(&self.contacts).cloned().collect()
+        recorded.chain(&*lock(&self.contacts)).cloned().collect()
     }
 }
 

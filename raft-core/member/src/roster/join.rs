@@ -17,6 +17,8 @@ use super::requests::{MemberChange, TURN};
 use super::{PAUSE, Roster};
 use crate::discovery::reached_version;
 use crate::settings::RAISE_VERSION;
+use crate::start::Desk;
+use crate::start::machine::Joined;
 use crate::{Error, lock};
 
 const WARN_EVERY: Duration = Duration::from_secs(10);
@@ -38,20 +40,42 @@ impl Roster {
         replaces: Option<NodeId>,
         gate: &Gate,
     ) {
-        let env = &self.link.env;
-        while let Ok(node) = self.node.fresh_status().await {
-            if !is_empty(&node) {
-                gate.open();
-            }
-            match self.round(&node, address, version, replaces, gate).await {
-                Ok(()) => return self.wants_vote.store(false, Ordering::Relaxed),
-                Err(Error::Refused(why)) => {
+        while !self.status().stopped {
+            match self.try_to_join(address, version, replaces, gate).await {
+                Joined::Done => return,
+                Joined::Unconfirmed => {}
+                Joined::Later(why) => self.note_delay(why),
+                Joined::Refused(why) => {
                     return self.refuse(format!("cannot join the cluster: {why}")).await;
                 }
-                Err(Error::NotDone(why) | Error::Unknown(why)) => self.note_delay(why),
-                Err(_) => {}
             }
-            env.sleep(PAUSE * 2).await;
+            self.link.env.sleep(PAUSE * 2).await;
+        }
+    }
+
+    /// One round of [`join`](Self::join).
+    pub(crate) async fn try_to_join(
+        &self,
+        address: &str,
+        version: u32,
+        replaces: Option<NodeId>,
+        gate: &Gate,
+    ) -> Joined {
+        let Ok(node) = self.node.fresh_status().await else {
+            return Joined::Unconfirmed;
+        };
+        if !is_empty(&node) {
+            gate.open();
+        }
+        match self.round(&node, address, version, replaces, gate).await {
+            Ok(Joined::Done) => {
+                self.wants_vote.store(false, Ordering::Relaxed);
+                Joined::Done
+            }
+            Ok(joined) => joined,
+            Err(Error::Refused(why)) => Joined::Refused(why),
+            Err(Error::NotDone(why) | Error::Unknown(why)) => Joined::Later(why),
+            Err(error) => Joined::Later(error.to_string()),
         }
     }
 
@@ -60,18 +84,26 @@ impl Roster {
         self.wants_vote.store(true, Ordering::Relaxed);
     }
 
-    /// Waits until this disk is admitted, and returns whether that was after the founding. A
-    /// founder on such a disk may have stopped in the middle of its replacement.
-    pub(crate) async fn was_added(&self) -> bool {
-        let since = |node: &NodeStatus| match node.disk? {
-            (_, DiskState::Admitted { since }) => Some(since),
-            _ => None,
-        };
-        let mut statuses = self.node.subscribe();
-        let admitted = statuses.wait_for(|node| since(node).is_some() || node.stopped);
-        admitted
-            .await
-            .is_ok_and(|node| since(&node) > Some(Index::ZERO))
+    /// Connects a single member with the machine that has started it. Even an initial member may
+    /// turn out to be a learner.
+    pub(crate) fn begin(&self, desk: &Arc<Desk>) {
+        desk.watch(self.node.subscribe());
+        let _ = self.desk.set(Arc::clone(desk));
+        self.want_vote();
+    }
+
+    /// `None` in a group.
+    pub(crate) fn desk(&self) -> Option<&Desk> {
+        self.desk.get().map(|desk| &**desk)
+    }
+
+    pub(crate) fn check_second_voter(&self) -> Result<(), &'static str> {
+        self.desk().map_or(Ok(()), Desk::check_second_voter)
+    }
+
+    /// Replaces the addresses at which this member looks for a leader, beside the recorded ones.
+    pub(crate) fn ask_through(&self, addresses: Vec<String>) {
+        *lock(&self.contacts) = addresses;
     }
 
     /// Ends this member with [`Error::Start`].
@@ -98,7 +130,7 @@ impl Roster {
         version: u32,
         replaces: Option<NodeId>,
         gate: &Gate,
-    ) -> Result<(), Error> {
+    ) -> Result<Joined, Error> {
         let (id, raft, members) = (self.id(), &node.raft, &node.raft.membership);
         let own = node.disk.map(|(disk, _)| disk);
         // While this member catches up, its log can name an earlier voter with the same id.
@@ -109,9 +141,15 @@ impl Roster {
             let is_settled = |node: &NodeStatus| {
                 node.raft.membership_index <= node.raft.commit || !node.raft.membership.is_voter(id)
             };
-            let settled = statuses.wait_for(is_settled).await;
-            if settled.map_or(true, |node| node.raft.membership.is_voter(id)) {
-                return Ok(());
+            let votes = async {
+                let settled = statuses.wait_for(is_settled).await;
+                settled.map_or(true, |node| node.raft.membership.is_voter(id))
+            };
+            // Without a leader, the caller must look for members that have moved.
+            match self.link.env.timeout(TURN / 4, votes).await {
+                Ok(true) => return Ok(Joined::Done),
+                Ok(false) => {}
+                Err(_) => return Ok(Joined::Unconfirmed),
             }
         }
         let disk = own.map(|disk| disk.0);
@@ -121,7 +159,8 @@ impl Roster {
         // A member with data never adds itself: it may have been removed.
         if is_empty(node) {
             // A learner that has stopped would hold back the next upgrade.
-            let needed = reached_version(&self.link, &self.contacts).await;
+            let contacts = lock(&self.contacts).clone();
+            let needed = reached_version(&self.link, &contacts).await;
             if needed > version.max(1) {
                 return Err(Error::Refused(format!(
                     "it has reached version {needed}, but this program announces `App::VERSION` {version}. {RAISE_VERSION}"
@@ -151,7 +190,7 @@ impl Roster {
         let promote = MemberChange::Promote { id, disk, replaces };
         ask(promote).await?;
         tracing::info!(id = id.0, "this member has joined the cluster, and votes");
-        Ok(())
+        Ok(Joined::Done)
     }
 }
 
@@ -165,26 +204,28 @@ pub(crate) fn is_empty(node: &NodeStatus) -> bool {
 /// Before that, the leader may know the member's id on another disk. The leader's greeting would
 /// then stop the member.
 #[derive(Clone, Debug)]
-pub(crate) struct Gate(Arc<AtomicBool>);
+pub struct Gate(Arc<AtomicBool>);
 
 impl Gate {
-    /// A founder's gate is open from the start. [`Roster::join`] opens that of another member.
-    pub(crate) fn new(is_open: bool) -> Self {
+    /// A closed gate stays closed until [`open`](Self::open).
+    pub fn new(is_open: bool) -> Self {
         Self(Arc::new(AtomicBool::new(is_open)))
     }
 
-    pub(crate) fn around<T>(&self, transport: T) -> Gated<T> {
+    /// Puts the gate before a transport.
+    pub fn around<T>(&self, transport: T) -> Gated<T> {
         let gate = self.clone();
         Gated { gate, transport }
     }
 
-    pub(crate) fn open(&self) {
+    /// Lets all further messages pass.
+    pub fn open(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
 }
 
 /// A transport that drops what arrives while its [`Gate`] is closed.
-pub(crate) struct Gated<T> {
+pub struct Gated<T> {
     gate: Gate,
     transport: T,
 }

@@ -21,13 +21,15 @@ use quorate_raft_node::{
 
 use self::handle::{Handle, catch_up, hand_over, is_removed, removed};
 use self::join::Delay;
-pub(crate) use self::join::{Gate, is_empty};
+pub use self::join::Gate;
+pub(crate) use self::join::is_empty;
 use self::recover::TokenReader;
 use self::requests::MemberChange;
 use self::steps::Obstacle;
 use crate::address::host_and_port;
 use crate::calls::Link;
 use crate::groups::{await_state, invite};
+use crate::start::Desk;
 use crate::{Error, lock};
 
 /// The time between two attempts.
@@ -38,8 +40,10 @@ const PAUSE: Duration = Duration::from_millis(50);
 pub struct Roster {
     node: Arc<dyn Handle>,
     link: Link,
-    /// Addresses of other members, from the settings.
-    contacts: Vec<String>,
+    /// Addresses of other members, from the settings or from a survey of the seeds.
+    contacts: Arc<Mutex<Vec<String>>>,
+    /// The start machine of a single member.
+    desk: Arc<OnceLock<Arc<Desk>>>,
     /// Why the cluster has refused to add this member.
     refusal: Arc<OnceLock<String>>,
     delay: Arc<Mutex<Option<Delay>>>,
@@ -62,7 +66,8 @@ impl Roster {
         Self {
             node: Arc::new(node.clone()),
             link,
-            contacts,
+            contacts: Arc::new(Mutex::new(contacts)),
+            desk: Arc::default(),
             refusal: Arc::default(),
             delay: Arc::default(),
             wants_vote: Arc::default(),
@@ -80,7 +85,8 @@ impl Roster {
         Self {
             node: Arc::clone(&self.node),
             link,
-            contacts: self.contacts.clone(),
+            contacts: Arc::clone(&self.contacts),
+            desk: Arc::clone(&self.desk),
             refusal: Arc::clone(&self.refusal),
             delay: Arc::clone(&self.delay),
             wants_vote: Arc::clone(&self.wants_vote),
@@ -120,7 +126,10 @@ impl Roster {
                 let limit = deadline.since(env.now()).max(PAUSE);
                 let why = match (catch_up(&*self.node, env, limit).await, self.status().stall) {
                     (Ok(()), None) if self.lacks_vote() => "it does not vote yet".to_owned(),
-                    (Ok(()), None) => return Ok(()),
+                    (Ok(()), None) => match self.check_second_voter() {
+                        Ok(()) => return Ok(()),
+                        Err(why) => why.to_owned(),
+                    },
                     (Ok(()), Some(stall)) => stall.to_string(),
                     (Err(why), _) => why.to_string(),
                 };

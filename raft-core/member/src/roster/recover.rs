@@ -7,7 +7,7 @@ use quorate_raft_node::{NodeId, ReadFailed, RecoverFailed, Recovery};
 use super::Roster;
 use crate::calls::Boxed;
 use crate::recovery::{self, Failed, Survey};
-use crate::{Error, Report};
+use crate::{Error, Report, lock};
 
 /// Reads the newest fencing token in the state of this member.
 pub(crate) type TokenReader =
@@ -56,7 +56,8 @@ impl Roster {
             return Err(self.end().await);
         };
         let own = Report::of(&node).into();
-        Ok(recovery::survey(&self.link, own, self.contacts.clone()).await)
+        let contacts = lock(&self.contacts).clone();
+        Ok(recovery::survey(&self.link, own, contacts).await)
     }
 
     pub(crate) fn with_tokens(mut self, newest: TokenReader) -> Self {

@@ -468,7 +468,7 @@ async fn a_change_is_refused_only_when_no_earlier_attempt_can_run() {
     for addresses in [1, 2] {
         let change = async |first| {
             let mut roster = member.with_timeout(PATIENCE);
-            roster.contacts = (0..addresses).map(|n| format!("n{n}:1")).collect();
+            roster.ask_through((0..addresses).map(|n| format!("n{n}:1")).collect());
             roster.link.calls = Arc::new(FailsThenRefuses(Mutex::new(Some(first))));
             roster.change(None, Some(NodeId(9))).await
         };

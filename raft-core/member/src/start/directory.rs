@@ -1,221 +1,207 @@
-//! Opening the directory of a member, and starting its node there.
+//! The actions of a start that work on the directory of a member. All of them block.
 
-use std::ffi::OsString;
 use std::fmt::Display;
+use std::path::Path;
 use std::sync::Arc;
 
 use quorate_raft_log::files::Kind;
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{
-    Config, DiskState, Founding, Index, Log, LogOptions, LogRegression, LogStore, Membership,
-    Message, Node, NodeOptions, OpenError, Opened, Transport, discard_prepared, is_prepared,
+    Config, Log, LogOptions, LogRegression, Message, Node, NodeOptions, OpenError, Opened,
+    StoreError, Transport, discard_prepared,
 };
 
-use super::First;
+use super::machine::{Action, Content, Disk, Event, Plan, Refusal, Role, Stage};
+use super::{First, Started, begin_bootstrap, end_bootstrap};
 use crate::any_node::AnyNode;
 use crate::backup::Scratch;
-use crate::calls::Link;
-use crate::discovery::{find_cluster, find_other_cluster};
+use crate::error::list;
 use crate::replica::State;
 use crate::roster::Gate;
-use crate::settings::Beginning;
 use crate::{Error, Settings};
 
-/// An open log, and the settings as far as its content has changed them.
+/// The directory of a member whose Raft node has not started.
 pub(super) struct Directory {
     pub(super) settings: Settings,
-    pub(super) env: Arc<dyn Env>,
-    pub(super) log: Log,
-    opened: Opened,
+    pub(super) plan: Plan,
+    first: First,
+    env: Arc<dyn Env>,
     options: LogOptions,
+    /// `None` before the first action, and while the log is damaged.
+    open: Option<OpenLog>,
+    damage: Option<OpenError>,
+}
+
+struct OpenLog {
+    log: Log,
+    opened: Opened,
+    content: Content,
 }
 
 impl Directory {
-    /// Blocks. `has_value` says that the program has passed a first state.
-    pub(super) fn open(
+    pub(super) fn new(
         mut settings: Settings,
+        first: First,
         env: Arc<dyn Env>,
         options: LogOptions,
-        has_value: bool,
-    ) -> Result<Self, Error> {
-        let (id, data) = (settings.id, &settings.data);
-        let is_lost = !settings.is_founder() && settings.contacts().is_empty();
-        let nobody_to_ask = failed(format!(
-            "{} has no data, and {id} knows no other member. Set `founders` (QUORATE_FOUNDERS) for a new cluster, or `join` \
-             (QUORATE_JOIN) for a running one",
-            data.display()
-        ));
-        let files = env.files();
-        if is_lost && files.kind(data).is_ok_and(|it| it != Some(Kind::Directory)) {
-            return Err(nobody_to_ask);
-        }
-        let opened = open_log(&settings, &*env, options.clone());
-        let (mut log, opened) = opened.map_err(|error| Error::of_start(error.into()))?;
-        if is_lost && log.identity().is_ok_and(|identity| identity.is_empty()) {
-            return Err(nobody_to_ask);
-        }
-        Scratch::clean(&*env, data);
-        let unusable = |error| failed(format!("cannot use {}: {error}", data.display()));
-        // Damaged files show that a cluster has existed. Founding again would hide its data.
-        let is_kept = |name: &OsString| name.to_string_lossy().starts_with("damaged-");
-        if settings.sets_damage_aside() && files.list(data).map_err(unusable)?.iter().any(is_kept) {
-            settings.founding = Founding::Never;
-        }
-        settings.has_first_state = has_value || settings.restore.is_some();
-        let is_given = settings.is_founder() && settings.has_first_state;
-        let mut is_new = || log.disk_record().map(|it| it.state == DiskState::New);
-        if is_prepared(id, &opened) && is_new().map_err(failed)? {
-            if !is_given {
-                return Err(failed(format!(
-                    "{} has a first state, but its cluster was never founded. Start it again with `restore` (QUORATE_RESTORE) or \
-                 `Member::found`, or empty the directory",
-                    data.display()
-                )));
-            }
-            discard_prepared(&env, log).map_err(unusable)?;
-            return Self::open(settings, env, options, has_value);
-        }
-        settings.beginning = if !is_given {
-            Beginning::Empty
-        } else if opened.recovered.last > Index::ZERO || !is_new().map_err(failed)? {
-            tracing::info!(
-                id = id.0,
-                "the directory has data, so no backup or first state is used"
-            );
-            Beginning::Skipped
-        } else if settings.founding == Founding::Never {
-            tracing::warn!(
-                id = id.0,
-                "no backup or first state is used: `founding` is `never`, or the directory has a folder `damaged-*`"
-            );
-            Beginning::Empty
-        } else {
-            settings.founding = Founding::All;
-            Beginning::Given(0)
-        };
-        Ok(Self {
+    ) -> Self {
+        settings.has_first_state = first.has_value() || settings.restore.is_some();
+        Self {
+            plan: settings.plan(first.version),
             settings,
+            first,
             env,
+            options,
+            open: None,
+            damage: None,
+        }
+    }
+
+    pub(super) fn execute(&mut self, action: Action) -> Result<Event, Error> {
+        match action {
+            Action::Open => {}
+            Action::Discard => self.discard().map_err(|error| self.unusable(error))?,
+            Action::SetAside => self.set_aside()?,
+            Action::PrepareInit {
+                nodes,
+                backup,
+                after,
+            } => {
+                let prepared = self.prepare_init(nodes, backup.as_deref(), after);
+                return Ok(Event::Prepared(prepared.map_err(|why| why.to_string())));
+            }
+            Action::PrepareListed { writes } => {
+                let prepared = self.prepare_listed(writes);
+                return Ok(Event::Prepared(prepared.map_err(|why| why.to_string())));
+            }
+            other => unreachable!("{other:?} does not work on the directory"),
+        }
+        self.open().map(Event::Opened)
+    }
+
+    fn open(&mut self) -> Result<Disk, Error> {
+        let (files, data) = (self.env.files(), &self.settings.data);
+        // A start that is refused anyway leaves no directory behind.
+        if self.plan.is_isolated() && files.kind(data).is_ok_and(|it| it != Some(Kind::Directory)) {
+            return Ok(Disk::Sound(Content::default()));
+        }
+        self.open = None;
+        let halts = self.settings.tuned().raft.log_regression == LogRegression::Halt;
+        let open = if halts { Log::open_in } else { Log::repair_in };
+        let (mut log, opened) = match open(Arc::clone(files), data, self.options.clone()) {
+            Err(error) if error.is_damage() && !halts => {
+                self.damage = Some(error);
+                let addresses = Vec::new();
+                return Ok(Disk::Damaged { addresses });
+            }
+            opened => opened.map_err(|error| Error::of_start(error.into()))?,
+        };
+        Scratch::clean(&*self.env, data);
+        let address = self.settings.address()?;
+        let content = Content::read(&**files, &mut log, &opened, &self.plan, &address);
+        let content = content.map_err(|error| Error::of_start(error.into()))?;
+        self.open = Some(OpenLog {
             log,
             opened,
-            options,
-        })
-    }
-
-    /// Skips the first state if the cluster runs, and this member has only lost its disk.
-    pub(super) async fn ask_others(&mut self, link: &Link) {
-        let settings = &mut self.settings;
-        if settings.beginning.given().is_some()
-            && let Some(address) = find_cluster(link, settings).await
-        {
-            tracing::warn!(
-                id = settings.id.0,
-                address,
-                "a cluster runs at this address, so this member joins it, and uses no backup or first state"
-            );
-            (settings.beginning, settings.founding) = (Beginning::Skipped, Founding::Never);
-        }
-    }
-
-    /// Refuses a member that has founded a cluster of its own, if `join` leads to another one. Its
-    /// first start has probably lacked that setting.
-    pub(super) async fn refuse_second_cluster(&mut self, link: &Link) -> Result<(), Error> {
-        let (id, newest) = (self.settings.id, self.opened.recovered.memberships.last());
-        let alone = newest.filter(|(_, it)| {
-            let has_joined = it.contact(id).is_some_and(|own| own.has_joined);
-            it.members() == [id] && !has_joined && !it.was_recovered()
+            content: content.clone(),
         });
-        if let Some(ours) = alone.and_then(|(_, members)| members.cluster())
-            // The log of a member that heals or catches up may lack the others.
-            && self.log.disk_record().is_ok_and(|it| !it.has_peers())
-            && let Some(address) = find_other_cluster(link, &self.settings, ours.0).await
-        {
-            let why = format!(
-                "{} has a cluster of its own, and {address} belongs to another one. To join, use an empty directory. To keep this \
-                 cluster, unset `join` (QUORATE_JOIN)",
-                self.settings.data.display()
-            );
-            // After a restore, a founder's addresses can still lead to the old members.
-            if !self.settings.is_founder() {
-                return Err(failed(why));
-            }
-            tracing::warn!(id = id.0, "{why}");
-        }
+        Ok(Disk::Sound(content))
+    }
+
+    /// The file `bootstrap` goes last, because it shows that the rest may be discarded.
+    fn discard(&mut self) -> Result<(), StoreError> {
+        // A failed preparation has written to the log, or has closed it.
+        self.open()?;
+        let open = self.open.take().ok_or("its log is damaged")?;
+        discard_prepared(&self.env, open.log)?;
+        self.open()?;
+        Ok(end_bootstrap(&**self.env.files(), &self.settings.data)?)
+    }
+
+    fn set_aside(&mut self) -> Result<(), Error> {
+        let files = Arc::clone(self.env.files());
+        let kept_in = quorate_raft_log::set_aside(files, &self.settings.data);
+        let kept_in = kept_in.map_err(|error| Error::of_start(error.into()))?;
+        tracing::warn!(
+            id = self.settings.id.0,
+            error = self.damage.take().map(|error| error.to_string()),
+            kept_in = %kept_in.display(),
+            "the log was damaged, so the member starts empty. Check the disk"
+        );
         Ok(())
     }
 
+    fn prepare_init(
+        &mut self,
+        nodes: u32,
+        backup: Option<&Path>,
+        after: Option<u64>,
+    ) -> Result<u32, StoreError> {
+        begin_bootstrap(&**self.env.files(), &self.settings.data, nodes)?;
+        if backup.is_none() && !self.first.has_value() {
+            return Ok(0);
+        }
+        let id = self.settings.id;
+        let after = after.max(self.settings.restore_after);
+        self.prepare(backup, after, Some(&Config::new(id, [id])))
+    }
+
+    /// All initial members read their backup, so that each reports a bad one.
+    fn prepare_listed(&mut self, writes: bool) -> Result<u32, StoreError> {
+        let settings = self.settings.clone();
+        let config = Config::new(settings.id, settings.founders.keys().copied());
+        let config = writes.then_some(&config);
+        self.prepare(settings.restore.as_deref(), settings.restore_after, config)
+    }
+
+    /// Reads the first state, and returns its checksum. With a `config`, writes it to the log.
+    fn prepare(
+        &mut self,
+        backup: Option<&Path>,
+        after: Option<u64>,
+        config: Option<&Config>,
+    ) -> Result<u32, StoreError> {
+        let log = &mut self.open.as_mut().ok_or("the log is not open")?.log;
+        let target = config.map(|config| (log, config));
+        let checksum = (self.first).prepare(&self.env, &self.settings, backup, after, target)?;
+        if config.is_some() {
+            self.open()?;
+        }
+        Ok(checksum)
+    }
+
+    /// The id of this disk, if a node has run on it.
+    pub(super) fn disk(&self) -> Option<u128> {
+        self.open.as_ref()?.content.disk
+    }
+
     /// Blocks until the state is restored.
-    pub(super) fn start(
-        mut self,
-        first: First,
+    pub(super) fn start_node(
+        self,
+        role: Role,
         transport: impl Transport<Message = Message> + Send + 'static,
         state: State,
-        version: u32,
-    ) -> Result<(AnyNode, Gate, Settings), Error> {
-        if self.settings.beginning.given().is_some() {
-            first.prepare(&mut self, &state, version).map_err(failed)?;
-        }
+    ) -> Result<Started, Error> {
         let Self {
             settings,
             env,
-            mut log,
-            mut opened,
-            options,
+            open,
+            ..
         } = self;
-        let (id, data) = (settings.id, &settings.data);
-        if settings.prepares() {
-            drop(log);
-            (log, opened) = Log::open_in(Arc::clone(env.files()), data, options).map_err(failed)?;
-        }
-        let founder = Config::new(id, settings.founders.keys().copied());
-        let saved = log.founders(id, &Membership::default());
-        let saved = saved.map_err(|error| Error::of_start(error.into()))?;
-        // A list of known members only gives their addresses. Any other is meant for a new cluster.
-        let is_known = |id| {
-            let newest = opened.recovered.memberships.last();
-            newest
-                .is_some_and(|(_, members)| members.contains(id) || members.removed().contains(&id))
-        };
-        // A repaired log may lack the members.
-        let gives_addresses = log.disk_record().is_ok_and(|it| it.lost().is_some())
-            || settings.founders.len() > 1 && settings.founders.keys().copied().all(is_known);
-        if !saved.members().is_empty()
-            && !gives_addresses
-            && !settings.founders.is_empty()
-            && saved.members() != founder.founders.members()
-        {
-            let is_new = log.disk_record().is_ok_and(|it| it.state == DiskState::New);
-            if is_new && opened.recovered.last == Index::ZERO {
-                return Err(failed(format!(
-                    "{} has no data, but was first started with the founders {saved}. Keep the first list, or empty the directory",
-                    data.display()
-                )));
-            }
-            return Err(Error::Start(format!(
-                "{} belongs to a cluster that was founded by {saved}, but `founders` names {}. Keep the first list, even if the members have \
-             changed. A new member starts with `join`. For a new cluster, use an empty directory",
-                data.display(),
-                founder.founders
-            )));
-        }
-        // A founder that has replaced itself has joined, and its directory has no founders.
-        let is_founder = settings.is_founder() && log.founders(id, &founder.founders).is_ok();
-        let mut options = NodeOptions::new(if is_founder {
-            founder
+        let version = self.first.version;
+        drop(self.first);
+        let OpenLog { log, opened, .. } = open.expect("a node starts on an open log");
+        let mut options = NodeOptions::new(if role.initial_members.is_empty() {
+            Config::joining(settings.id)
         } else {
-            Config::joining(id)
+            Config::new(settings.id, role.initial_members.iter().copied())
         });
         options.seed = env.files().random();
         settings.fill(&mut options, version)?;
-        // Raft must not meet the other founders before they have agreed on the first state.
-        let waits = settings.beginning.given().is_some() && !settings.contacts().is_empty();
-        let gate = Gate::new(settings.is_founder() && !waits);
+        options.raft.founding = role.founding;
+        options.raft.waits_for_seat = role.waits_for_seat;
+        let gate = Gate::new(!role.is_gated);
         let transport = gate.around(transport);
-        options.raft.founding = if settings.further_addresses().is_empty() && !waits {
-            settings.founding
-        } else {
-            Founding::Never
-        };
         let node = match state.with(&settings) {
             State::InMemory(state) => {
                 Node::start_in(env, options, log, opened, transport, state).map(AnyNode::InMemory)
@@ -224,29 +210,75 @@ impl Directory {
                 Node::start_in(env, options, log, opened, transport, state).map(AnyNode::OnDisk)
             }
         };
-        Ok((node.map_err(Error::of_start)?, gate, settings))
+        Ok(Started {
+            node: node.map_err(Error::of_start)?,
+            gate,
+            settings,
+        })
+    }
+
+    /// The error of a start that the machine has refused.
+    pub(super) fn explain(self, refusal: Refusal) -> Error {
+        let content = self.open.map(|open| open.content).unwrap_or_default();
+        let data = self.settings.data.display();
+        let recorded = list(&content.initial_members);
+        Error::Start(match (refusal, self.damage) {
+            (Refusal::Damaged, Some(error)) => return Error::of_start(error.into()),
+            (Refusal::OtherList, _) if content.stage != Stage::Used => format!(
+                "{data} has no data, but was first started with the founders {recorded}. Keep the \
+                 first list, or empty the directory"
+            ),
+            (Refusal::OtherList, _) => format!(
+                "{data} belongs to a cluster that was founded by {recorded}, but `founders` names \
+                 {}. Keep the first list, even if the members have changed. A new member starts \
+                 with `join`. For a new cluster, use an empty directory",
+                list(&Vec::from_iter(self.settings.founders.keys().copied()))
+            ),
+            (refusal, _) => advice(&self.settings, refusal),
+        })
+    }
+
+    fn unusable(&self, error: impl Display) -> Error {
+        let data = self.settings.data.display();
+        Error::Start(format!("cannot use {data}: {error}"))
     }
 }
 
-fn open_log(
-    settings: &Settings,
-    env: &dyn Env,
-    log: LogOptions,
-) -> Result<(Log, Opened), OpenError> {
-    let (data, files) = (&settings.data, || Arc::clone(env.files()));
-    if settings.tuned().raft.log_regression == LogRegression::Halt {
-        return Log::open_in(files(), data, log);
+/// Says why a member does not start or stops, in the terms of its settings.
+pub(super) fn advice(settings: &Settings, refusal: Refusal) -> String {
+    let (id, data) = (settings.id, settings.data.display());
+    match refusal {
+        Refusal::Damaged => format!("the log in {data} is damaged"),
+        Refusal::OtherList => format!("{data} has other initial members than `founders`"),
+        Refusal::Isolated => format!(
+            "{data} has no data, and {id} knows no other member. Set `founders` (QUORATE_FOUNDERS) \
+             for a new cluster, or `join` (QUORATE_JOIN) for a running one"
+        ),
+        Refusal::Unfinished => format!(
+            "{data} has a first state, but its cluster was never founded. Start it again with the \
+             `init` (QUORATE_INIT), `restore` (QUORATE_RESTORE) or `Member::found` of its last \
+             start, or empty the directory"
+        ),
+        Refusal::SplitBrain { address } => format!(
+            "{data} has a cluster of its own, and {address} belongs to another one. To join, use \
+             an empty directory. To keep this cluster, stop the other one, or remove that address \
+             from the settings"
+        ),
+        Refusal::Copy { original } => format!(
+            "{data} is a copy of the directory of {id}, which runs at {original}. A copy lacks \
+             the newest writes, so delete it. To move a member, stop it before you copy its data"
+        ),
+        Refusal::FirstState(why) => why,
+        Refusal::LacksFirstState { address } => format!(
+            "{address} waits to found the cluster with a first state, unlike this founder. Give \
+             all founders the same `restore` (QUORATE_RESTORE) and `founding` (QUORATE_FOUND)"
+        ),
+        Refusal::ClusterAppeared => "another member has a cluster, so no backup or first state is \
+             used. Start this member again to join it, or stop that cluster first"
+            .to_owned(),
+        Refusal::ClusterVanished => "the cluster that it has found is gone. Start it again to use \
+             its backup or first state"
+            .to_owned(),
+        Refusal::NotJoined(why) => format!("cannot join the cluster: {why}"),
     }
-    match Log::repair_in(files(), data, log.clone()) {
-        Err(error) if error.is_damage() && settings.sets_damage_aside() => {
-            let kept_in = quorate_raft_log::set_aside(files(), data)?;
-            tracing::warn!(id = settings.id.0, %error, kept_in = %kept_in.display(), "the log was damaged, so the member starts empty. Check the disk");
-            Log::open_in(files(), data, log)
-        }
-        opened => opened,
-    }
-}
-
-fn failed(error: impl Display) -> Error {
-    Error::Start(error.to_string())
 }

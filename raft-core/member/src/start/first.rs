@@ -1,37 +1,34 @@
-//! Founding a cluster with a first state, from a backup or from the program.
+//! Bootstrapping a cluster with a first state, from a backup or from the program.
 //!
-//! 1. An empty founder asks the others once. If they have a cluster, it joins that one.
-//! 2. The founder with the lowest id *prepares* its log: a snapshot has the state, and names no
-//!    other member. So every other member receives the state from there.
-//! 3. It founds the cluster when all founders have answered that they are empty and have the same
-//!    backup. They then join.
-//! 4. When a majority of them votes, the cluster takes writes.
-//!
-//! Nobody has seen a prepared log before step 3, so each start discards it and begins again.
+//! One node *prepares* its log: a snapshot has the state, and names no other member. So every other
+//! member receives the state from there. Nobody has seen a prepared log before the bootstrap, so
+//! each start discards it and begins again.
 
 use std::future::pending;
+use std::path::Path;
+use std::sync::Arc;
 
-use quorate_raft_node::env::System;
-use quorate_raft_node::{Config, Durable, NodeId, Status, StoreError, prepare_log};
+use quorate_raft_node::env::{Env, System};
+use quorate_raft_node::{Config, Durable, Log, NodeId, Status, StoreError, prepare_log};
 
-use super::Directory;
+use super::desk::AWAITS_SECOND_VOTER;
 use crate::any_node::on_node;
 use crate::backup::Scratch;
 use crate::backup::restore::Saved;
 use crate::local::Local;
-use crate::replica::{Replica, State};
-use crate::settings::Beginning;
-use crate::{Error, Member, Settings, Stored};
+use crate::replica::Replica;
+use crate::{Error, InitMode, Member, Settings, Stored};
 
 impl<A: Stored> Member<A> {
     /// Like [`start`](Self::start), but a new cluster begins with the state `first`, for example
     /// with the data of another system.
     ///
-    /// Call it on all founders. Every member gets the value of the founder with the lowest id. A
-    /// member that has data or finds a cluster drops `first`, so the same call is right for every
-    /// start. The rules of [`Settings::restore`] apply, and a backup there takes precedence.
+    /// Call it on all members. The cluster gets the value of the member with the lowest id, when
+    /// [`Admin::init`](crate::Admin::init) creates it. A member that has data or finds a cluster
+    /// drops `first`, so the same call is right for every start. A backup takes precedence. With a
+    /// list of initial members, the rules of [`Settings::restore`] apply.
     ///
-    /// The cluster begins at the version that this lowest founder announces. It refuses a founder
+    /// The cluster begins at the version that this lowest member announces. It refuses a member
     /// with an older program or a lower [`hold_version`](Settings::hold_version).
     ///
     /// Open a state on disk outside of the member's directory. It gets a note, and is then copied.
@@ -39,8 +36,9 @@ impl<A: Stored> Member<A> {
         Self::start_with(settings, First::of(Some(first))).await
     }
 
-    /// Like [`start`](Self::start), but [`Settings::restore`] names a backup of the type `Old`.
-    /// This moves a state from memory to disk, or to another storage engine.
+    /// Like [`start`](Self::start), but [`Init::from`](crate::Init::from) or [`Settings::restore`]
+    /// names a backup of the type `Old`. This moves a state from memory to disk, or to another
+    /// storage engine.
     ///
     /// `convert` fills an empty state, which is then committed. The cluster keeps its version and
     /// the writers' numbers, so both types need the same commands and responses. If just one of the
@@ -49,8 +47,15 @@ impl<A: Stored> Member<A> {
         settings: Settings,
         convert: impl FnOnce(&Old, &mut A) -> Result<(), StoreError> + Send + 'static,
     ) -> Result<Self, Error> {
-        let load: Box<Load> = Box::new(|saved, folder| saved.convert(folder, convert));
-        Self::start_with(settings, First { value: None, load }).await
+        let mut convert = Some(convert);
+        let mut first = First::of::<A>(None);
+        first.load = Box::new(move |saved, folder| {
+            saved.convert(folder, |old, new| {
+                let used = "an earlier attempt has used the conversion. Restart this member";
+                convert.take().ok_or(used)?(old, new)
+            })
+        });
+        Self::start_with(settings, first).await
     }
 
     /// Starts the only member of a cluster with the state `first`, for a unit test. It listens on
@@ -98,10 +103,17 @@ impl<A: Stored> Member<A> {
 }
 
 impl Local {
-    /// Fails before step 4, when one lost disk would lose writes, and one program could raise the
-    /// version. A first state has no sessions, so a check of new ones holds back all writes.
+    /// Fails while a new cluster has so few voters that one lost disk would lose writes, and one
+    /// program could raise the version. It has no sessions yet, so a check of new ones holds back
+    /// all writes.
     pub(crate) fn check_founded(&self) -> Result<(), String> {
+        self.roster.check_second_voter()?;
         let raft = self.roster.status().raft;
+        // A learner cannot know whether the only voter waits for it, and would relay its writes.
+        let voters = raft.membership.voters().members();
+        if self.settings.init == InitMode::Manual && voters.len() < 2 && voters != [raft.id] {
+            return Err(AWAITS_SECOND_VOTER.to_owned());
+        }
         let needed = self.settings.founders.len() / 2 + 1;
         // An operator may make the cluster smaller.
         let count = raft.membership.voters().members().len() + raft.membership.removed().len();
@@ -124,56 +136,71 @@ impl Settings {
     }
 }
 
-/// Where a first state can come from.
+/// The program's state and version, and where a first state can come from.
 pub(super) struct First {
-    pub(super) value: Option<Replica>,
+    pub(super) version: u32,
+    is_in_memory: bool,
+    value: Option<Replica>,
     load: Box<Load>,
 }
 
-type Load = dyn FnOnce(&Saved, &Scratch) -> Result<Replica, StoreError> + Send;
+type Load = dyn FnMut(&Saved, &Scratch) -> Result<Replica, StoreError> + Send;
 
 impl First {
     pub(super) fn of<A: Stored>(value: Option<A>) -> Self {
-        let (value, load) = (value.map(Replica::first), Box::new(Saved::load::<A>));
-        Self { value, load }
+        Self {
+            version: A::VERSION,
+            is_in_memory: A::IN_MEMORY.is_some(),
+            value: value.map(Replica::first),
+            load: Box::new(Saved::load::<A>),
+        }
     }
 
-    /// Step 2. All founders read their backup, so that each reports a bad one.
+    pub(super) const fn has_value(&self) -> bool {
+        self.value.is_some()
+    }
+
+    /// Reads the `backup`, or else takes the value, and writes it to the `target` if there is one.
+    /// Returns the checksum of the backup, or 0. The fencing tokens continue above `after`.
     pub(super) fn prepare(
-        self,
-        at: &mut Directory,
-        state: &State,
-        version: u32,
-    ) -> Result<(), StoreError> {
-        let (env, settings) = (&at.env, &mut at.settings);
-        let version = settings.held(version);
+        &mut self,
+        env: &Arc<dyn Env>,
+        settings: &Settings,
+        backup: Option<&Path>,
+        after: Option<u64>,
+        target: Option<(&mut Log, &Config)>,
+    ) -> Result<u32, StoreError> {
+        let version = settings.held(self.version);
         let folder = Scratch::folder(&**env, &settings.data)?;
-        let mut first = if let Some(path) = &settings.restore {
-            let restored = Saved::open(&**env.files(), path).and_then(|saved| {
+        let mut restored;
+        let mut checksum = 0;
+        let first = if let Some(path) = backup {
+            let loaded = Saved::open(&**env.files(), path).and_then(|saved| {
                 saved.check_version(version)?;
-let mut first = (self.load)(&saved, &folder)?;
-                let micros = env.wall().as_nanos() / 1_000;
-                saved.renew(&mut first, micros, settings.restore_after)?;
-                tracing::warn!(file = %path.display(), "a new cluster begins with this backup, without later commands");
-                settings.beginning = Beginning::Given(saved.checksum);
+                let mut first = (self.load)(&saved, &folder)?;
+                saved.renew(&mut first, env.wall().as_nanos() / 1_000, after)?;
+                checksum = saved.checksum;
                 Ok(first)
             });
-            restored.map_err(|error| format!("cannot restore {}: {error}", path.display()))?
+            let file = path.display();
+            restored = loaded.map_err(|error| format!("cannot restore {file}: {error}"))?;
+            tracing::warn!(%file, "a new cluster begins with this backup, without later commands");
+            &mut restored
         } else {
-            let mut first = self.value.ok_or("there is no first state")?;
+            let first = self.value.as_mut().ok_or("there is no first state")?;
             first.control.found(version);
             first
         };
-        if settings.prepares() {
-            let prepare = match state {
-                State::InMemory(_) => prepare_log::<Replica>,
-                State::OnDisk(_) => prepare_log::<Durable<Replica>>,
+        if let Some((log, config)) = target {
+            let prepare = if self.is_in_memory {
+                prepare_log::<Replica>
+            } else {
+                prepare_log::<Durable<Replica>>
             };
-            let config = Config::new(settings.id, settings.founders.keys().copied());
             let last = first.notes.applied.index;
-            let prepared = prepare(env, &mut at.log, &config, last, &mut first);
+            let prepared = prepare(env, log, config, last, first);
             prepared.map_err(|error| format!("cannot save the first state: {error}"))?;
         }
-        Ok(())
+        Ok(checksum)
     }
 }

@@ -9,9 +9,10 @@ use quorate_raft_log::files::{Fate, FileSystem, Operation, Simulated};
 use quorate_raft_node::env::{Limits, Schedule, Stop, Task, Timer};
 use quorate_raft_node::{Founding, Log, NodeId, StateMachine, StoreError};
 
+use super::machine::{InitRequest, Start};
 use super::*;
-use crate::App;
 use crate::backup::{Chunks, save};
+use crate::{App, InitMode};
 
 /// It has the sum 5, and one session.
 const BACKUP: &[u8] = include_bytes!("../../tests/format-1/memory.backup");
@@ -94,12 +95,49 @@ fn options() -> LogOptions {
     }
 }
 
-fn open(env: Arc<dyn Env>) -> Result<Directory, Error> {
+/// Executes the actions of a start until its Raft node would run. All other nodes are silent.
+fn decide(env: &Arc<dyn Env>, settings: Settings, init: Option<&str>) -> Result<Role, Error> {
+    let mut directory = Directory::new(settings, First::of::<Sum>(None), env.clone(), options());
+    let mut start = Start::new(directory.plan.clone(), 7);
+    loop {
+        let event = match start.poll_action().unwrap() {
+            Action::StartNode(role) => return Ok(role),
+            Action::Stop(refusal) => return Err(directory.explain(refusal)),
+            Action::Warn(_) => continue,
+            Action::Wait(why) => return Err(Error::NotDone(why)),
+            Action::Survey { .. } => {
+                if let Some(backup) = init {
+                    let request = InitRequest {
+                        nonce: 7,
+                        attempt: 0,
+                        nodes: 1,
+                        from: Some(backup.into()),
+                        after: Some(1 << 60),
+                    };
+                    start.request_init(request, None);
+                }
+                Event::Surveyed(Vec::new())
+            }
+            on_disk => directory.execute(on_disk)?,
+        };
+        start.handle(event, None, Instant::ORIGIN);
+    }
+}
+
+fn listed() -> Settings {
     let mut settings = Settings::new(NodeId(1), "/data", "n1:1");
     settings.founders = [1, 2].map(|id| (NodeId(id), format!("n{id}:1"))).into();
-    (settings.restore, settings.restore_after) = (Some("/backup".into()), Some(1 << 60));
+    settings.restore = Some("/backup".into());
+    settings.restore_after = Some(1 << 60);
     settings.replaces_itself = true;
-    Directory::open(settings, env, options(), false)
+    settings
+}
+
+fn manual() -> Settings {
+    let mut settings = Settings::new(NodeId(1), "/data", "n1:1");
+    settings.init = InitMode::Manual;
+    settings.join = vec!["n1:1".to_owned()];
+    settings
 }
 
 impl Chunks for std::slice::Chunks<'static, u8> {
@@ -126,11 +164,32 @@ async fn a_crash_leaves_the_old_or_the_new_backup() {
 
 #[test]
 fn a_restore_begins_again_after_a_crash_at_any_point() {
-    let prepare = |env| {
-        let mut directory = open(env)?;
-        assert!(directory.settings.prepares());
-        First::of::<Sum>(None).prepare(&mut directory, &State::of::<Sum>(), 1)
-    };
+    begins_again(|env| decide(&env, listed(), None));
+    begins_again(|env| decide(&env, manual(), Some("/backup")));
+}
+
+#[test]
+fn a_start_after_a_crash_in_init_waits_on_an_empty_log() {
+    for seed in 0.. {
+        let disk = disk_with(BACKUP).fork(seed);
+        let env = process(&disk, seed / 2, Fate::Dies);
+        let is_complete = decide(&env, manual(), Some("/backup")).is_ok();
+        if seed % 2 > 0 {
+            disk.lose_power();
+        }
+        let waits = decide(&healthy(&disk), manual(), None).unwrap_err();
+        assert!(waits.to_string().contains("finds no cluster"), "{waits}");
+        let files = Arc::clone(healthy(&disk).files());
+        assert_eq!(files.kind(Path::new("/data/bootstrap")).unwrap(), None);
+        let (_, opened) = Log::open_in(files, Path::new("/data"), options()).unwrap();
+        assert!(opened.snapshot.is_none(), "{seed}");
+        if is_complete {
+            return assert!(seed > 40);
+        }
+    }
+}
+
+fn begins_again(prepare: impl Fn(Arc<dyn Env>) -> Result<Role, Error>) {
     // Each crash hits a start that first discards an earlier attempt.
     let prepared = disk_with(BACKUP);
     prepare(healthy(&prepared)).unwrap();
@@ -160,8 +219,11 @@ fn no_failure_lets_a_member_found_beside_damaged_files() {
         .establish(Path::new("/data/damaged-1"))
         .unwrap();
     let founding = |left| {
-        let opened = open(process(&damaged.fork(left), left, Fate::Fails));
-        opened.ok().map(|directory| directory.settings.founding)
+        let env = process(&damaged.fork(left), left, Fate::Fails);
+        // Nothing else keeps the core from bootstrapping at once.
+        let mut settings = listed();
+        settings.restore = None;
+        decide(&env, settings, None).ok().map(|role| role.founding)
     };
     assert!(
         (0..200)

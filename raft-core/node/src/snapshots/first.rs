@@ -3,7 +3,6 @@
 //! The log begins after the snapshot. So every later member receives the snapshot, whatever state
 //! it was started with.
 
-use std::ffi::OsString;
 use std::io;
 use std::sync::Arc;
 
@@ -11,7 +10,7 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::{
     Config, DiskRecord, HardState, Index, Membership, Persist, Position, Snapshot, Term,
 };
-use quorate_raft_log::{Log, Opened, StoreError};
+use quorate_raft_log::{Log, Opened, StoreError, has_damaged_files};
 
 use super::save::save;
 use super::{Folder, Pace, SaveJob, SnapshotJob};
@@ -71,16 +70,19 @@ pub fn is_prepared(id: NodeId, opened: &Opened) -> bool {
     })
 }
 
-/// Undoes [`prepare_log`].
+/// Undoes [`prepare_log`], or the claim of a log without entries.
 pub fn discard_prepared(env: &Arc<dyn Env>, log: Log) -> io::Result<()> {
-    // The next first state may have the same position, and must not be mistaken for this one.
     let folder = Folder::in_directory(Arc::clone(env), &log.directory());
+    if log.start().index == Index::ZERO {
+        // Without a snapshot in the log, nothing shows where the other files are from.
+        folder.set_states_aside()?;
+        return log.discard();
+    }
     // A salvaged log can look prepared, although its state has later commands.
-    let names = folder.files().list(&log.directory())?;
-    let is_damaged = |name: &OsString| name.to_string_lossy().starts_with("damaged-");
-    if names.iter().any(is_damaged) {
+    if has_damaged_files(folder.files(), &log.directory())? {
         folder.set_states_aside()?;
     }
+    // The next first state may have the same position, and must not be mistaken for this one.
     folder.remove(&folder.states())?;
     folder.remove(folder.path())?;
     folder.files().sync_directory(&log.directory())?;

@@ -293,6 +293,18 @@ impl Client {
         self.call(call, json).await
     }
 
+    /// Sends JSON to the first node. A repetition of the request must be harmless.
+    #[doc(hidden)]
+    pub async fn post<T: DeserializeOwned>(
+        &mut self,
+        path: &str,
+        body: &(impl serde::Serialize + Sync),
+    ) -> Outcome<T> {
+        let mut call = Call::harmless(Method::POST, path, None).json(body);
+        call.route = Route::Only(0);
+        self.call(call, json).await
+    }
+
     /// Sends a `GET`, and returns the address of the node with its successful answer. The timeout
     /// ends before the body.
     #[doc(hidden)]

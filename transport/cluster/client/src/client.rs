@@ -217,6 +217,23 @@ impl Client {
         self
     }
 
+    pub fn without_token(mut self) -> Self {
+        self.token = None;
+        self.token_file = None;
+        self
+    }
+
+    /// A client with the same credentials and connections for other addresses in normal form.
+    pub fn for_nodes(&self, nodes: &[String]) -> Self {
+        Self {
+            nodes: nodes.to_vec(),
+            named: nodes.len(),
+            leader: 0,
+            learned: None,
+            ..self.clone().unpinned()
+        }
+    }
+
     /// Reads the authorities of the system now, so that no request waits for a disk.
     pub fn load_authorities(&self) {
         if self.nodes.iter().any(|node| is_https(node)) {

@@ -28,6 +28,11 @@ pub trait Env: Debug + Send + Sync {
         self.sleep(timeout)
     }
 
+    /// One address for each IP address of a node's name. Just the node if it has one, or none.
+    fn resolve(&self, node: String) -> Pending<'_, Vec<String>> {
+        Box::pin(async { vec![node] })
+    }
+
     /// Only after [`Failure::ConnectionLost`] may a request without an answer have arrived.
     fn send(
         &self,

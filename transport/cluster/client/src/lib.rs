@@ -22,6 +22,7 @@ mod client;
 mod discovery;
 mod env;
 mod exchange;
+mod names;
 mod options;
 mod outcome;
 mod pools;

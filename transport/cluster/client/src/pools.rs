@@ -7,19 +7,21 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
-use hyper::{Request, Response};
+use hyper::header::HOST;
+use hyper::{Request, Response, Uri};
 use hyper_rustls::HttpsConnector;
 use hyper_util::client::legacy::Client as Pool;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use quorate_tcp::loader::{advice, provider};
 use tokio::time::Instant;
-use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 
 use crate::address::is_https;
 use crate::env::{Body, Env, Pending};
+use crate::names::Names;
 use crate::outcome::Failure;
 
 type HttpsPool = Pool<HttpsConnector<HttpConnector>, Full<Bytes>>;
@@ -33,6 +35,7 @@ pub(crate) struct Pools {
     /// Made at its first use, because reading the system's authorities takes time.
     https: Arc<OnceLock<HttpsPool>>,
     private_authorities: Arc<RootCertStore>,
+    names: Names,
 }
 
 impl Pools {
@@ -47,6 +50,7 @@ impl Pools {
             connector,
             https: Arc::default(),
             private_authorities: Arc::new(RootCertStore::empty()),
+            names: Names::default(),
         }
     }
 
@@ -82,7 +86,15 @@ impl Pools {
             .expect("the provider supports TLS 1.3")
             .with_root_certificates(authorities)
             .with_no_client_auth();
-        let connector = HttpsConnector::from((self.connector.clone(), config));
+        let names = self.names.clone();
+        let server_name = move |uri: &Uri| {
+            let name = names.of(uri);
+            let host = name.as_ref().map(|name| name.host()).or_else(|| uri.host());
+            // An IPv6 address has brackets in a URI.
+            ServerName::try_from(host.unwrap_or_default().trim_matches(['[', ']']).to_owned())
+        };
+        let connector =
+            HttpsConnector::new(self.connector.clone(), config, false, Arc::new(server_name));
         Pool::builder(TokioExecutor::new()).build(connector)
     }
 }
@@ -96,11 +108,24 @@ impl Env for Pools {
         Box::pin(tokio::time::sleep(span))
     }
 
+    fn resolve(&self, node: String) -> Pending<'_, Vec<String>> {
+        Box::pin(async move {
+            self.names
+                .resolve(&node)
+                .await
+                .unwrap_or_else(|| vec![node])
+        })
+    }
+
     fn send(
         &self,
         node: String,
-        request: Request<Bytes>,
+        mut request: Request<Bytes>,
     ) -> Pending<'_, Result<Response<Body>, Failure>> {
+        let name = self.names.of(request.uri());
+        if let Some(host) = name.and_then(|name| name.as_str().parse().ok()) {
+            request.headers_mut().insert(HOST, host);
+        }
         let response = if is_https(&node) {
             self.https().request(request.map(Full::new))
         } else {

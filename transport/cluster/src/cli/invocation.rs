@@ -9,7 +9,7 @@ use clap::{Args, CommandFactory, FromArgMatches};
 
 use super::variables::{self, name_variables, prefer_join, with_servers, with_variable};
 use super::{
-    BackupArgs, CheckOptions, Cli, Command, CompletionsArgs, DemoArgs, KvArgs, LeaseArgs,
+    BackupArgs, CheckOptions, Cli, Command, CompletionsArgs, DemoArgs, InitArgs, KvArgs, LeaseArgs,
     MemberArgs, MembersArgs, PictureArgs, RestoreArgs, ServeArgs, SimArgs, SimOptions, StatusArgs,
     secrets,
 };
@@ -21,6 +21,7 @@ use super::{
 #[allow(clippy::large_enum_variant)] // why: a process has only one.
 pub enum Invocation {
     Serve(ServeArgs, MemberArgs),
+    Init(InitArgs),
     Members(MembersArgs),
     Kv(KvArgs),
     Lease(LeaseArgs),
@@ -62,6 +63,7 @@ impl Invocation {
                 }
                 Self::Serve(args, MemberArgs::from_arg_matches(serve)?)
             }
+            Some(("init", init)) => Self::Init(InitArgs::from_arg_matches(init)?),
             Some(("members", members)) => Self::Members(MembersArgs::from_arg_matches(members)?),
             Some(("kv", kv)) => Self::Kv(KvArgs::from_arg_matches(kv)?),
             Some(("lease", lease)) => Self::Lease(LeaseArgs::from_arg_matches(lease)?),
@@ -121,6 +123,7 @@ pub(super) fn command() -> clap::Command {
                 .after_help(check.get_after_help().cloned().unwrap_or_default())
         })
         .mut_subcommand("sim", SimOptions::augment)
+        .subcommand(with_servers(InitArgs::command()))
         .subcommand(with_servers(MembersArgs::command()))
         .subcommand(with_servers(BackupArgs::command()))
         .subcommand(RestoreArgs::command())

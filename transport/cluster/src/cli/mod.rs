@@ -33,6 +33,7 @@ pub use crate::{commands::job::enter_watchdog, interrupts::die_if_interrupted};
         quorate                           run the demo for 30 seconds\n  \
         quorate --seconds 20 --seed 7     run it for 20 seconds, with the random choices of seed 7\n  \
         quorate serve --help              explain how to start a node\n  \
+        quorate init --nodes 3            bootstrap a cluster of three nodes that wait\n  \
         quorate members                   list the members of a running cluster\n  \
         quorate backup monday.jsonl       save the data of a running cluster\n  \
         quorate status                    show what a running cluster does\n  \
@@ -70,12 +71,12 @@ pub enum Command {
     /// a write with an `Idempotency-Key` is stored for 600 s, for at most --max-idempotency-keys.
     /// While that many are stored, writes with new keys get status 503, except for deletions and
     /// requests for leases.
-    #[command(after_help = "EXAMPLE: the first of three nodes\n  \
+    #[command(
+        after_help = "EXAMPLE: one of three nodes. When all run, `quorate init --nodes 3` creates the cluster\n  \
         quorate serve --id 1 --data ./n1 --listen 127.0.0.1:7101 --http 127.0.0.1:8101 \\\n    \
-          --peer 2=127.0.0.1:7102,127.0.0.1:8102 --peer 3=127.0.0.1:7103,127.0.0.1:8103\n\n\
-        EXAMPLE: a fourth node, which joins the running cluster\n  \
-        quorate serve --id 4 --data ./n4 --listen 127.0.0.1:7104 --http 127.0.0.1:8104 \\\n    \
-          --join 127.0.0.1:8101\n\n\
+          --init manual --replaces-itself --join 127.0.0.1:8101,127.0.0.1:8102,127.0.0.1:8103\n\n\
+        EXAMPLE: a cluster of one node, to try it out\n  \
+        quorate serve --id 1 --data ./n1 --listen 127.0.0.1:7101 --http 127.0.0.1:8101\n\n\
         EXAMPLE: with a certificate for each node\n  \
         quorate serve --id 1 ... --cluster prod.example \\\n    \
           --tls-cert node-1.pem --tls-key node-1.key --tls-ca ca.pem\n\n\
@@ -83,7 +84,8 @@ pub enum Command {
         data directory; 4 the log is damaged beyond repair (it is kept); 5 cannot listen on an address;\n\
         6 the node failed while it ran, cannot start a thread, or got no answer to --join; 7 the cluster\n\
         does not let this node take part: it refuses the join, the --peer lists differ, or the node lost\n\
-        its disk, is a copy, or was removed. After 7, an unchanged restart does not help.")]
+        its disk, is a copy, or was removed. After 7, an unchanged restart does not help."
+    )]
     Serve(ServeArgs),
     /// Start a cluster, attack it while clients use it, and check what the clients saw.
     #[command(after_help = "EXAMPLES:\n  \

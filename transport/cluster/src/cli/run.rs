@@ -29,6 +29,7 @@ impl Invocation {
                 runtime.shutdown_background();
                 return code;
             }
+            Self::Init(args) => return runtime.block_on(commands::init(args)),
             Self::Members(args) => return runtime.block_on(members::run(args)),
             Self::Kv(args) => return runtime.block_on(commands::kv(args)),
             Self::Lease(args) => return runtime.block_on(commands::lease(args)),

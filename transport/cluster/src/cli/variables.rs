@@ -13,7 +13,7 @@ const SERVER: &str = "QUORATE_SERVER";
 /// If one of these is misspelt, a command uses another cluster or writes without its lease.
 const OF_CLIENTS: [&str; 3] = [SERVER, "QUORATE_CLUSTER_ID", "QUORATE_LEASE"];
 
-const USE_RESTORE: &str = "Remove it, and run `quorate restore` before the first start";
+const USE_RESTORE: &str = "Remove it, and use `quorate init --from` or `quorate restore`";
 
 /// The variables of `quorate-raft` that `quorate serve` must not ignore.
 const OF_THE_LIBRARY: [Unsupported; 4] = [

@@ -8,6 +8,7 @@ mod acquire;
 pub(crate) mod args;
 pub(crate) mod backup;
 mod connect;
+mod init;
 pub(crate) mod job;
 mod kv;
 mod lease;
@@ -29,10 +30,14 @@ pub(crate) use self::raft::Embedded;
 
 use crate::api::ProblemKind;
 // The script needs the whole command line, so `cli` writes it.
-use self::args::{KvArgs, LeaseArgs, StatusArgs};
+use self::args::{InitArgs, KvArgs, LeaseArgs, StatusArgs};
 pub use crate::cli::completions::completions;
 use crate::client::Failure;
 use crate::terminal::{print, say, visible_json};
+
+pub(crate) async fn init(args: InitArgs) -> ExitCode {
+    finish("init", init::run(args).await)
+}
 
 /// Runs `quorate kv`.
 pub async fn kv(args: KvArgs) -> ExitCode {

@@ -26,8 +26,7 @@ impl Embedded {
         if *args == RaftArgs::default() {
             return Ok(None);
         }
-        let mut settings =
-            settings(args, client).map_err(|why| CommandError::Input(why.to_owned()))?;
+        let mut settings = settings(args, client)?;
         settings.timeout = Duration::from_secs(timeout);
         let name = settings.cluster.clone();
         let admin = Admin::new(settings).map_err(CommandError::NoMember)?;
@@ -41,7 +40,14 @@ impl Embedded {
     }
 }
 
-fn settings(args: &RaftArgs, client: &ClientArgs) -> Result<ClientSettings, &'static str> {
+pub(super) fn settings(
+    args: &RaftArgs,
+    client: &ClientArgs,
+) -> Result<ClientSettings, CommandError> {
+    read(args, client).map_err(|why| CommandError::Input(why.to_owned()))
+}
+
+fn read(args: &RaftArgs, client: &ClientArgs) -> Result<ClientSettings, &'static str> {
     if args.raft.is_empty() {
         return Err("--cluster and --tls-* need --raft HOST:PORT");
     }

@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering;
 
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::HeaderValue;
 use quorate_clocks::NodeId;
 use quorate_raft::Report;
 use quorate_raft::seam::handle::{NotReady, catch_up};
@@ -14,8 +13,8 @@ use quorate_raft_node::NodeStatus;
 use super::answer::{Answered, json, typed};
 use super::app::{App, Usage};
 use super::members::members;
-use super::{Failure, request};
-use crate::api::{Faults, MAX_FAULT_DELAY_MS, PeerProgress, ProblemKind, Status, header as names};
+use super::{Failure, cards, front, request};
+use crate::api::{Faults, MAX_FAULT_DELAY_MS, PeerProgress, ProblemKind, Status};
 use crate::service::Sizes;
 use crate::sync::lock;
 
@@ -88,16 +87,14 @@ pub(super) async fn explanation(app: &App) -> Result<String, Failure> {
     Ok(Report::explain(&of_raft, &node))
 }
 
+/// Does not wait for the state machine, which can be busy with a snapshot for minutes.
 pub(super) async fn health(State(app): State<Arc<App>>) -> Answered {
-    app.read_local(|_, _| ()).await?;
-    let raft = app.fresh_status().await?.raft;
-    let mut answer = typed("text/plain; charset=utf-8", "ok\n");
-    // A restored node has entries before it has a cluster id.
-    if raft.cluster.is_none() && raft.last.index.0 == 0 {
-        let yes = HeaderValue::from_static("true");
-        answer.headers_mut().insert(names::EMPTY, yes);
-    }
-    Ok(answer)
+    app.fresh_status().await?;
+    Ok(cards::healthy(&app.desk.card()))
+}
+
+pub(super) async fn init(State(app): State<Arc<App>>, body: Body) -> Answered {
+    front::init(&app.desk, &app.env, body).await
 }
 
 /// Asks the leader how far the log is committed, and waits until this node has applied all of it.
@@ -105,6 +102,7 @@ pub(super) async fn ready(State(app): State<Arc<App>>) -> Answered {
     if app.is_stopping.load(Ordering::Acquire) {
         return Err(not_ready("this node is shutting down"));
     }
+    app.desk.check_second_voter().map_err(not_ready)?;
     if let Some(pause) = app.pause() {
         return Err(pause);
     }

@@ -8,6 +8,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
 use bytes::Bytes;
 use quorate_clocks::{Incarnation, Instant, NodeId};
 use quorate_consistency::session::Session;
+use quorate_raft::seam::start::Desk;
 use quorate_raft_core::ClusterId;
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{Applied, Index, Node, NodeStatus, ProposeFailed, ReadAt, ReadLevel, Term};
@@ -52,6 +53,7 @@ pub(super) struct App {
     pub(super) env: Arc<dyn Env>,
     pub(super) addresses: Addresses,
     pub(super) hints: Hints,
+    pub(super) desk: Arc<Desk>,
     pub(super) credentials: Arc<Credentials>,
     /// For calls to other nodes. It has no token.
     pub(super) client: Client,

@@ -3,6 +3,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::{Args, ValueEnum};
+use quorate_raft::InitMode;
 use quorate_raft_node::Founding;
 
 /// It is not round, so that it differs from the values that operators choose.
@@ -71,11 +72,17 @@ pub struct ServeArgs {
 #[derive(Args, Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct MemberArgs {
+    /// With `manual`, only `quorate init` creates a cluster. A node without data joins the cluster
+    /// at --join, or waits for one without a time limit. Use this in production, with the same --join
+    /// on all nodes. That must lead to all of them: a name stands for each of its IP addresses.
+    /// Default: auto, which lets empty nodes bootstrap alone, or with --peer or --founder.
+    #[arg(long, value_name = "manual|auto")]
+    pub init: Option<InitMode>,
     /// Join a running cluster through this HTTP address of any member: HOST:PORT or a URL, or
     /// several, separated by commas. With --http-cert, HOST:PORT means HTTPS. The node becomes a
     /// voter when it has caught up. Only the first start needs an answer: a data directory that
-    /// belongs to a member does not join again. Without an answer in 60 s, the node exits with
-    /// code 6. A member without a leader asks these nodes for their new addresses.
+    /// belongs to a member does not join again. Without --init manual and without an answer in
+    /// 60 s, the node exits with code 6. A member without a leader asks these nodes for their new addresses.
     #[arg(long, value_name = "ADDR", conflicts_with = "peers")]
     pub join: Option<String>,
     /// Like --peer, but the list has all founders, so it is the same on every node. A founder
@@ -83,8 +90,8 @@ pub struct MemberArgs {
     #[arg(long = "founder", value_name = "ID=ADDR,HTTP_ADDR", conflicts_with_all = ["peers", "join"])]
     pub founders: Vec<Peer>,
     /// When founders without data begin a new cluster. `auto`: when a majority of them runs without
-    /// data. `all`: when all of them do; use this in production, so that two lost volumes do not
-    /// make an empty cluster. `never`: they wait for an existing cluster. Default: auto.
+    /// data. `all`: when all of them do. `never`: they wait for an existing cluster. --init manual
+    /// ignores it. Default: auto.
     #[arg(long, value_name = "auto|all|never")]
     pub found: Option<Founding>,
     /// With a data directory that is empty or damaged beyond repair, take the place of the member

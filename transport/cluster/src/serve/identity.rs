@@ -13,6 +13,9 @@ use quorate_raft_log::files::{FileSystem, Mode, System};
 pub(super) const FILE: &str = "identity";
 /// The content of [`FILE`] while `quorate restore` writes the directory.
 pub(super) const UNFINISHED_RESTORE: &str = "quorate restore has not finished\n";
+/// The content of [`FILE`] while `quorate init` writes or discards a log. Earlier releases take it
+/// for damage, so they do not bootstrap from that log.
+const UNFINISHED_INIT: &str = "quorate init has not finished\n";
 /// Renamed to [`FILE`] when it is complete.
 const NEW_FILE: &str = "identity.new";
 const FIRST_LINE: &str = "quorate identity 1";
@@ -142,6 +145,17 @@ impl Identity {
         Ok(identity)
     }
 
+    /// Replaces the file by a mark, which counts as no file.
+    pub(super) fn suspend(files: &dyn FileSystem, dir: &Path) -> io::Result<()> {
+        files.replace(dir, NEW_FILE, FILE, UNFINISHED_INIT.as_bytes())
+    }
+
+    /// Removes the file or the mark, after the log was emptied.
+    pub(super) fn forget(files: &dyn FileSystem, dir: &Path) -> io::Result<()> {
+        files.remove(&dir.join(FILE))?;
+        files.sync_directory(dir)
+    }
+
     fn read(files: &dyn FileSystem, dir: &Path) -> Result<Option<Self>, IdentityError> {
         let path = dir.join(FILE);
         let bytes = files.open(&path, Mode::Read).and_then(|file| {
@@ -165,6 +179,9 @@ impl Identity {
                 });
             }
         };
+        if text == UNFINISHED_INIT {
+            return Ok(None);
+        }
         if text == UNFINISHED_RESTORE {
             let dir = dir.to_owned();
             return Err(IdentityError::UnfinishedRestore { dir });

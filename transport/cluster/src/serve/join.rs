@@ -5,7 +5,6 @@ use std::fs;
 use std::time::Duration;
 
 use quorate_clocks::NodeId;
-use tokio::time::sleep;
 
 use super::access::Needs;
 use super::direct::find_leader;
@@ -14,8 +13,8 @@ use crate::api::{Join, Members, Problem, ProblemKind};
 use crate::client::seam::{Repeat, Retries};
 use crate::client::{Client, Failure, Outcome, Route};
 
-/// How long a node tries to join. The members may start at the same time, and need a leader first.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// The longest timeout of a request to another node.
+const MAX_TIMEOUT: Duration = Duration::from_secs(6);
 /// The first timeout of an attempt. Then the next member is asked.
 const FIRST_ATTEMPT: Duration = Duration::from_secs(3);
 
@@ -23,38 +22,21 @@ const FIRST_ATTEMPT: Duration = Duration::from_secs(3);
 ///
 /// The leader makes the node a voter when it has caught up: see
 /// [`promote_learners`](quorate_raft::seam::steps::promote_learners).
+///
+/// `anonymous` has no token. The request goes to the addresses in `through`.
 pub(super) async fn join(
+    anonymous: &Client,
     settings: &Settings,
-    request: &Join,
+    through: &[String],
+    patience: Duration,
 ) -> Result<BTreeMap<NodeId, String>, ServeError> {
-    join_with(anonymous_client(settings)?, settings, request).await
-}
-
-/// Like [`join`], for a node that also starts without success. It may have a seat from the
-/// founding, which the cluster needs to elect a leader. Or it has joined, and the leader finds it.
-pub(super) async fn join_again(settings: &Settings, has_joined: bool) -> BTreeMap<NodeId, String> {
-    let request = settings.as_member();
-    tokio::select! {
-        answer = join(settings, &request) => {
-            answer.inspect_err(|error| tracing::warn!("{error}")).unwrap_or_default()
-        }
-        () = sleep(2 * FIRST_ATTEMPT), if has_joined => BTreeMap::new(),
-    }
-}
-
-/// Like [`join`], with a client that has no token.
-pub(crate) async fn join_with(
-    anonymous: Client,
-    settings: &Settings,
-    request: &Join,
-) -> Result<BTreeMap<NodeId, String>, ServeError> {
+    let anonymous = anonymous.for_nodes(through);
     let mut client = with_token(settings, anonymous.clone(), Needs::Admin);
     client.timeout = FIRST_ATTEMPT;
-    let (server, cluster) = (
-        settings.hints.joined_through.join(","),
-        &settings.options.cluster,
-    );
-    let mut retries = Retries::new(&client, PATIENCE, Repeat::Harmless);
+    let request = &settings.as_member();
+    let server = through.join(",");
+    let cluster = &settings.options.cluster;
+    let mut retries = Retries::new(&client, patience, Repeat::Harmless);
     let mut logged = BTreeSet::new();
     let outcome = loop {
         client.timeout = retries.timeout();
@@ -96,7 +78,7 @@ pub(crate) async fn join_with(
 /// A client without a token. It follows redirects only to the addresses of `--join`.
 pub(super) fn anonymous_client(settings: &Settings) -> Result<Client, ServeError> {
     let timeout = settings.options.request_timeout;
-    let client = Client::new(&settings.hints.joined_through, timeout.min(PATIENCE / 10));
+    let client = Client::new(&settings.hints.joined_through, timeout.min(MAX_TIMEOUT));
     let Some(path) = &settings.http_ca else {
         return Ok(client);
     };

@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
+use quorate_clocks::Incarnation;
 use quorate_raft::seam::handle::{hand_over, removed};
+use quorate_raft::seam::start::Gate;
 use quorate_raft::seam::steps::promote_learners;
 use quorate_raft_core::{Message, Rejection};
 use quorate_raft_log::SnapshotWriter;
@@ -20,15 +22,15 @@ use super::addresses::Addresses;
 use super::app::App;
 use super::changes::Archive;
 use super::connections::Routes;
+use super::directory::Prepared;
 use super::list::MAX_SENT_BYTES;
 use super::permits::Permits;
 use super::router::router;
-use super::start::Prepared;
+use super::start::{Decided, Follower};
 use super::watch::check_age;
 use super::write::tick;
 use super::{FaultSwitch, Replica, ServeError};
 use crate::api::MAX_VALUE_BYTES;
-use crate::client::Client;
 use crate::service::LogClock;
 
 /// How long running requests may take to finish when the node stops.
@@ -43,8 +45,10 @@ pub(crate) struct Links {
     pub(crate) faults: Option<FaultSwitch>,
     /// Maximum number of connections of clients.
     pub(crate) max_connections: usize,
-    /// For calls to the HTTP addresses of other nodes. It has no token.
-    pub(crate) client: Client,
+    /// Has a permit for each further client that may connect.
+    pub(crate) connections: Arc<Semaphore>,
+    /// Becomes true when the node must accept no more requests.
+    pub(crate) stop: watch::Sender<bool>,
 }
 
 /// A running node. Its background tasks end when it is dropped.
@@ -57,9 +61,10 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    /// The Raft node runs in `node_env`, which must have the same files as the `Env` of `prepared`.
+    /// The Raft node runs in `node_env`, which must have the same files as the `Env` of `decided`.
+    /// Blocks until the state is restored.
     pub(crate) fn start(
-        prepared: Prepared,
+        decided: Decided,
         node_env: Arc<dyn Env>,
         links: Links,
     ) -> Result<Self, ServeError> {
@@ -69,7 +74,8 @@ impl Member {
             log,
             opened,
             identity,
-        } = prepared;
+        } = decided.prepared;
+        let gate = Gate::new(!decided.role.is_gated);
         let log_clock = Arc::new(LogClock::default());
         let replica = Replica::with_limits(log_clock.clone(), settings.changes);
         let changes = Archive::new(
@@ -80,18 +86,26 @@ impl Member {
         let lock = log.snapshot_writer();
         let node = Node::start_in(
             node_env,
-            settings.node,
+            settings.node.clone(),
             log,
             opened,
-            links.transport,
+            gate.around(links.transport),
             replica,
         )
         .map_err(|source| ServeError::Start { source })?;
+        decided.desk.watch(node.subscribe());
+        let follower = Follower {
+            settings: settings.clone(),
+            env: env.clone(),
+            node: node.clone(),
+            gate,
+            desk: decided.desk.clone(),
+            peers: decided.peers,
+        };
         let options = settings.options;
         for (id, peer) in &options.peers {
             node.suggest_address(*id, peer.raft.clone());
         }
-        let (stop, stopping) = watch::channel(false);
         // The other connections are for requests.
         let max_watchers = links.max_connections / 4;
         let app = Arc::new(App {
@@ -111,10 +125,11 @@ impl Member {
                 is_https: settings.credentials.https.is_some(),
             },
             hints: settings.hints,
+            desk: decided.desk,
             credentials: settings.credentials,
-            client: links.client,
+            client: follower.peers.anonymous.clone(),
             is_stopping: AtomicBool::new(false),
-            stopping,
+            stopping: links.stop.subscribe(),
             running_keys: Default::default(),
             request_timeout: options.request_timeout,
             election_timeout: options.election_timeout,
@@ -132,17 +147,18 @@ impl Member {
             backup: Arc::new(Semaphore::new(1)),
             watchers: Arc::new(Semaphore::new(max_watchers)),
             max_watchers,
-            connections: Arc::new(Semaphore::new(links.max_connections)),
+            connections: links.connections,
             max_connections: links.max_connections,
             usage: Default::default(),
             page: Default::default(),
         });
-        app.env.spawn(Box::pin(work_until_stop(app.clone())));
+        app.env
+            .spawn(Box::pin(work_until_stop(app.clone(), follower)));
         let data = options.data;
         Ok(Self {
             app,
             data,
-            stop,
+            stop: links.stop,
             _lock: lock,
         })
     }
@@ -151,19 +167,13 @@ impl Member {
         &self.app.node
     }
 
+    pub(super) fn incarnation(&self) -> Incarnation {
+        self.app.incarnation
+    }
+
     /// Answers the requests of clients.
     pub(crate) fn router(&self) -> Routes {
         router(self.app.clone())
-    }
-
-    /// Has a permit for each further client that may connect.
-    pub(super) fn connections(&self) -> Arc<Semaphore> {
-        self.app.connections.clone()
-    }
-
-    /// Becomes true when the node must accept no more requests.
-    pub(crate) fn stopping(&self) -> watch::Receiver<bool> {
-        self.app.stopping.clone()
     }
 
     /// Waits until the node fails, or is removed from the cluster.
@@ -178,7 +188,7 @@ impl Member {
         }
     }
 
-    /// The first step of a shutdown: transfers the leadership, sets [`stopping`](Self::stopping),
+    /// The first step of a shutdown: transfers the leadership, sets [`Links::stop`],
     /// and waits up to 5 s for `requests`, the end of the running requests.
     pub(crate) async fn drain(&self, requests: impl Future) {
         self.app.is_stopping.store(true, Ordering::Release);
@@ -212,7 +222,11 @@ impl Member {
     }
 }
 
-async fn work_until_stop(app: Arc<App>) {
+async fn work_until_stop(app: Arc<App>, follower: Follower) {
+    let follow = async {
+        follower.run().await;
+        pending().await
+    };
     let mut stopping = app.stopping.clone();
     tokio::select! {
         biased;
@@ -222,5 +236,6 @@ async fn work_until_stop(app: Arc<App>) {
         () = check_age(&app) => {}
         () = app.changes.maintain() => {}
         () = promote_learners(&app.node) => {}
+        () = follow => {}
     }
 }

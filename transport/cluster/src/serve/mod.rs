@@ -21,9 +21,10 @@
 //! the nodes has it, each node applies it to its [`Replica`]. A read is answered from the `Replica`
 //! of this node, or redirected to the leader if the requested consistency level needs it.
 //!
-//! A cluster begins with the nodes that name each other with `--peer`, or with a single node. More
-//! nodes join with `--join`, and `quorate members` removes and replaces them. The members and their
-//! addresses are replicated, so each node can redirect clients to the leader.
+//! Nodes with `--init manual` wait until `quorate init` creates their cluster. Later ones join it
+//! through `--join`, and `quorate members` removes and replaces them. The members and their addresses
+//! are replicated, so each node can redirect clients to the leader. Without `--init`, a cluster
+//! begins with a single node, or with the nodes that name each other with `--peer`.
 //!
 //! The data directory has the `log`, and an `identity` file with the name of the cluster. A node
 //! does not start if its log was deleted: it would forget its vote and the writes that it has
@@ -38,15 +39,19 @@ mod answer;
 mod app;
 pub(crate) mod args;
 mod backup;
+mod cards;
 mod changes;
 mod command;
 mod connections;
 mod credentials;
 mod direct;
+mod directory;
 mod error;
 mod failure;
 mod faults;
+mod first_state;
 mod founder;
+mod front;
 mod https;
 mod identity;
 mod join;
@@ -58,6 +63,7 @@ mod log_lines;
 mod member;
 mod members;
 mod metrics;
+pub(crate) mod numbering;
 mod options;
 mod other_sites;
 mod page;
@@ -71,8 +77,8 @@ mod replica;
 pub(crate) mod report;
 mod request;
 mod router;
-mod search;
 mod server;
+mod settings;
 mod socket;
 mod start;
 pub(crate) mod survey;
@@ -84,18 +90,22 @@ pub use error::ServeError;
 pub use faults::{FaultSwitch, Faulty};
 pub use identity::IdentityError;
 pub(crate) use identity::{LOG_DIRECTORY, cluster_in};
-pub(crate) use join::join_with;
 #[doc(hidden)]
 pub use log_lines::LogLines;
 pub use options::{MemberOptions, PeerAddresses, ServeOptions};
+pub use quorate_raft::InitMode;
 pub use quorate_raft_node::Founding;
 pub use replica::Replica;
 pub use server::Server;
 
+pub(crate) use cards::HttpPeers;
 pub(crate) use connections::Routes;
+pub(crate) use directory::Directory;
 use failure::Failure;
 pub(crate) use founder::Founder;
+pub(crate) use front::Front;
 pub(crate) use member::{Links, Member};
 pub(crate) use options::MAX_CLUSTER_BYTES;
 pub(crate) use quorate_transport::wrap::AnyTransport;
-pub(crate) use start::Settings;
+pub(crate) use settings::Settings;
+pub(crate) use start::decide;

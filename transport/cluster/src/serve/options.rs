@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_clocks::NodeId;
+use quorate_raft::InitMode;
 use quorate_raft_node::Founding;
 use quorate_tcp::TlsOptions;
 use quorate_tcp::secrets::without_credentials;
@@ -98,12 +99,15 @@ pub struct MemberOptions {
     /// The `host:port` or URL at which clients reach this node. Default: [`ServeOptions::http`], or
     /// its port on the host for other nodes if it is unspecified.
     pub advertise_http: Option<String>,
+    /// Who decides that the cluster is created. Use [`InitMode::Manual`] in production. It needs
+    /// [`join`](Self::join), which must lead to all nodes. A start on an empty directory then returns
+    /// only when a cluster exists. Default: [`InitMode::Auto`].
+    pub init: InitMode,
     /// The HTTP address of any member of a running cluster, or several with commas between them. At
     /// its first start, the node joins this cluster. Later starts need no answer. Default: none, so
     /// the node founds a cluster with its [peers](ServeOptions::peers).
     pub join: Option<String>,
-    /// When founders without data begin a new cluster. Default: [`Founding::Auto`]. Use
-    /// [`Founding::All`] in production.
+    /// When founders without data begin a new cluster. Default: [`Founding::Auto`].
     pub founding: Founding,
     /// Whether a node without data, or with data beyond repair, takes the place of a silent member
     /// with its id. The first start of a founder then waits until its peers tell whether the
@@ -141,6 +145,9 @@ pub struct MemberOptions {
     pub admin_token_file: Option<PathBuf>,
 }
 
+const EXCLUDES_LISTS: &str = "--init manual (QUORATE_INIT) excludes --peer and --founder. Move \
+    their HTTP addresses to --join (QUORATE_JOIN)";
+
 /// The default of [`MemberOptions::clock_drift`].
 const CLOCK_DRIFT: u8 = 10;
 
@@ -150,6 +157,7 @@ impl From<ServeOptions> for MemberOptions {
             serve,
             advertise: None,
             advertise_http: None,
+            init: InitMode::Auto,
             join: None,
             founding: Founding::Auto,
             replaces_itself: false,
@@ -173,6 +181,7 @@ impl MemberOptions {
             serve: ServeOptions::from_args(serve)?,
             advertise: member.advertise,
             advertise_http: member.advertise_http,
+            init: member.init.unwrap_or_default(),
             join: member.join,
             founding: member.found.unwrap_or_default(),
             replaces_itself: member.replaces_itself,
@@ -186,6 +195,9 @@ impl MemberOptions {
             data_token_file: member.data_token_file,
             admin_token_file: member.admin_token_file,
         };
+        if options.init == InitMode::Manual && !member.founders.is_empty() {
+            return Err(ServeError::usage(EXCLUDES_LISTS));
+        }
         options.add_founders(member.founders)?;
         options.check()?;
         Ok(options)
@@ -271,6 +283,16 @@ impl MemberOptions {
             )));
         }
         self.join_addresses()?;
+        // So no single mistake bootstraps a cluster, not even after a rollback that ignores --init.
+        if self.init == InitMode::Manual && !self.serve.peers.is_empty() {
+            return Err(ServeError::usage(EXCLUDES_LISTS));
+        }
+        if self.init == InitMode::Manual && self.join.is_none() {
+            return Err(ServeError::usage(
+                "--init manual (QUORATE_INIT) needs --join (QUORATE_JOIN), with HTTP addresses or \
+                 a name that lead to all nodes",
+            ));
+        }
         if self.join.is_some() && !self.serve.peers.is_empty() {
             return Err(ServeError::usage(
                 "--join and --peer exclude each other. Use --join for a running cluster, and --peer for a new one",

@@ -32,6 +32,14 @@ impl Replica {
         }
     }
 
+    /// A replica that no node runs, to save its state.
+    pub(super) fn of(service: Service) -> Self {
+        Self {
+            service,
+            ..Self::default()
+        }
+    }
+
     /// The state.
     pub fn service(&self) -> &Service {
         &self.service

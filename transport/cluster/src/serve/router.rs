@@ -52,6 +52,7 @@ fn routes() -> Vec<Route> {
         route(Method::DELETE, "/v1/members/{id}",     Admin,   Refused, members::remove),
         route(Method::GET,    "/v1/direct",           Admin,   Ignored, direct::candidates),
         route(Method::GET,    "/v1/backup",           Admin,   Parsed,  backup::get_backup),
+        route(Method::POST,   "/v1/init",             Admin,   Refused, admin::init),
         route(Method::GET,    "/v1/recover",          Admin,   Ignored, recover::list_answers),
         route(Method::POST,   "/v1/recover",          Admin,   Refused, recover::recover),
         route(Method::GET,    "/v1/faults",           Admin,   Ignored, admin::get_faults),
@@ -76,7 +77,7 @@ pub(super) fn router(app: Arc<App>) -> Routes {
     Arc::new(move |request| Box::pin(observe(app.clone(), request, all.clone())))
 }
 
-pub(super) fn routes_of(router: Router) -> Routes {
+fn routes_of(router: Router) -> Routes {
     let router = TowerToHyperService::new(router);
     Arc::new(move |request| {
         let response = router.call(request);
@@ -228,6 +229,7 @@ fn route_of(path: &str) -> &'static str {
         ("/v1/members/", "/v1/members/{id}"),
         ("/v1/members", "/v1/members"),
         ("/v1/backup", "/v1/backup"),
+        ("/v1/init", "/v1/init"),
         ("/v1/recover", "/v1/recover"),
         ("/v1/faults", "/v1/faults"),
         ("/healthz", "/healthz"),

@@ -6,23 +6,24 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
 use quorate_clocks::{Incarnation, NodeId};
-use quorate_raft::seam::{RaftThread, cluster_number};
-use quorate_raft_core::{Membership, Message};
+use quorate_raft::seam::start::blocking;
+use quorate_raft::seam::{Boxed, RaftThread, cluster_number};
+use quorate_raft_core::Message;
 use quorate_raft_node::Node;
-use quorate_raft_node::env::System;
+use quorate_raft_node::env::{Env, System};
 use quorate_tcp::loader::Loader;
 use quorate_tcp::{Certificates, TcpOptions, TcpTransport};
+use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
 
 use super::addresses::Advertised;
 use super::connections::{self, max_connections};
 use super::credentials::Credentials;
-use super::join::{anonymous_client, join, join_again};
-use super::search::{cluster_exists, follow_moves, refuse_second_cluster};
-use super::start::{Prepared, recorded_contact};
+use super::join::anonymous_client;
+use super::start::Decided;
 use super::{
-    AnyTransport, FaultSwitch, Faulty, Links, Member, MemberOptions, Replica, ServeError,
-    ServeOptions, Settings,
+    AnyTransport, FaultSwitch, Faulty, Front, Links, Member, MemberOptions, Replica, ServeError,
+    ServeOptions, Settings, cluster_in, decide,
 };
 use crate::client::Client;
 
@@ -38,7 +39,8 @@ pub struct Server {
 impl Server {
     /// Starts a node. If an address is in use, the data directory stays untouched.
     ///
-    /// Call this on a tokio runtime with I/O and time enabled.
+    /// Call this on a tokio runtime with I/O and time enabled. The node answers `/healthz` before
+    /// this returns, while it loads its data or waits for its cluster.
     pub async fn start(options: impl Into<MemberOptions>) -> Result<Self, ServeError> {
         let options = options.into();
         let (listen, http) = (options.serve.listen, options.serve.http);
@@ -69,13 +71,12 @@ impl Server {
         let address = options.serve.http;
         let unusable = |source| ServeError::Http { address, source };
         let http_address = http.local_addr().map_err(unusable)?;
-        let listener = || http_listener(&http).map_err(unusable);
-        let http = listener()?;
+        let http = http_listener(http).map_err(unusable)?;
         let raft_address = raft.local_addr().map_err(|source| ServeError::Listen {
             address: options.serve.listen,
             source,
         })?;
-        let mut settings = Settings::new(options, raft_address, http_address)?;
+        let settings = Settings::new(options, raft_address, http_address)?;
         warn_about_missing_addresses(&settings.options, &settings.own);
         warn_about_missing_tls(&settings.options);
         let credentials = settings.credentials.clone();
@@ -85,92 +86,31 @@ impl Server {
         if let Some(https) = &credentials.https {
             tokio::spawn(Loader::follow(Arc::downgrade(https), drop));
         }
-        let current_env = || System::current().map_err(|source| ServeError::Start { source });
         let env = current_env()?;
-        let mut joined = BTreeMap::new();
-        let request = settings.request_to_join(&*env)?;
-        if let Some(request) = &request
-            && (settings.options.peers.is_empty() || cluster_exists(&settings, listener()?).await?)
-        {
-            joined = join(&settings, request).await?;
-            settings.node.raft.founders = Membership::default();
-        }
-        let faults = settings.options.allow_faults.then(FaultSwitch::default);
-        let mut prepared = match settings.clone().open(env.clone()) {
-            Ok(prepared) => prepared,
-            Err(error) => {
-                let request = settings.request_to_replace(&*env, error)?;
-                joined = join(&settings, &request).await?;
-                settings.clone().open_empty(env)?
-            }
-        };
-        if request.is_none()
-            && joined.is_empty()
-            && prepared.may_still_join()
-            && (settings.options.peers.is_empty() || cluster_exists(&settings, listener()?).await?)
-        {
-            let founders = prepared
-                .log
-                .founders(settings.options.id, &Membership::default());
-            let has_joined = founders.is_ok_and(|it| it.members().is_empty());
-            joined = join_again(&settings, has_joined && settings.options.peers.is_empty()).await;
-        }
-        if joined.is_empty() {
-            refuse_second_cluster(&mut prepared).await?;
-        }
-        let incarnation = prepared.identity.incarnation;
-        let tcp_options = tcp_options(&mut prepared, joined, raft)?;
-        refuse_copy(&prepared, &tcp_options).await?;
-        // This reads files, which must not happen once the node runs.
-        let anonymous = anonymous_client(&settings).inspect(Client::load_authorities);
-        let thread = RaftThread::start().map_err(|source| ServeError::Start { source })?;
-        let transport = thread
-            .runtime()
-            .spawn(TcpTransport::<Message>::bind(tcp_options))
-            .await
-            .expect("the thread waits for the node, and nothing here panics")
-            .map_err(|source| ServeError::Transport { source })?;
-        if let Some(certificates) = transport.certificates() {
-            credentials.tls.get_or_init(|| certificates);
-        }
+        let front = Front::new(&settings, &env);
         let max_connections = max_connections();
-        let member = {
-            let _raft_thread = thread.runtime().enter();
-            let links = Links {
-                tcp: Some(transport.stats()),
-                transport: match faults.clone() {
-                    Some(switch) => AnyTransport::new(Faulty::new(transport, switch)),
-                    None => AnyTransport::new(transport),
-                },
-                faults,
-                max_connections,
-                // An unusable --http-ca is only a warning for a node that need not join.
-                client: anonymous.as_ref().map_or_else(
-                    |_| Client::new([""; 0], settings.options.request_timeout),
-                    Client::clone,
-                ),
-            };
-            Member::start(prepared, current_env()?, links)?
-        };
-        thread.end_with(member.node().failed());
-        let moves = follow_moves(settings, anonymous, member.node().clone());
-        let mut stopping = member.stopping();
-        tokio::spawn(async move {
-            tokio::select! {
-                _ = stopping.changed() => {}
-                () = moves => {}
-            }
-        });
+        let connections = Arc::new(Semaphore::new(max_connections));
+        let (stop, stopping) = watch::channel(false);
         let tls = {
             let credentials = credentials.clone();
             move || credentials.acceptor()
         };
-        let (router, free) = (member.router(), member.connections());
-        let clients = connections::serve(http, tls, router, free, member.stopping());
+        // Probes and other nodes get an answer while this one loads its data, or waits.
+        let clients = connections::serve(http, tls, front.routes(), connections.clone(), stopping);
         let http = tokio::spawn(clients);
+        let member = match start_member(settings, env, &front, raft, connections, stop).await {
+            Ok(member) => member,
+            Err(error) => {
+                // The caller may use the port again at once.
+                http.abort();
+                let _ = http.await;
+                return Err(error);
+            }
+        };
+        front.hand_over(member.router());
         tracing::info!(
             id = member.node().id().0,
-            incarnation = incarnation.0,
+            incarnation = member.incarnation().0,
             raft = %raft_address,
             http = %http_address,
             max_connections,
@@ -284,17 +224,83 @@ fn warn_about_missing_tls(options: &ServeOptions) {
     }
 }
 
-fn http_listener(listener: &TcpListener) -> io::Result<tokio::net::TcpListener> {
+fn http_listener(listener: TcpListener) -> io::Result<tokio::net::TcpListener> {
     listener.set_nonblocking(true)?;
-    tokio::net::TcpListener::from_std(listener.try_clone()?)
+    tokio::net::TcpListener::from_std(listener)
 }
 
-/// `joined` has the addresses of the members of the cluster that this node has just joined.
-fn tcp_options(
-    prepared: &mut Prepared,
-    joined: BTreeMap<NodeId, String>,
-    listener: TcpListener,
-) -> Result<TcpOptions, ServeError> {
+fn current_env() -> Result<Arc<dyn Env>, ServeError> {
+    System::current().map_err(|source| ServeError::Start { source })
+}
+
+/// Runs the start machine, and then the Raft node on the socket `raft`.
+async fn start_member(
+    settings: Settings,
+    env: Arc<dyn Env>,
+    front: &Front,
+    raft: TcpListener,
+    connections: Arc<Semaphore>,
+    stop: watch::Sender<bool>,
+) -> Result<Member, ServeError> {
+    // This reads files, which must not happen once the node runs.
+    let client = anonymous_client(&settings).or_else(|error| {
+        let options = &settings.options;
+        if !settings.hints.joined_through.is_empty() && cluster_in(&options.data).is_none() {
+            return Err(error);
+        }
+        tracing::warn!(%error, "cannot ask for new addresses of the members");
+        Ok(Client::new(
+            &settings.hints.joined_through,
+            options.request_timeout,
+        ))
+    })?;
+    client.load_authorities();
+    let credentials = settings.credentials.clone();
+    let faults = settings.options.allow_faults.then(FaultSwitch::default);
+    let find_twin = twin_finder(settings.options.clone());
+    let mut decided = decide(settings, env.clone(), front, client, &find_twin).await?;
+    let tcp_options = tcp_options(&mut decided, raft)?;
+    let thread = RaftThread::start().map_err(|source| ServeError::Start { source })?;
+    let transport = thread
+        .runtime()
+        .spawn(TcpTransport::<Message>::bind(tcp_options))
+        .await
+        .expect("the thread waits for the node, and nothing here panics")
+        .map_err(|source| ServeError::Transport { source })?;
+    if let Some(certificates) = transport.certificates() {
+        credentials.tls.get_or_init(|| certificates);
+    }
+    let start = move || {
+        let member = {
+            let _raft_thread = thread.runtime().enter();
+            let links = Links {
+                tcp: Some(transport.stats()),
+                transport: match faults.clone() {
+                    Some(switch) => AnyTransport::new(Faulty::new(transport, switch)),
+                    None => AnyTransport::new(transport),
+                },
+                faults,
+                max_connections: max_connections(),
+                connections,
+                stop,
+            };
+            Member::start(decided, current_env()?, links)?
+        };
+        thread.end_with(member.node().failed());
+        Ok(member)
+    };
+    blocking(&env, start).await
+}
+
+fn plain_tcp_options(options: &ServeOptions, peers: BTreeMap<NodeId, String>) -> TcpOptions {
+    let cluster = cluster_number(&options.cluster);
+    let mut tcp = TcpOptions::new(options.id, cluster, options.listen, peers);
+    tcp.tls.clone_from(&options.tls);
+    tcp
+}
+
+fn tcp_options(decided: &mut Decided, listener: TcpListener) -> Result<TcpOptions, ServeError> {
+    let prepared = &mut decided.prepared;
     let options = &prepared.settings.options;
     let record = prepared
         .log
@@ -305,32 +311,20 @@ fn tcp_options(
         })?;
     let named = options.peers.iter();
     let named = named.map(|(id, addresses)| (*id, addresses.raft.clone()));
-    let peers = joined.into_iter().chain(named).collect();
-    let cluster = cluster_number(&options.cluster);
-    let mut tcp = TcpOptions::new(options.id, cluster, options.listen, peers);
+    let peers = decided.joined.clone().into_iter().chain(named).collect();
+    let mut tcp = plain_tcp_options(options, peers);
     tcp.listener = Some(listener);
     // With equal incarnations, a node of another cluster with the same id would keep replacing the
-    // connections of this one.
+    // connections of this one. The low bits also tell a copy of this disk.
     tcp.incarnation =
         Incarnation(prepared.identity.incarnation.0 << 32 | u64::from(record.disk.0 as u32));
     tcp.seed = prepared.settings.node.seed;
-    tcp.tls = options.tls.clone();
     Ok(tcp)
 }
 
-/// Fails if this node has a new address, and a node with the same disk still runs at the old one.
-async fn refuse_copy(prepared: &Prepared, tcp: &TcpOptions) -> Result<(), ServeError> {
-    let Settings { options, own, .. } = &prepared.settings;
-    let recorded = recorded_contact(&prepared.opened, options.id).map(|contact| &contact.address);
-    let has_same_disk = |twin: Incarnation| twin.0 as u32 == tcp.incarnation.0 as u32;
-    if let Some(address) = recorded.filter(|address| **address != own.raft)
-        && tcp.twin_at(address).await.is_some_and(has_same_disk)
-    {
-        return Err(ServeError::Copy {
-            id: options.id,
-            data: options.data.clone(),
-            original: address.clone(),
-        });
+fn twin_finder(options: ServeOptions) -> impl Fn(String) -> Boxed<'static, Option<u32>> {
+    move |address| {
+        let tcp = plain_tcp_options(&options, BTreeMap::new());
+        Box::pin(async move { Some(tcp.twin_at(&address).await?.0 as u32) })
     }
-    Ok(())
 }

@@ -189,6 +189,8 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
     if role != Role::Leader {
         return Err(app.redirect(leader, &head.uri));
     }
+    let has_second_voter = app.desk.check_second_voter();
+    has_second_voter.map_err(|why| Failure::new(ProblemKind::NotReady, why))?;
     let _running = match idempotency_key.as_deref() {
         None => None,
         Some(key) => Some(app.running_keys.enter(key).ok_or_else(|| {

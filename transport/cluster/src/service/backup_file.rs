@@ -102,6 +102,16 @@ pub(crate) enum FormatError {
     Damaged { what: String },
 }
 
+/// Reads a whole backup.
+pub(crate) fn read_service(file: impl BufRead) -> Result<(Header, super::Service), FormatError> {
+    let mut service = super::Service::new();
+    let header = read(file, |entry| match entry {
+        Entry::Key(entry) => service.add_key(entry),
+        Entry::Counter(entry) => service.add_counter(entry),
+    })?;
+    Ok((header, service))
+}
+
 /// Encodes a backup in pieces of about [`PIECE_BYTES`].
 pub(crate) fn write(
     cluster: String,

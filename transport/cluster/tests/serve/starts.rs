@@ -112,7 +112,7 @@ const TABLE: [(Scene, Given, Outcome, Outcome); 19] = {
         (Wiped,                   THREE.replacing().found(All),   TakesPart,                TakesPart),
         (Damaged,                 THREE,                          Refuses("damaged"),       Refuses("damaged")),
         (Damaged,                 THREE.replacing(),              TakesPart,                TakesPart),
-        (Copy,                    list(&[1]),                     Refuses("is a copy"),     TakesPart),
+        (Copy,                    list(&[1]),                     Refuses("is a copy"),     Refuses("is a copy")),
     ]
 };
 

@@ -64,3 +64,6 @@ pub const CLUSTER_ID: &str = "quorate-cluster-id";
 /// In the answer of `/healthz`: `true` if the node has neither a cluster nor entries.
 #[doc(hidden)]
 pub const EMPTY: &str = "quorate-empty";
+/// In the answer of `/healthz`: what the node tells other nodes about its start, in JSON.
+#[doc(hidden)]
+pub const CARD: &str = "quorate-card";

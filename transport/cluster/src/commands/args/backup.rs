@@ -4,7 +4,7 @@ use clap::Parser;
 
 use super::{ClientArgs, RaftArgs};
 use crate::client::seam::normalize;
-use crate::commands::backup::numbering::MAX_START;
+use crate::serve::numbering::MAX_START;
 
 /// Save all keys and counters of a running cluster in a file.
 ///
@@ -58,7 +58,9 @@ pub struct BackupArgs {
     pub(crate) raft: RaftArgs,
 }
 
-/// Begin a new cluster with a backup.
+/// Begin a new cluster with a backup, without running nodes.
+///
+/// For nodes with --init manual, use `quorate init --from` instead.
 ///
 /// Makes the data directory of its first node. Start this node with `quorate serve`, and let the
 /// others join it with --join, empty directories and the same --cluster. Restore a backup only once

@@ -2,6 +2,7 @@
 
 mod backup;
 mod connect;
+mod init;
 mod kv;
 mod lease;
 mod members;
@@ -11,6 +12,8 @@ mod status;
 pub use backup::{BackupArgs, RestoreArgs};
 pub(crate) use connect::ClientArgs;
 pub use connect::ConnectArgs;
+#[doc(hidden)]
+pub use init::InitArgs;
 pub use kv::{KvArgs, KvCommand, LevelArgs, WriteArgs};
 pub use lease::{AcquireArgs, LeaseArgs, LeaseCommand};
 pub use members::{MembersArgs, MembersCommand};

@@ -1,7 +1,6 @@
 //! `quorate backup` and `quorate restore`.
 
 mod download;
-pub(crate) mod numbering;
 mod raft;
 mod restore;
 mod salvage;
@@ -15,8 +14,8 @@ use std::process::ExitCode;
 pub use restore::restore;
 pub use save::save;
 
-use self::numbering::NumberingError;
 use crate::commands::{CommandError, say};
+use crate::serve::numbering::NumberingError;
 use crate::service::backup_file::FormatError;
 
 /// Why there is no backup, or no new cluster.

@@ -11,12 +11,12 @@ use std::time::SystemTime;
 use quorate_raft_core::Index;
 
 use super::salvage::salvage;
-use super::{BackupError, is_dash, numbering};
+use super::{BackupError, is_dash};
 use crate::commands::args::RestoreArgs;
 use crate::commands::say;
-use crate::serve::{Founder, MAX_CLUSTER_BYTES, ServeOptions};
+use crate::serve::{Founder, MAX_CLUSTER_BYTES, ServeOptions, numbering};
 use crate::service::Service;
-use crate::service::backup_file::{self, Entry, FormatError, Header};
+use crate::service::backup_file::{self, FormatError, Header};
 use crate::terminal::print;
 
 /// Runs the command.
@@ -103,14 +103,5 @@ fn read(path: &Path) -> Result<(Header, Service), FormatError> {
     } else {
         Box::new(BufReader::new(File::open(path)?))
     };
-    parse(file)
-}
-
-pub(super) fn parse(file: impl BufRead) -> Result<(Header, Service), FormatError> {
-    let mut service = Service::new();
-    let header = backup_file::read(file, |entry| match entry {
-        Entry::Key(entry) => service.add_key(entry),
-        Entry::Counter(entry) => service.add_counter(entry),
-    })?;
-    Ok((header, service))
+    backup_file::read_service(file)
 }

@@ -12,10 +12,10 @@ use quorate_raft_log::files::{FileSystem, System, create_directory};
 use quorate_raft_log::{Log, LogOptions};
 use quorate_raft_node::{StateMachine, restore_snapshot};
 
-use super::restore::parse;
 use crate::commands::say;
 use crate::serve::{LOG_DIRECTORY, Replica, cluster_in};
 use crate::service::Service;
+use crate::service::backup_file::read_service;
 use crate::service::backup_file::{self, Header};
 
 /// How many bytes of entries are read at a time.
@@ -51,7 +51,7 @@ pub(super) fn salvage(data: &Path, scratch: &Path) -> Result<(Header, Service), 
     say("restore", format!("writes after revision {last} are lost"));
     let cluster = cluster_in(data).unwrap_or_else(|| "quorate".to_owned());
     let backup = backup_file::write(cluster, last.0, None, &replica.service().contents());
-    Ok(parse(&Vec::from_iter(backup.flatten())[..])?)
+    Ok(read_service(&Vec::from_iter(backup.flatten())[..])?)
 }
 
 fn copy(from: &Path, to: &Path) -> io::Result<()> {

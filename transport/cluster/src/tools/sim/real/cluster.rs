@@ -47,7 +47,8 @@ pub(super) struct Cluster {
 #[derive(Clone)]
 pub(super) struct Listener {
     pub(super) computer: Computer,
-    pub(super) node: Node<Replica>,
+    /// `None` while it starts.
+    pub(super) node: Option<Node<Replica>>,
     pub(super) router: Routes,
     pub(super) orders: mpsc::UnboundedSender<Order>,
     /// Each running request has a clone.
@@ -105,7 +106,9 @@ impl Cluster {
         options.max_idempotency_keys = pick(random, &[Some(40), None, None, None]);
         options.replaces_itself = self.observations().beyond_repair == Some(id);
         if id.0 > self.founders {
-            options.join = Some(http_address(NodeId(1)).to_string());
+            let computers = self.observations().computers.clone().into_iter();
+            let others = computers.filter(|other| *other != id).map(http_address);
+            options.join = Some(Vec::from_iter(others.map(|it| it.to_string())).join(","));
         } else {
             let peers = (1..=self.founders).map(NodeId).filter(|peer| *peer != id);
             let addresses = |peer| PeerAddresses {
@@ -141,6 +144,15 @@ impl Cluster {
     /// `None` if the node does not accept requests.
     pub(super) fn listener(&self, id: NodeId) -> Option<Listener> {
         lock(&self.listeners).get(&id).cloned()
+    }
+}
+
+impl Listening<'_> {
+    /// The Raft node has started.
+    pub(super) fn show(&self, node: Node<Replica>) {
+        if let Some(listener) = lock(&self.0.listeners).get_mut(&self.1) {
+            listener.node = Some(node);
+        }
     }
 }
 

@@ -5,16 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_clocks::NodeId;
+use quorate_raft::seam::Boxed;
+use quorate_raft::seam::start::Action;
 use quorate_raft_core::{Message, Rejection};
 use quorate_raft_log::OpenError;
 use quorate_raft_node::{Counters, Node, ReadLevel, StartError, StateMachine};
 use quorate_raft_sim::real::{Computer, Network, Program};
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc, watch};
 
 use super::cluster::{Cluster, Listener, Order};
-use super::user::{User, client_of_node};
-use crate::api::Join;
-use crate::serve::{AnyTransport, Links, Member, Replica, ServeError, Settings, join_with};
+use super::user::client_of_node;
+use crate::serve::{AnyTransport, Directory, Front, Links, Member, Replica, ServeError, decide};
 
 /// How often the state of a node is examined.
 const LOOK_EVERY: Duration = Duration::from_millis(300);
@@ -37,6 +38,8 @@ impl Program for Nodes {
                         computer.count("a node starts again in its process")
                     }
                     Ok(()) => return computer.exit(),
+                    // It is started again, with the addresses of today's computers.
+                    Err(ServeError::JoinUnanswered { .. }) => {}
                     Err(error) => return end(&cluster, &computer, &error),
                 }
             }
@@ -51,7 +54,7 @@ impl Program for Nodes {
         let status = self
             .0
             .listener(id)
-            .map(|listener| listener.node.status().raft);
+            .and_then(|listener| Some(listener.node?.status().raft));
         status.map_or_else(String::new, |raft| format!("{:?} {}", raft.role, raft.term))
     }
 }
@@ -63,41 +66,46 @@ async fn serve(
     network: &Network<Message>,
 ) -> Result<(), ServeError> {
     let (id, env) = (computer.id(), computer.env());
-    let mut settings = cluster.settings(id)?;
-    if let Some(request) = settings.request_to_join(&*env)? {
-        join(cluster, computer, &settings, &request).await;
-    }
-    let prepared = match settings.clone().open(env.clone()) {
-        Ok(prepared) => prepared,
-        Err(error) => {
-            let request = settings.request_to_replace(&*env, error)?;
-            join(cluster, computer, &settings, &request).await;
-            computer.count("a node replaces itself");
-            settings.open_empty(env.clone())?
-        }
-    };
-    let links = Links {
-        transport: AnyTransport::new(network.open()),
-        tcp: None,
-        faults: None,
-        // Two of them may be watchers.
-        max_connections: 8,
-        client: client_of_node(cluster, computer),
-    };
-    let member = Member::start(prepared, env, links)?;
-    if member.node().status().raft.lost.is_some() {
-        computer.count("a node repairs its log");
-    }
-    cluster.observations().started.insert(id);
+    let settings = cluster.settings(id)?;
+    let front = Front::new(&settings, &env);
     let (orders, ordered) = mpsc::unbounded_channel();
     let (running, mut requests) = mpsc::channel(1);
     let listening = cluster.listen(Listener {
         computer: computer.clone(),
-        node: member.node().clone(),
-        router: member.router(),
+        node: None,
+        router: front.routes(),
         orders,
         running,
     });
+    let client = client_of_node(cluster, computer);
+    // No node moves, so none looks for a copy.
+    let no_twin = |_| Box::pin(async { None }) as Boxed<'static, _>;
+    let decided = decide(settings, env.clone(), &front, client, &no_twin).await?;
+    if decided.has_joined() {
+        let has_run = cluster.observations().started.contains(&id);
+        computer.count(if has_run {
+            "a node replaces itself"
+        } else {
+            "a node joins"
+        });
+    }
+    // Two of them may be watchers.
+    let max_connections = 8;
+    let links = Links {
+        transport: AnyTransport::new(network.open()),
+        tcp: None,
+        faults: None,
+        max_connections,
+        connections: Arc::new(Semaphore::new(max_connections)),
+        stop: watch::Sender::new(false),
+    };
+    let member = Member::start(decided, env, links)?;
+    front.hand_over(member.router());
+    listening.show(member.node().clone());
+    if member.node().status().raft.lost.is_some() {
+        computer.count("a node repairs its log");
+    }
+    cluster.observations().started.insert(id);
     let failure = tokio::select! {
         biased;
         error = member.failed() => Some(error),
@@ -111,19 +119,6 @@ async fn serve(
     let stopped = member.stop().await;
     cluster.observations().statuses.remove(&id);
     failure.map_or(stopped, Err)
-}
-
-/// A node that gives up is started again, with the addresses of today's computers.
-async fn join(cluster: &Arc<Cluster>, computer: &Computer, settings: &Settings, request: &Join) {
-    loop {
-        let mut client = User::new(cluster, computer).session.client;
-        client.patience = None;
-        match join_with(client, settings, request).await {
-            Ok(_) => return computer.count("a node joins"),
-            Err(ServeError::JoinUnanswered { .. }) => {}
-            Err(error) => computer.fail(format!("unexpected answer: {error}")),
-        }
-    }
 }
 
 /// Examines the node regularly, and follows the orders of the operator. Ends when the node must
@@ -193,10 +188,8 @@ async fn examine(
 
 fn start_twice(cluster: &Cluster, computer: &Computer) {
     let id = computer.id();
-    match cluster
-        .settings(id)
-        .and_then(|settings| settings.open(computer.env()))
-    {
+    let open = |settings| Directory::new(settings, computer.env()).execute(Action::Open);
+    match cluster.settings(id).and_then(open) {
         Ok(_) => computer.fail(format!(
             "open twice: the directory of {id} was opened while {id} runs"
         )),

@@ -164,10 +164,11 @@ fn settled(cluster: &Cluster) -> Result<Status, String> {
 }
 
 fn is_tidy(lab: &Lab<Nodes>, cluster: &Cluster, id: NodeId) -> Result<(), String> {
-    let (Some(listener), Some(disk)) = (cluster.listener(id), lab.disk(id)) else {
+    let node = cluster.listener(id).and_then(|listener| listener.node);
+    let (Some(node), Some(disk)) = (node, lab.disk(id)) else {
         return Err(format!("no recovery: {id} does not run"));
     };
-    let raft = listener.node.status().raft;
+    let raft = node.status().raft;
     let entries = raft.last.index.0 - raft.start.index.0;
     if entries > cluster.snapshot_every * 5 / 4 {
         return Err(format!("long log: {id} keeps {entries} entries"));

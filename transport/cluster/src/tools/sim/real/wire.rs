@@ -146,7 +146,9 @@ impl Wire {
         let key = headers.get(names::IDEMPOTENCY_KEY);
         let is_stored = key.is_some_and(|key| self.cluster.observations().stored.contains_key(key));
         let (leader, mut before) = (listener.node.clone(), None);
-        if is_deletion(request, "/v1/members/") {
+        if let Some(leader) = &leader
+            && is_deletion(request, "/v1/members/")
+        {
             before = leader.fresh_status().await.ok();
         }
         let answer = listener.send(request.clone().map(Into::into)).await;
@@ -159,6 +161,7 @@ impl Wire {
                 .fail(format!("{kind}: {method} {path} got {}", text()));
         }
         if let Some(before) = before.filter(|_| answer.status().is_success())
+            && let Some(leader) = leader
             && let Ok(now) = leader.fresh_status().await
             && now.raft.term == before.raft.term
             && now.raft.commit < before.raft.membership_index

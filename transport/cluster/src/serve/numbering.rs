@@ -9,7 +9,7 @@ use quorate_raft::seam::continue_after;
 pub(crate) const MAX_START: u64 = 9_000_000_000_000_000;
 
 #[derive(Debug, Eq, PartialEq, thiserror::Error)]
-pub(super) enum NumberingError {
+pub(crate) enum NumberingError {
     #[error(
         "the revisions and fencing tokens of the backup reach {newest}, but those of the new cluster would continue after {start}. They \
          continue at the calendar time in microseconds. Correct the clock of this machine, or add --after N with a number above all that \
@@ -24,7 +24,7 @@ pub(super) enum NumberingError {
 
 /// The number after which the new cluster continues. `newest` is the largest one in the backup, and
 /// `after` the option `--after`.
-pub(super) fn start(
+pub(crate) fn start(
     newest: u64,
     now: SystemTime,
     after: Option<u64>,

@@ -1,0 +1,139 @@
+//! The start machine of a process, shared by its driver and by the handlers of requests.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use quorate_clocks::Instant;
+use quorate_raft_node::env::Env;
+use quorate_raft_node::{NodeId, NodeStatus};
+use tokio::sync::watch;
+
+use super::machine::{Action, Card, Event, InitAnswer, InitRequest, Plan, Standing, Start};
+use super::peers::{Peers, survey};
+use crate::lock;
+
+/// The least time between two log lines about what a node waits for.
+const MIN_LOG_PAUSE: Duration = Duration::from_secs(1);
+/// After this time, an unchanged reason is logged again.
+const MAX_LOG_PAUSE: Duration = Duration::from_secs(60);
+
+/// A start machine with the parts of a driver that the service and `Member` have in common.
+pub struct Desk {
+    id: NodeId,
+    env: Arc<dyn Env>,
+    start: Mutex<Start>,
+    /// Set when the Raft node runs.
+    statuses: OnceLock<watch::Receiver<NodeStatus>>,
+    waiting: Mutex<Waiting>,
+    /// A copy from the machine, because each write reads it.
+    awaits_second_voter: AtomicBool,
+}
+
+#[derive(Default)]
+struct Waiting {
+    why: Option<String>,
+    logged: String,
+    logged_at: Option<Instant>,
+}
+
+impl Desk {
+    /// The first action is [`Action::Open`].
+    pub fn new(plan: Plan, env: Arc<dyn Env>) -> Arc<Self> {
+        Arc::new(Self {
+            id: plan.id,
+            start: Mutex::new(Start::new(plan, env.files().random())),
+            env,
+            statuses: OnceLock::new(),
+            waiting: Mutex::default(),
+            awaits_second_voter: AtomicBool::new(false),
+        })
+    }
+
+    /// Executes surveys and warnings, and returns the next other action.
+    pub async fn next(&self, peers: &dyn Peers) -> Option<Action> {
+        loop {
+            let action = lock(&self.start).poll_action()?;
+            match action {
+                Action::Survey {
+                    addresses,
+                    resolves_names,
+                    after,
+                } => {
+                    if !after.is_zero() {
+                        self.env.sleep(after).await;
+                    }
+                    let answers = survey(&self.env, peers, &addresses, resolves_names).await;
+                    self.handle(Event::Surveyed(answers));
+                }
+                Action::Warn(text) => tracing::warn!(id = self.id.0, "{text}"),
+                other => return Some(other),
+            }
+        }
+    }
+
+    /// Reports the result of an action.
+    pub fn handle(&self, event: Event) {
+        let node = self.standing();
+        let mut start = lock(&self.start);
+        start.handle(event, node, self.env.now());
+        let awaits = start.awaits_second_voter();
+        self.awaits_second_voter.store(awaits, Ordering::Release);
+    }
+
+    /// Call it after [`Action::StartNode`], before the next action.
+    pub fn watch(&self, statuses: watch::Receiver<NodeStatus>) {
+        let _ = self.statuses.set(statuses);
+    }
+
+    /// Executes [`Action::Wait`].
+    pub fn wait(&self, why: String) {
+        let now = self.env.now();
+        let mut waiting = lock(&self.waiting);
+        let pause = if why == waiting.logged {
+            MAX_LOG_PAUSE
+        } else {
+            MIN_LOG_PAUSE
+        };
+        if waiting.logged_at.is_none_or(|at| now.since(at) >= pause) {
+            tracing::warn!(id = self.id.0, "{why}");
+            waiting.logged.clone_from(&why);
+            waiting.logged_at = Some(now);
+        }
+        waiting.why = Some(why);
+    }
+
+    /// Why a node without a Raft node serves no request.
+    pub fn why_not_ready(&self) -> String {
+        let why = lock(&self.waiting).why.clone();
+        let why = why.filter(|_| lock(&self.start).is_waiting());
+        why.unwrap_or_else(|| "this node is starting".to_owned())
+    }
+
+    /// What this node says about itself.
+    pub fn card(&self) -> Card {
+        let node = self.standing();
+        lock(&self.start).card(node.as_ref())
+    }
+
+    /// Answers `quorate init`.
+    pub fn request_init(&self, request: InitRequest) -> InitAnswer {
+        let node = self.standing();
+        lock(&self.start).request_init(request, node.as_ref())
+    }
+
+    /// Fails while a new cluster of several nodes has only this voter.
+    pub fn check_second_voter(&self) -> Result<(), &'static str> {
+        if self.awaits_second_voter.load(Ordering::Acquire) {
+            return Err(AWAITS_SECOND_VOTER);
+        }
+        Ok(())
+    }
+
+    fn standing(&self) -> Option<Standing> {
+        Some(Standing::of(&self.statuses.get()?.borrow()))
+    }
+}
+
+pub(crate) const AWAITS_SECOND_VOTER: &str = "the new cluster takes no writes until a second \
+    member votes. Check that the other nodes run and reach this one";

@@ -1,0 +1,87 @@
+//! Asking other nodes for their cards.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use quorate_raft_node::env::Env;
+use quorate_tcp::CallError;
+
+use super::machine::{Answer, Card, InitAnswer, InitRequest};
+use crate::calls::Boxed;
+
+/// How long a node has to send its card.
+pub(crate) const CARD_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the lookup of a name may take. A resolver asks its second server after 5 s.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// The calls of a start, in the protocol of the service or of a `Member`.
+pub trait Peers: Send + Sync {
+    /// One address for each IP address of a name. Just the name if it has one, or none.
+    fn resolve<'a>(&'a self, address: &'a str) -> Boxed<'a, Vec<String>>;
+    /// Asks without a token. The error names the address.
+    fn card<'a>(&'a self, address: &'a str) -> Boxed<'a, Result<Card, String>>;
+    /// Sends the request once.
+    fn init<'a>(
+        &'a self,
+        address: &'a str,
+        request: &'a InitRequest,
+    ) -> Boxed<'a, Result<InitAnswer, CallError>>;
+}
+
+/// Asks all addresses at once.
+pub(crate) async fn survey(
+    env: &Arc<dyn Env>,
+    peers: &dyn Peers,
+    seeds: &[String],
+    resolves_names: bool,
+) -> Vec<Answer> {
+    let of_seeds = seeds.iter().map(|seed| async move {
+        let mut addresses = vec![seed.clone()];
+        if resolves_names {
+            let resolved = env.timeout(LOOKUP_TIMEOUT, peers.resolve(seed)).await;
+            addresses = resolved.unwrap_or(addresses);
+        }
+        let answers = addresses.into_iter().map(|it| ask(env, peers, it));
+        without_unused_family(join_all(answers.collect()).await)
+    });
+    join_all(of_seeds.collect()).await.concat()
+}
+
+pub(crate) async fn ask(env: &Arc<dyn Env>, peers: &dyn Peers, address: String) -> Answer {
+    let card = env.timeout(CARD_TIMEOUT, peers.card(&address)).await;
+    let silent = |_| Err(format!("{address} did not answer within {CARD_TIMEOUT:?}"));
+    let card = card.unwrap_or_else(silent);
+    Answer { address, card }
+}
+
+/// A name such as `localhost` has addresses of IPv4 and IPv6, and nodes often listen on one kind.
+fn without_unused_family(mut answers: Vec<Answer>) -> Vec<Answer> {
+    let is_v6 = |answer: &Answer| answer.address.contains('[');
+    let used = Vec::from_iter(answers.iter().filter(|it| it.card.is_ok()).map(is_v6));
+    answers.retain(|answer| used.is_empty() || used.contains(&is_v6(answer)));
+    answers
+}
+
+/// Runs a few futures at once, and returns their outputs in order.
+async fn join_all<F: Future>(futures: Vec<F>) -> Vec<F::Output> {
+    let mut futures = Vec::from_iter(futures.into_iter().map(Box::pin));
+    let mut outputs = Vec::from_iter(futures.iter().map(|_| None));
+    poll_fn(|cx| {
+        for (future, output) in futures.iter_mut().zip(&mut outputs) {
+            if output.is_none()
+                && let Poll::Ready(ready) = future.as_mut().poll(cx)
+            {
+                *output = Some(ready);
+            }
+        }
+        if outputs.iter().all(Option::is_some) {
+            Poll::Ready(())
+        } else {
+            Poll::Pending
+        }
+    })
+    .await;
+    outputs.into_iter().flatten().collect()
+}

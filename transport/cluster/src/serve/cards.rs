@@ -1,0 +1,117 @@
+//! What a node says about its start in the headers of `/healthz`, and how others ask for that.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use axum::http::{HeaderMap, HeaderValue};
+use axum::response::Response;
+use quorate_clocks::NodeId;
+use quorate_raft::seam::start::{Card, Cluster, InitAnswer, InitRequest, Peers, Phase};
+use quorate_raft::seam::{Boxed, CallError};
+
+use super::answer::typed;
+use super::direct::probe;
+use crate::api::header as names;
+use crate::client::{Client, Failure, Outcome};
+
+/// The answer of `/healthz`.
+pub(super) fn healthy(card: &Card) -> Response {
+    let mut answer = typed("text/plain; charset=utf-8", "ok\n");
+    let headers = answer.headers_mut();
+    // A card has only numbers and fixed words.
+    let text = serde_json::to_string(card).unwrap_or_default();
+    if let Ok(value) = HeaderValue::try_from(text) {
+        headers.insert(names::CARD, value);
+    }
+    if matches!(card.phase, Phase::Empty { .. } | Phase::Damaged) {
+        headers.insert(names::EMPTY, HeaderValue::from_static("true"));
+    }
+    answer
+}
+
+/// Also reads the headers of earlier releases. `None` if the headers are not those of a node.
+fn card_in(headers: &HeaderMap) -> Option<Card> {
+    let header = |name| headers.get(name)?.to_str().ok();
+    if let Some(card) = header(names::CARD).and_then(|it| serde_json::from_str(it).ok()) {
+        return Some(card);
+    }
+    let id = header(names::NODE).and_then(|it| it.parse().ok());
+    let cluster = header(names::CLUSTER_ID).and_then(|it| u32::from_str_radix(it, 16).ok());
+    let phase = if cluster.is_some() {
+        Phase::Member(Cluster::of_older_release(cluster, None))
+    } else if headers.contains_key(names::EMPTY) {
+        Phase::Empty { first_state: None }
+    } else {
+        id?;
+        Phase::Loading
+    };
+    Some(Card {
+        id: id.map(NodeId),
+        process: None,
+        phase,
+    })
+}
+
+/// Asks nodes over HTTP, for a start and for `quorate init`.
+pub(crate) struct HttpPeers {
+    /// Has no token: an address may lead to another program.
+    pub(super) anonymous: Client,
+    admin: Client,
+    /// Advice for a failure, in the terms of the caller's options.
+    explain: fn(&Failure) -> String,
+    is_denied: AtomicBool,
+}
+
+impl HttpPeers {
+    /// `admin` may have a token. Both clients share their connections.
+    pub(crate) fn new(admin: Client, explain: fn(&Failure) -> String) -> Self {
+        Self {
+            anonymous: admin.clone().without_token(),
+            admin,
+            explain,
+            is_denied: AtomicBool::new(false),
+        }
+    }
+
+    /// Whether a node has refused the token.
+    pub(crate) fn is_denied(&self) -> bool {
+        self.is_denied.load(Ordering::Relaxed)
+    }
+}
+
+impl Peers for HttpPeers {
+    fn resolve<'a>(&'a self, address: &'a str) -> Boxed<'a, Vec<String>> {
+        self.anonymous.env.resolve(address.to_owned())
+    }
+
+    fn card<'a>(&'a self, address: &'a str) -> Boxed<'a, Result<Card, String>> {
+        Box::pin(async move {
+            let headers = probe(&self.anonymous, address).await;
+            let headers = headers.map_err(|failure| (self.explain)(&failure))?;
+            card_in(&headers).ok_or_else(|| format!("{address} is no node of quorate"))
+        })
+    }
+
+    fn init<'a>(
+        &'a self,
+        address: &'a str,
+        request: &'a InitRequest,
+    ) -> Boxed<'a, Result<InitAnswer, CallError>> {
+        Box::pin(async move {
+            let unusable = || CallError::Refused(format!("cannot send the token to {address}"));
+            let mut client = self
+                .admin
+                .only_for(address)
+                .ok_or_else(unusable)?
+                .unpinned();
+            match client.post("/v1/init", request).await {
+                Outcome::Ok(answer) => Ok(answer),
+                Outcome::Refused(problem) => {
+                    self.is_denied.store(problem.is_denial(), Ordering::Relaxed);
+                    Err(CallError::Refused(problem.detail))
+                }
+                Outcome::Failed(failure) => Err(CallError::NotSent((self.explain)(&failure))),
+                Outcome::Unknown(failure) => Err(CallError::Unanswered((self.explain)(&failure))),
+            }
+        })
+    }
+}

@@ -1,0 +1,136 @@
+//! The options of a node, and the settings of its parts that follow from them.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use quorate_raft::InitMode;
+use quorate_raft::seam::cluster_number;
+use quorate_raft::seam::start::{Bootstrap, Kind, Plan};
+use quorate_raft_core::Config;
+use quorate_raft_log::LogOptions;
+use quorate_raft_node::{FlightRecorder, NodeOptions};
+
+use super::addresses::{Advertised, Hints};
+use super::changes::ChangeLimits;
+use super::credentials::Credentials;
+use super::options::WantedLimits;
+use super::{MemberOptions, ServeError, ServeOptions};
+use crate::api::Join;
+use crate::service::{COMMAND_VERSION, MAX_COMMAND_BYTES};
+
+/// The options of a node, and the settings of its parts that follow from them.
+#[derive(Clone, Debug)]
+pub(crate) struct Settings {
+    pub(super) options: ServeOptions,
+    pub(super) own: Advertised,
+    pub(super) replaces_itself: bool,
+    pub(super) plan: Plan,
+    pub(super) hints: Hints,
+    pub(super) http_ca: Option<PathBuf>,
+    pub(super) credentials: Arc<Credentials>,
+    pub(super) wanted_limits: WantedLimits,
+    /// The start sets its seed, and how it takes part in a bootstrap.
+    pub(crate) node: NodeOptions,
+    pub(crate) log: LogOptions,
+    pub(crate) changes: ChangeLimits,
+}
+
+impl Settings {
+    /// `raft` and `http` are the addresses on which the node listens.
+    pub(crate) fn new(
+        member: MemberOptions,
+        raft: SocketAddr,
+        http: SocketAddr,
+    ) -> Result<Self, ServeError> {
+        let mut own = Advertised::new(
+            member.advertise.as_deref(),
+            member.advertise_http.as_deref(),
+            raft,
+            http,
+            !member.serve.peers.is_empty(),
+        )
+        .map_err(ServeError::usage)?;
+        let credentials = Credentials::read(&member, &own.http)?;
+        if credentials.https.is_some() {
+            own.use_https().map_err(ServeError::usage)?;
+        }
+        let joined_through = member.join_addresses()?;
+        Ok(Self {
+            credentials: Arc::new(credentials),
+            plan: plan(&member, &joined_through),
+            hints: Hints {
+                joined_through,
+                port: http.port(),
+            },
+            wanted_limits: WantedLimits::of(&member),
+            node: node_options(&member, &own),
+            log: LogOptions::default(),
+            changes: ChangeLimits::default(),
+            options: member.serve,
+            replaces_itself: member.replaces_itself,
+            http_ca: member.http_ca,
+            own,
+        })
+    }
+
+    pub(super) fn as_member(&self) -> Join {
+        let Self { options, own, .. } = self;
+        Join {
+            id: options.id.0,
+            address: own.raft.clone(),
+            http: (!own.http.is_empty()).then(|| own.http.clone()),
+            replaces_itself: self.replaces_itself,
+        }
+    }
+}
+
+/// `addresses` are the [`MemberOptions::join_addresses`].
+fn plan(member: &MemberOptions, addresses: &[String]) -> Plan {
+    let options = &member.serve;
+    let mut plan = Plan {
+        id: options.id,
+        kind: Kind::Service,
+        bootstrap: Bootstrap::Never,
+        founding: member.founding,
+        list: [].into(),
+        seeds: Vec::new(),
+        replaces_itself: member.replaces_itself,
+        name: cluster_number(&options.cluster) as u64,
+        version: COMMAND_VERSION.into(),
+    };
+    if member.join.is_none() {
+        let has_first_state = false;
+        plan.bootstrap = Bootstrap::Listed { has_first_state };
+        // These are the addresses of all peers in their order, or none.
+        let mut addresses = addresses.iter().cloned();
+        let peers = options.peers.keys().map(|id| (*id, addresses.next()));
+        plan.list = peers.chain([(options.id, None)]).collect();
+    } else {
+        plan.seeds = addresses.to_vec();
+    }
+    if member.init == InitMode::Manual {
+        plan.bootstrap = Bootstrap::Manual;
+    }
+    plan
+}
+
+fn node_options(member: &MemberOptions, own: &Advertised) -> NodeOptions {
+    let options = &member.serve;
+    let mut raft = Config::joining(options.id);
+    raft.clock_drift_ppm = u32::from(member.clock_drift) * 10_000;
+    raft.election_timeout = options.election_timeout;
+    raft.heartbeat_interval = options.election_timeout / 5;
+    raft.max_command_bytes = MAX_COMMAND_BYTES;
+    let mut node = NodeOptions::new(raft);
+    node.address = own.raft.clone();
+    node.client_address = own.http.clone();
+    node.snapshot_every = options.snapshot_every;
+    node.keep_entries = options.snapshot_every / 4;
+    node.state_version = COMMAND_VERSION.into();
+    node.flight_recorder = (options.flight_recorder_bytes > 0).then(|| FlightRecorder {
+        path: options.data.join("raft.flight"),
+        max_bytes: options.flight_recorder_bytes,
+    });
+    node
+}
