@@ -385,7 +385,8 @@ impl Operator<'_, '_> {
                 conflicts,
                 ..
             } = raft;
-            format!("{id} {role:?} at {last}, commit {commit}, lost {lost:?}, {membership} {conflicts:?}")
+            let log = format!("at {last}, commit {commit}, lost {lost:?}");
+            format!("{id} {role:?} {log}, {membership} {conflicts:?}")
         }));
         self.hands.lab.failure(lines.join("\n  "))
     }
