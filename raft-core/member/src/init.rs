@@ -208,9 +208,10 @@ impl Caller<'_> {
             let why = match self.peers.init(&node.address, &request).await {
                 Ok(InitAnswer::Working) => {
                     is_open = true;
-                    // A restore takes as long as its file needs.
-                    self.deadline = self.deadline.max(self.env.now().saturating_add(PAUSE * 2));
-                    format!("{} is still working", node.id)
+                    // A restore takes as long as its file needs. The deadline must not move,
+                    // because each new attempt begins with this answer.
+                    self.env.sleep(PAUSE).await;
+                    continue;
                 }
                 Ok(InitAnswer::Done) => return Ok(Progress::Created),
                 Ok(InitAnswer::Exists) => return Ok(Progress::Exists),
