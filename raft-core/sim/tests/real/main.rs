@@ -9,6 +9,7 @@ mod damage;
 mod dialer;
 mod groups;
 mod host;
+mod inits;
 mod ledger;
 mod member;
 mod node;
@@ -36,6 +37,7 @@ use quorate_test_kit::{bound, is_thorough, seeds};
 use book::Book;
 use damage::damage;
 use groups::groups;
+use inits::{init_with_too_few, inits};
 use ledger::{ledgers, operations};
 use script::Script;
 use settings::Settings;
@@ -284,6 +286,36 @@ fn slips_lose_no_command() {
 }
 
 #[test]
+fn inits_lose_no_command() {
+    let paths = [
+        "a cluster is lost before a write",
+        "a cluster is recovered",
+        "a recovery keeps commands",
+        "an address changes",
+        "an init creates a cluster",
+        "an init finds a working cluster",
+        "an init follows the loss of all commands",
+        "an init is refused",
+        "an init misses a node",
+        "dies in a trap",
+        "the cluster grows",
+        "the cluster shrinks",
+        "the first three of five are wiped",
+        "the power fails",
+        "the result of an init is unknown",
+        "two inits run at once",
+    ];
+    sweep(inits, 0..bound(2, 16), &paths);
+}
+
+/// This is the documented limit of `init`. It also shows that the check spans clusters.
+#[test]
+fn an_init_that_omits_hidden_survivors_loses_commands() {
+    let failure = init_with_too_few(0, &plan_of(0)).unwrap_err();
+    assert_eq!(failure.kind(), "lost", "{}", failure.what);
+}
+
+#[test]
 fn bad_machines_cost_no_command() {
     let paths = [
         "a bit flips",
@@ -408,6 +440,7 @@ fn print_a_trace() {
         Ok("ledgers") => ledgers,
         Ok("operations") => operations,
         Ok("slips") => slips,
+        Ok("inits") => inits,
         Ok("bad") => bad_machines,
         Ok("damage") => damage,
         Ok("groups") => groups,

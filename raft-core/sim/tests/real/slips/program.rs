@@ -248,13 +248,12 @@ impl Process {
         settings.tune(self.tuning());
         let transport = self.listen(&network, &setup.founders);
         let world = site.world(&self.computer);
-        match world.start(settings, transport, None).await {
-            Ok(member) => {
-                let answerer = Arc::new(seam::answerer(&member));
-                site.ports
-                    .serve_at(address, self.computer.clone(), answerer);
-                self.attend(0, Handle::Member(member));
-            }
+        let serve = |answerer| {
+            site.ports
+                .serve_at(address, self.computer.clone(), answerer)
+        };
+        match world.start_serving(settings, transport, None, serve).await {
+            Ok(member) => self.attend(0, Handle::Member(member)),
             Err(error @ Error::Removed) => self.refuse(0, error.to_string()),
             Err(error) => self.give_up(&error),
         }
