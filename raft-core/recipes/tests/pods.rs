@@ -1,4 +1,4 @@
-//! Processes that get all their settings from the manifest in the guide.
+//! Processes with the manifest in the guide, and a list of initial members in place of `init`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,6 +8,7 @@ use quorate_raft::{App, Client, ClientSettings, Member, Settings, StoreError};
 use quorate_test_kit::{PATIENCE, Process, eventually, nowhere, this_test, until};
 
 const GUIDE: &str = include_str!("../../member/PRODUCTION.md");
+const FOUNDERS: &str = "0=bank-0.bank:7000,1=bank-1.bank:7000,2=bank-2.bank:7000";
 const VOTES: &str = "votes";
 
 #[derive(Default, serde::Deserialize, serde::Serialize)]
@@ -38,7 +39,13 @@ impl Pods {
         template.lines().filter_map(move |line| {
             let variable = line.trim().strip_prefix("- {name: ")?.split_once("\"}")?.0;
             let (name, value) = variable.split_once(", value: \"")?;
+            let (name, value) = match name {
+                "QUORATE_JOIN" => ("QUORATE_FOUNDERS", FOUNDERS),
+                "QUORATE_INIT" => ("QUORATE_FOUND", "all"),
+                _ => (name, value),
+            };
             let mut value = value
+                .replace(".$(NAMESPACE).svc", "")
                 .replace("$(POD_NAME)", &format!("bank-{pod}"))
                 .replace("0.0.0.0:7000", &addresses[pod])
                 .replace("/data", volume.to_str().unwrap());

@@ -1,42 +1,102 @@
 //! The variables of the guide's `StatefulSet` serve every pod, for good.
 
-use std::process::Command;
+use std::ops::Range;
+use std::process::{Command, Output};
 use std::{fs, thread};
 
-use quorate::api::ProblemKind;
+use axum::http::Method;
+use quorate::api::{LeaseGranted, ProblemKind};
 use quorate_test_kit::{Process, eventually, until};
 
 use super::backup::backup;
 use super::processes::{Cluster, Node, leader, put, quorate};
-use super::support::Http;
+use super::support::{Answer, Http, fresh_key};
 
-/// Takes the variables from the guide, with this cluster's addresses and directories.
-fn pod(cluster: &Cluster, id: u64) -> Command {
-    let mut command = quorate(&["serve", "--election-timeout-ms", "300"]);
-    for line in include_str!("../../OPERATIONS.md").lines() {
-        let variable = line.trim().strip_prefix("- { name: ");
-        let Some((name, value)) = variable.and_then(|rest| rest.split_once(", value: ")) else {
-            continue;
+const GUIDE: &str = include_str!("../../OPERATIONS.md");
+
+/// The variables of the guide, with this cluster's addresses and directories. The addresses of
+/// `replicas` pods stand for the name of the headless Service.
+fn variables(cluster: &Cluster, id: u64, replicas: u64) -> Vec<(&'static str, String)> {
+    let seeds = Vec::from_iter((0..replicas).map(|id| cluster.http(id))).join(",");
+    let variable = |line: &'static str| {
+        let (name, value) = line
+            .trim()
+            .strip_prefix("- { name: ")?
+            .split_once(", value: ")?;
+        let value = match value.trim_matches(['"', ' ', '}']) {
+            "$(POD)" => format!("quorate-{id}"),
+            "/data" => cluster.data(id).display().to_string(),
+            "0.0.0.0:7101" | "$(POD).quorate.$(NAMESPACE).svc:7101" => cluster.raft(id),
+            "0.0.0.0:8101" => cluster.http(id),
+            "quorate:8101" => seeds.clone(),
+            plain => {
+                assert!(!plain.contains([':', '$', '/']), "{plain}");
+                plain.to_owned()
+            }
         };
-        let mut value = value
-            .trim_matches(['"', ' ', '}'])
-            .replace("0.0.0.0", "$(POD).quorate")
-            .replace("$(POD)", &format!("quorate-{id}"))
-            .replace("/data", cluster.data(id).to_str().unwrap());
-        for id in 0..=3 {
-            value = value
-                .replace(&format!("quorate-{id}.quorate:7101"), &cluster.raft(id))
-                .replace(&format!("quorate-{id}.quorate:8101"), &cluster.http(id));
-        }
-        assert!(!value.contains(".quorate"), "{value}");
-        command.env(name, value);
-    }
+        Some((name, value))
+    };
+    GUIDE.lines().filter_map(variable).collect()
+}
+
+fn pod(cluster: &Cluster, id: u64, replicas: u64) -> Command {
+    let mut command = quorate(&["serve", "--election-timeout-ms", "300"]);
+    command.envs(variables(cluster, id, replicas));
+    command
+}
+
+fn deploy(cluster: &Cluster, ids: Range<u64>, replicas: u64) -> Vec<Node> {
+    let start = |id| Node::listening(pod(cluster, id, replicas), &cluster.http(id));
+    ids.map(start).collect()
+}
+
+/// Runs the guide's `quorate init` in the first pod.
+fn init(cluster: &Cluster, more: &[&str]) -> Output {
+    let (_, rest) = GUIDE
+        .split_once("`kubectl exec quorate-0 -- quorate ")
+        .unwrap();
+    let (arguments, _) = rest.split_once('`').unwrap();
+    let mut command = quorate(&Vec::from_iter(arguments.split(' ')));
+    command.args(more).envs(variables(cluster, 0, 3));
+    command.env("QUORATE_SERVER", cluster.http(0));
+    command.output().unwrap()
+}
+
+fn printed(output: Output) -> String {
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Asks for the lease `disk` until a leader grants or refuses it.
+async fn acquire(pods: &[Node], owner: &str) -> Answer {
+    let body = serde_json::json!({ "owner": owner, "ttl_ms": 600_000 }).to_string();
+    let key = fresh_key();
+    eventually("an answer about the lease", async || {
+        let headers = [("idempotency-key", &*key)];
+        let leader = leader(pods).await;
+        let answer = leader
+            .send(Method::POST, "/v1/leases/disk", &headers, body.clone())
+            .await;
+        (![307, 503, 504].contains(&answer.status.as_u16())).then_some(answer)
+    })
+    .await
+}
+
+/// A pod with a list of initial members in place of `quorate init`.
+fn listed_pod(cluster: &Cluster, id: u64) -> Command {
+    let founders = [0, 1, 2].map(|id| format!("{id}={},{}", cluster.raft(id), cluster.http(id)));
+    let mut command = pod(cluster, id, 3);
+    command
+        .env_remove("QUORATE_JOIN")
+        .env_remove("QUORATE_INIT");
+    command.env("QUORATE_FOUNDER", founders.join(" "));
+    command.env("QUORATE_FOUND", "all");
     command
 }
 
 /// Starts pods in parallel, because a founder may wait for the others.
-fn start(cluster: &Cluster, ids: &[u64]) -> Vec<Node> {
-    let commands = ids.iter().map(|id| pod(cluster, *id));
+fn start_listed(cluster: &Cluster, ids: &[u64]) -> Vec<Node> {
+    let commands = ids.iter().map(|id| listed_pod(cluster, *id));
     let starts = Vec::from_iter(commands.map(|command| thread::spawn(|| Node::start(command))));
     Vec::from_iter(starts.into_iter().map(|start| start.join().unwrap()))
 }
@@ -50,18 +110,91 @@ async fn all_vote_and_have_the_data(pods: &[Node]) {
 }
 
 #[tokio::test]
+async fn pods_are_initialized_grow_lose_a_majority_shrink_move_and_are_restored() {
+    let cluster = Cluster::new();
+    let wipe = |id| fs::remove_dir_all(cluster.data(id)).unwrap();
+    let mut pods = deploy(&cluster, 0..3, 3);
+    pods[2].logs("quorate init --nodes N").await;
+    assert!(printed(init(&cluster, &[])).starts_with("Created"));
+    let held: LeaseGranted = acquire(&pods, "ann").await.ok().json();
+    put(&Vec::from_iter(&pods), "kept").await;
+    assert!(printed(init(&cluster, &[])).contains("Nothing was changed"));
+    pods.extend(deploy(&cluster, 3..5, 5));
+    all_vote_and_have_the_data(&pods).await;
+
+    // A minority replaces itself.
+    pods.drain(..2);
+    (0..2).for_each(wipe);
+    pods.splice(..0, deploy(&cluster, 0..2, 5));
+    all_vote_and_have_the_data(&pods).await;
+
+    // Only the pods that have joined later keep their data.
+    pods.drain(..3);
+    (0..3).for_each(wipe);
+    pods.splice(..0, deploy(&cluster, 0..3, 5));
+    for pod in &mut pods[..3] {
+        pod.logs("members recover").await;
+    }
+    until("that init finds the cluster", || {
+        let output = init(&cluster, &["--timeout", "1"]);
+        assert!(!output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stderr).contains("a cluster exists")
+    })
+    .await;
+    for pod in &pods[..3] {
+        pod.http.get("/healthz").await.ok();
+        for path in ["/readyz", "/v1/kv/a"] {
+            pod.http.get(path).await.problem(ProblemKind::NotReady);
+        }
+    }
+    // Only a survivor with the longest log may recover.
+    until("a recovery", || {
+        let recover = ["recover", "--lost", "0,1,2", "--accept-data-loss"];
+        let recovers = |id| cluster.members(id, &recover).status.success();
+        recovers(3) || recovers(4)
+    })
+    .await;
+    all_vote_and_have_the_data(&pods).await;
+    acquire(&pods, "bob").await.problem(ProblemKind::LeaseHeld);
+
+    for id in [4, 3] {
+        cluster.members_after(0, &["remove", &id.to_string()]);
+        pods.pop();
+        wipe(id);
+        all_vote_and_have_the_data(&pods).await;
+    }
+
+    drop(pods);
+    (0..3).for_each(|id| cluster.relocate(id));
+    let pods = deploy(&cluster, 0..3, 3);
+    all_vote_and_have_the_data(&pods).await;
+
+    let file = cluster.dir.path().join("backup.jsonl");
+    backup(&cluster.http(0), &file);
+    let from = ["--from", file.to_str().unwrap()];
+    assert_eq!(init(&cluster, &from).status.code(), Some(1));
+    drop(pods);
+    (0..3).for_each(wipe);
+    let pods = deploy(&cluster, 0..3, 3);
+    assert!(printed(init(&cluster, &from)).starts_with("Restored"));
+    all_vote_and_have_the_data(&pods).await;
+    let granted: LeaseGranted = acquire(&pods, "bob").await.ok().json();
+    assert!(granted.token > held.token);
+}
+
+#[tokio::test]
 async fn pods_found_grow_lose_volumes_move_and_are_restored() {
     let cluster = Cluster::new();
     let wipe = |id| fs::remove_dir_all(cluster.data(id)).unwrap();
-    let mut pods = start(&cluster, &[0, 1, 2]);
+    let mut pods = start_listed(&cluster, &[0, 1, 2]);
     put(&Vec::from_iter(&pods), "kept").await;
-    pods.extend(start(&cluster, &[3]));
+    pods.extend(start_listed(&cluster, &[3]));
     all_vote_and_have_the_data(&pods).await;
 
     for id in [0, 3] {
         pods[id as usize].process.kill();
         wipe(id);
-        pods[id as usize] = Node::start(pod(&cluster, id));
+        pods[id as usize] = Node::start(listed_pod(&cluster, id));
         all_vote_and_have_the_data(&pods).await;
     }
 
@@ -69,7 +202,7 @@ async fn pods_found_grow_lose_volumes_move_and_are_restored() {
     for id in 0..=3 {
         cluster.relocate(id);
     }
-    let pods = start(&cluster, &[0, 1, 2, 3]);
+    let pods = start_listed(&cluster, &[0, 1, 2, 3]);
     all_vote_and_have_the_data(&pods).await;
 
     let file = cluster.dir.path().join("backup.jsonl");
@@ -85,13 +218,13 @@ async fn pods_found_grow_lose_volumes_move_and_are_restored() {
             .status
             .success()
     );
-    all_vote_and_have_the_data(&start(&cluster, &[0, 1, 2])).await;
+    all_vote_and_have_the_data(&start_listed(&cluster, &[0, 1, 2])).await;
 }
 
 #[tokio::test]
 async fn two_pods_without_volumes_wait_for_a_recovery() {
     let cluster = Cluster::new();
-    let pods = start(&cluster, &[0, 1, 2]);
+    let pods = start_listed(&cluster, &[0, 1, 2]);
     put(&Vec::from_iter(&pods), "kept").await;
     all_vote_and_have_the_data(&pods).await;
     drop(pods);
@@ -99,7 +232,7 @@ async fn two_pods_without_volumes_wait_for_a_recovery() {
     let _empty = [0, 1].map(|id| {
         fs::remove_dir_all(cluster.data(id)).unwrap();
         let log = fs::File::create(log(id)).unwrap();
-        Process::start(pod(&cluster, id).env("RUST_LOG", "info").stderr(log))
+        Process::start(listed_pod(&cluster, id).env("RUST_LOG", "info").stderr(log))
     });
     let both_log = |words| {
         [0, 1]
@@ -114,7 +247,7 @@ async fn two_pods_without_volumes_wait_for_a_recovery() {
     waiting.get("/healthz").await.ok();
     waiting.get("/readyz").await.problem(ProblemKind::NotReady);
 
-    let two = Node::start(pod(&cluster, 2));
+    let two = Node::start(listed_pod(&cluster, 2));
     until("the advice", || both_log("members recover")).await;
     cluster.members_after(2, &["recover", "--accept-data-loss"]);
     two.sees_voters(&[0, 1, 2]).await;
@@ -143,14 +276,14 @@ async fn a_member_that_answers_is_not_replaced() {
 #[tokio::test]
 async fn a_founder_that_was_refused_replaces_itself_at_its_next_start() {
     let cluster = Cluster::new();
-    let mut pods = start(&cluster, &[0, 1, 2]);
+    let mut pods = start_listed(&cluster, &[0, 1, 2]);
     put(&Vec::from_iter(&pods), "kept").await;
     all_vote_and_have_the_data(&pods).await;
     pods[0].process.kill();
     fs::remove_dir_all(cluster.data(0)).unwrap();
-    let mut refused = pod(&cluster, 0);
+    let mut refused = listed_pod(&cluster, 0);
     refused.env_remove("QUORATE_REPLACES_ITSELF");
     assert_eq!(Node::start(refused).fails().0, Some(7));
-    pods[0] = Node::start(pod(&cluster, 0));
+    pods[0] = Node::start(listed_pod(&cluster, 0));
     all_vote_and_have_the_data(&pods).await;
 }

@@ -92,6 +92,19 @@ impl Node {
         Self { process, http, log }
     }
 
+    /// Starts a node that may wait for a cluster, and returns when its HTTP port is open.
+    pub(crate) fn listening(mut command: Command, address: &str) -> Self {
+        let log = NamedTempFile::new().unwrap();
+        let process = Process::start(command.stderr(log.reopen().unwrap()));
+        let http = Http::new(address);
+        let mut node = Self { process, http, log };
+        quorate_test_kit::block_until("the HTTP port", || {
+            assert_eq!(node.process.status(), None);
+            std::net::TcpStream::connect(address).is_ok()
+        });
+        node
+    }
+
     pub(crate) fn log(&self) -> String {
         fs::read_to_string(&self.log).unwrap()
     }

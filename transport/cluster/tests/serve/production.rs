@@ -54,13 +54,38 @@ async fn add(pods: &Pods, amount: u64) -> u64 {
     client(pods).write(amount.to_string()).await.unwrap()
 }
 
-async fn three_vote(pods: &mut Pods) {
+async fn all_vote(pods: &mut Pods) {
     pods.roll_out().await;
-    until("three voters", || {
+    until("that all pods vote", || {
         let members = pods.exec(2, &["members", "--raft", "127.0.0.1:7000"]);
-        members.matches("voter").count() == 3
+        members.matches("voter").count() == pods.running.len()
     })
     .await;
+}
+
+/// The block of commands that has these words.
+fn commands_with(words: &str) -> &'static str {
+    blocks().find(|block| block.contains(words)).unwrap()
+}
+
+fn blocks() -> impl Iterator<Item = &'static str> {
+    GUIDE
+        .split("```")
+        .filter_map(|it| it.strip_prefix("console\n"))
+}
+
+/// Kills the pods, and starts them on empty volumes.
+fn lose_volumes(pods: &mut Pods, lost: &[usize]) {
+    pods.running.retain(|pod, _| !lost.contains(pod));
+    for &pod in lost {
+        pods.wipe(pod);
+        pods.start(pod);
+    }
+}
+
+async fn is_not_ready(pods: &Pods, pod: usize) -> bool {
+    let probe = between(GUIDE, "{path: ", ", port: 8000}");
+    pods.probe(pod).await.get(probe).await.status == 503
 }
 
 #[test]
@@ -71,29 +96,28 @@ fn the_guide_shows_the_program_that_runs() {
 
 #[tokio::test]
 async fn every_command_of_the_guide_has_its_effect() {
-    let blocks = GUIDE
-        .split("```")
-        .filter_map(|it| it.strip_prefix("console\n"));
     let [
+        init,
         watch,
         resize,
         roll,
         raise,
         back_up,
         check,
+        empty,
         restore,
-        unset,
         recover,
         mend,
-    ] = Vec::from_iter(blocks).try_into().unwrap();
+    ] = Vec::from_iter(blocks()).try_into().unwrap();
     let mut pods = Pods::new();
     certify(&pods);
     pods.scale(3);
-    three_vote(&mut pods).await;
+    pods.run(init).await;
+    all_vote(&mut pods).await;
     assert_eq!(add(&pods, 1).await, 1);
     pods.run(watch).await;
     pods.run(resize).await;
-    three_vote(&mut pods).await;
+    all_vote(&mut pods).await;
 
     // A restarted pod is only ready if the others use the renewed secret.
     certify(&pods);
@@ -119,21 +143,16 @@ async fn every_command_of_the_guide_has_its_effect() {
     fs::write(&file, &intact).unwrap();
     pods.run(check).await;
     assert_eq!(add(&pods, 0).await, 152);
+    pods.run(empty).await;
     pods.run(restore).await;
     assert_eq!(fs::read(&file).unwrap(), intact);
-    three_vote(&mut pods).await;
+    all_vote(&mut pods).await;
     assert_eq!(add(&pods, 1).await, 103);
-    pods.run(unset).await;
 
-    pods.running.retain(|pod, _| *pod == 2);
-    for pod in [0, 1] {
-        pods.wipe(pod);
-        pods.start(pod);
-    }
-    let probe = between(GUIDE, "{path: ", ", port: 8000}");
-    assert_eq!(pods.probe(2).await.get(probe).await.status, 503);
+    lose_volumes(&mut pods, &[0, 1]);
+    assert!(is_not_ready(&pods, 2).await);
     pods.run(recover).await;
-    three_vote(&mut pods).await;
+    all_vote(&mut pods).await;
     assert_eq!(add(&pods, 1).await, 104);
 
     let client = client(&pods);
@@ -146,6 +165,81 @@ async fn every_command_of_the_guide_has_its_effect() {
         () = until("the error", names_the_entry) => {}
     }
     pods.run(mend).await;
-    three_vote(&mut pods).await;
+    all_vote(&mut pods).await;
     assert_eq!(add(&pods, 1).await, 105);
+}
+
+#[tokio::test]
+async fn empty_pods_create_no_cluster_beside_the_pods_that_have_joined_later() {
+    let mut pods = Pods::new();
+    certify(&pods);
+    pods.scale(3);
+    let advice = "quorate init --nodes N";
+    until("the advice", || pods.log(2).contains(advice)).await;
+    assert!(is_not_ready(&pods, 2).await);
+    assert!(pods.stop(2), "SIGTERM ends the wait without an error");
+    pods.start(2);
+
+    let init = ["init", "--nodes", "3", "--raft", "127.0.0.1:7000"];
+    assert!(pods.exec(0, &init).starts_with("Created"));
+    assert_eq!(add(&pods, 1).await, 1);
+    assert!(pods.exec(0, &init).contains("Nothing was changed"));
+    pods.scale(5);
+    all_vote(&mut pods).await;
+    lose_volumes(&mut pods, &[0]);
+    all_vote(&mut pods).await;
+    assert_eq!(add(&pods, 1).await, 2);
+    // A ready pod has applied that write.
+    all_vote(&mut pods).await;
+
+    lose_volumes(&mut pods, &[0, 1, 2]);
+    for pod in [0, 1, 2] {
+        until("the advice", || pods.log(pod).contains("members recover")).await;
+    }
+    until("that init finds the cluster", || {
+        let output = pods.try_exec(0, &[&init[..], &["--timeout", "1"]].concat());
+        assert!(!output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stderr).contains("a cluster exists")
+    })
+    .await;
+    assert!(is_not_ready(&pods, 0).await);
+
+    let recover = "members recover --lost 0,1,2 --accept-data-loss --raft 127.0.0.1:7000";
+    let recover = Vec::from_iter(recover.split(' '));
+    // Only a survivor with the longest log may recover.
+    until("a recovery", || {
+        let recovers = |pod| pods.try_exec(pod, &recover).status.success();
+        recovers(3) || recovers(4)
+    })
+    .await;
+    all_vote(&mut pods).await;
+    assert_eq!(add(&pods, 1).await, 3);
+}
+
+#[tokio::test]
+async fn pods_with_a_list_of_founders_resize_restore_and_recover() {
+    let mut pods = Pods::with_founders();
+    certify(&pods);
+    pods.scale(3);
+    all_vote(&mut pods).await;
+    assert_eq!(add(&pods, 1).await, 1);
+    pods.run(commands_with("members remove")).await;
+    all_vote(&mut pods).await;
+
+    pods.run(commands_with("quorate backup")).await;
+    assert_eq!(add(&pods, 50).await, 51);
+    pods.run("$ kubectl set env statefulset/bank QUORATE_RESTORE=/backups/monday")
+        .await;
+    pods.run(commands_with("--replicas=0")).await;
+    all_vote(&mut pods).await;
+    assert_eq!(add(&pods, 1).await, 2);
+    pods.run("$ kubectl set env statefulset/bank QUORATE_RESTORE-")
+        .await;
+    pods.roll_out().await;
+
+    lose_volumes(&mut pods, &[0, 1]);
+    assert!(is_not_ready(&pods, 2).await);
+    pods.run(commands_with("members recover")).await;
+    all_vote(&mut pods).await;
+    assert_eq!(add(&pods, 1).await, 3);
 }

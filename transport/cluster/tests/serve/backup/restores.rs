@@ -212,23 +212,20 @@ async fn a_large_state_is_restored_as_files_which_a_new_node_receives() {
 #[tokio::test]
 async fn the_guide_for_systemd_removes_each_variable_of_the_old_cluster() {
     let cluster = Cluster::steady();
-    let (_, guide) = include_str!("../../../RECOVERY.md")
-        .split_once("### With systemd")
-        .unwrap();
+    let guide = include_str!("../../../OPERATIONS.md");
     let edits = guide.lines().filter_map(|line| line.strip_prefix("# "));
     let edits = Vec::from_iter(edits.filter(|line| line.ends_with("/etc/quorate.env")));
-    let (_, on_every_machine) = edits.split_last().unwrap();
-    let start = |id: u64, edits: &[&str]| {
+    let start = |id: u64| {
         let old = format!("7={},{}", nowhere(), nowhere());
         let lines = ["PEER", "FOUNDER", "FOUNDERS"].map(|name| format!("QUORATE_{name}={old}\n"));
         let file = written(cluster.dir.path().join("env"), lines.concat());
-        let script = (edits.join("\n").replace("10.0.0.1:8101", &cluster.http(1)))
+        let script = with_addresses(&cluster, &edits.join("\n"))
             .replace("/etc/quorate.env", file.to_str().unwrap());
         let edited = Command::new("sh").args(["-ec", &script]).status();
         assert!(edited.unwrap().success());
         let text = fs::read_to_string(&file).unwrap();
         assert!(!text.contains(&old), "{text}");
-        let mut command = cluster.command(id, &[]);
+        let mut command = cluster.command(id, &NEW);
         command.envs(text.lines().map(|line| line.split_once('=').unwrap()));
         Node::start(command)
     };
@@ -238,8 +235,8 @@ async fn the_guide_for_systemd_removes_each_variable_of_the_old_cluster() {
         said.contains("QUORATE_FOUNDER or QUORATE_FOUNDERS"),
         "{said}"
     );
-    let _first = start(1, on_every_machine);
-    let second = start(2, &edits);
+    let _first = start(1);
+    let second = start(2);
     second.sees_voters(&[1, 2]).await;
     assert_eq!(
         get(&[&second], "/v1/kv/0?consistency=eventual")
@@ -247,6 +244,45 @@ async fn the_guide_for_systemd_removes_each_variable_of_the_old_cluster() {
             .text(),
         "red"
     );
+}
+
+/// Replaces the addresses of the three machines in the guides.
+fn with_addresses(cluster: &Cluster, text: &str) -> String {
+    (1..=3).fold(text.to_owned(), |text, id| {
+        text.replace(&format!("10.0.0.{id}:8101"), &cluster.http(id))
+    })
+}
+
+#[tokio::test]
+async fn the_guide_for_systemd_restores_a_file_in_the_data_directory() {
+    let cluster = Cluster::steady();
+    let (_, unit) = include_str!("../../../OPERATIONS.md")
+        .split_once("```sh\n")
+        .unwrap();
+    let variables = with_addresses(&cluster, unit.split_once("```").unwrap().0);
+    let nodes = [1, 2, 3].map(|id| {
+        // Its options override the id and the addresses of the first machine.
+        let mut command = cluster.command(id, &[]);
+        command.envs(variables.lines().map(|line| line.split_once('=').unwrap()));
+        fs::create_dir(cluster.data(id)).unwrap();
+        Node::listening(command, &cluster.http(id))
+    });
+    let (_, guide) = include_str!("../../../RECOVERY.md")
+        .split_once("put the file where the unit can read it")
+        .unwrap();
+    let commands = guide.split("```").nth(1).unwrap().lines();
+    let commands = Vec::from_iter(commands.filter_map(|line| line.strip_prefix("# ")));
+    let script = with_addresses(&cluster, &commands.join("\n"))
+        .replace("quorate init", "\"$0\" init")
+        .replace("/var/lib/quorate", "1");
+    let directory = cluster.dir.path();
+    written(directory.join("monday.jsonl"), file_of(9, 1, &["red"]));
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", &script, env!("CARGO_BIN_EXE_quorate")]);
+    let output = shell.current_dir(directory).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let read = get(&Vec::from_iter(&nodes), "/v1/kv/0").await;
+    assert_eq!(read.text(), "red");
 }
 
 #[tokio::test]

@@ -1,10 +1,11 @@
 //! Stands for Kubernetes: processes are the pods, and directories are the volumes.
 
 use std::collections::BTreeMap;
-use std::fs;
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::PathBuf;
-use std::process::Stdio;
+use std::process::{Output, Stdio};
+use std::{fs, thread};
 
 use quorate_test_kit::{Process, Signal, nowhere, this_test, until};
 
@@ -13,16 +14,17 @@ use crate::serve::processes::quorate;
 use crate::serve::support::{Http, directory};
 
 /// The number of the pod that tries a backup. It is no member.
-const TRIAL: usize = 4;
+const TRIAL: usize = 5;
 
 pub(super) struct Pods {
     pub(super) running: BTreeMap<usize, Process>,
     trial: Option<Process>,
-    pub(super) raft: [String; 5],
-    http: [String; 5],
+    pub(super) raft: [String; TRIAL + 1],
+    http: [String; TRIAL + 1],
     /// The variables of the template, and `IMAGE`.
     template: BTreeMap<&'static str, &'static str>,
     is_template_new: bool,
+    replicas: usize,
     directory: tempfile::TempDir,
 }
 
@@ -35,21 +37,58 @@ fn variables_in(kind: &str) -> BTreeMap<&'static str, &'static str> {
     variables.chain([image]).collect()
 }
 
+/// Unlike [`Http`], this accepts a process that ends meanwhile.
+fn passes_probe(address: &str) -> bool {
+    let mut answer = String::new();
+    let asked = TcpStream::connect(address).and_then(|mut stream| {
+        stream.write_all(b"GET /readyz HTTP/1.0\r\n\r\n")?;
+        stream.read_to_string(&mut answer)
+    });
+    asked.is_ok() && answer.split(' ').nth(1) == Some("200")
+}
+
+impl Drop for Pods {
+    fn drop(&mut self) {
+        if thread::panicking() {
+            for pod in 0..self.replicas {
+                eprintln!("The log of bank-{pod}:\n{}", self.log(pod));
+            }
+        }
+    }
+}
+
 impl Pods {
     pub(super) fn new() -> Self {
         let pods = Self {
             running: BTreeMap::new(),
-            raft: [(); 5].map(|()| nowhere()),
-            http: [(); 5].map(|()| nowhere()),
+            raft: [(); TRIAL + 1].map(|()| nowhere()),
+            http: [(); TRIAL + 1].map(|()| nowhere()),
             template: variables_in("StatefulSet"),
             trial: None,
             is_template_new: false,
+            replicas: 0,
             directory: directory(),
         };
         for volume in ["tls", "backups"] {
             fs::create_dir(pods.path(volume)).unwrap();
         }
         pods
+    }
+
+    /// The template has a list of initial members in place of `quorate init`.
+    pub(super) fn with_founders() -> Self {
+        let mut pods = Self::new();
+        pods.template.remove("QUORATE_JOIN");
+        pods.template.remove("QUORATE_INIT");
+        let founders = "0=bank-0.bank:7000,1=bank-1.bank:7000,2=bank-2.bank:7000";
+        pods.template.insert("QUORATE_FOUNDERS", founders);
+        pods.template.insert("QUORATE_FOUND", "all");
+        pods
+    }
+
+    /// What the pod has logged since its last start.
+    pub(super) fn log(&self, pod: usize) -> String {
+        fs::read_to_string(self.path(&format!("log-{pod}"))).unwrap_or_default()
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
@@ -62,10 +101,14 @@ impl Pods {
         match text {
             "0.0.0.0:7000" | "127.0.0.1:7000" => self.raft[pod].clone(),
             "0.0.0.0:8000" => self.http[pod].clone(),
+            // The headless Service, as it resolves at the start of the pod.
+            "bank:7000" => self.raft[..self.replicas].join(","),
             "/data" => path(&format!("data-bank-{pod}")),
             _ if text.starts_with('/') => path(&text[1..]),
             _ => {
-                let mut text = text.replace("$(POD_NAME)", &format!("bank-{pod}"));
+                let mut text = text
+                    .replace("$(POD_NAME)", &format!("bank-{pod}"))
+                    .replace(".$(NAMESPACE).svc", "");
                 for (other, address) in self.raft.iter().enumerate() {
                     text = text.replace(&format!("bank-{other}.bank:7000"), address);
                 }
@@ -83,11 +126,12 @@ impl Pods {
     pub(super) fn start(&mut self, pod: usize) {
         let mut command = this_test("serve::production::program::main");
         command.envs(self.variables(pod)).stdout(Stdio::piped());
+        command.stderr(fs::File::create(self.path(&format!("log-{pod}"))).unwrap());
         self.running.insert(pod, Process::start(&mut command));
     }
 
     /// Returns whether the pod has ended without an error.
-    fn stop(&mut self, pod: usize) -> bool {
+    pub(super) fn stop(&mut self, pod: usize) -> bool {
         let mut process = self.running.remove(&pod).unwrap();
         if process.status().is_none() {
             process.signal(Signal::TERM);
@@ -96,6 +140,7 @@ impl Pods {
     }
 
     pub(super) fn scale(&mut self, replicas: usize) {
+        self.replicas = replicas;
         for pod in replicas..self.running.len() {
             self.stop(pod);
         }
@@ -128,11 +173,16 @@ impl Pods {
         self.is_template_new = false;
     }
 
-    /// Runs `quorate` in a pod, and returns its output.
-    pub(super) fn exec(&self, pod: usize, arguments: &[&str]) -> String {
+    /// Runs `quorate` in a pod.
+    pub(super) fn try_exec(&self, pod: usize, arguments: &[&str]) -> Output {
         let mut command = quorate(&[]);
         command.args(arguments.iter().map(|word| self.local(pod, word)));
-        let output = command.envs(self.variables(pod)).output().unwrap();
+        command.envs(self.variables(pod)).output().unwrap()
+    }
+
+    /// Returns the output of a command that must succeed.
+    pub(super) fn exec(&self, pod: usize, arguments: &[&str]) -> String {
+        let output = self.try_exec(pod, arguments);
         assert!(output.status.success(), "{arguments:?}: {output:?}");
         String::from_utf8(output.stdout).unwrap()
     }
@@ -149,14 +199,10 @@ impl Pods {
     async fn is_trial_ready(&mut self) -> bool {
         let trial = self.trial.as_mut().unwrap();
         until("the trial's probe, or its end", || {
-            trial.status().is_some() || TcpStream::connect(&self.http[TRIAL]).is_ok()
+            trial.status().is_some() || passes_probe(&self.http[TRIAL])
         })
         .await;
-        if trial.status().is_some() {
-            return false;
-        }
-        Http::new(&self.http[TRIAL]).ready().await;
-        true
+        trial.status().is_none()
     }
 
     pub(super) fn delete_trial(&mut self) {

@@ -1,5 +1,6 @@
 //! The images of the guide's program.
 
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::Router;
@@ -40,6 +41,9 @@ impl<const VERSION: u32, const IS_MENDED: bool> App for Bank<VERSION, IS_MENDED>
 #[tokio::test]
 #[ignore = "the program of a pod"]
 async fn main() {
+    tracing_subscriber::fmt()
+        .with_writer(std::io::stderr)
+        .init();
     let ended = match &*std::env::var("IMAGE").unwrap() {
         "registry.example/bank:1" => run::<Bank<1, false>>().await,
         "registry.example/bank:2" => run::<Bank<2, false>>().await,
@@ -54,14 +58,24 @@ async fn main() {
 
 async fn run<A: Stored>() -> Result<(), Box<dyn std::error::Error>> {
     let mut terminate = signal(SignalKind::terminate())?;
-    let member = Member::<A>::start(Settings::from_env()?).await?;
-    let probed = member.with_timeout(Duration::from_secs(2));
+    let started = Arc::new(OnceLock::<Member<A>>::new());
+    let probed = Arc::clone(&started);
     let ready = move || async move {
-        let ready = probed.ready().await;
-        ready.map_err(|why| (StatusCode::SERVICE_UNAVAILABLE, why.to_string()))
+        let ready = match probed.get() {
+            Some(member) => member.ready().await.map_err(|why| why.to_string()),
+            None => Err("the member starts, or waits for a cluster".to_owned()),
+        };
+        ready.map_err(|why| (StatusCode::SERVICE_UNAVAILABLE, why))
     };
     let routes = Router::new().route("/readyz", get(ready));
     let listener = TcpListener::bind(std::env::var("HTTP_LISTEN")?).await?;
     tokio::spawn(axum::serve(listener, routes).into_future());
+
+    let settings = Settings::from_env()?;
+    let member = tokio::select! {
+        member = Member::<A>::start(settings) => member?,
+        _ = terminate.recv() => return Ok(()),
+    };
+    started.get_or_init(|| member.with_timeout(Duration::from_secs(2)));
     Ok(member.run_until(terminate.recv()).await?)
 }
