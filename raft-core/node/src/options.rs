@@ -1,10 +1,16 @@
+use std::path::Path;
+
 use quorate_clocks::SystemClock;
 use quorate_raft_core::Config;
+use quorate_raft_log::files::FileSystem;
 
 use crate::{FlightRecorder, StartError};
 
 /// Upper bound for a record without its entries.
 const RECORD_OVERHEAD: usize = 4 << 10;
+
+/// However small the volume is, a default limit lets the log grow by this much.
+const MIN_LOG_BYTES: u64 = 16 << 20;
 
 /// The settings of a node. Functions that take them also accept a [`Config`], and use the defaults
 /// for the rest.
@@ -25,6 +31,10 @@ const RECORD_OVERHEAD: usize = 4 << 10;
 /// so a member that has missed less receives entries. Each of the two parts grows to about 1 GiB,
 /// and to an eighth of the room that was free at the start. For a while after a restart, more of
 /// the older entries can stay.
+///
+/// On a small volume, a snapshot comes before the log fills the volume: when the log has grown by a
+/// quarter of the room that was free at the start, or by 16 MiB if that is more. A quarter as many
+/// bytes of older entries stay.
 ///
 /// This overrides the defaults of `snapshot_every`, `snapshot_every_bytes`, `keep_entries` and
 /// `keep_bytes`. **Any other value holds as it is.** The defaults are not round, so that they
@@ -98,8 +108,9 @@ pub struct NodeOptions {
     /// The [budget](crate::Host#budgets) for the log of a host, in bytes. It takes precedence over
     /// the settings for snapshots and kept entries. A single node ignores it.
     ///
-    /// The default is `None`: 512 MiB beyond the size of the states. There is no limit if you have
-    /// set `keep_entries`, or have raised or disabled another limit of the log.
+    /// The default is `None`: 512 MiB beyond the size of the states. On a small volume, it is a
+    /// quarter of the room that was free at the start, and at least 16 MiB. There is no limit if
+    /// you have set `keep_entries`, or have raised or disabled another limit of the log.
     pub host_log_bytes: Option<u64>,
     /// The [budget](crate::Host#budgets) for the entries that all groups of a host keep in memory,
     /// in bytes. A single node ignores it.
@@ -164,6 +175,19 @@ impl NodeOptions {
         };
     }
 
+    /// Lowers the limits of the log that have their defaults to a log of `room_bytes`.
+    pub(crate) fn fit_log(&mut self, room_bytes: u64) {
+        let defaults = &mut self.growth;
+        if self.snapshot_every_bytes == defaults.snapshot_every_bytes {
+            self.snapshot_every_bytes = self.snapshot_every_bytes.min(room_bytes);
+            defaults.snapshot_every_bytes = self.snapshot_every_bytes;
+        }
+        if self.keep_bytes == defaults.keep_bytes {
+            self.keep_bytes = self.keep_bytes.min(room_bytes / 4);
+            defaults.keep_bytes = self.keep_bytes;
+        }
+    }
+
     /// `limit_bytes` is the longest record that the log accepts, and `carried_bytes` the longest
     /// message of the transport.
     pub(crate) fn check(&self, limit_bytes: usize, carried_bytes: usize) -> Result<(), StartError> {
@@ -201,9 +225,23 @@ impl NodeOptions {
     }
 }
 
+/// The free space of the volume on which `path` is or will be, or `u64::MAX` if that is unknown.
+pub(crate) fn free_bytes(files: &dyn FileSystem, path: &Path) -> u64 {
+    let free = path.ancestors().find_map(|it| files.free_bytes(it).ok());
+    free.unwrap_or(u64::MAX)
+}
+
+/// How far a log in `directory` may grow by default. The rest of the volume is for snapshots.
+pub(crate) fn room_for_log(files: &dyn FileSystem, directory: &Path) -> u64 {
+    (free_bytes(files, directory) / 4).max(MIN_LOG_BYTES)
+}
+
 /// Like [`NodeOptions::new`].
 impl From<Config> for NodeOptions {
     fn from(raft: Config) -> Self {
         Self::new(raft)
     }
 }
+
+#[cfg(test)]
+mod tests;

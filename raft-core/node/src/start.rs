@@ -14,6 +14,7 @@ use crate::contacts::Contacts;
 use crate::driver::Common;
 use crate::env::{Env, System};
 use crate::node::Shortcut;
+use crate::options::room_for_log;
 use crate::recorder::Recorder;
 use crate::snapshots::Folder;
 use crate::work::{Pools, Threads};
@@ -174,7 +175,7 @@ impl<S: Replicated> Node<S> {
 }
 
 fn begin<S, T>(
-    options: NodeOptions,
+    mut options: NodeOptions,
     log: Box<dyn LogStore>,
     opened: Opened,
     folder: Folder,
@@ -186,6 +187,7 @@ where
     T: Transport<Message = Message> + Send + 'static,
 {
     let env = Arc::clone(folder.env());
+    options.fit_log(room_for_log(&**env.files(), folder.path()));
     let threads = Threads {
         has_disk: !log.never_blocks(),
         apply: 1,

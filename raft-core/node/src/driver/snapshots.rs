@@ -15,6 +15,7 @@ use super::due::Due;
 use super::sizes::Sizes;
 use crate::apply::ApplyJob;
 use crate::disk::DiskJob;
+use crate::options::free_bytes;
 use crate::replicated::Running;
 use crate::snapshots::{Folder, Save, SaveJob, SaveReport, SnapshotJob};
 use crate::work::{Pools, Worker};
@@ -100,9 +101,8 @@ impl Snapshots {
             bytes => bytes,
         };
         // The folder is created with its first snapshot.
-        let free =
-            (folder.path().ancestors()).find_map(|path| folder.files().free_bytes(path).ok());
-        let growth_bytes = options.growth.max_bytes.min(free.unwrap_or(u64::MAX) / 8);
+        let free = free_bytes(&**folder.env().files(), folder.path());
+        let growth_bytes = options.growth.max_bytes.min(free / 8);
         let step_bytes = folder.env().limits().purge_step_bytes;
         Self {
             files: Some(Files { folder, pace: None }),

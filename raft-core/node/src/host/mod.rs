@@ -32,6 +32,7 @@ use tokio::sync::watch;
 use crate::assemble::{Origin, assemble};
 use crate::driver::Common;
 use crate::env::{Env, System};
+use crate::options::room_for_log;
 use crate::snapshots::{SaveJob, save_first};
 use crate::start::{may_repair, warn_of_repair};
 use crate::work::{Pools, Threads};
@@ -96,7 +97,7 @@ impl Host {
     pub fn open_in<T>(
         env: Arc<dyn Env>,
         directory: &Path,
-        options: HostOptions,
+        mut options: HostOptions,
         mut transport: T,
     ) -> Result<Self, StartError>
     where
@@ -127,6 +128,7 @@ impl Host {
             }
             opened => opened?,
         };
+        options.fit_log(room_for_log(&**env.files(), directory));
         let threads = Threads {
             has_disk: true,
             apply: options.apply_threads,

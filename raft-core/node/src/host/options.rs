@@ -82,6 +82,14 @@ impl HostOptions {
         self.groups.host_log_bytes.or(default).unwrap_or(u64::MAX)
     }
 
+    /// Lowers the default budget for the log to `room_bytes`.
+    pub(super) fn fit_log(&mut self, room_bytes: u64) {
+        let default = self.log_bytes();
+        if self.groups.host_log_bytes.is_none() && default != u64::MAX {
+            self.groups.host_log_bytes = Some(default.min(room_bytes));
+        }
+    }
+
     /// `carried_bytes` is the longest message of a group that the transport accepts.
     pub(super) fn check(&self, carried_bytes: usize) -> Result<(), StartError> {
         let what = if self.apply_threads == 0 {
@@ -117,9 +125,11 @@ mod tests {
         assert_eq!(budgets(&options), (512 << 20, 64 << 20));
         options.groups.keep_entries = 1_000_000;
         options.groups.raft.window_bytes = 1 << 30;
+        options.fit_log(0);
         assert_eq!(budgets(&options), (u64::MAX, usize::MAX));
         options.groups.host_log_bytes = Some(1);
         options.groups.host_memory_bytes = Some(2);
+        options.fit_log(0);
         assert_eq!(budgets(&options), (1, 2));
     }
 }

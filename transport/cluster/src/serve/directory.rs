@@ -23,8 +23,6 @@ use super::identity::{Identity, LOG_DIRECTORY};
 use super::{IdentityError, ServeError, Settings};
 use crate::client::seam::normalize;
 
-/// However small the volume is, the log may grow by this much before its size causes a snapshot.
-const MIN_LOG_BYTES: u64 = 16 << 20;
 /// An empty log must mean that data was lost. So a new log gets this first record before the node
 /// takes part.
 const FIRST: HardState = HardState {
@@ -237,17 +235,11 @@ impl Directory {
             settings.node.raft.founders = Config::new(id, role.initial_members.clone()).founders;
         }
         settings.node.raft.founding = role.founding;
-        // On a small volume, a snapshot must shorten the log before the log fills the volume.
-        let mut growth_bytes = u64::MAX;
-        if let Ok(free) = env.files().free_bytes(&settings.options.data) {
-            let bytes = (free / 4).clamp(MIN_LOG_BYTES, settings.node.snapshot_every_bytes);
-            (settings.node.snapshot_every_bytes, settings.node.keep_bytes) = (bytes, bytes / 4);
-            growth_bytes = (free / 16).max(bytes / 2);
-        }
-        if settings.options.snapshot_every != SNAPSHOT_EVERY {
-            growth_bytes = 0;
-        }
-        settings.node.grow_with_state(growth_bytes);
+        // The operator's `--snapshot-every` holds as it is.
+        let is_default = settings.options.snapshot_every == SNAPSHOT_EVERY;
+        settings
+            .node
+            .grow_with_state(if is_default { u64::MAX } else { 0 });
         // It differs for each node and each start, so that nodes do not start elections or
         // reconnect at the same time.
         settings.node.seed = (id.0 << 32) ^ identity.incarnation.0;
