@@ -2,7 +2,7 @@
 //!
 //! | field | bytes |
 //! |---|---|
-//! | version: 2 if the record has the id of the cluster, otherwise 1 | 1 |
+//! | version: that of the file [`disk`](crate::own_disk) with this record, or 1 without one | 1 |
 //! | flags: 1 if a member has claimed the log, 2 if its disk is known | 1 |
 //! | flag 1: the member's id | 8 |
 //! | flag 1: the founders, as on the wire | variable |
@@ -81,6 +81,8 @@ impl Identity {
 pub(crate) fn version_for(record: Option<&DiskRecord>) -> u8 {
     match record {
         Some(record) if record.lost().is_some() => 3,
+        // A program that reads only version 2 would drop the seats of the charter.
+        Some(record) if record.founders.cluster().is_some() => 3,
         Some(record) if record.cluster().is_some() => 2,
         _ => 1,
     }

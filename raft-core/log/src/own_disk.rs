@@ -7,7 +7,8 @@
 //!
 //! Version 2 has the id of the cluster. A record without one is written as version 1, so that older
 //! programs can open the directory until all members are upgraded. Version 3 has the position of a
-//! loss, which older programs must not overlook.
+//! loss, which older programs must not overlook, or the charter of the cluster, which they would
+//! overwrite. A cluster that such a program has bootstrapped has no charter.
 
 use quorate_raft_core::{DiskRecord, Position};
 

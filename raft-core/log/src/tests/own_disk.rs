@@ -3,7 +3,9 @@
 use bytes::BufMut;
 use quorate_clocks::NodeId;
 use quorate_raft_core::wire::encode_membership;
-use quorate_raft_core::{ClusterId, DiskRecord, DiskState, Index, Membership};
+use quorate_raft_core::{
+    ClusterId, Config, DiskId, DiskRecord, DiskState, Index, Membership, Raft, Recovered,
+};
 
 use super::{TestDisk, entries, open};
 use crate::identity::Identity;
@@ -144,4 +146,29 @@ fn only_a_record_with_the_id_of_the_cluster_has_version_2() {
         disk.bytes(own_disk::FILE.name)[12..][..fixture.len()],
         fixture
     );
+}
+
+/// A program that reads only version 2 would overwrite the charter. Before the first commit, no
+/// other record has the seats.
+#[test]
+fn a_record_with_a_charter_has_version_3() {
+    let id = NodeId(1);
+    let now = quorate_clocks::Instant::ORIGIN;
+    let mut raft = Raft::new(Config::new(id, [id]), Recovered::default(), 0, now).unwrap();
+    raft.identify(
+        quorate_raft_core::Identity::new(DiskRecord::new(DiskId(9))),
+        now,
+    );
+    let record = raft.disk_record().unwrap().clone();
+    assert!(record.founders.cluster().is_some());
+
+    let disk = TestDisk::default();
+    open(&disk).unwrap().0.remember(&record).unwrap();
+    assert_eq!(disk.bytes(own_disk::FILE.name)[8], 3);
+    assert_eq!(open(&disk).unwrap().0.disk_record().unwrap(), record);
+    let identity = Identity {
+        owner: None,
+        disk: Some(record),
+    };
+    assert_eq!(identity.encode()[0], 3);
 }
