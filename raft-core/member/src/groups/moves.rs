@@ -72,7 +72,10 @@ pub(crate) async fn await_state(
         }
         link.env.sleep(PAUSE).await;
     }
-    let why = format!("it has not opened the state within {:?}", link.timeout);
+    let why = format!(
+        "it has not opened the state within {:?}, or is still replacing a lost copy",
+        link.timeout
+    );
     Err(Error::NotDone(why))
 }
 
@@ -86,6 +89,12 @@ impl<A: Stored> Table<A> {
             .local()
             .read_once(ReadLevel::Local, |replica, _| replica.control.version());
         let members = &raft.membership;
+        // A move asks its target about itself, just before it removes a voter. A copy that replaces
+        // a lost one is a learner for a moment, but is no further voter. So it answers only when it
+        // votes again. The leader then refuses the move.
+        if host == raft.id && group.is_replacement && members.is_learner(host) {
+            return None;
+        }
         let has_disk = members
             .contact(host)
             .is_some_and(|told| told.disk.is_some());

@@ -169,6 +169,9 @@ impl Roster {
                     self.check_replacement(raft, id, replaces.filter(|_| disk.is_none()))?;
                     match self.too_old(raft, id) {
                         Some(obstacle) => Ok(Next::Wait(obstacle)),
+                        None if disk.is_none() && self.link.group.is_none() => {
+                            steps::promote_on_request(raft, id, replaces.filter(|old| *old != id))
+                        }
                         None => promote(raft, id, disk, replaces),
                     }
                 };

@@ -228,6 +228,24 @@ pub fn promote(raft: &Status, id: NodeId, replaced: Option<NodeId>) -> Result<Ne
     }
 }
 
+/// Like [`promote`], for an operator's request in a cluster whose learners get their votes unasked.
+///
+/// A voter that replaces itself is a learner for a moment. In the place of one of the other two, it
+/// would leave two voters. So this plan waits for its vote, and the request is then refused.
+pub fn promote_on_request(
+    raft: &Status,
+    id: NodeId,
+    replaced: Option<NodeId>,
+) -> Result<Next, Obstacle> {
+    let voters = raft.membership.voters().members();
+    let is_working_voter = |old| voters.contains(&old) && answers(raft, old);
+    if raft.membership.is_learner(id) && voters.len() == 2 && replaced.is_some_and(is_working_voter)
+    {
+        return Ok(Next::Wait(behind(raft, id).unwrap_or(Obstacle::Busy)));
+    }
+    promote(raft, id, replaced)
+}
+
 /// The plan that removes a member.
 pub fn remove(raft: &Status, id: NodeId) -> Result<Next, Obstacle> {
     if still_member(&raft.membership, id)? {

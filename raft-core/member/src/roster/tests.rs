@@ -240,6 +240,31 @@ async fn a_lost_disk_is_replaced_only_on_request_and_only_if_it_is_silent() {
 }
 
 #[tokio::test]
+async fn a_voter_that_is_replacing_itself_takes_the_place_of_no_other_voter() {
+    let (seats, members) = found::<3>(|_| {}).await;
+    members[2].shutdown().await.unwrap();
+    // The replacement is a learner, and has not asked for its vote yet.
+    let seat = Seat::joining(3, &seats[0], Some(3));
+    let address = seat.address.to_string();
+    let (third, gate) = seat.open().await;
+    let add = MemberChange::Add {
+        id: seat.id,
+        address: address.clone(),
+        disk: third.status().disk.map(|(disk, _)| disk.0),
+        replaces: seat.replaces,
+    };
+    let deadline = third.link.env.now().saturating_add(PATIENCE);
+    third.retry(&add, deadline).await.unwrap();
+    gate.open();
+    assert_eq!(members_of(&third).await, "voters n1 n2, learners n3");
+
+    let hasty = members[0].with_timeout(10 * PAUSE);
+    let replaced = hasty.change(Some((seat.id, &address)), Some(NodeId(2)));
+    assert!(replaced.await.is_err());
+    assert_eq!(members_of(&third).await, "voters n1 n2, learners n3");
+}
+
+#[tokio::test]
 async fn a_change_replaces_the_only_voter_and_refuses_mistakes() {
     let (seats, members) = found::<1>(|_| {}).await;
     let typo = Seat::joining(2, &seats[0], Some(9)).start().await;

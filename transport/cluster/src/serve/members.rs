@@ -102,7 +102,10 @@ pub(super) async fn promote(
             id.0
         )));
     }
-    change(app, &uri, |raft| steps::promote(raft, id, replaced)).await
+    change(app, &uri, |raft| {
+        steps::promote_on_request(raft, id, replaced)
+    })
+    .await
 }
 
 pub(super) async fn remove(State(app): State<Arc<App>>, id: IdInPath, uri: Uri) -> Answered {
