@@ -84,6 +84,10 @@ impl Raft {
             return Err(ChangeError::Joint);
         }
         let target = change.target().map_err(ChangeError::Invalid)?;
+        // A second member would end the pause of a sole one, and empty nodes join by themselves.
+        if self.is_paused && self.has_always_been_alone() && target != *self.membership() {
+            return Err(ChangeError::NotLeader { leader: None });
+        }
         self.check_target(&target, change)?;
         let current = self.membership();
         let in_one_step = current.voters().is_one_step_from(target.voters());

@@ -62,9 +62,15 @@ pub struct Status {
     pub cluster: Option<ClusterId>,
     /// The id before the last recovery.
     pub previous_cluster: Option<ClusterId>,
-    /// On a leader, a founder that has never been seated, and answers from another cluster with the
-    /// same founders. This cluster was then probably founded on lost disks. The leader refuses
-    /// commands and reads until that node stops, or is removed from the members.
+    /// On a leader, a node of another cluster that shows a split brain: this cluster was probably
+    /// bootstrapped on lost disks, or restored beside its original. The leader refuses commands and
+    /// reads while that node answers. There are two cases:
+    ///
+    /// - The node is an initial member of both clusters, and has never been seated in this one.
+    ///   Removing it from the members also ends the pause.
+    /// - This cluster has had neither a second member nor a recovery, and the other one has seated
+    ///   the leader's id on another disk. The leader then also refuses to add members. After each
+    ///   restart, it serves until the other node has reached it.
     pub paused_by: Option<NodeId>,
     /// The last entry that this member's disk has lost, until it has healed. Meanwhile it does not
     /// stand, and votes only for a log that reaches this entry.

@@ -106,19 +106,43 @@ impl Raft {
         has_founded && members.contains(id) && !has_joined
     }
 
-    /// On the leader, the founder that has never been seated here, and answers from another
-    /// cluster. This cluster is then probably a second one, on lost disks.
+    /// On the leader, a node whose answers show that this cluster is probably a second one: see
+    /// [`Status::paused_by`](crate::Status::paused_by).
     pub(crate) fn paused_by(&self) -> Option<NodeId> {
         if self.role != Role::Leader {
             return None;
         }
         let shows_another = |peer: &&Peer| {
-            self.known_disk(peer.id).is_none()
-                && self.is_founder(peer.id)
-                && peer.answers()
-                && matches!(self.conflict(peer), Some(Conflict::OtherCluster { .. }))
+            peer.answers() && (self.is_founder_elsewhere(peer) || self.seats_predecessor(peer))
         };
         self.admission.peers().find(shows_another).map(|it| it.id)
+    }
+
+    /// Whether a founder has never been seated here, and belongs to another cluster.
+    fn is_founder_elsewhere(&self, peer: &Peer) -> bool {
+        self.known_disk(peer.id).is_none()
+            && self.is_founder(peer.id)
+            && matches!(self.conflict(peer), Some(Conflict::OtherCluster { .. }))
+    }
+
+    /// Whether this member has always been alone, and a member of another cluster has seated its id
+    /// on another disk.
+    fn seats_predecessor(&self, peer: &Peer) -> bool {
+        let is_evidence = |said: &Said| {
+            said.seats_other_disk
+                && said.admitted_since.is_some()
+                && self.stranger(peer.id, said).is_some()
+        };
+        self.has_always_been_alone() && peer.said.as_ref().is_some_and(is_evidence)
+    }
+
+    /// Whether this cluster has had neither a second member nor a recovery. After either one, it may
+    /// be in production, and a stray volume of an older cluster must not stop it.
+    pub(crate) fn has_always_been_alone(&self) -> bool {
+        let members = self.membership();
+        members.members() == [self.config.id]
+            && members.removed().is_empty()
+            && !members.was_recovered()
     }
 
     /// The founder and the disk that may write a charter with this disk. At first that is this disk

@@ -46,6 +46,8 @@
 //! - Two empty founders beside a silent third cannot tell the first day from two lost disks. With
 //!   [`Founding::Auto`] they found a second cluster, which never mixes with the first. Its leader
 //!   [pauses](crate::Status::paused_by) while the third answers.
+//! - A sole founder on an empty disk or a restored state cannot tell that its cluster has grown. It
+//!   founds a second cluster, and pauses while a member of the first one answers.
 //! - A founder that has never run is no spare. If 1 and 2 found a cluster, and 1 is lost before 3
 //!   is seated, the cluster needs a recovery.
 //! - An older copy of a disk is the same disk, and can lose committed entries. Leave the

@@ -81,6 +81,8 @@ pub(super) struct Said {
     pub(super) uncommitted: Option<ClusterId>,
     /// The sender's membership has this disk.
     pub(super) seats_me: bool,
+    /// The sender's membership has another disk for this member's id.
+    pub(super) seats_other_disk: bool,
     /// [`Introduction::your_disk`] is this disk.
     pub(super) knows_me: bool,
     pub(super) backs: Option<(NodeId, DiskId)>,
@@ -92,7 +94,7 @@ pub(super) struct Said {
 }
 
 crate::saved::saved!(struct Said {
-    wire, disk, admitted_since, other_founders, cluster, uncommitted, seats_me, knows_me, backs, starts, question, answer
+    wire, disk, admitted_since, other_founders, cluster, uncommitted, seats_me, seats_other_disk, knows_me, backs, question, answer
 });
 
 impl Said {
@@ -100,6 +102,7 @@ impl Said {
         let origin = more.and_then(|more| more.origin.as_ref());
         let are_known = !own.founders.members().is_empty() && !told.founders.members().is_empty();
         let uncommitted = more.and_then(|more| more.cluster.filter(|_| more.is_uncommitted));
+        let seat = more.and_then(|more| more.recorded);
         Self {
             wire: match (more, origin) {
                 (_, Some(_)) => TAGS_SINCE,
@@ -112,7 +115,8 @@ impl Said {
                 .then(|| told.founders.clone()),
             cluster: more.and_then(Credentials::claim),
             uncommitted: uncommitted.map(|lineage| lineage.id),
-            seats_me: more.is_some_and(|more| more.recorded == Some(own.disk)),
+            seats_me: seat == Some(own.disk),
+            seats_other_disk: seat.is_some_and(|seat| seat != own.disk),
             knows_me: told.your_disk == Some(own.disk),
             backs: origin.and_then(|origin| origin.backs),
             starts: origin.map(|origin| origin.starts),

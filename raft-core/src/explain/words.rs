@@ -80,8 +80,9 @@ impl fmt::Display for Explanation {
             )?,
             Leadership::Paused { by } => write!(
                 f,
-                "{id} leads, but refuses commands and reads: the founder {by} belongs to another cluster, so this one was probably \
-                 founded on lost disks. To keep this one, stop or remove {by}"
+                "{id} leads, but refuses commands and reads: {by} belongs to another cluster, \
+                 which may have the real data. To keep this one, stop {by}, or remove it if it \
+                 is a member"
             )?,
             Leadership::Rejected(cause) => write!(f, "{cause}")?,
             Leadership::Standing {

@@ -48,7 +48,7 @@
 //! | bytes | field |
 //! |---|---|
 //! | 8 | `QRTFLY\r\n` |
-//! | 4 | format version: 1 |
+//! | 4 | format version: 2 |
 //! | | the state before the first call |
 //! | 8, 8 | when the call before that was made, and the checksum of the states up to there |
 //! | 8, then that many | the calls: kind 1, arguments; except for polls also the time since the last call 1 to 10, and a checksum of the state before the call 1 |
@@ -69,4 +69,4 @@ pub use recorder::RecordedRaft;
 pub use replay::{Recording, RecordingError, Replayed, Step};
 
 const MAGIC: [u8; 8] = *b"QRTFLY\r\n";
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;

@@ -122,7 +122,7 @@ fn a_second_cluster_pauses_until_the_third_founder_stops_or_is_removed() {
         assert!(raft.lease_read(now).is_err());
         let why = raft.explain(now).to_string();
         assert!(
-            why.contains("the founder n3 belongs to another cluster"),
+            why.contains("reads: n3 belongs to another cluster"),
             "{why}"
         );
 
@@ -140,6 +140,99 @@ fn a_second_cluster_pauses_until_the_third_founder_stops_or_is_removed() {
         assert_eq!(cluster.node(3).disk.entries, before);
         assert_eq!(rejection(&mut cluster, 3), None);
     }
+}
+
+/// The cluster of the sole founder 1, after 2 and 3 have joined.
+fn grown_to_three() -> Cluster {
+    let mut cluster = Cluster::with_identities(1, |_| {});
+    cluster.boot(1, Disk::default());
+    cluster.run(TIMEOUT * 5);
+    for member in [2, 3] {
+        cluster.boot(member, Disk::default());
+        cluster.change(1, |it| it.learner(NodeId(member))).unwrap();
+        cluster.run(TIMEOUT);
+        cluster.change(1, |it| it.voter(NodeId(member))).unwrap();
+        cluster.run(TIMEOUT);
+    }
+    cluster
+}
+
+/// Stops all three members. Then 1 bootstraps a second cluster alone on `disk`.
+fn bootstrap_again(cluster: &mut Cluster, founders: &[u64], disk: Disk) {
+    (1..=3).for_each(|id| cluster.crash(id));
+    let founders = Membership::of_voters(founders.iter().copied().map(NodeId)).unwrap();
+    let original = std::mem::replace(&mut cluster.config.founders, founders);
+    cluster.boot(1, disk);
+    cluster.config.founders = original;
+    cluster.run(TIMEOUT * 15);
+    assert_eq!(cluster.leaders(), [1]);
+}
+
+#[test]
+fn a_sole_member_pauses_while_a_cluster_that_seats_its_id_answers() {
+    for (mut cluster, founders, disk) in [
+        (grown_to_three(), &[1][..], Disk::default()),
+        (grown_to_three(), &[1], with_first_state()),
+        (three(), &[1], with_first_state()),
+        (three(), &[1, 2, 3], with_first_state()),
+    ] {
+        bootstrap_again(&mut cluster, founders, disk);
+        cluster.restart(2);
+        for _ in 0..20 {
+            cluster.run(TIMEOUT);
+            assert_eq!(cluster.raft(1).status().paused_by, Some(NodeId(2)));
+        }
+        let now = cluster.now;
+        let raft = cluster.raft(1);
+        assert!(raft.propose("b".into(), now).is_err());
+        assert!(raft.read(now).is_err() && raft.lease_read(now).is_err());
+        let why = raft.explain(now).to_string();
+        assert!(why.contains("n2 belongs to another cluster"), "{why}");
+        // A second member would end the pause.
+        let added = cluster.change(1, |it| it.learner(NodeId(3)));
+        assert_eq!(added, Err(ChangeError::NotLeader { leader: None }));
+
+        cluster.crash(2);
+        cluster.run(TIMEOUT * 10);
+        cluster.propose(1, "b");
+        cluster.settle();
+        assert_eq!(cluster.applied(1).last().unwrap(), "b");
+    }
+}
+
+#[test]
+fn a_stray_volume_pauses_no_cluster_that_has_had_a_second_member() {
+    for is_removed in [false, true] {
+        let mut cluster = grown_to_three();
+        bootstrap_again(&mut cluster, &[1], Disk::default());
+        cluster.boot(4, Disk::default());
+        cluster.change(1, |it| it.learner(NodeId(4))).unwrap();
+        cluster.run(TIMEOUT);
+        if is_removed {
+            cluster.change(1, |it| it.remove(NodeId(4))).unwrap();
+        }
+        cluster.restart(2);
+        cluster.run(TIMEOUT * 5);
+        assert_eq!(conflicts(&mut cluster, 1).len(), 1);
+        cluster.propose(1, "b");
+    }
+}
+
+#[test]
+fn a_cluster_without_a_seat_for_its_id_pauses_no_sole_member() {
+    let mut cluster = grown_to_three();
+    cluster.change(1, |it| it.remove(NodeId(1))).unwrap();
+    cluster.run(TIMEOUT * 5);
+    // The id is added again, but no disk takes the seat.
+    cluster.crash(1);
+    let leader = leader(&cluster);
+    cluster.change(leader, |it| it.learner(NodeId(1))).unwrap();
+    cluster.run(TIMEOUT);
+    bootstrap_again(&mut cluster, &[1], Disk::default());
+    cluster.restart(2);
+    cluster.run(TIMEOUT * 5);
+    assert_eq!(conflicts(&mut cluster, 1).len(), 1);
+    cluster.propose(1, "b");
 }
 
 #[test]

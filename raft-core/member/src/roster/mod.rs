@@ -278,10 +278,15 @@ impl Roster {
     /// Why this member serves no call, if it knows more than that no leader answers.
     pub(crate) fn hindrance(&self) -> Option<String> {
         let (id, node) = (self.id(), self.status());
-        if let Some(founder) = node.raft.paused_by {
+        if let Some(by) = node.raft.paused_by {
+            let advice = if node.raft.membership.contains(by) {
+                format!("Stop the wrong cluster, or remove {by}")
+            } else {
+                format!("If so, stop {id} and check its volume. Otherwise stop that cluster")
+            };
             return Some(format!(
-                "the cluster is paused, because its founder {founder} runs in another cluster, which may have the real data. Stop the \
-                 wrong cluster, or remove {founder}"
+                "the cluster is paused, because {by} belongs to another cluster, which may have \
+                 the real data. {advice}"
             ));
         }
         if let Some(stall) = node.stall {

@@ -277,6 +277,10 @@ impl Roster {
         };
         let why = obstacle.to_string();
         match obstacle {
+            // The leader may be paused.
+            Obstacle::Failed(ChangeFailed::Refused(ChangeError::NotLeader { leader: None })) => {
+                Reply::Later(self.hindrance().unwrap_or(why))
+            }
             Obstacle::NotLeader(_) => Reply::Elsewhere(self.addresses(&self.status().raft)),
             Obstacle::Unconfirmed | Obstacle::Failed(ChangeFailed::Unknown) => Reply::Unknown(why),
             Obstacle::NotAdded(_)

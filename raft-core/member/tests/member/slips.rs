@@ -144,6 +144,35 @@ async fn a_second_cluster_serves_no_old_client_and_pauses_until_the_third_seat_i
 }
 
 #[tokio::test]
+async fn a_sole_founder_on_an_empty_volume_or_a_backup_pauses_when_its_old_cluster_returns() {
+    let pause = async |is_restored: bool| {
+        let cluster = Cluster::of(1);
+        let first = cluster.found_all().await.remove(0);
+        let backup = cluster.directory.path().join("backup");
+        first.backup(&backup).await.unwrap();
+        let second = join(&cluster, 2, 1, None).await;
+        await_voters(&second, &[1, 2]).await;
+        stop(&second).await;
+        cluster.wipe(&first).await;
+        let first = cluster.start_with(1, |it| {
+            it.restore = is_restored.then_some(backup);
+            it.timeout = SHORT;
+        });
+        let first = first.await;
+        eventually("a second cluster", async || first.ready().await.ok()).await;
+
+        let second = join(&cluster, 2, 1, None).await;
+        until("a pause", || first.status().raft.paused_by.is_some()).await;
+        let why = "paused, because n2 belongs to another cluster";
+        fails_with(why, async || first.ready().await).await;
+        fails_with(why, async || first.write(Command::Add(1)).await).await;
+        stop(&second).await;
+        eventually("the end of the pause", async || first.ready().await.ok()).await;
+    };
+    tokio::join!(pause(false), pause(true));
+}
+
+#[tokio::test]
 async fn two_empty_founders_wait_for_a_recovery_which_a_client_follows() {
     let cluster = Cluster::of(3);
     let (mut members, client) = (cluster.found_all().await, cluster.client::<Counter>());

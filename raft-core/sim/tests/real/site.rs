@@ -11,7 +11,7 @@ use quorate_clocks::{NodeId, SplitMix64};
 use quorate_raft::seam::{SessionLimits, World};
 use quorate_raft_log::files::{Operation, Simulated};
 use quorate_raft_node::env::Task;
-use quorate_raft_node::{LogOptions, NodeOptions};
+use quorate_raft_node::{LogOptions, NodeOptions, Status};
 use quorate_raft_sim::Plan;
 use quorate_raft_sim::real::{Ailment, Computer, Lab, Network, Ports, Program, Report, lock};
 use quorate_sim::Failure;
@@ -277,4 +277,11 @@ pub(super) fn extend(longest: &mut Vec<u64>, history: &[u64]) -> Result<(), Stri
     }
     longest.extend(history.iter().skip(longest.len()));
     Ok(())
+}
+
+/// Whether a cluster has had neither a second member nor a recovery. Then it may pause.
+pub(super) fn has_always_been_alone(raft: &Status) -> bool {
+    raft.membership.members() == [raft.id]
+        && raft.membership.removed().is_empty()
+        && raft.previous_cluster.is_none()
 }

@@ -209,7 +209,7 @@ fn as_text(members: &Members, strangers: &Strangers, asked: &[Asked], is_raft: b
     }
     text += &match (members.leader, members.paused_by) {
         (_, Some(by)) => format!(
-            "The cluster {cluster} is paused, because its founder {by} runs in another cluster.\n\n"
+            "The cluster {cluster} is paused, because node {by} belongs to another cluster.\n\n"
         ),
         (Some(leader), _) => format!("Node {leader} leads the cluster {cluster}.\n\n"),
         (None, _) => format!("The cluster {cluster} has no leader, so nothing can be written.\n\n"),

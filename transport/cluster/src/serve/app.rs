@@ -182,10 +182,16 @@ impl App {
 
     /// The answer of a leader whose cluster is paused.
     pub(super) fn pause(&self) -> Option<Failure> {
-        let NodeId(by) = self.statuses.borrow().raft.paused_by?;
+        let status = self.statuses.borrow();
+        let NodeId(by) = status.raft.paused_by?;
+        let otherwise = if status.raft.membership.contains(NodeId(by)) {
+            format!("stop node {by}, or run: quorate members remove {by}")
+        } else {
+            "stop the nodes of the other cluster".to_owned()
+        };
         let detail = format!(
-            "this cluster is paused, because its founder {by} runs in another cluster. If the data is there, stop the nodes \
-             of this cluster, and check their volumes. Otherwise stop node {by}, or run: quorate members remove {by}"
+            "this cluster is paused, because node {by} belongs to another cluster. If the data is \
+             there, stop the nodes of this cluster, and check their volumes. Otherwise {otherwise}"
         );
         Some(Failure::new(ProblemKind::NotReady, detail))
     }

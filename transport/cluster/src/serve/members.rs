@@ -156,6 +156,9 @@ fn failure(app: &App, uri: &Uri, obstacle: Obstacle) -> Failure {
         )),
         Obstacle::Behind { .. } => Failure::new(ProblemKind::MemberBehind, text),
         Obstacle::Busy | Obstacle::Answers(_) => Failure::new(ProblemKind::NotApplied, text),
+        Obstacle::Failed(failed @ ChangeFailed::Refused(ChangeError::NotLeader { .. })) => {
+            app.pause().unwrap_or_else(|| change_failed(failed))
+        }
         Obstacle::Failed(failed) => change_failed(failed),
         _ => conflict(text),
     }

@@ -221,9 +221,15 @@ async fn old_nodes_cannot_end_a_restored_node_with_their_name() {
             .success()
     );
     let one = cluster.start(1, &[]);
+    eventually("a pause", async || {
+        let answer = one.http.get("/readyz").await;
+        answer.text().contains("is paused").then_some(())
+    })
+    .await;
+    put(&[&two, &three], "old").await;
+    drop((two, three));
     put(&[&one], "new").await;
     assert_eq!(get(&[&one]).await, "new");
-    put(&[&two, &three], "old").await;
 }
 
 #[tokio::test]

@@ -115,6 +115,60 @@ async fn a_second_founding_pauses_until_the_open_seat_is_removed() {
 }
 
 #[tokio::test]
+async fn a_sole_founder_on_an_empty_volume_or_a_backup_pauses_when_its_old_cluster_returns() {
+    let cluster = Cluster::new();
+    let nodes = cluster.grow_to_three(&[]).await;
+    let backup = cluster.data(1).with_extension("jsonl");
+    let backup = backup.to_str().unwrap();
+    let run = |arguments: &[&str]| assert!(quorate(arguments).output().unwrap().status.success());
+    run(&["backup", backup, "--server", &cluster.http(1)]);
+    drop(nodes);
+    for is_restored in [false, true] {
+        let data = cluster.data(1);
+        fs::remove_dir_all(&data).unwrap();
+        if is_restored {
+            let data = data.to_str().unwrap();
+            run(&[
+                "restore",
+                backup,
+                "--id",
+                "1",
+                "--cluster",
+                "quorate",
+                "--data",
+                data,
+            ]);
+        }
+        let one = cluster.start(1, &[]);
+        put(&[&one], "second").await;
+
+        let two = cluster.start(2, &[]);
+        cluster.status_says(1, &["is paused"]);
+        // The messages come from the published status, which is a moment behind.
+        eventually("a node that names the pause", async || {
+            let answer = one.http.get("/readyz").await;
+            answer.text().contains("is paused").then_some(())
+        })
+        .await;
+        for answer in [
+            one.http.get("/readyz").await,
+            one.http.get("/v1/kv/a").await,
+            one.http.put("/v1/kv/a", "paused").await,
+            one.http
+                .post("/v1/members", r#"{"id":4,"address":"127.0.0.1:1"}"#)
+                .await,
+        ] {
+            let text = answer.text();
+            assert_eq!(answer.status, 503, "{text}");
+            assert!(text.contains("node 2 belongs to another cluster"), "{text}");
+            assert!(!text.contains("members remove"), "{text}");
+        }
+        drop(two);
+        put(&[&one], "resumed").await;
+    }
+}
+
+#[tokio::test]
 async fn two_empty_founders_wait_if_all_are_needed_or_none_may_found() {
     let clusters = ["all", "never", "auto"].map(|found| (found, Cluster::new()));
     let [all, never, auto] = clusters.each_ref().map(|(found, cluster)| {

@@ -54,6 +54,10 @@ pub(super) fn init_with_too_few(seed: u64, plan: &Plan) -> Result<Report, Failur
         operator.scale_to(COMPUTERS);
         operator.settle()?;
         operator.wipe_first_three();
+        // A survivor that is only missing from DNS would reach the new cluster, and pause it.
+        for id in [4, 5] {
+            operator.hands.boot(NodeId(id), None);
+        }
         let call = operator.begin_init(3);
         operator.wait(&call)?.expect("three empty nodes answer");
         operator.hands.lab.pass(5_000)

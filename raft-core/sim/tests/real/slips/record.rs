@@ -6,7 +6,7 @@ use quorate_clocks::NodeId;
 use quorate_raft_node::{ClusterId, NodeStatus, Role, Term};
 
 use super::program::Handle;
-use crate::site::extend;
+use crate::site::{extend, has_always_been_alone};
 
 /// A computer, and the number of one of its volumes.
 pub(super) type Volume = (NodeId, usize);
@@ -87,6 +87,7 @@ impl Record {
                 self.complete.entry(cluster).or_insert(raft.term);
             }
             if let Some(by) = raft.paused_by
+                && !has_always_been_alone(raft)
                 && self
                     .complete
                     .get(&cluster)

@@ -163,6 +163,7 @@ impl Process {
             if status
                 .paused_by
                 .is_some_and(|by| !status.unaware_founders.contains(&by))
+                && !crate::site::has_always_been_alone(&status)
             {
                 computer.fail(format!(
                     "paused: computer {by}, by a founder that took part"

@@ -20,8 +20,8 @@ pub struct Members {
     /// The random id that tells this cluster from others with the same name. A recovery changes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
-    /// On a leader that refuses clients: the founder that has never taken part here, and answers
-    /// from another cluster with the same founders.
+    /// On a leader that refuses clients because of a split brain: the node that answers from the
+    /// other cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused_by: Option<u64>,
     /// The members that have never taken part. They count only after a leader has met them.
