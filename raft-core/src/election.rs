@@ -279,7 +279,6 @@ impl Raft {
         // §9.6). A grant promises nothing, and several nodes can get one.
         let granted = request.term > self.hard_state.term
             && self.is_up_to_date(request.last)
-            && !self.is_older_copy(from)
             && !self.is_in_lease();
         // A refusal has this node's term, so that a pre-candidate with an old term catches up.
         let term = if granted {
@@ -414,7 +413,7 @@ impl Raft {
     }
 
     fn record_vote(&mut self, from: NodeId, granted: bool) {
-        if self.membership().is_voter(from) && !self.is_older_copy(from) {
+        if self.membership().is_voter(from) {
             self.votes.insert(from, granted);
         } else {
             self.counters.0.dropped_messages += 1;

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use quorate_clocks::NodeId;
 use quorate_transport::bulk::BulkMessage;
 
-use crate::admission::Starts;
 use crate::membership::Lineage;
 use crate::tagged::any;
 use crate::{DiskId, Entries, Index, Membership, Position, Tagged, Term};
@@ -334,10 +333,12 @@ pub(crate) struct Credentials {
     pub(crate) origin: Option<Origin>,
 }
 
-/// The age of the sender's disk, and its part in the founding.
+/// The sender's part in the founding.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Origin {
-    pub(crate) starts: Starts,
+    /// Sent as 0, and ignored. Version 0.1.1 counts its starts here, and compares two counts only if
+    /// their high 32 bits are equal. It draws those at random, so it takes 0 for no older copy.
+    pub(crate) starts: u64,
     pub(crate) backs: Option<(NodeId, DiskId)>,
     pub(crate) charter: Option<Membership>,
 }

@@ -74,10 +74,8 @@ pub enum Conflict {
         "{peer} runs a version that cannot read the id of this cluster, so it does not count. Upgrade it"
     )]
     OldVersion { peer: NodeId },
-    #[error(
-        "{peer} runs on an older copy of its disk, and may have forgotten votes and entries. This member elects no leader together \
-         with it. Start the other members"
-    )]
+    /// Never reported: a member cannot tell an older copy of a disk from that disk.
+    #[error("{peer} runs on an older copy of its disk, and may have forgotten votes and entries")]
     OlderCopy { peer: NodeId },
 }
 
@@ -126,9 +124,7 @@ impl Raft {
         let Some(said) = &peer.said else {
             return self.too_old(peer.id).filter(|_| peer.cannot_greet);
         };
-        let is_copy = peer.is_fresh() && self.is_older_copy(peer.id);
-        let copy = is_copy.then_some(Conflict::OlderCopy { peer: peer.id });
-        self.objection(peer.id, said).or(copy)
+        self.objection(peer.id, said)
     }
 
     /// What is wrong with the cluster or the disk in a greeting.

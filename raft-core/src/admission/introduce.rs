@@ -29,11 +29,7 @@ impl Raft {
             && !peer.cannot_greet
             && self.membership().contains(peer.id)
             && self.known_disk(peer.id).is_none();
-        !self.sends_to(peer)
-            || peer.has_regressed
-            || needs_disk
-            || self.is_unseated(peer)
-            || self.is_older_copy(peer.id)
+        !self.sends_to(peer) || peer.has_regressed || needs_disk || self.is_unseated(peer)
     }
 
     /// Whether this member needs a greeting of any node.
@@ -159,7 +155,7 @@ impl Raft {
             answer: said.map_or(0, |said| said.question),
             is_confirmed: purpose == Purpose::Verdict || is_sure,
             origin: Some(Origin {
-                starts: *record.starts.get(&self.config.id)?,
+                starts: 0,
                 backs: self.backs(),
                 charter: charter.cloned(),
             }),

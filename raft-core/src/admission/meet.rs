@@ -68,9 +68,6 @@ impl Raft {
             }
         }
         let must_ask = !is_same_disk || !self.peer(from).is_some_and(Peer::is_fresh);
-        if !is_stranger {
-            self.remember_starts(from, told.leader.is_some());
-        }
         self.prepare_verdict(from);
         if told.wants_answer {
             let asks = must_ask && (!is_stranger || !is_same_disk);

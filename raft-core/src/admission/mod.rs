@@ -50,15 +50,14 @@
 //!   founds a second cluster, and pauses while a member of the first one answers.
 //! - A founder that has never run is no spare. If 1 and 2 found a cluster, and 1 is lost before 3
 //!   is seated, the cluster needs a recovery.
-//! - An older copy of a disk is the same disk, and can lose committed entries. Leave the
-//!   [`DiskRecord`] out of backups. A member recognises a copy only if it has seen a later start.
+//! - An older copy of a disk is the same disk to all rules, and can lose committed entries. Leave
+//!   the [`DiskRecord`] out of backups: without it, a copy is a new disk.
 //! - Messages from and to version 0.1.0 have no tag, and are taken for those of the last greeting.
 //!   So the rules hold fully only when all members are upgraded.
 
 mod cluster;
 mod conflict;
 mod contacts;
-mod copies;
 #[cfg(test)]
 mod exhaustive;
 mod filter;
@@ -83,7 +82,6 @@ use alloc::vec::Vec;
 use quorate_clocks::{Instant, NodeId};
 
 pub use self::conflict::Conflict;
-pub(crate) use self::copies::Starts;
 pub use self::founding::Founding;
 use self::introduce::Purpose;
 use self::peers::{Peer, Peers};
@@ -234,8 +232,6 @@ impl Raft {
             theirs: record.founders.clone(),
         });
         let random = self.random.next_u64();
-        let starts = copies::next_start(record.starts.get(&me), random ^ record.disk.0 as u64);
-        record.starts.insert(me, starts);
         self.lost = record.lost.unwrap_or_default();
         self.admission = Summarized::new(AdmissionState {
             record,

@@ -8,7 +8,6 @@ use core::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
 
-use super::Starts;
 use crate::membership::Lineage;
 use crate::message::Credentials;
 use crate::wire::{GREETINGS_SINCE, TAGS_SINCE};
@@ -86,7 +85,6 @@ pub(super) struct Said {
     /// [`Introduction::your_disk`] is this disk.
     pub(super) knows_me: bool,
     pub(super) backs: Option<(NodeId, DiskId)>,
-    pub(super) starts: Option<Starts>,
     /// The sender's nonce, which this member repeats.
     pub(super) question: u64,
     /// The nonce that the sender has repeated. `None` in a version without nonces.
@@ -119,7 +117,6 @@ impl Said {
             seats_other_disk: seat.is_some_and(|seat| seat != own.disk),
             knows_me: told.your_disk == Some(own.disk),
             backs: origin.and_then(|origin| origin.backs),
-            starts: origin.map(|origin| origin.starts),
             question: more.map_or(0, |more| more.question),
             answer: more.map(|more| more.answer),
         }
@@ -242,7 +239,7 @@ impl Peers {
         peer.client_address = client_address.into();
     }
 
-    pub(super) fn renew_question(&mut self, id: NodeId) {
+    fn renew_question(&mut self, id: NodeId) {
         let question = next(&mut self.question);
         if let Some(peer) = self.get_mut(id) {
             peer.question = question;

@@ -1,13 +1,11 @@
 //! What a disk remembers about itself.
 
-use alloc::collections::BTreeMap;
-
 use bytes::{BufMut, Bytes, BytesMut};
 use quorate_clocks::NodeId;
 use quorate_clocks::codec::Reader;
 use quorate_transport::WireError;
 
-use super::{Disks, Starts};
+use super::Disks;
 use crate::membership::{Lineage, Records};
 use crate::saved::Source;
 use crate::wire::{
@@ -15,9 +13,6 @@ use crate::wire::{
     take_membership, take_position,
 };
 use crate::{ClusterId, Contact, DiskId, Index, Membership, Position};
-
-/// Maximum number of members whose starts fit into a record.
-pub(super) const MAX_STARTS: usize = Records::MAX_REMOVED / 2;
 
 /// What a member's disk remembers besides the log. [`Event::Remember`](crate::Event::Remember) asks
 /// to save it.
@@ -49,13 +44,11 @@ pub struct DiskRecord {
     pub(crate) lineage: Option<Lineage>,
     /// The founder that this new disk backs.
     pub(super) backs: Option<(NodeId, DiskId)>,
-    /// The starts of this member and of the others.
-    pub(super) starts: BTreeMap<NodeId, Starts>,
     pub(super) lost: Option<Position>,
 }
 
 crate::saved::saved!(struct DiskRecord {
-    disk, state, founders, others, lineage, backs, starts, lost
+    disk, state, founders, others, lineage, backs, lost
 });
 
 /// Whether a member may vote and acknowledge entries on its disk.
@@ -95,7 +88,6 @@ impl DiskRecord {
             others: Disks::new(),
             lineage: None,
             backs: None,
-            starts: BTreeMap::new(),
             lost: None,
         }
     }
@@ -163,8 +155,8 @@ impl DiskRecord {
     /// last.
     ///
     /// The records of the founders carry what earlier releases must be able to skip. Without a
-    /// cluster, their only contact is the backed founder. Their list of removed members holds pairs
-    /// of an id and a count of starts.
+    /// cluster, their only contact is the backed founder. Their list of removed members is empty,
+    /// and is ignored when read: version 0.1.1 keeps counts of starts there.
     pub fn encode(&self, out: &mut BytesMut) {
         out.put_u128_le(self.disk.0);
         let (state, since) = match self.state {
@@ -180,8 +172,6 @@ impl DiskRecord {
         if let Some((id, disk)) = self.backs {
             records.contacts = [(id, Contact::on(disk))].into();
         }
-        let starts = self.starts.iter().take(MAX_STARTS);
-        records.removed = starts.flat_map(|(&id, &it)| [id, NodeId(it)]).collect();
         encode_membership(&self.founders.with_records(records), out);
         put_count(self.others.len(), out);
         for (id, disk) in &self.others {
@@ -222,7 +212,7 @@ impl DiskRecord {
         };
         let founders = take_membership(from)?;
         let mut records = founders.records().clone();
-        let starts = core::mem::take(&mut records.removed);
+        records.removed.clear();
         let backed = records.contacts.pop_if(|_| founders.cluster().is_none());
         let count = from.u32()?;
         let mut others = Disks::new();
@@ -240,7 +230,6 @@ impl DiskRecord {
             lineage,
             lost,
             backs: backed.and_then(|(id, contact)| Some((id, contact.disk?))),
-            starts: starts.chunks_exact(2).map(|it| (it[0], it[1].0)).collect(),
         })
     }
 }

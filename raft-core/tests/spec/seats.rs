@@ -3,8 +3,8 @@
 use bytes::BytesMut;
 use quorate_clocks::NodeId;
 use quorate_raft_core::{
-    ChangeError, Conflict, DiskRecord, Founding, Index, Membership, Message, Position,
-    ProposeError, ReadError, Rejection, Role, Snapshot, Term,
+    ChangeError, DiskRecord, Founding, Index, Membership, Message, Position, ProposeError,
+    ReadError, Rejection, Role, Snapshot, Term,
 };
 
 use super::admission::{conflicts, leader, others, rejection, three};
@@ -273,41 +273,38 @@ fn founders_follow_their_choice_and_begin_again_if_its_disk_is_lost() {
     }
 }
 
+/// With its record, a copy is the same disk. That is a limit: it elects a leader that lacks "a".
 #[test]
-fn an_older_copy_elects_nobody_with_a_member_that_has_seen_a_later_start() {
-    let mut cluster = three();
-    let first = leader(&cluster);
-    let [copied, behind] = others(first);
-    let copy = cluster.node(copied).disk.clone();
-    for _ in 0..2 {
+fn an_older_copy_loses_a_command_unless_it_lacks_its_record() {
+    for has_record in [true, false] {
+        let mut cluster = three();
+        let first = leader(&cluster);
+        let [copied, behind] = others(first);
+        let mut copy = cluster.node(copied).disk.clone();
+        copy.record = copy.record.filter(|_| has_record);
         cluster.restart(copied);
         cluster.run(HEARTBEAT * 2);
+        cluster.crash(behind);
+        cluster.propose(first, "a");
+        cluster.run(HEARTBEAT);
+        assert_eq!(cluster.applied(first), ["a"]);
+        cluster.crash(first);
+        cluster.boot(copied, copy);
+        cluster.restart(behind);
+        cluster.run(TIMEOUT * 10);
+        if has_record {
+            assert_eq!(cluster.applied(leader(&cluster)), [""; 0]);
+        } else {
+            assert_eq!(cluster.leaders(), [0; 0]);
+            cluster.restart(first);
+            cluster.run(TIMEOUT * 10);
+            assert_eq!(cluster.applied(behind), ["a"]);
+        }
     }
-    cluster.crash(behind);
-    cluster.propose(first, "a");
-    cluster.run(HEARTBEAT);
-    cluster.crash(first);
-    cluster.boot(copied, copy);
-    cluster.restart(behind);
-    cluster.run(TIMEOUT * 10);
-    assert_eq!(cluster.leaders(), [0; 0]);
-    assert_eq!(
-        conflicts(&mut cluster, behind),
-        [Conflict::OlderCopy {
-            peer: NodeId(copied)
-        }]
-    );
-
-    // The leader repairs the copy, which then counts again.
-    cluster.restart(first);
-    cluster.run(TIMEOUT * 6);
-    cluster.crash(first);
-    cluster.run(TIMEOUT * 6);
-    assert_eq!(cluster.applied(leader(&cluster)), ["a"]);
 }
 
 #[test]
-fn a_late_greeting_of_a_missed_start_is_no_older_copy() {
+fn a_late_greeting_of_a_missed_start_is_no_conflict() {
     let mut cluster = Cluster::with_identities(3, |_| {});
     (1..=2).for_each(|id| cluster.boot(id, Disk::default()));
     cluster.run(TIMEOUT * 15);

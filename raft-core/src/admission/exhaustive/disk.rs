@@ -105,7 +105,6 @@ impl Disk {
         }
         (told.leader, told.term, told.decided_at) = Default::default();
         (credentials.question, credentials.answer) = (0, 0);
-        credentials.origin.as_mut()?.starts = 0;
         Some(Message::Greeting(greeting))
     }
 
@@ -191,7 +190,7 @@ impl Disk {
     pub(super) fn key(&self) -> (String, Vec<u8>) {
         let (raft, own) = (&self.raft, self.raft.admission.as_ref().unwrap());
         let mut record = own.record.clone();
-        (record.others, record.starts) = Default::default();
+        record.others.clear();
         let mut bytes = BytesMut::new();
         record.encode(&mut bytes);
         encode_entries(&self.entries().into(), &mut bytes);
