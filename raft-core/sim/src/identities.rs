@@ -25,9 +25,9 @@ pub(crate) struct Identities {
     pub(crate) stray: Option<usize>,
     /// The first cluster that a disk has adopted durably.
     cluster: Option<ClusterId>,
-    /// Nodes that are about to found a second cluster. The invariants cover one cluster, so these
-    /// nodes are emptied. Other tests show that two clusters never mix.
-    pub(crate) founded_again: Vec<NodeId>,
+    /// The first node that has founded a second cluster. The invariants cover one cluster, so the
+    /// run ends there. Other tests show that two clusters never mix.
+    pub(crate) founded_again: Option<NodeId>,
     /// Founders that were removed and added again. They start without the list of founders.
     readded: BTreeSet<NodeId>,
 }
@@ -72,7 +72,7 @@ impl Identities {
             .cluster()
             .is_some_and(|it| *self.cluster.get_or_insert(it) != it)
         {
-            self.founded_again.push(id);
+            self.founded_again.get_or_insert(id);
             return None;
         }
         *self.saved.of(id) = Some(record);
@@ -80,7 +80,6 @@ impl Identities {
     }
 
     pub(crate) fn lose(&mut self, id: NodeId, disk: Disk, is_readded: bool) {
-        self.founded_again.retain(|it| *it != id);
         self.lost.push((id, disk, self.saved.of(id).take()));
         if is_readded {
             self.readded.insert(id);

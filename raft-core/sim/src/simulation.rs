@@ -138,7 +138,7 @@ impl Simulation {
     /// Runs one turn of the first phase: targeted faults, some time, then clients and operators.
     /// Returns `false` once the phase is over.
     pub(crate) fn turn(&mut self) -> Result<bool, Failure> {
-        if self.world.now() >= self.calm_at {
+        if self.world.now() >= self.calm_at || slips::has_second_cluster(&mut self.world)? {
             return Ok(false);
         }
         let until = self.begin_turn();
@@ -192,12 +192,15 @@ impl Simulation {
     }
 
     /// Runs the second phase: all faults end, then a new command must be applied everywhere, and
-    /// every request must get an answer.
+    /// every request must get an answer. A second cluster on lost disks ends it early.
     pub(crate) fn heal(&mut self) -> Result<(), Failure> {
         self.calm();
         let end = self.world.now() + self.plan.liveness;
         let mut probe: Option<Probe> = None;
         while self.world.now() < end {
+            if slips::has_second_cluster(&mut self.world)? {
+                return Ok(());
+            }
             self.run_until(self.world.now() + Duration::from_millis(50))?;
             if let Some(probe) = &mut probe {
                 let seen = self.world.process().record.acknowledged_at(&probe.command);

@@ -2,7 +2,7 @@
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Founding, Raft};
-use quorate_sim::{Knob, World};
+use quorate_sim::{Failure, Knob, World};
 
 use crate::cluster::Cluster;
 use crate::record::Fact;
@@ -67,25 +67,34 @@ fn swap_disks(world: &mut World<Cluster>, at: usize) -> Option<()> {
     Some(())
 }
 
+/// Whether the run has reached a limit: founders on lost disks have founded a second cluster.
+///
+/// # Errors
+///
+/// If there is a second cluster for any other reason.
+pub(crate) fn has_second_cluster(world: &mut World<Cluster>) -> Result<bool, Failure> {
+    let Cluster {
+        config, identities, ..
+    } = world.process();
+    let Some(identities) = identities else {
+        return Ok(false);
+    };
+    let Some(id) = identities.founded_again else {
+        return Ok(false);
+    };
+    // Only a sole founder, or a quorum that needs no more, can found again.
+    let is_exempt = config.founders.members().len() == 1
+        || config.founding == Founding::Auto && !config.strict_founding;
+    if !is_exempt || identities.lost.is_empty() {
+        return Err(world.failure(format!("second cluster: {id} has founded one")));
+    }
+    world.note(|| format!("limit: {id} has founded a second cluster after a lost disk"));
+    Ok(true)
+}
+
 /// Saves the records that are due, stops the nodes that were rejected, and sometimes restarts the
 /// one that has lost its disk, as a supervisor does.
 pub(crate) fn supervise(world: &mut World<Cluster>, turn: u64) -> Option<()> {
-    for id in core::mem::take(&mut world.process_mut().identities.as_mut()?.founded_again) {
-        let Cluster {
-            config,
-            identities,
-            record,
-            ..
-        } = world.process_mut();
-        // Only a sole founder, or a quorum that needs no more, can found again.
-        let is_exempt = config.founders.members().len() == 1
-            || config.founding == Founding::Auto && !config.strict_founding;
-        if !is_exempt || identities.as_ref()?.lost.is_empty() {
-            record.fail(format!("second cluster: {id} has founded one"));
-        }
-        lose_disk(world, id, true);
-        world.restart(id);
-    }
     for id in world.ids().collect::<Vec<_>>() {
         if world.machine(id).is_some()
             && !world.is_paused(id)
@@ -99,4 +108,46 @@ pub(crate) fn supervise(world: &mut World<Cluster>, turn: u64) -> Option<()> {
     }
     let lost = world.process().replacement.filter(|it| it.has_lost_disk)?;
     (world.draws().below(IDENTITY, 0, 0, turn, 4) == 0).then(|| world.restart(lost.old))
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_sim::{Fault, Faults};
+
+    use super::*;
+    use crate::Plan;
+    use crate::simulation::Simulation;
+
+    /// A run in which the only founder has just restarted on an empty disk.
+    fn founder_without_its_disk() -> Simulation {
+        let plan = Plan {
+            faults: Faults::NONE.with(Fault::Amnesia).with(Fault::Churn),
+            operations: (0, 0),
+            ..Plan::swarm(0, 3)
+        };
+        let mut runs = (0..).map(|seed| Simulation::new(seed, &plan));
+        let mut run = runs.find(|run| run.world.process().is_growing).unwrap();
+        let founder = NodeId(1);
+        let has_leader = |run: &Simulation| {
+            let raft = run.world.machine(founder);
+            raft.is_some_and(|raft| raft.leader().is_some())
+        };
+        while !has_leader(&run) {
+            assert!(run.turn().unwrap());
+        }
+        lose_disk(&mut run.world, founder, false);
+        run.world.restart(founder);
+        run
+    }
+
+    #[test]
+    fn a_second_cluster_is_a_limit_only_after_a_lost_disk() {
+        let mut run = founder_without_its_disk();
+        run.run_along(&[]).unwrap();
+        assert!(has_second_cluster(&mut run.world).unwrap());
+
+        let identities = run.world.process_mut().identities.as_mut().unwrap();
+        identities.lost.clear();
+        assert_eq!(run.heal().unwrap_err().kind(), "second cluster");
+    }
 }

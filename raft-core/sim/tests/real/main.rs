@@ -332,6 +332,20 @@ fn bad_machines_cost_no_command() {
     sweep(bad_machines, 0..bound(3, 36), &paths);
 }
 
+/// The seeds have a `Node`, a `Host` and a `Member`.
+#[test]
+fn the_only_founder_without_its_files_founds_a_second_cluster_which_pauses() {
+    for seed in 0..bound(1, 6) {
+        slips::founder_without_files(seed, &plan_of(seed)).unwrap();
+    }
+}
+
+#[test]
+fn a_group_has_no_leader_after_one_of_two_voters_has_lost_its_volume() {
+    let report = groups::one_of_two_voters_is_lost(0, &plan_of(0)).unwrap();
+    assert_eq!(report.never(&["a group loses its majority"]), [""; 0]);
+}
+
 #[test]
 fn damage_and_recoveries_hide_no_command() {
     let paths = [

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_clocks::{NodeId, SplitMix64};
 use quorate_raft::seam::{SessionLimits, World};
-use quorate_raft_log::files::{Operation, Simulated};
+use quorate_raft_log::files::{Fate, Operation, Simulated};
 use quorate_raft_node::env::Task;
 use quorate_raft_node::{LogOptions, NodeOptions, Status};
 use quorate_raft_sim::Plan;
@@ -152,6 +152,10 @@ pub(super) trait AnyLab {
     fn set_trap(&mut self, id: NodeId, operation: Operation, word: &'static str);
     /// Kills the process and damages a file. Returns its path, and whether it has vanished.
     fn damage(&mut self, id: NodeId, may_hit: &dyn Fn(&Path) -> bool) -> Option<(PathBuf, bool)>;
+    /// Kills the process, and deletes all files of its volume.
+    fn delete_files(&mut self, id: NodeId);
+    /// Whether the data directory has no file of a log left. Only a fault may ask this.
+    fn has_lost_its_log(&self, id: NodeId) -> bool;
     fn failure(&self, what: String) -> Failure;
 }
 
@@ -182,6 +186,25 @@ impl<P: Program> AnyLab for Lab<P> {
         let path = Self::damage(self, id, may_hit)?;
         let is_gone = !self.disk(id)?.sizes().contains_key(&path);
         Some((path, is_gone))
+    }
+
+    fn delete_files(&mut self, id: NodeId) {
+        self.kill(id);
+        let disk = self.disk(id).expect("it has run");
+        let files = disk.start(|_, _| Fate::Succeeds);
+        for (path, _) in disk.sizes().iter().filter(|(_, bytes)| bytes.is_some()) {
+            files.remove(path).unwrap();
+            files.sync_directory(path.parent().unwrap()).unwrap();
+        }
+        disk.kill();
+    }
+
+    fn has_lost_its_log(&self, id: NodeId) -> bool {
+        let is_of_log = |(path, bytes): (&PathBuf, &Option<u64>)| {
+            *bytes > Some(0) && path.parent() == Some(Path::new("/data"))
+        };
+        self.disk(id)
+            .is_some_and(|disk| !disk.sizes().iter().any(is_of_log))
     }
 
     fn failure(&self, what: String) -> Failure {
@@ -217,6 +240,14 @@ impl Hands<'_> {
         self.site
             .machine(id, |machine| machine.volumes.push(volume));
         self.site.volumes(id) - 1
+    }
+
+    /// Gives the newest volume a further number, as if it were a new one, and returns that number.
+    pub(super) fn renumber_volume(&mut self, id: NodeId) -> usize {
+        self.site.machine(id, |machine| {
+            machine.volumes.extend(machine.volumes.last().cloned());
+            machine.volumes.len() - 1
+        })
     }
 
     /// Cuts the power, and starts the program on a volume. With `None`, it stays stopped.

@@ -26,6 +26,21 @@ pub(super) fn groups(
     plan: &Plan,
     trace: Option<&mut Vec<String>>,
 ) -> Result<Report, Failure> {
+    operate(seed, plan, trace, |operator| operator.run())
+}
+
+pub(super) fn one_of_two_voters_is_lost(seed: u64, plan: &Plan) -> Result<Report, Failure> {
+    operate(seed, plan, None, |operator| {
+        operator.lose_one_of_two_voters()
+    })
+}
+
+fn operate(
+    seed: u64,
+    plan: &Plan,
+    trace: Option<&mut Vec<String>>,
+    work: fn(&mut Operator<'_, '_>) -> Result<(), Failure>,
+) -> Result<Report, Failure> {
     let store = Arc::new(Store {
         replaces_itself: seed % 5 < 2,
         ..Store::default()
@@ -46,7 +61,11 @@ pub(super) fn groups(
                 child: None,
                 last_id: 0,
             };
-            operator.run()
+            for id in HOSTS {
+                let volume = operator.hands.new_volume(id);
+                operator.hands.boot(id, Some(volume));
+            }
+            work(&mut operator)
         },
     )
 }
@@ -73,10 +92,6 @@ struct Child {
 
 impl Operator<'_, '_> {
     fn run(&mut self) -> Result<(), Failure> {
-        for id in HOSTS {
-            let volume = self.hands.new_volume(id);
-            self.hands.boot(id, Some(volume));
-        }
         let calm_at = self.hands.pick(&[0, 6, 12]);
         for round in 0..12 {
             if round == calm_at {
@@ -95,7 +110,27 @@ impl Operator<'_, '_> {
             }
         }
         self.hands.lab.calm();
-        self.repair()?;
+        self.repair_and_go_on()
+    }
+
+    fn lose_one_of_two_voters(&mut self) -> Result<(), Failure> {
+        self.hands.lab.calm();
+        self.hands.lab.pass(1_000)?;
+        let hosts = HOSTS[..2].to_vec();
+        self.unlucky = hosts[1];
+        self.last_id = 1;
+        let id = GroupId(self.last_id);
+        let volume = Some(0);
+        assert!(self.create(Child { id, hosts, volume }, Range::default())?);
+        self.ranges.push(id);
+        self.exchange_volume();
+        self.repair_and_go_on()
+    }
+
+    fn repair_and_go_on(&mut self) -> Result<(), Failure> {
+        if let Err(failure) = self.repair() {
+            return self.expect_lost_majority(failure);
+        }
         self.move_after_relocations()?;
         self.cut_all_power();
         self.settle()?;

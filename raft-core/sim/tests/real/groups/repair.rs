@@ -44,6 +44,29 @@ impl Operator<'_, '_> {
         })
     }
 
+    /// The limit: a group has no leader if the lost volume had a voter that is in every quorum, as
+    /// one of two is. Only a recovery helps then, so the run ends. Returns any other failure.
+    pub(super) fn expect_lost_majority(&self, failure: Failure) -> Result<(), Failure> {
+        let is_named = |group: &&GroupId| failure.what == format!("no leader: {group}");
+        let Some(&group) = self.ranges.iter().find(is_named) else {
+            return Err(failure);
+        };
+        let unlucky = self.unlucky;
+        let needs_lost_copy = |raft: Status| {
+            raft.membership.is_voter(unlucky)
+                && !raft.membership.is_quorum(|id| id != unlucky)
+                && !self.has_seated_copy(group, unlucky, &raft)
+        };
+        let others = HOSTS.into_iter().filter(|id| *id != unlucky);
+        let copies = others.filter_map(|id| Some(self.host(id)?.get(group)?.status().raft));
+        let newest = copies.max_by_key(|raft| raft.last);
+        if self.store.site.volumes(unlucky) == 1 || !newest.is_some_and(needs_lost_copy) {
+            return Err(failure);
+        }
+        self.hands.count("a group loses its majority");
+        Ok(())
+    }
+
     /// The hosts of a group get new addresses. Then it moves to the host that has kept running.
     pub(super) fn move_after_relocations(&mut self) -> Result<(), Failure> {
         let group = self.hands.pick(&self.ranges);

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 
 use quorate_clocks::NodeId;
 use quorate_raft_log::files::Operation;
-use quorate_raft_node::{NodeStatus, Stall};
+use quorate_raft_node::{Founding, NodeStatus, Stall};
 use quorate_raft_sim::real::{Ailment, lock};
 use quorate_sim::Failure;
 
@@ -50,6 +50,38 @@ impl Operator<'_, '_> {
         self.hang_with_backlog()?;
         self.heal()?;
         self.damage_owner_and_change_founders()
+    }
+
+    /// The only founder loses all its files while the others are down.
+    pub(super) fn lose_files_of_founder(&mut self) -> Result<(), Failure> {
+        let setup = self.setup;
+        let (&founder, others) = setup.ids.split_first().expect("there are three");
+        for &id in &setup.ids {
+            self.install(id, self.first_start(id));
+        }
+        self.hands.lab.calm();
+        self.heal()?;
+        others.iter().for_each(|id| self.hands.boot(*id, None));
+        self.hands.lab.delete_files(founder);
+        assert!(self.hands.lab.has_lost_its_log(founder));
+        self.count_as_empty(founder);
+        self.restart(founder);
+        // With `Founding::All`, a `Member` waits for its `join` addresses.
+        if setup.product == Product::Member && setup.founding == Founding::All {
+            self.hands.lab.pass(PATIENCE_MS / 2)?;
+            assert_eq!(lock(&setup.groups[0]).histories.len(), 1);
+            others.iter().for_each(|id| self.restart(*id));
+            return self.heal();
+        }
+        self.wait("no second cluster", PATIENCE_MS, &|_| {
+            lock(&setup.groups[0]).histories.len() == 2
+        })?;
+        others.iter().for_each(|id| self.restart(*id));
+        self.wait("no pause", PATIENCE_MS, &|it| {
+            it.status(0, founder)
+                .is_some_and(|status| status.raft.paused_by.is_some())
+        })?;
+        self.heal()
     }
 
     /// The leader's disk hangs after a burst of large commands, which no longer fit in its memory.
@@ -225,7 +257,9 @@ impl Operator<'_, '_> {
     fn damage(&mut self, id: NodeId, may_hit: &dyn Fn(&Path) -> bool) {
         let may_hit = |path: &Path| may_hit(path) && !has(path, "damaged-");
         if let Some((path, is_gone)) = self.hands.lab.damage(id, &may_hit) {
-            if self.needs_operator(&path, is_gone) {
+            if is_gone && self.hands.lab.has_lost_its_log(id) {
+                self.count_as_empty(id);
+            } else if self.needs_operator(&path, is_gone) {
                 lock(&self.setup.beyond_repair).insert(id);
             } else if self.hands.random.below(3) == 0 {
                 let (operation, word) = self.hands.pick(&[
@@ -237,6 +271,17 @@ impl Operator<'_, '_> {
                 self.hands.lab.set_trap(id, operation, word);
             }
         }
+    }
+
+    /// The limit: a volume that has lost all files of its log is an empty one. On it, the only
+    /// founder can found a second cluster. The first one must still keep its commands, and heal.
+    fn count_as_empty(&mut self, id: NodeId) {
+        self.hands.count("a volume loses all its files");
+        let volume = self.hands.renumber_volume(id);
+        let mut starts = lock(&self.setup.starts);
+        let start = starts[&(id, volume - 1)];
+        starts.insert((id, volume), start);
+        lock(&self.setup.beyond_repair).insert(id);
     }
 
     /// The damage after which the guides say to replace the member.

@@ -1,7 +1,7 @@
 //! An operator who slips, at any moment and on any number of computers: volumes are empty, replaced
 //! ones return, addresses change, and a founder never runs.
 //!
-//! No slip may lose a command. A second founding is another cluster, and must never mix with the
+//! No slip may lose a command of the first cluster. A second founding is another cluster, and must never mix with the
 //! first. After the [`repair`], every member must write again. No volume is ever copied.
 
 mod bad;
@@ -78,6 +78,14 @@ pub(super) fn bad_machines(
     trace: Option<&mut Vec<String>>,
 ) -> Result<Report, Failure> {
     operate(seed, plan, trace, |operator| operator.endure_bad_machines())
+}
+
+/// With one node in the plan, there is one founder. Two more members join.
+pub(super) fn founder_without_files(seed: u64, plan: &Plan) -> Result<Report, Failure> {
+    let plan = Plan { nodes: 1, ..*plan };
+    operate(seed, &plan, None, |operator| {
+        operator.lose_files_of_founder()
+    })
 }
 
 fn operate(
