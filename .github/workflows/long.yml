@@ -21,7 +21,7 @@ jobs:
           - exactly_once failovers
           - hot_paths
           - clusters rivals
-          - slow_servers small_bounds
+          - slow_servers small_bounds start_search
           - rolling_deploy rolling_members upgrade paxos_upgrade hanging_disk
           - lowest_versions newest_versions
     uses: ./.github/workflows/steps.yml

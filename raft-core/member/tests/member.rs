@@ -9,6 +9,7 @@ mod calls;
 mod certificates;
 mod clients;
 mod gauges;
+mod init;
 mod joins;
 mod leading;
 mod migrations;

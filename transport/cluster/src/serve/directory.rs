@@ -100,16 +100,13 @@ impl Directory {
         if self.settings.hints.joined_through.is_empty() || plan.bootstrap == Bootstrap::Manual {
             return Ok(false);
         }
-        Ok(
-            match Identity::find(self.files(), &options.data, &options.cluster) {
-                Err(IdentityError::Damaged { .. }) => false,
-                // A log gets its owner after the identity file is written.
-                found => {
-                    let owner = self.log_directory().join("owner");
-                    found?.is_none() && !matches!(self.files().kind(&owner), Ok(Some(_)))
-                }
-            },
-        )
+        if !matches!(self.files().kind(&self.log_directory()), Ok(None)) {
+            return Ok(false);
+        }
+        match Identity::find(self.files(), &options.data, &options.cluster) {
+            Err(IdentityError::Damaged { .. }) => Ok(false),
+            found => Ok(found?.is_none()),
+        }
     }
 
     fn open(&mut self) -> Result<&mut OpenLog, ServeError> {
@@ -222,7 +219,13 @@ impl Directory {
             open.opened.recovered = begun();
         }
         let (data, cluster) = (&settings.options.data, &settings.options.cluster);
-        let identity = Identity::begin(&**env.files(), data, cluster, open.identity.as_ref())?;
+        let files = &**env.files();
+        let identity =
+            if settings.plan.bootstrap == Bootstrap::Manual && !role.initial_members.is_empty() {
+                Identity::defer(files, data, cluster)?
+            } else {
+                Identity::begin(files, data, cluster, open.identity.as_ref())?
+            };
         // A repaired log may lack the members and their addresses. The others then connect to it.
         if !open.content.is_healing {
             check_addresses(&settings, &open.log, &open.opened)?;

@@ -150,6 +150,24 @@ impl Identity {
         files.replace(dir, NEW_FILE, FILE, UNFINISHED_INIT.as_bytes())
     }
 
+    /// For the first start of a node that executes `quorate init`. The mark stays until the cluster
+    /// has its id, because an earlier release would complete the bootstrap by itself.
+    pub(super) fn defer(
+        files: &dyn FileSystem,
+        dir: &Path,
+        cluster: &str,
+    ) -> Result<Self, IdentityError> {
+        Self::suspend(files, dir).map_err(|source| IdentityError::Io {
+            verb: "write",
+            path: dir.join(NEW_FILE),
+            source,
+        })?;
+        Ok(Self {
+            cluster: cluster.to_owned(),
+            incarnation: Incarnation(1),
+        })
+    }
+
     /// Removes the file or the mark, after the log was emptied.
     pub(super) fn forget(files: &dyn FileSystem, dir: &Path) -> io::Result<()> {
         files.remove(&dir.join(FILE))?;

@@ -14,6 +14,7 @@ use quorate_raft_node::env::Env;
 
 use super::access::Needs;
 use super::directory::{Directory, Prepared};
+use super::identity::Identity;
 use super::join::{explain, join, with_token};
 use super::{Front, HttpPeers, LOG_DIRECTORY, Replica, ServeError, Settings};
 use crate::client::{Client, Route};
@@ -123,7 +124,10 @@ impl Follower {
                     desk.handle(Event::Joined(outcome(&joined)));
                 }
                 Action::Campaign => drop(node.campaign().await),
-                Action::OpenGate => self.gate.open(),
+                Action::OpenGate => {
+                    self.write_identity().await;
+                    self.gate.open();
+                }
                 Action::Suggest { id, address } => {
                     if let Some(raft) = self.raft_address(id, &address).await {
                         node.suggest_address(id, raft);
@@ -138,6 +142,16 @@ impl Follower {
                 Action::Wait(why) => desk.wait(why),
                 other => unreachable!("{other:?} is not for a running node of the service"),
             }
+        }
+    }
+
+    /// Ends [`Identity::defer`]. After a failure, the next start writes the file.
+    async fn write_identity(&self) {
+        let files = self.env.files().clone();
+        let options = self.settings.options.clone();
+        let write = move || Identity::begin(&*files, &options.data, &options.cluster, None);
+        if let Err(error) = blocking(&self.env, write).await {
+            tracing::warn!(%error, "cannot write the identity file");
         }
     }
 

@@ -14,6 +14,7 @@ mod embedded;
 mod errors;
 mod formats;
 mod idempotency;
+mod init;
 mod join;
 mod kv;
 mod leases;

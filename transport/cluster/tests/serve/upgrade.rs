@@ -12,6 +12,7 @@ use quorate_test_kit::{Process, eventually};
 use self::load::Load;
 use self::nodes::Nodes;
 use self::nodes::Program::{New, Old};
+use super::init::Waiting;
 use super::processes::{Cluster, Node, put};
 use super::support::{Http, fresh_key};
 
@@ -155,6 +156,57 @@ async fn an_old_newcomer_votes_only_if_it_can_read_the_log() {
         one.sees_voters(&[1]).await;
     }
     put(&[&one, &two], "2").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/long upgrade`"]
+async fn a_cluster_switches_to_init_and_a_rollback_bootstraps_nothing() {
+    let mut nodes = Nodes::found_old(&[]).await;
+    Old.done(&["kv", "put", "a", "red", "--server", &nodes.servers()]);
+    // Releases before 0.1.1 lack --replaces-itself, so their clusters are upgraded first.
+    let is_direct = Old.done(&["serve", "--help"]).contains("--replaces-itself");
+    if !is_direct {
+        for id in 1..=3 {
+            nodes.restart(id, New).await;
+        }
+    }
+    let first_id = common_cluster_id(&nodes).await;
+    nodes.is_manual = true;
+    nodes.restart(1, New).await;
+    // An empty node finds its cluster among nodes of the old program.
+    nodes.replace(1, New).await;
+    for id in [2, 3] {
+        nodes.restart(id, New).await;
+    }
+    let said = New.done(&["init", "--nodes", "3", "--server", &nodes.servers()]);
+    assert!(said.contains(&format!("{first_id} exists")), "{said}");
+    if is_direct {
+        for id in 1..=3 {
+            nodes.restart(id, Old).await;
+        }
+    }
+    let value = New.done(&["kv", "get", "a", "--server", &nodes.servers()]);
+    assert_eq!(value, "red");
+    assert_eq!(common_cluster_id(&nodes).await, first_id);
+    nodes.stop();
+    if !is_direct {
+        return;
+    }
+
+    // Two directories have been used by a node that waits, and one is empty.
+    for id in 1..=3 {
+        let address = nodes.wipe(id);
+        if id < 3 {
+            let waits = Waiting::start(nodes.command(id, New), &address).await;
+            let is_empty =
+                async || waits.http.get("/healthz").await.header("quorate-empty") == "true";
+            eventually("an empty node", async || is_empty().await.then_some(())).await;
+        }
+    }
+    let ends = [1, 2, 3].map(|id| Process::start(&mut nodes.command(id, Old)));
+    for mut node in ends {
+        assert_eq!(node.wait().code(), Some(6), "it gets no answer to --join");
+    }
 }
 
 async fn cluster_id(node: &Http) -> Option<String> {

@@ -26,7 +26,7 @@ impl Start {
                 self.act(Action::Discard);
             }
             Stage::Prepared => self.stop(Refusal::Unfinished),
-            // The log has recorded how an earlier start meant to take part, and has nothing else.
+            // It has neither voted nor stored an entry, but has recorded how to take part.
             Stage::Unadmitted if self.plan.is_manual() => self.act(Action::Discard),
             Stage::Unused if self.plan.is_manual() => self.wait_for_cluster(Duration::ZERO),
             Stage::Unused if self.plan.is_isolated() => self.stop(Refusal::Isolated),

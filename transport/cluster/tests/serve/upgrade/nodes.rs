@@ -42,6 +42,8 @@ pub(super) struct Nodes {
     cluster: Cluster,
     options: &'static [&'static str],
     is_restored: bool,
+    /// Whether nodes start with seeds and `QUORATE_INIT=manual`.
+    pub(super) is_manual: bool,
 }
 
 impl Nodes {
@@ -51,6 +53,7 @@ impl Nodes {
             cluster: Cluster::steady(),
             options,
             is_restored: false,
+            is_manual: false,
         };
         nodes.start(&IDS.map(|id| (id, Program::Old))).await;
         nodes
@@ -63,6 +66,7 @@ impl Nodes {
             cluster: Cluster::steady(),
             options: &["--cluster", "back"],
             is_restored: true,
+            is_manual: false,
         };
         let data = nodes.cluster.data(1);
         let restore = ["restore", backup, "--id", "1", "--data"];
@@ -76,7 +80,7 @@ impl Nodes {
 
     /// The arguments of a node are the same for both programs.
     pub(super) fn command(&self, id: u64, program: Program) -> Command {
-        let mut serve = if self.is_restored {
+        let mut serve = if self.is_restored || self.is_manual {
             self.cluster.command(id, self.options)
         } else {
             self.cluster.founder(id, &IDS, self.options)
@@ -86,6 +90,11 @@ impl Nodes {
         }
         let mut command = program.command(&[]);
         command.args(serve.get_args());
+        if self.is_manual {
+            command.env("QUORATE_INIT", "manual");
+            command.env("QUORATE_JOIN", self.servers());
+            command.env("QUORATE_REPLACES_ITSELF", "true");
+        }
         command
     }
 
@@ -155,6 +164,20 @@ impl Nodes {
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Http> {
         self.running.values().map(|(_, node)| &node.http)
+    }
+
+    /// Deletes the data of a stopped node, and returns its HTTP address.
+    pub(super) fn wipe(&self, id: u64) -> String {
+        std::fs::remove_dir_all(self.cluster.data(id)).unwrap();
+        self.cluster.http(id)
+    }
+
+    /// Stops a node, and starts it with an empty directory.
+    pub(super) async fn replace(&mut self, id: u64, program: Program) {
+        self.stop_node(id);
+        self.wipe(id);
+        self.start(&[(id, program)]).await;
+        self.running[&id].1.sees_voters(&IDS).await;
     }
 
     /// The value for `--server`.

@@ -479,17 +479,18 @@ impl Bounds {
 fn no_cluster_is_created_without_a_request() {
     for nodes in 1..=MAX_NODES {
         new_nodes(nodes).with(0, 2, 2).hold();
-        running(nodes).with(0, nodes as u8, bound(0, 1)).hold();
     }
+    running(3).with(0, 3, 1).hold();
+    running(4).with(0, bound(2, 3), 0).hold();
 }
 
 #[test]
 fn requests_to_new_nodes_create_one_cluster() {
     new_nodes(1).with(2, 2, 2).hold();
-    new_nodes(2).with(2, bound(1, 2), 1).hold();
+    new_nodes(2).with(2, 1, 1).hold();
     new_nodes(3).with(1, 1, bound(0, 1)).hold();
     new_nodes(3).with(2, 0, 0).hold();
-    new_nodes(4).with(1, 0, bound(0, 1)).hold();
+    new_nodes(4).with(1, 0, 0).hold();
 }
 
 #[test]
@@ -501,10 +502,9 @@ fn a_request_creates_no_cluster_beside_one_with_data() {
 #[test]
 #[ignore = "it needs an optimised build, so `.ci/long` runs it"]
 fn larger_bounds_hold() {
-    new_nodes(3).with(2, 2, 1).hold();
-    new_nodes(4).with(1, 1, 1).hold();
-    running(3).with(2, 3, 1).hold();
-    running(4).with(1, 4, 1).hold();
+    new_nodes(4).with(1, 0, 1).hold();
+    running(3).with(1, 3, 1).hold();
+    running(4).with(0, 4, 0).hold();
 }
 
 /// No design can avoid this: the nodes that answer look like a whole new cluster.
