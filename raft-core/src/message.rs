@@ -336,8 +336,8 @@ pub(crate) struct Credentials {
 /// The sender's part in the founding.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Origin {
-    /// Sent as 0, and ignored. Version 0.1.1 counts its starts here, and compares two counts only if
-    /// their high 32 bits are equal. It draws those at random, so it takes 0 for no older copy.
+    /// Sent as 0, and ignored. Version 0.1.1 counts its starts here, and compares two counts only
+    /// if their high 32 bits are equal. It draws those at random, so it takes 0 for no older copy.
     pub(crate) starts: u64,
     pub(crate) backs: Option<(NodeId, DiskId)>,
     pub(crate) charter: Option<Membership>,

@@ -81,8 +81,8 @@ impl Init {
         }
     }
 
-    /// Restores a [backup](crate::Member::backup). The node with the lowest id reads the file on its
-    /// own machine, so the call must name that node.
+    /// Restores a [backup](crate::Member::backup). The node with the lowest id reads the file on
+    /// its own machine, so the call must name that node.
     ///
     /// The cluster gets a new id, so old members and running clients cannot take part. The writers
     /// keep their [numbers](crate::App::number) as of the backup. Fencing tokens continue at the
@@ -94,8 +94,8 @@ impl Init {
     }
 
     /// Keeps the fencing tokens of a restored cluster above `token`, as
-    /// [`Settings::restore_after`](crate::Settings::restore_after) does. A restore needs that only if
-    /// the wall clock is behind the backup.
+    /// [`Settings::restore_after`](crate::Settings::restore_after) does. A restore needs that only
+    /// if the wall clock is behind the backup.
     pub const fn after(mut self, token: u64) -> Self {
         self.after = Some(token);
         self

@@ -77,8 +77,8 @@ const OF_THE_SERVICE: [Unsupported; 4] = [
 /// The settings of a [`Member`](crate::Member). The same ones are right for its first start and for
 /// every later one.
 ///
-/// In production, all members have these settings, apart from their ids and addresses. A member with
-/// data continues. An empty one joins the cluster at its seeds, or waits until
+/// In production, all members have these settings, apart from their ids and addresses. A member
+/// with data continues. An empty one joins the cluster at its seeds, or waits until
 /// [`Admin::init`](crate::Admin::init) creates it.
 ///
 /// ```
@@ -117,9 +117,9 @@ pub struct Settings {
     /// Who decides that the cluster is created. The default is `Auto`. Use `Manual` in production.
     /// That needs [`join`](Self::join), excludes `founders` and `restore`, and ignores `founding`.
     pub init: InitMode,
-    /// The initial members of a cluster without `init`, with their `host:port`. All of them need the
-    /// same ids, also after the members have changed. The addresses may change. On a directory with
-    /// data, the list only gives addresses, and may also name later members.
+    /// The initial members of a cluster without `init`, with their `host:port`. All of them need
+    /// the same ids, also after the members have changed. The addresses may change. On a directory
+    /// with data, the list only gives addresses, and may also name later members.
     ///
     /// **If the listed members all lose their disks, they bootstrap a second cluster**, even beside
     /// later members that still have the data.
@@ -133,8 +133,8 @@ pub struct Settings {
     /// | `All` | all founders and all `join` addresses |
     /// | `Never` | never: the member joins or waits |
     pub founding: Founding,
-    /// The seeds: the `host:port` of members, besides the founders. An empty member asks any of them
-    /// for a place. A member without a leader looks there for members that have moved.
+    /// The seeds: the `host:port` of members, besides the founders. An empty member asks any of
+    /// them for a place. A member without a leader looks there for members that have moved.
     ///
     /// With a manual [`init`](Self::init), the seeds must lead to all members, and may include this
     /// one. A name then stands for all of its IP addresses, as that of a headless Service does.

@@ -49,8 +49,8 @@ impl<A: Stored> Member<A> {
     /// reason.
     ///
     /// With [`InitMode::Manual`](crate::InitMode::Manual) and an empty directory, it returns only
-    /// when a cluster exists, and logs what it waits for. So serve your probes and watch for signals
-    /// before you call it. Dropping the future ends the wait.
+    /// when a cluster exists, and logs what it waits for. So serve your probes and watch for
+    /// signals before you call it. Dropping the future ends the wait.
     pub async fn start(settings: Settings) -> Result<Self, Error> {
         Self::start_with(settings, First::of::<A>(None)).await
     }

@@ -136,8 +136,8 @@ impl Raft {
         self.has_always_been_alone() && peer.said.as_ref().is_some_and(is_evidence)
     }
 
-    /// Whether this cluster has had neither a second member nor a recovery. After either one, it may
-    /// be in production, and a stray volume of an older cluster must not stop it.
+    /// Whether this cluster has had neither a second member nor a recovery. After either one, it
+    /// may be in production, and a stray volume of an older cluster must not stop it.
     pub(crate) fn has_always_been_alone(&self) -> bool {
         let members = self.membership();
         members.members() == [self.config.id]

@@ -80,12 +80,12 @@ impl Admin {
     }
 
     /// Creates the cluster of members that wait with [`InitMode::Manual`](crate::InitMode::Manual),
-    /// and returns when all of them vote. **Call it once**, never from a job that repeats: after the
-    /// loss of all disks, it would create an empty cluster in place of a restore.
+    /// and returns when all of them vote. **Call it once**, never from a job that repeats: after
+    /// the loss of all disks, it would create an empty cluster in place of a restore.
     ///
     /// Exactly [`Init::nodes`] members must answer at the seeds, and all must be empty. The call
-    /// retries until then. It waits beyond the timeout while a member reads a backup, and the others
-    /// have another timeout to join.
+    /// retries until then. It waits beyond the timeout while a member reads a backup, and the
+    /// others have another timeout to join.
     ///
     /// If a cluster exists, the call changes nothing. It succeeds if that cluster takes writes,
     /// unless it was asked to restore a backup.

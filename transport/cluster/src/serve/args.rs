@@ -73,16 +73,18 @@ pub struct ServeArgs {
 #[non_exhaustive]
 pub struct MemberArgs {
     /// With `manual`, only `quorate init` creates a cluster. A node without data joins the cluster
-    /// at --join, or waits for one without a time limit. Use this in production, with the same --join
-    /// on all nodes. That must lead to all of them: a name stands for each of its IP addresses.
-    /// Default: auto, which lets empty nodes bootstrap alone, or with --peer or --founder.
+    /// at --join, or waits for one without a time limit. Use this in production, with the same
+    /// --join on all nodes. That must lead to all of them: a name stands for each of its IP
+    /// addresses. Default: auto, which lets empty nodes bootstrap alone, or with --peer or
+    /// --founder.
     #[arg(long, value_name = "manual|auto")]
     pub init: Option<InitMode>,
     /// Join a running cluster through this HTTP address of any member: HOST:PORT or a URL, or
     /// several, separated by commas. With --http-cert, HOST:PORT means HTTPS. The node becomes a
     /// voter when it has caught up. Only the first start needs an answer: a data directory that
     /// belongs to a member does not join again. Without --init manual and without an answer in
-    /// 60 s, the node exits with code 6. A member without a leader asks these nodes for their new addresses.
+    /// 60 s, the node exits with code 6. A member without a leader asks these nodes for their new
+    /// addresses.
     #[arg(long, value_name = "ADDR", conflicts_with = "peers")]
     pub join: Option<String>,
     /// Like --peer, but the list has all founders, so it is the same on every node. A founder

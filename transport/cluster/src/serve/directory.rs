@@ -160,8 +160,8 @@ impl Directory {
         begin(&mut log).map_err(unwritten)
     }
 
-    /// The mark in the identity file keeps the empty log from counting as lost. The file `bootstrap`
-    /// goes last, because it shows that the rest may be discarded.
+    /// The mark in the identity file keeps the empty log from counting as lost. The file
+    /// `bootstrap` goes last, because it shows that the rest may be discarded.
     fn discard(&mut self) -> Result<(), ServeError> {
         // A failed preparation may have written to the log.
         self.open = None;

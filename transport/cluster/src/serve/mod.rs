@@ -22,9 +22,9 @@
 //! of this node, or redirected to the leader if the requested consistency level needs it.
 //!
 //! Nodes with `--init manual` wait until `quorate init` creates their cluster. Later ones join it
-//! through `--join`, and `quorate members` removes and replaces them. The members and their addresses
-//! are replicated, so each node can redirect clients to the leader. Without `--init`, a cluster
-//! begins with a single node, or with the nodes that name each other with `--peer`.
+//! through `--join`, and `quorate members` removes and replaces them. The members and their
+//! addresses are replicated, so each node can redirect clients to the leader. Without `--init`, a
+//! cluster begins with a single node, or with the nodes that name each other with `--peer`.
 //!
 //! The data directory has the `log`, and an `identity` file with the name of the cluster. A node
 //! does not start if its log was deleted: it would forget its vote and the writes that it has

@@ -100,8 +100,8 @@ pub struct MemberOptions {
     /// its port on the host for other nodes if it is unspecified.
     pub advertise_http: Option<String>,
     /// Who decides that the cluster is created. Use [`InitMode::Manual`] in production. It needs
-    /// [`join`](Self::join), which must lead to all nodes. A start on an empty directory then returns
-    /// only when a cluster exists. Default: [`InitMode::Auto`].
+    /// [`join`](Self::join), which must lead to all nodes. A start on an empty directory then
+    /// returns only when a cluster exists. Default: [`InitMode::Auto`].
     pub init: InitMode,
     /// The HTTP address of any member of a running cluster, or several with commas between them. At
     /// its first start, the node joins this cluster. Later starts need no answer. Default: none, so

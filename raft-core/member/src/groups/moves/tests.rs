@@ -99,7 +99,8 @@ async fn a_late_answer_that_a_host_is_no_member_does_not_delete_the_copy_that_wa
     assert!(copy.member().is_ok());
 }
 
-/// Real calls. Requests for a vote fail until the target of a move was asked for its standing twice.
+/// Real calls. Requests for a vote fail until the target of a move was asked for its standing
+/// twice.
 struct Slow {
     calls: TcpCalls,
     /// `None` on a host that makes no move.

@@ -51,7 +51,8 @@ pub struct Start {
     content: Content,
     /// Whether the log is beyond repair, and still in its place.
     is_damaged: bool,
-    /// When the core may bootstrap from the list. What the start finds can restrict the plan's rule.
+    /// When the core may bootstrap from the list. What the start finds can restrict the plan's
+    /// rule.
     founding: Founding,
     first_state: FirstState,
     /// The last request to initialize, with its answer.

@@ -116,7 +116,8 @@ impl Start {
         self.first_state == FirstState::Skipped && self.founding == Founding::Never
     }
 
-    /// A `Member` that `was_added` may have stopped before its promotion, whatever its settings are.
+    /// A `Member` that `was_added` may have stopped before its promotion, whatever its settings
+    /// are.
     pub(super) fn continue_as_member(&mut self, was_added: bool) {
         if !self.plan.is_listed() || self.may_join() || was_added {
             self.join_with_node(self.any_contact());
@@ -199,7 +200,8 @@ impl Start {
         self.join_with_node(target);
     }
 
-    /// An empty node joins the cluster that its seeds show now. That may be a recovered or a new one.
+    /// An empty node joins the cluster that its seeds show now. That may be a recovered or a new
+    /// one.
     fn follow_sight(&mut self, asked: Option<Target>, answers: &[Answer]) {
         let has_place = self.plan.kind.joins_before_node();
         match sight(answers) {

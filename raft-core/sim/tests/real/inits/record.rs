@@ -172,7 +172,8 @@ impl Record {
         }
     }
 
-    /// `state` is the response to the write, and `by` the status of the member that has returned it.
+    /// `state` is the response to the write, and `by` the status of the member that has returned
+    /// it.
     pub(super) fn acknowledge(
         &mut self,
         write: &Write,

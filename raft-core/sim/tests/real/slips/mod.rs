@@ -1,8 +1,9 @@
 //! An operator who slips, at any moment and on any number of computers: volumes are empty, replaced
 //! ones return, addresses change, and a founder never runs.
 //!
-//! No slip may lose a command of the first cluster. A second founding is another cluster, and must never mix with the
-//! first. After the [`repair`], every member must write again. No volume is ever copied.
+//! No slip may lose a command of the first cluster. A second founding is another cluster, and must
+//! never mix with the first. After the [`repair`], every member must write again. No volume is ever
+//! copied.
 
 mod bad;
 mod program;
