@@ -85,11 +85,14 @@ impl<A: Stored> Member<A> {
     }
 }
 
+/// A node, and what answers and makes its calls.
+type OnTcp = (Started, Arc<Front>, Link);
+
 fn on_tcp(
     mut settings: Settings,
     first: First,
     state: fn() -> State,
-) -> Boxed<'static, Result<(Started, Arc<Front>, Link), Error>> {
+) -> Boxed<'static, Result<OnTcp, Error>> {
     Box::pin(async move {
         settings.check_init()?;
         let port = tcp::bind(&mut settings).await?;

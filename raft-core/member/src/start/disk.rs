@@ -56,7 +56,7 @@ impl Content {
             content.was_added =
                 matches!(record.state, DiskState::Admitted { since } if since > Index::ZERO);
             content.is_healing = record.lost().is_some();
-            content.cluster = members.cluster().or(record.cluster()).map(short_id);
+            content.cluster = members.cluster().or_else(|| record.cluster()).map(short_id);
             content.members = newest.map(|it| it.members().to_vec()).unwrap_or_default();
             content.removed = members.removed().to_vec();
             // The log of a member that heals or catches up may lack the others.

@@ -77,7 +77,7 @@ pub(super) fn router(app: Arc<App>) -> Routes {
     Arc::new(move |request| Box::pin(observe(app.clone(), request, all.clone())))
 }
 
-fn routes_of(router: Router) -> Routes {
+pub(super) fn routes_of(router: Router) -> Routes {
     let router = TowerToHyperService::new(router);
     Arc::new(move |request| {
         let response = router.call(request);
