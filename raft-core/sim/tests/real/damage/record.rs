@@ -139,10 +139,12 @@ impl Record {
         results: Option<&[Recovery]>,
         kept: Vec<u64>,
     ) -> Result<bool, String> {
-        let is_missing =
-            |place: &usize, it: &mut Acknowledged| kept.get(*place) != Some(&it.command);
+        let is_kept = |(place, it): &(usize, Acknowledged)| kept.get(*place) == Some(&it.command);
+        let acknowledged = std::mem::take(&mut self.acknowledged).into_iter();
+        let dropped: BTreeMap<_, _>;
+        (self.acknowledged, dropped) = acknowledged.partition(is_kept);
         let mut has_dropped = false;
-        for (_, missing) in self.acknowledged.extract_if(.., is_missing) {
+        for missing in dropped.into_values() {
             let mut holders = survivors.iter().filter(|it| missing.is_on_disk_of(it));
             if let Some(Status { id, .. }) = holders.find(|it| has_commands(it)) {
                 return Err(format!("dropped: the survivor {id} has {missing:?}"));
