@@ -340,14 +340,14 @@ fn open(files: &Arc<dyn FileSystem>, settings: &Settings) -> Result<OpenLog, Ser
         &settings.plan,
         &settings.own.raft,
     );
-    let open = OpenLog {
+    let mut open = OpenLog {
         content: content.map_err(|source| ServeError::NotOwner { source })?,
         log,
         opened,
         identity,
     };
     if open.content.stage != Stage::Prepared {
-        check_files(settings, &open, damage)?;
+        check_files(settings, &mut open, damage)?;
     }
     Ok(open)
 }
@@ -356,14 +356,17 @@ fn open(files: &Arc<dyn FileSystem>, settings: &Settings) -> Result<OpenLog, Ser
 /// the identity file.
 fn check_files(
     settings: &Settings,
-    open: &OpenLog,
+    open: &mut OpenLog,
     damage: Option<IdentityError>,
 ) -> Result<(), IdentityError> {
     let options = &settings.options;
     let OpenLog {
-        opened, content, ..
+        log,
+        opened,
+        content,
+        identity,
     } = open;
-    let dir = open.log.directory();
+    let dir = log.directory();
     // A log that has lost its file `disk` opens, but the others would refuse it.
     let newest = opened.recovered.memberships.last();
     let has_others = newest.is_some_and(|(_, it)| it.contacts().len() > 1)
@@ -380,12 +383,12 @@ fn check_files(
         );
     }
     if opened.recovered == Recovered::default() {
-        if open.identity.is_some() || damage.is_some() {
+        if identity.is_some() || damage.is_some() {
             return Err(IdentityError::LogLost { dir });
         }
-    } else if open.identity.is_none() && opened.recovered != begun() {
+    } else if identity.is_none() && opened.recovered != begun() {
         // Without a cluster id, only the name in the lost file kept this log from other clusters.
-        if content.is_new || content.cluster.is_none() {
+        if !log.disk_record().is_ok_and(|disk| disk.cluster().is_some()) {
             let dir = options.data.clone();
             return Err(damage.unwrap_or(IdentityError::Missing { dir }));
         }
