@@ -83,7 +83,7 @@ fn describe<'a, S: Replicated, M: Specification>(
     let advice = if is_upgraded {
         upgrade_advice(what)
     } else {
-        ""
+        trial.app.as_ref().map_or("", |_| advice(what))
     };
     let (nodes, faults) = (small.plan.nodes, &small.failure.faults);
     let mut text = format!(

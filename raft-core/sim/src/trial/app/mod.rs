@@ -181,6 +181,10 @@ pub(super) fn advice(what: &str) -> &'static str {
             "The snapshot of an `App` in memory is what serde writes: look for `#[serde(skip)]`, and for `untagged` variants that look \
              alike. A `cheap_copy` must be complete. The snapshot of a `Stored` state is its `copy`.\n"
         }
+        "linearizability" => {
+            "If a member answers wrongly after a restart or a snapshot, look for `#[serde(skip)]` \
+             in its state.\n"
+        }
         "frozen view" => "The view of an `App` in memory is its `cheap_copy`.\n",
         _ => "",
     }
