@@ -3,6 +3,7 @@
 //! A process can crash or lose its disk after each action. Any node can be missing from any
 //! survey, as if it were cut off, scaled away or not scheduled yet. A node that initializes reads
 //! one card at a time. Requests stay on their way for good, so each can be lost, late or repeated.
+//! Until the first request, the number of crashes and of lost disks has no bound.
 //!
 //! Raft is abstract: a cluster acts while the disks of a majority of its voters exist. A node that
 //! may bootstrap does so. `recover` is not part of the search.
@@ -29,7 +30,9 @@ struct Bounds {
     /// Whether all nodes begin as the voters of a cluster with data.
     has_cluster: bool,
     requests: usize,
+    /// After the first request.
     wipes: u8,
+    /// After the first request.
     crashes: u8,
 }
 
@@ -51,14 +54,18 @@ struct World {
     clusters: [Option<Raft>; MAX_CLUSTERS],
     /// The node and the nonce that each request is for.
     requests: [Option<(u8, u8)>; MAX_REQUESTS],
+    /// How many members have lost their disks. 2 stands for any larger number, too.
+    lost_disks: u8,
+    /// Since the first request.
     wipes: u8,
+    /// Since the first request.
     crashes: u8,
 }
 
 #[derive(Clone, Copy, Default, Eq, Hash, PartialEq)]
 struct Node {
     disk: Disk,
-    /// Unique among all processes.
+    /// Differs from every nonce that a request or another node can know.
     nonce: u8,
     machine: u16,
     runs_raft: bool,
@@ -86,6 +93,10 @@ struct Raft {
 }
 
 impl World {
+    fn has_request(&self) -> bool {
+        self.requests[0].is_some()
+    }
+
     fn voters_of(&self, cluster: u8) -> u32 {
         self.clusters[usize::from(cluster)].map_or(0, |raft| raft.voters.count_ones())
     }
@@ -122,15 +133,16 @@ impl World {
         let with_writes = self.nodes.iter().filter(|node| node.disk.has_write);
         let held = with_writes.fold(0_u8, |all, node| all | 1 << node.disk.cluster.unwrap());
         let is_lost = |(id, raft): (usize, &&Raft)| raft.has_acknowledged && held >> id & 1 == 0;
+        let has_lost_write = clusters.iter().enumerate().any(is_lost);
         if created.iter().any(|raft| raft.request.is_none())
             || created.len() > 1 && created[0].request == created[1].request
         {
             Some(Fault::Unrequested)
         } else if held.count_ones() > 1 {
             Some(Fault::SplitBrain)
-        } else if self.wipes == 0 && clusters.len() > 1 {
+        } else if self.lost_disks == 0 && clusters.len() > 1 {
             Some(Fault::CreatedTwice)
-        } else if self.wipes == 1 && bounds.named > 1 && clusters.iter().enumerate().any(is_lost) {
+        } else if self.lost_disks == 1 && bounds.named > 1 && has_lost_write {
             Some(Fault::LostWrite)
         } else {
             None
@@ -219,7 +231,8 @@ impl Search {
 
     /// Opening the directory changes nothing, so it belongs to the start of the process.
     fn restart(&mut self, world: &mut World, at: usize) {
-        let nonce = world.nodes[at].nonce + MAX_NODES as u8;
+        // Nobody remembers a nonce before the first request. Using it again keeps the search finite.
+        let nonce = world.nodes[at].nonce + u8::from(world.has_request()) * MAX_NODES as u8;
         world.nodes[at] = Node {
             disk: world.nodes[at].disk,
             nonce,
@@ -265,15 +278,19 @@ impl Search {
     }
 
     fn disturb(&mut self, world: World, at: usize) {
-        if world.crashes < self.bounds.crashes {
+        let cost = u8::from(world.has_request());
+        if world.crashes + cost <= self.bounds.crashes {
             let mut next = world;
-            next.crashes += 1;
+            next.crashes += cost;
             self.restart(&mut next, at);
             self.visit(next);
         }
-        if world.wipes < self.bounds.wipes {
+        if world.wipes + cost <= self.bounds.wipes {
             let mut next = world;
-            next.wipes += 1;
+            next.wipes += cost;
+            if world.nodes[at].disk.cluster.is_some() {
+                next.lost_disks = (world.lost_disks + 1).min(2);
+            }
             next.nodes[at].disk = Disk::default();
             self.restart(&mut next, at);
             self.visit(next);
@@ -464,24 +481,22 @@ impl Bounds {
         }
     }
 
-    /// Where all disks can be empty, some order must also create a whole cluster.
+    /// With a request, some order must also create a whole cluster.
     fn hold(self) {
-        let may_be_empty = !self.has_cluster || usize::from(self.wipes) >= self.nodes;
         for kind in KINDS {
             let search = Search::run(kind, self);
             let search = search.unwrap_or_else(|fault| panic!("{fault:?}: {kind:?}, {self:?}"));
-            assert_eq!(search.has_succeeded, may_be_empty && self.requests > 0);
+            assert_eq!(search.has_succeeded, self.requests > 0);
         }
     }
 }
 
 #[test]
 fn no_cluster_is_created_without_a_request() {
-    for nodes in 1..=MAX_NODES {
-        new_nodes(nodes).with(0, 2, 2).hold();
+    for nodes in 1..=bound(3, MAX_NODES) {
+        new_nodes(nodes).hold();
+        running(nodes).hold();
     }
-    running(3).with(0, 3, 1).hold();
-    running(4).with(0, bound(2, 3), 0).hold();
 }
 
 #[test]
@@ -495,16 +510,15 @@ fn requests_to_new_nodes_create_one_cluster() {
 
 #[test]
 fn a_request_creates_no_cluster_beside_one_with_data() {
-    running(2).with(2, 2, 1).hold();
-    running(3).with(1, 3, 0).hold();
+    running(2).with(2, 1, 1).hold();
+    running(3).with(1, 0, 0).hold();
 }
 
 #[test]
 #[ignore = "it needs an optimised build, so `.ci/long` runs it"]
 fn larger_bounds_hold() {
     new_nodes(4).with(1, 0, 1).hold();
-    running(3).with(1, 3, 1).hold();
-    running(4).with(0, 4, 0).hold();
+    running(3).with(1, 1, 1).hold();
 }
 
 /// No design can avoid this: the nodes that answer look like a whole new cluster.
@@ -512,7 +526,7 @@ fn larger_bounds_hold() {
 fn a_count_that_leaves_out_a_hidden_survivor_splits_the_cluster() {
     let too_few = Bounds {
         named: 2,
-        ..running(3).with(1, 2, 0)
+        ..running(3).with(1, 0, 0)
     };
     for kind in KINDS {
         assert_eq!(Search::run(kind, too_few).err(), Some(Fault::SplitBrain));

@@ -1,0 +1,136 @@
+//! A cluster that 0.1.1 has bootstrapped from a list switches to the settings for `init`, one
+//! member at a time, and rolls back with them.
+#![cfg(feature = "since-0-1-1")]
+
+use std::fs;
+use std::path::PathBuf;
+use std::pin::Pin;
+use std::time::Duration;
+
+use new_raft::{Admin, ClientSettings, Init, InitMode};
+use quorate_test_kit::{eventually, nowhere};
+
+#[derive(Default, serde::Deserialize, serde::Serialize)]
+struct Counter(u64);
+
+struct Cluster {
+    dir: tempfile::TempDir,
+    addresses: [String; 3],
+}
+
+impl Cluster {
+    fn data(&self, at: usize) -> PathBuf {
+        self.dir.path().join(at.to_string())
+    }
+}
+
+type Stop = Pin<Box<dyn Future<Output = ()>>>;
+
+/// The same program on either version of the crate.
+macro_rules! program {
+    ($name:ident, $raft:ident) => {
+        mod $name {
+            use $raft::{App, Member, NodeId, Settings, StoreError};
+
+            use super::*;
+
+            impl App for Counter {
+                type Command = u64;
+                type Response = u64;
+
+                fn apply(&mut self, more: u64) -> Result<u64, StoreError> {
+                    self.0 += more;
+                    Ok(self.0)
+                }
+            }
+
+            /// The settings for `init` that both versions know.
+            pub fn joining(cluster: &Cluster, at: usize) -> Settings {
+                let id = NodeId(at as u64 + 1);
+                let mut settings = Settings::new(id, cluster.data(at), &cluster.addresses[at]);
+                settings.founders.clear();
+                settings.join = cluster.addresses.to_vec();
+                settings.replaces_itself = true;
+                settings
+            }
+
+            /// Returns the sum after adding 1, once the member votes.
+            pub async fn start_and_add(settings: Settings) -> (u64, Stop) {
+                let member = Member::<Counter>::start(settings).await.unwrap();
+                member.ready().await.unwrap();
+                let sum = member.write(1).await.unwrap();
+                let stop = async move { member.shutdown().await.unwrap() };
+                (sum, Box::pin(stop))
+            }
+        }
+    };
+}
+
+program!(old, old_raft);
+program!(new, new_raft);
+
+fn manual(cluster: &Cluster, at: usize) -> new_raft::Settings {
+    let mut settings = new::joining(cluster, at);
+    settings.init = InitMode::Manual;
+    settings
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_switch_to_init_and_a_rollback_bootstraps_nothing() {
+    let cluster = Cluster {
+        dir: tempfile::tempdir().unwrap(),
+        addresses: [(); 3].map(|()| nowhere()),
+    };
+    let found = async |at| {
+        let mut settings = old::joining(&cluster, at);
+        let ids = [1, 2, 3].map(old_raft::NodeId).into_iter();
+        settings.founders = ids.zip(cluster.addresses.clone()).collect();
+        settings.join.clear();
+        old::start_and_add(settings).await.1
+    };
+    let mut stops: [Stop; 3] = tokio::join!(found(0), found(1), found(2)).into();
+    let admin = Admin::new(ClientSettings::new(cluster.addresses.clone())).unwrap();
+    let mut sums = Vec::new();
+
+    for at in 0..3 {
+        stops[at].as_mut().await;
+        // An empty member finds its cluster among members of the old version.
+        if at == 0 {
+            fs::remove_dir_all(cluster.data(at)).unwrap();
+        }
+        let (sum, stop) = new::start_and_add(manual(&cluster, at)).await;
+        sums.push(sum);
+        stops[at] = stop;
+        eventually("three voters", async || {
+            let report = admin.status_of(&cluster.addresses[at]).await.ok()?;
+            let voters = report.members.iter().filter(|seat| !seat.is_learner);
+            (voters.count() == 3 && report.commit == report.last.index).then_some(())
+        })
+        .await;
+    }
+    assert!(!admin.init(Init::nodes(3)).await.unwrap().is_new);
+
+    for at in 0..3 {
+        stops[at].as_mut().await;
+        let (sum, stop) = old::start_and_add(old::joining(&cluster, at)).await;
+        sums.push(sum);
+        stops[at] = stop;
+    }
+    assert_eq!(sums, [4, 5, 6, 7, 8, 9]);
+
+    let mut members = Vec::new();
+    for (at, stop) in stops.into_iter().enumerate() {
+        stop.await;
+        fs::remove_dir_all(cluster.data(at)).unwrap();
+    }
+    for at in 0..3 {
+        let mut settings = old::joining(&cluster, at);
+        // Longer than an initial member of 0.1.1 waits for a silent seed.
+        settings.timeout = Duration::from_secs(12);
+        members.push(old_raft::Member::<Counter>::start(settings).await.unwrap());
+    }
+    members[0].write(1).await.unwrap_err();
+    for member in members {
+        assert_eq!(member.status().raft.cluster, None);
+    }
+}
