@@ -6,6 +6,8 @@ use quorate_raft_log::files::FileSystem;
 
 use crate::{FlightRecorder, StartError};
 
+const KEEP_BYTES_FOR_FOLLOWERS: u64 = 1 << 30;
+
 /// Upper bound for a record without its entries.
 const RECORD_OVERHEAD: usize = 4 << 10;
 
@@ -65,7 +67,8 @@ pub struct NodeOptions {
     pub keep_bytes: u64,
     /// While a follower receives a snapshot, the log keeps the entries after it, up to this many
     /// bytes. If more is written meanwhile, the follower needs another snapshot, and under steady
-    /// writes it may never catch up. 0 keeps none. The default is 1 GiB.
+    /// writes it may never catch up. 0 keeps none. The default is 1 GiB, or less on a small
+    /// volume.
     pub keep_bytes_for_followers: u64,
     /// How fast a node writes snapshots, its own and those from a leader, in bytes per second.
     /// Syncs of the log on the same disk wait for these writes. 0 is no limit. The default is 100
@@ -143,7 +146,7 @@ impl NodeOptions {
             snapshot_every_bytes: 268_000_000,
             keep_entries: 16_381,
             keep_bytes: 67_000_000,
-            keep_bytes_for_followers: 1 << 30,
+            keep_bytes_for_followers: KEEP_BYTES_FOR_FOLLOWERS,
             snapshot_bytes_per_second: 100_000_000,
             digest_every: 4_096,
             keeps_diverged: false,
@@ -185,6 +188,9 @@ impl NodeOptions {
         if self.keep_bytes == defaults.keep_bytes {
             self.keep_bytes = self.keep_bytes.min(room_bytes / 4);
             defaults.keep_bytes = self.keep_bytes;
+        }
+        if self.keep_bytes_for_followers == KEEP_BYTES_FOR_FOLLOWERS {
+            self.keep_bytes_for_followers = KEEP_BYTES_FOR_FOLLOWERS.min(room_bytes);
         }
     }
 

@@ -82,6 +82,7 @@ fn a_small_volume_lowers_no_limit_that_was_given() {
     options.fit_log(400);
     assert_eq!(options.snapshot_every_bytes, 1 << 30);
     assert_eq!(options.keep_bytes, 100);
+    assert_eq!(options.keep_bytes_for_followers, 400);
     options.keep_bytes = 1 << 20;
     options.fit_log(400);
     assert_eq!(options.keep_bytes, 1 << 20);
