@@ -30,6 +30,13 @@ const FIRST: HardState = HardState {
     vote: None,
 };
 
+/// The first record of a node that executes `quorate init`. Without an identity, 0.1.1 accepts only
+/// [`FIRST`]. So a rollback after a crash cannot complete the bootstrap.
+const FIRST_OF_INIT: HardState = HardState {
+    term: Term(2),
+    vote: None,
+};
+
 /// The data directory of a node whose Raft node has not started.
 pub(crate) struct Directory {
     pub(super) settings: Settings,
@@ -157,7 +164,7 @@ impl Directory {
         log.disk_record().map_err(unwritten)?;
         let claimed = log.claim(self.settings.options.id, &Membership::default());
         claimed.map_err(|source| ServeError::NotOwner { source })?;
-        begin(&mut log).map_err(unwritten)
+        begin(&mut log, FIRST).map_err(unwritten)
     }
 
     /// The mark in the identity file keeps the empty log from counting as lost. The file
@@ -214,18 +221,20 @@ impl Directory {
             mut settings, env, ..
         } = self;
         let id = settings.options.id;
+        let is_init =
+            settings.plan.bootstrap == Bootstrap::Manual && !role.initial_members.is_empty();
         if open.opened.recovered == Recovered::default() {
-            begin(&mut open.log).map_err(|source| ServeError::Begin { dir, source })?;
-            open.opened.recovered = begun();
+            let first = if is_init { FIRST_OF_INIT } else { FIRST };
+            begin(&mut open.log, first).map_err(|source| ServeError::Begin { dir, source })?;
+            open.opened.recovered.hard_state = first;
         }
         let (data, cluster) = (&settings.options.data, &settings.options.cluster);
         let files = &**env.files();
-        let identity =
-            if settings.plan.bootstrap == Bootstrap::Manual && !role.initial_members.is_empty() {
-                Identity::defer(files, data, cluster)?
-            } else {
-                Identity::begin(files, data, cluster, open.identity.as_ref())?
-            };
+        let identity = if is_init {
+            Identity::defer(files, data, cluster)?
+        } else {
+            Identity::begin(files, data, cluster, open.identity.as_ref())?
+        };
         // A repaired log may lack the members and their addresses. The others then connect to it.
         if !open.content.is_healing {
             check_addresses(&settings, &open.log, &open.opened)?;
@@ -428,15 +437,15 @@ fn check_addresses(settings: &Settings, log: &Log, opened: &Opened) -> Result<()
     Ok(())
 }
 
-fn begin(log: &mut Log) -> Result<(), WriteError> {
+fn begin(log: &mut Log, first: HardState) -> Result<(), WriteError> {
     log.write(&Persist {
-        hard_state: Some(FIRST),
+        hard_state: Some(first),
         ..Persist::default()
     })?;
     log.sync()
 }
 
-/// A log after [`begin`].
+/// A log that has only the record [`FIRST`].
 fn begun() -> Recovered {
     Recovered {
         hard_state: FIRST,
