@@ -257,7 +257,8 @@ impl Caller<'_> {
         reached.find(|it| it.nonce == lower.nonce).ok_or_else(|| {
             let reads = self.init.from.as_ref().map(|_| ", and reads the backup");
             Error::Refused(format!(
-                "the node with the lowest id creates the cluster{}. Send the request to {}, at {}",
+                "the node with the lowest id creates the cluster{}. Send the request to {}, at {}, \
+                 or to the name in QUORATE_JOIN",
                 reads.unwrap_or_default(),
                 lower.id,
                 lower.address

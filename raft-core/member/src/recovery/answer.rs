@@ -75,6 +75,12 @@ impl Answer {
         self.cluster_id.as_deref().or_else(logged)
     }
 
+    pub(super) fn is_of_another_cluster(&self, ours: Option<&str>) -> bool {
+        self.cluster()
+            .zip(ours)
+            .is_some_and(|(its, ours)| its != ours)
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.cluster_id.is_none() && self.last.index == Index::ZERO && self.lost().is_none()
     }

@@ -19,7 +19,7 @@ pub use self::plan::{RecoveryPlan, Refusal};
 pub use self::survey::{Sighting, Survey};
 use crate::admin::ask_status;
 use crate::calls::Link;
-use crate::discovery::Card;
+use crate::start::peers::Peers;
 
 /// How long each address has to answer.
 pub const PATIENCE: Duration = Duration::from_secs(2);
@@ -55,16 +55,20 @@ pub async fn run<F: Future<Output = Result<Recovery, RecoverFailed>>>(
 
 /// Asks the members of a cluster or group over their port.
 pub(crate) async fn survey(link: &Link, own: Answer, addresses: Vec<String>) -> Survey {
+    let ours = own.cluster().map(str::to_owned);
+    let ours = ours.as_deref();
     let ask = |address: String| async move {
-        match ask_status(link, &address).await {
-            Ok(report) => Sighting::Member(Box::new(Answer::from(report))),
-            // An empty member may run no Raft core, and then has no report.
-            Err(CallError::NotSent(_)) => match Card::at(link, &address).await {
-                Some(card) if card.is_empty => Sighting::Empty,
-                _ => Sighting::Silent,
-            },
-            Err(_) => Sighting::Silent,
+        let answer = match ask_status(link, &address).await {
+            Ok(report) => Some(Box::new(Answer::from(report))),
+            // A member has no report before the start of its Raft core.
+            Err(CallError::NotSent(_)) => None,
+            Err(_) => return Sighting::Silent,
+        };
+        if let Some(answer) = answer.filter(|it| !it.is_of_another_cluster(ours)) {
+            return Sighting::Member(answer);
         }
+        let card = link.card(&address).await;
+        card.map_or(Sighting::Silent, |card| Sighting::of_card(&card, ours))
     };
     Survey::make(own, addresses, ask).await
 }

@@ -30,11 +30,11 @@ pub struct RecoveryPlan {
     pub(super) members: Vec<Finding>,
 }
 
-/// Entries that a survivor had beyond the longest log.
+/// Entries that a survivor had, and that the longest log lacks.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Dropped {
     pub(super) member: NodeId,
-    pub(super) last: Index,
+    pub(super) last: Position,
     /// Whether they are among its damaged files. Otherwise they are in its log.
     pub(super) is_damaged: bool,
 }
@@ -57,6 +57,7 @@ pub(super) enum State {
     Unreadable,
     OtherDisk,
     Empty,
+    Damaged,
     OtherCluster,
     Silent,
 }
@@ -71,8 +72,13 @@ pub enum Refusal {
     )]
     HasLeader { member: NodeId, leader: NodeId },
     #[error(
-        "{} would count as lost, but answers with its data. Repair the link to it and do not name \
-         it as lost, or stop it",
+        "{0} has a leader, in a cluster that a recovery has made from this one. Let the other \
+         members join it with empty directories"
+    )]
+    Superseded(NodeId),
+    #[error(
+        "{} would count as lost, but answers with its data. Wait for its start or repair the link \
+         to it, and do not name it as lost. Or stop it",
         names(.0)
     )]
     LostAnswers(Vec<NodeId>),
@@ -97,8 +103,9 @@ impl Survey {
         let refusal = self.obstacle(lost).err();
         let chosen = longest.filter(|_| refusal.is_none());
         let dropped = survivors.values().filter_map(|answer| {
-            let last = answer.lost().unwrap_or(answer.last).index;
-            (last > base.last.index).then(|| Dropped {
+            let last = answer.lost().unwrap_or(answer.last);
+            // Entries of a newer term can have lower indexes.
+            (last > base.last || last.index > base.last.index).then(|| Dropped {
                 member: answer.id,
                 last,
                 is_damaged: answer.lost().is_some(),
@@ -129,6 +136,11 @@ impl Survey {
     /// So a leader counts here only beside a majority, or if the recovery would leave out the
     /// member that knows it.
     pub(super) fn check(&self, lost: Option<&[NodeId]>) -> Result<(), Refusal> {
+        for (_, found) in &self.found {
+            if let Sighting::Successor(member) = found {
+                return Err(Refusal::Superseded(*member));
+            }
+        }
         let lost = lost.unwrap_or_default();
         let asked = self.members_for(&self.own);
         for answer in self.survivors().into_values() {
@@ -287,6 +299,9 @@ impl Survey {
         if self.answers().any(|answer| answer.id == id) {
             return State::OtherDisk;
         }
+        if id == self.own.id {
+            return State::Empty;
+        }
         let is_recorded = |address: &str| {
             let mut listed = self.answers().filter_map(|answer| answer.listed(id));
             listed.any(|member| member.address.as_deref() == Some(address))
@@ -295,6 +310,8 @@ impl Survey {
             Sighting::Member(answer) if answer.id == id && answer.is_empty() => Some(State::Empty),
             Sighting::Member(answer) if answer.id == id => Some(State::OtherCluster),
             Sighting::Empty if is_recorded(address) => Some(State::Empty),
+            Sighting::Damaged if is_recorded(address) => Some(State::Damaged),
+            Sighting::Successor(member) if *member == id => Some(State::OtherCluster),
             Sighting::OtherCluster if is_recorded(address) => Some(State::OtherCluster),
             _ => None,
         });

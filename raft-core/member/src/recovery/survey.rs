@@ -8,6 +8,7 @@ use quorate_raft_node::{Membership, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::Answer;
+use crate::start::machine::{Card, Phase};
 
 /// Maximum number of addresses that one survey asks.
 const MAX_ADDRESSES: usize = 2 * Membership::MAX_MEMBERS;
@@ -18,11 +19,37 @@ const MAX_ADDRESSES: usize = 2 * Membership::MAX_MEMBERS;
 #[allow(missing_docs)]
 pub enum Sighting {
     Member(Box<Answer>),
-    /// This member of the cluster runs, but refuses to send its report.
+    /// This member runs, but is still loading its data, or refuses to send its report.
     Unreadable(NodeId),
+    /// This member has a leader in a cluster that a recovery has made from the surveyed one.
+    Successor(NodeId),
     Empty,
+    Damaged,
     OtherCluster,
     Silent,
+}
+
+impl Sighting {
+    /// What a node shows without its report. `ours` is the id of the surveyed cluster.
+    pub fn of_card(card: &Card, ours: Option<&str>) -> Self {
+        let ours = ours.and_then(|id| u32::from_str_radix(id, 16).ok());
+        match (card.phase, card.id) {
+            (Phase::Empty { .. }, _) => Self::Empty,
+            (Phase::Damaged, _) => Self::Damaged,
+            // 0.1.1 answers only after it has loaded its data.
+            (Phase::Loading, Some(id)) if card.process.is_some() => Self::Unreadable(id),
+            (Phase::Member(theirs), Some(id)) if theirs.id.is_some() => {
+                if ours.is_none() || theirs.id == ours {
+                    Self::Unreadable(id)
+                } else if theirs.previous == ours && theirs.has_leader {
+                    Self::Successor(id)
+                } else {
+                    Self::OtherCluster
+                }
+            }
+            _ => Self::Silent,
+        }
+    }
 }
 
 /// All that a plan is made of.
@@ -60,16 +87,19 @@ impl Survey {
         }
     }
 
-    /// The answers with data of this cluster, beginning with that of [`own`](Self::own).
+    /// The answers with data of this cluster, beginning with that of [`own`](Self::own). An empty
+    /// `own` belongs to no cluster, and counts only while nobody has data.
     pub(super) fn answers(&self) -> impl Iterator<Item = &Answer> {
+        let own = &self.own;
         let others = self.found.iter().filter_map(|(_, found)| match found {
-            Sighting::Member(answer) => Some(&**answer),
+            Sighting::Member(answer) if answer.id != own.id && !answer.is_empty() => {
+                Some(&**answer)
+            }
             _ => None,
         });
-        let others = others.filter(|answer| {
-            answer.id != self.own.id && answer.cluster() == self.own.cluster() && !answer.is_empty()
-        });
-        [&self.own].into_iter().chain(others)
+        let others = others.filter(|answer| own.is_empty() || answer.cluster() == own.cluster());
+        let counts = !own.is_empty() || others.clone().next().is_none();
+        counts.then_some(own).into_iter().chain(others)
     }
 }
 

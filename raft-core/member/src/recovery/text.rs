@@ -30,11 +30,10 @@ impl fmt::Display for RecoveryPlan {
             } else {
                 "the log"
             };
-            let first = self.kept.next().0;
             writeln!(
                 f,
-                "It drops the entries {first} to {}: see {place} of {member}.",
-                last.0
+                "It drops entries up to {} in term {}: see {place} of {member}.",
+                last.index.0, last.term.0
             )?;
         }
         if !self.lost.is_empty() {
@@ -63,9 +62,12 @@ impl fmt::Display for State {
                 }
                 f.write_str(if *can_lead { "" } else { "; cannot lead" })
             }
-            Self::Unreadable => f.write_str("runs, but sends no report; check its token"),
+            Self::Unreadable => {
+                f.write_str("runs, but sends no report; wait for its start, or check its token")
+            }
             Self::OtherDisk => f.write_str("runs on another disk"),
             Self::Empty => f.write_str("empty"),
+            Self::Damaged => f.write_str("has only damaged data"),
             Self::OtherCluster => f.write_str("belongs to another cluster"),
             Self::Silent => f.write_str("silent"),
         }

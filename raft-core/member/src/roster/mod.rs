@@ -169,8 +169,8 @@ impl Roster {
     /// of voters. To leave the cluster, remove your own id.
     ///
     /// If both vote already, the call is refused. The exception is a member that has joined by
-    /// itself, unless the call would remove one of three working voters. A member that is
-    /// replacing itself counts as a voter.
+    /// itself, unless the call would remove one of three working voters. One of three that is
+    /// replacing itself still counts as a voter.
     ///
     /// A member that starts with `join` or `replaces` in its settings makes this call itself. So
     /// start a replacement with `replaces`: with `join` alone, it becomes a further voter. In a

@@ -146,7 +146,7 @@ fn a_plan_says_who_answers_and_what_is_lost() {
         n6  silent
 
         A recovery keeps the entries up to 912.
-        It drops the entries 913 to 930: see the folder damaged-* beside the log of n4.
+        It drops entries up to 930 in term 3: see the folder damaged-* beside the log of n4.
         It gives up n1, n2, n3, n6.
         Unknown: the writes that only n1, n2, n3, n6 had. They are lost.
     "#]]
@@ -189,4 +189,50 @@ fn a_survivor_that_still_remembers_its_lost_leader_delays_no_recovery() {
     other.leader = Some(NodeId(1));
     let survey = survey(survivor(5, 9, |_| {}), [other]);
     assert!(survey.lost_to_send(None, None).is_ok());
+}
+
+#[test]
+fn a_plan_names_lost_entries_of_a_newer_term_with_lower_indexes() {
+    let lost = Position {
+        term: Term(4),
+        index: Index(95),
+    };
+    let damaged = survivor(4, 50, |details| details.lost = Some(lost));
+    let plan = survey(survivor(5, 100, |_| {}), [damaged]).plan(None);
+    assert!(plan.to_string().contains("up to 95 in term 4"), "{plan}");
+}
+
+#[test]
+fn an_empty_member_names_the_survivor_and_never_gives_it_up() {
+    let mut empty = survivor(1, 0, |details| {
+        details.is_new = true;
+        details.logged_cluster_id = None;
+    });
+    empty.last = Position::default();
+    let survey = survey(empty, [survivor(5, 9, |_| {})]);
+    let plan = survey.plan(None);
+    assert_eq!(plan.recover_on, Some(NodeId(5)), "{plan}");
+    assert_eq!(plan.lost, [1, 2, 3, 4].map(NodeId));
+    let named = [2, 3, 4, 5].map(NodeId);
+    let refusal = Refusal::LostAnswers(vec![NodeId(5)]);
+    assert_eq!(survey.lost_to_send(None, Some(&named)), Err(refusal));
+}
+
+/// Nobody can connect to n1, so the recovered cluster cannot tell it to stop.
+#[tokio::test]
+async fn a_member_that_was_given_up_recovers_nothing_beside_the_recovered_cluster() {
+    let cluster = Cluster::of(3);
+    let members = cluster.found_all().await;
+    stop(&members[0]).await;
+    stop(&members[1]).await;
+    eventually("a recovery", async || {
+        members[2].recover(&[NodeId(1), NodeId(2)]).await.ok()
+    })
+    .await;
+    let first = cluster.start_with(1, |settings| {
+        settings.advertise = Some(cluster.address(1));
+        settings.listen = cluster.address(4);
+    });
+    let first = first.await;
+    assert_refused(first.recover(&OTHERS).await, "n3 has a leader");
 }

@@ -29,7 +29,7 @@ pub(super) fn healthy(card: &Card) -> Response {
 }
 
 /// Also reads the headers of earlier releases. `None` if the headers are not those of a node.
-fn card_in(headers: &HeaderMap) -> Option<Card> {
+pub(super) fn card_in(headers: &HeaderMap) -> Option<Card> {
     let header = |name| headers.get(name)?.to_str().ok();
     if let Some(card) = header(names::CARD).and_then(|it| serde_json::from_str(it).ok()) {
         return Some(card);

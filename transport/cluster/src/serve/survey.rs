@@ -3,10 +3,12 @@
 
 use quorate_clocks::NodeId;
 use quorate_raft::seam::recovery::{Answer, PATIENCE, Sighting, Survey};
+use quorate_raft::seam::start::Phase;
 
+use super::cards::card_in;
 use super::direct::health;
 use super::report::answer_of;
-use crate::api::{Members, header as names};
+use crate::api::Members;
 use crate::client::{Client, Outcome, Route};
 
 /// Two clients that differ in the token.
@@ -28,20 +30,21 @@ impl Surveyor {
     }
 
     async fn ask(&self, address: String, name: &str, ours: Option<&str>) -> Sighting {
-        let health = health(&self.anonymous, &address).await;
-        let header = |name| health.get(name)?.to_str().ok();
-        if health.contains_key(names::EMPTY) {
-            return Sighting::Empty;
-        }
-        let Some(id) = header(names::NODE).and_then(|id| id.parse().ok()) else {
+        let Some(card) = card_in(&health(&self.anonymous, &address).await) else {
             return Sighting::Silent;
+        };
+        let shown = Sighting::of_card(&card, ours);
+        let (Sighting::Unreadable(_) | Sighting::Silent, Some(NodeId(id))) = (&shown, card.id)
+        else {
+            return shown;
         };
         // Another program or cluster may listen there, and must not get the token. A node without a
         // cluster id has shown nothing: it may be a restored copy of a member.
-        let is_member = match header(names::CLUSTER_ID) {
-            Some(theirs) if Some(theirs) != ours => return Sighting::OtherCluster,
-            theirs => theirs.is_some(),
-        };
+        let is_member = ours.is_some()
+            && matches!(
+                (card.phase, &shown),
+                (Phase::Member(_), Sighting::Unreadable(_))
+            );
         let trusting = self.with_token.only_for(&address).filter(|_| is_member);
         let Some(client) = trusting.or_else(|| self.anonymous.only_for(&address)) else {
             return Sighting::Silent;
@@ -49,8 +52,7 @@ impl Surveyor {
         match client.unpinned().members(Route::Only(0)).await {
             Outcome::Ok(Members { cluster, .. }) if cluster != name => Sighting::OtherCluster,
             Outcome::Ok(members) => Sighting::Member(Box::new(answer_of(id, members))),
-            _ if is_member => Sighting::Unreadable(NodeId(id)),
-            _ => Sighting::Silent,
+            _ => shown,
         }
     }
 }

@@ -11,6 +11,7 @@ use tokio::net::TcpListener;
 
 use super::access::{ADMIN, bearer};
 use super::bad_machine::{SEGMENT, flip};
+use super::init::Waiting;
 use super::processes::{Cluster, Node, get, put, quorate};
 use super::support::Http;
 
@@ -73,6 +74,28 @@ async fn a_node_that_is_cut_off_gives_up_no_member_that_answers_over_http() {
     cluster.is_refused(1, &[&RECOVER[..], &["--lost", "2,3"]].concat(), answers);
 
     nodes.pop();
+    let recovery = cluster.members_after(1, &RECOVER).recovery.unwrap();
+    assert_eq!(recovery.lost, [2, 3]);
+}
+
+/// Opening a named pipe blocks, like a very slow disk.
+#[tokio::test]
+async fn a_member_that_still_loads_its_data_is_not_given_up() {
+    let cluster = Cluster::new();
+    let mut nodes = three(&cluster, &[]).await;
+    nodes.truncate(1);
+    let identity = cluster.data(2).join("identity");
+    fs::remove_file(&identity).unwrap();
+    let made = std::process::Command::new("mkfifo").arg(identity).status();
+    assert!(made.unwrap().success());
+    let command = cluster.command(2, &["--cluster", "quorate"]);
+    let loads = Waiting::start(command, &cluster.http(2)).await;
+
+    plan_with(&cluster, 1, "n2  runs, but sends no report");
+    let answers = "n2 would count as lost, but answers";
+    post_is_refused(&Http::new(cluster.http(1)), answers).await;
+    cluster.is_refused(1, &[&RECOVER[..], &["--lost", "2,3"]].concat(), answers);
+    drop(loads);
     let recovery = cluster.members_after(1, &RECOVER).recovery.unwrap();
     assert_eq!(recovery.lost, [2, 3]);
 }

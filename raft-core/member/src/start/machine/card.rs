@@ -30,8 +30,10 @@ pub struct Process {
 /// How far the start of a node has come.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Hash, PartialEq, Serialize)]
 pub enum Phase {
-    /// It cannot tell yet. That counts like no answer.
+    /// It may have data, but cannot tell yet. For a start, that counts like no answer.
     Loading,
+    /// It has no data, but must not count as empty for a bootstrap.
+    Undecided,
     /// It has no data. Within one process, a node that has had data never says this again.
     Empty {
         /// The checksum of the first state with which it would bootstrap from its list.

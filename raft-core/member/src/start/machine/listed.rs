@@ -243,7 +243,7 @@ impl Start {
         match answer.phase() {
             Phase::Empty { .. } => true,
             Phase::Member(cluster) => cluster.id.is_none() && answer.id() == Some(self.plan.id),
-            Phase::Loading | Phase::Damaged | Phase::Initializing => false,
+            Phase::Loading | Phase::Undecided | Phase::Damaged | Phase::Initializing => false,
         }
     }
 

@@ -96,7 +96,9 @@ impl Start {
         let id = self.plan.id;
         match (self.card(node).phase, &self.state) {
             (Phase::Member(_), _) => InitAnswer::Exists,
-            (Phase::Loading | Phase::Initializing, _) => InitAnswer::Later(is_starting(id)),
+            (Phase::Loading | Phase::Undecided | Phase::Initializing, _) => {
+                InitAnswer::Later(is_starting(id))
+            }
             _ if !self.plan.is_manual() => InitAnswer::Refused(is_not_manual(id)),
             (_, State::Waiting) => {
                 let answer = InitAnswer::Working;
@@ -265,7 +267,7 @@ impl Start {
         };
         match card.phase {
             _ if process.nonce == own.nonce => Ok((id, process.nonce)),
-            Phase::Loading | Phase::Initializing | Phase::Member(_) => {
+            Phase::Loading | Phase::Undecided | Phase::Initializing | Phase::Member(_) => {
                 Err(InitAnswer::Later(is_starting(id)))
             }
             _ if !process.is_manual => refuse(is_not_manual(id)),

@@ -226,7 +226,9 @@ impl Start {
             State::Waiting | State::Asking { .. } if is_manual => self.empty_phase(),
             // A member with a first state must not count before it can tell the checksum.
             State::Waiting if self.plan.kind.joins_before_node() => self.empty_phase(),
-            _ => Phase::Loading,
+            State::Opening => Phase::Loading,
+            _ if self.content.stage == Stage::Used => Phase::Loading,
+            _ => Phase::Undecided,
         }
     }
 
