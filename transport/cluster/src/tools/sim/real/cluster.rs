@@ -106,9 +106,14 @@ impl Cluster {
         options.max_idempotency_keys = pick(random, &[Some(40), None, None, None]);
         options.replaces_itself = self.observations().beyond_repair == Some(id);
         if id.0 > self.founders {
-            let computers = self.observations().computers.clone().into_iter();
-            let others = computers.filter(|other| *other != id).map(http_address);
-            options.join = Some(Vec::from_iter(others.map(|it| it.to_string())).join(","));
+            let mut seeds = self.observations().computers.clone();
+            seeds.remove(&id);
+            // The last node keeps the seed with which it has joined.
+            if seeds.is_empty() {
+                seeds.insert(NodeId(1));
+            }
+            let seeds = seeds.into_iter().map(|seed| http_address(seed).to_string());
+            options.join = Some(Vec::from_iter(seeds).join(","));
         } else {
             let peers = (1..=self.founders).map(NodeId).filter(|peer| *peer != id);
             let addresses = |peer| PeerAddresses {
