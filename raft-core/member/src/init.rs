@@ -295,8 +295,9 @@ impl Caller<'_> {
             if let Some(cluster) = clusters.find(|cluster| cluster.takes_writes) {
                 return Ok(initialized(false, cluster));
             }
-            let why = "a cluster exists, so none was created. But no named node votes under a \
-                       leader: see `quorate status`, and the logs of the nodes";
+            let why = "a cluster exists, so none was created. But it takes no writes: it \
+                       has no leader, or is new and waits for a second voter. See `quorate \
+                       status`, and the logs of the nodes";
             let paused = self.pause(why.to_owned()).await;
             paused.map_err(Error::Refused)?;
         }

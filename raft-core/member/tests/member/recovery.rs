@@ -234,5 +234,5 @@ async fn a_member_that_was_given_up_recovers_nothing_beside_the_recovered_cluste
         settings.listen = cluster.address(4);
     });
     let first = first.await;
-    assert_refused(first.recover(&OTHERS).await, "n3 has a leader");
+    is_refused("n3 has a leader", async || first.recover(&OTHERS).await).await;
 }

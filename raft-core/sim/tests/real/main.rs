@@ -20,6 +20,7 @@ mod site;
 mod slips;
 mod state;
 mod twins;
+mod wall_clock;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -242,7 +243,7 @@ fn ledgers_apply_each_command_once() {
         "the outcome of a write is unknown",
         "the power fails",
     ];
-    sweep(ledgers, 0..bound(2, 64), &paths);
+    sweep(ledgers, 0..bound(2, 80), &paths);
 }
 
 #[test]
@@ -308,6 +309,17 @@ fn inits_lose_no_command() {
     sweep(inits, 0..bound(2, 16), &paths);
 }
 
+#[test]
+fn inits_meet_a_missing_second_voter_and_a_slow_wall_clock() {
+    for (seed, path) in [
+        (2_000_132, "a sole node waits for a second voter"),
+        (2_000_034, "a wall clock is corrected"),
+    ] {
+        let report = inits(seed, &plan_of(seed), None).unwrap();
+        assert_eq!(report.never(&[path]), [""; 0]);
+    }
+}
+
 /// This is the documented limit of `init`. It also shows that the check spans clusters.
 #[test]
 fn an_init_that_omits_hidden_survivors_loses_commands() {
@@ -367,6 +379,17 @@ fn damage_and_recoveries_hide_no_command() {
         "states on disk are recovered",
     ];
     sweep(damage, 0..bound(3, 32), &paths);
+}
+
+#[test]
+fn damage_can_leave_a_member_unknown_or_before_its_seat() {
+    for (seed, path) in [
+        (2_100_574, "no survivor knows a damaged member"),
+        (2_100_319, "the only log ends before its seat"),
+    ] {
+        let report = damage(seed, &plan_of(seed), None).unwrap();
+        assert_eq!(report.never(&[path]), [""; 0]);
+    }
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_clocks::NodeId;
-use quorate_raft_node::{Index, Recovery, Status, Term};
+use quorate_raft_node::{DiskState, Index, NodeStatus, Recovery, Status, Term};
 
 use super::handle::Handle;
 use super::state::Applied;
@@ -65,6 +65,22 @@ impl Acknowledged {
 pub(super) fn has_commands(raft: &Status) -> bool {
     let members = &raft.membership;
     raft.last.index > Index::ZERO && members.contains(raft.id) && !members.is_witness(raft.id)
+}
+
+/// Whether a member can take part in a recovery. One that knows no members waits to be asked.
+pub(super) fn is_reachable(raft: &Status, survivors: &[Status]) -> bool {
+    let names_it =
+        |by: &Status| by.membership.contains(raft.id) || by.remembered.contains(&raft.id);
+    !raft.membership.members().is_empty() || survivors.iter().any(names_it)
+}
+
+/// Whether damage has cut the log of a new member before the entry that records its disk.
+pub(super) fn ends_before_seat(node: &NodeStatus) -> bool {
+    let raft = &node.raft;
+    let seat = raft.membership.contact(raft.id).and_then(|it| it.disk);
+    matches!(node.disk, Some((_, DiskState::Admitted { since })) if raft.last.index < since)
+        && raft.lost.is_some()
+        && seat.is_none()
 }
 
 impl Record {
@@ -149,7 +165,10 @@ impl Record {
             if let Some(Status { id, .. }) = holders.find(|it| has_commands(it)) {
                 return Err(format!("dropped: the survivor {id} has {missing:?}"));
             }
-            let has_survived = |it: &&Status| survivors.iter().any(|alive| alive.id == it.id);
+            let has_survived = |it: &&Status| {
+                let mut reachable = survivors.iter().filter(|it| is_reachable(it, survivors));
+                reachable.any(|alive| alive.id == it.id)
+            };
             let disks = self
                 .before_damage
                 .iter()

@@ -9,7 +9,7 @@ use quorate_raft_sim::real::lock;
 use quorate_sim::Failure;
 
 use super::handle::Answer;
-use super::record::has_commands;
+use super::record::{ends_before_seat, has_commands, is_reachable};
 use super::{LEADERLESS_MS, LOOK_MS, NeedsRestore, Operator, PATIENCE_MS};
 
 /// How often the operator tries all survivors.
@@ -45,7 +45,7 @@ impl Operator<'_, '_> {
                     refusals = texts;
                     self.check_advice(&refusals)?;
                     self.stop_states_ahead(&refusals, names_lost);
-                    if self.statuses().iter().any(has_commands) {
+                    if self.has_log_to_continue() {
                         continue;
                     }
                     self.hands.count("only a restore helps");
@@ -65,6 +65,16 @@ impl Operator<'_, '_> {
             return Ok(ControlFlow::Continue(()));
         }
         Err(self.stuck(&format!("refused everywhere: {refusals:?}")))
+    }
+
+    fn has_log_to_continue(&self) -> bool {
+        let running = self.computers.iter().filter_map(|id| self.status(*id));
+        let logs = Vec::from_iter(running.filter(|node| has_commands(&node.raft)));
+        let is_hopeless = logs.iter().all(ends_before_seat);
+        if is_hopeless && !logs.is_empty() {
+            self.hands.count("the only log ends before its seat");
+        }
+        !is_hopeless
     }
 
     /// Usually begins with the newest log, as the guides say.
@@ -98,6 +108,7 @@ impl Operator<'_, '_> {
     fn count_recovery(&self, by: &Status, survivors: &[Status], lost: &[NodeId]) {
         let heals = |raft: &Status| raft.id != by.id && raft.lost.is_some();
         let is_empty = |raft: &Status| raft.cluster.is_none();
+        let is_unknown = |raft: &Status| raft.lost.is_some() && !is_reachable(raft, survivors);
         let is_repaired = by.lost.is_some() && !lost.is_empty();
         for (is_taken, path) in [
             (true, "a cluster is recovered"),
@@ -106,6 +117,10 @@ impl Operator<'_, '_> {
             (by.membership.is_joint(), "a joint membership is recovered"),
             (survivors.iter().any(heals), "a repaired member survives"),
             (survivors.iter().any(is_empty), "an empty member survives"),
+            (
+                survivors.iter().any(is_unknown),
+                "no survivor knows a damaged member",
+            ),
         ] {
             if is_taken {
                 self.hands.count(path);

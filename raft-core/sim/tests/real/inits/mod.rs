@@ -20,6 +20,7 @@ use quorate_sim::Failure;
 use self::program::Dns;
 use self::record::Record;
 use crate::site::Hands;
+use crate::wall_clock::Lead;
 
 const COMPUTERS: u64 = 5;
 
@@ -27,9 +28,15 @@ struct Setup {
     seed: u64,
     dns: Arc<Dns>,
     record: Mutex<Record>,
+    /// By computer, from n1 on.
+    clocks: [Lead; COMPUTERS as usize],
 }
 
 impl Setup {
+    fn clock(&self, id: NodeId) -> &Lead {
+        &self.clocks[id.0 as usize - 1]
+    }
+
     fn check(&self, computer: &Computer, check: impl FnOnce(&mut Record) -> Result<(), String>) {
         if !computer.is_dead()
             && let Err(what) = check(&mut lock(&self.record))
@@ -78,6 +85,7 @@ fn operate(
         seed,
         dns: Arc::default(),
         record: Mutex::default(),
+        clocks: Default::default(),
     });
     let script = |hands: Hands<'_>| {
         work(&mut Operator {

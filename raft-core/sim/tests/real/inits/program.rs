@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Setup;
 use crate::site::{Site, TIMEOUT, crash, tune};
+use crate::wall_clock::Ahead;
 
 /// The only seed of all members.
 pub(super) const NAME: &str = "cluster:7000";
@@ -110,7 +111,9 @@ async fn start(
     let seed = setup.seed;
     settings.tune(move |options| tune(options, seed));
     let transport = site.addresses.listen(computer, network, [].into());
+    let lead = Arc::clone(setup.clock(computer.id()));
     let world = World {
+        env: Arc::new(Ahead(computer.env(), lead)),
         calls: setup.dns.clone(),
         ..site.world(computer)
     };

@@ -128,26 +128,31 @@ impl Record {
         shown.sort_by_key(|(serial, _)| *serial);
         shown.retain(|(_, status)| status.raft.commit > Index::ZERO);
         for (serial, status) in shown {
-            self.show(serial, &status)?;
+            if let Some(id) = status.raft.cluster {
+                let is_recovered = status.raft.previous_cluster.is_some();
+                self.show(serial, &status, id, is_recovered)?;
+            }
         }
         Ok(())
     }
 
-    fn show(&mut self, volume: usize, status: &NodeStatus) -> Result<(), String> {
+    /// Returns the index of the cluster.
+    fn show(
+        &mut self,
+        volume: usize,
+        status: &NodeStatus,
+        id: ClusterId,
+        is_recovered: bool,
+    ) -> Result<usize, String> {
         let raft = &status.raft;
-        let Some(id) = raft.cluster else {
-            return Ok(());
-        };
         let has_two_voters = raft.membership.voters().members().len() > 1;
-        if let Some(known) = self.clusters.iter_mut().find(|known| known.id == id) {
-            known.has_had_two_voters |= has_two_voters;
-            return Ok(());
+        if let Some(known) = self.clusters.iter().position(|known| known.id == id) {
+            self.clusters[known].has_had_two_voters |= has_two_voters;
+            return Ok(known);
         }
         let explains = |call: &&mut Call| {
             let is_recovery = call.cause == Cause::Recovery;
-            !call.is_spent
-                && volume < call.next_volume
-                && is_recovery == raft.previous_cluster.is_some()
+            !call.is_spent && volume < call.next_volume && is_recovery == is_recovered
         };
         let Some(call) = self.calls.iter_mut().rfind(explains) else {
             return Err(format!("unasked: {} shows the new cluster {id}", raft.id));
@@ -161,7 +166,7 @@ impl Record {
             has_had_two_voters: has_two_voters,
             history: Vec::new(),
         });
-        Ok(())
+        Ok(self.clusters.len() - 1)
     }
 
     pub(super) const fn begin_write(&mut self) -> Write {
@@ -182,12 +187,14 @@ impl Record {
     ) -> Result<(), String> {
         self.observe()?;
         let member = by.raft.id;
-        let is_its = |cluster: &Cluster| Some(cluster.id) == by.raft.cluster;
-        let Some(number) = self.clusters.iter().position(is_its) else {
+        // The status shows a new id only after its adoption. The log has it before any write.
+        let members = &by.raft.membership;
+        let Some(id) = members.cluster() else {
             return Err(format!("nameless: {member} writes without a cluster"));
         };
+        let volume = self.volumes[&member].serial;
+        let number = self.show(volume, by, id, members.was_recovered())?;
         let cluster = &mut self.clusters[number];
-        let id = cluster.id;
         if matches!(cluster.cause, Cause::Init { nodes: 2.. }) && !cluster.has_had_two_voters {
             return Err(format!("early: {id} writes before its second voter"));
         }

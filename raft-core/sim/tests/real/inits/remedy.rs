@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use quorate_clocks::NodeId;
 use quorate_raft::seam::Link;
@@ -20,7 +21,13 @@ type Pending<R> = Arc<Mutex<Option<Result<R, Error>>>>;
 impl Operator<'_, '_> {
     /// Applies remedies until all nodes vote, and then waits until each has written.
     pub(super) fn settle(&mut self) -> Result<(), Failure> {
-        let votes = self.tend_for(40)?;
+        let mut votes = self.tend_for(40)?;
+        // The operator may have removed all other nodes of a new cluster before they voted.
+        if self.nodes.len() == 1 && self.awaits_second_voter()? {
+            self.hands.count("a sole node waits for a second voter");
+            self.scale_to(2);
+            votes = self.tend_for(40)?;
+        }
         lock(&self.setup.record).writers.clear();
         for _ in 0..100 {
             if votes && lock(&self.setup.record).writers.len() == self.nodes.len() {
@@ -35,6 +42,12 @@ impl Operator<'_, '_> {
             "stuck: of {:?}, {:?} write; exits: {:?}; {explanations:?}",
             self.nodes, record.writers, record.exits
         )))
+    }
+
+    fn awaits_second_voter(&mut self) -> Result<bool, Failure> {
+        let call = self.begin_init(self.nodes.len());
+        let refusal = self.wait(&call)?.err();
+        Ok(refusal.is_some_and(|why| why.to_string().contains("waits for a second voter")))
     }
 
     /// Returns whether all nodes vote after at most this many rounds of remedies.
@@ -112,7 +125,8 @@ impl Operator<'_, '_> {
             reports.iter().for_each(|report| self.wipe(report.id));
             return Ok(());
         }
-        let Some(address) = plan.address.filter(|_| plan.lost.iter().all(is_gone)) else {
+        let chosen = plan.recover_on.zip(plan.address);
+        let Some((survivor, address)) = chosen.filter(|_| plan.lost.iter().all(is_gone)) else {
             return Ok(());
         };
         // A wiped node may have joined again. It must not return with that data.
@@ -126,8 +140,15 @@ impl Operator<'_, '_> {
         let admin = self.admin(vec![address]);
         let recover = async move { admin.recover(Some(&plan.lost)).await };
         let call = self.begin_creating(Cause::Recovery, recover);
-        if self.wait(&call)?.is_ok() {
-            self.hands.count("a cluster is recovered");
+        match self.wait(&call)? {
+            Ok(_) => self.hands.count("a cluster is recovered"),
+            Err(Error::Refused(why)) if why.contains("Correct its clock") => {
+                self.hands.count("a wall clock is corrected");
+                let numbers = why.split([' ', ',']).filter_map(|word| word.parse().ok());
+                let [tokens, clock]: [u64; 2] = Vec::from_iter(numbers).try_into().unwrap();
+                *lock(self.setup.clock(survivor)) += Duration::from_micros(tokens - clock);
+            }
+            Err(_) => {}
         }
         Ok(())
     }

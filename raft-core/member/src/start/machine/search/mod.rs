@@ -231,7 +231,7 @@ impl Search {
 
     /// Opening the directory changes nothing, so it belongs to the start of the process.
     fn restart(&mut self, world: &mut World, at: usize) {
-        // Nobody remembers a nonce before the first request. Using it again keeps the search finite.
+        // Nobody remembers a nonce before the first request. Reusing it keeps the search finite.
         let nonce = world.nodes[at].nonce + u8::from(world.has_request()) * MAX_NODES as u8;
         world.nodes[at] = Node {
             disk: world.nodes[at].disk,

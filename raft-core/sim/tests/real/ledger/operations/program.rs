@@ -1,16 +1,14 @@
 //! What each computer runs.
 
 use std::future::pending;
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_clocks::{Instant, SystemClock, WallTime};
 use quorate_raft::{Error, Member, Settings, StoreError, seam};
-use quorate_raft_log::files::{FileSystem, Mode};
+use quorate_raft_log::files::Mode;
 use quorate_raft_node::Message;
-use quorate_raft_node::env::{Env, Limits, Schedule, Stop, Task, Timer};
+use quorate_raft_node::env::{Env, Task};
 use quorate_raft_sim::real::{Computer, Network, Ports, lock};
 
 use super::{FIRST_COUNT, Image, Life, YEAR, users};
@@ -19,6 +17,7 @@ use crate::ledger::callers;
 use crate::ledger::program::watch;
 use crate::ledger::record::with;
 use crate::site::{TIMEOUT, crash, tune};
+use crate::wall_clock::Ahead;
 
 /// How the request begins by which a member learns whether another one can read format 2.
 const ASKS_CLOCK: [u8; 2] = [1, 4];
@@ -66,7 +65,7 @@ async fn serve<A: Ledger>(
     let mut world = site.world(computer);
     if life.ahead == Some(id) {
         computer.count("a calendar is far ahead");
-        world.env = Arc::new(Ahead(computer.env()));
+        world.env = Arc::new(Ahead(computer.env(), Arc::new(YEAR.into())));
     }
     let transport = (site.addresses).listen(computer, network, settings.founders.clone());
     let member = world.start(settings, transport, first).await?;
@@ -124,46 +123,4 @@ fn attend<A: Ledger>(computer: &Computer, member: &Member<A>, life: &Arc<Life>) 
     computer.spawn(callers::follow(own(), handle()));
     computer.spawn(callers::on_member(own(), handle(), Arc::clone(&life.setup)));
     computer.spawn(users::on_member(own(), handle(), Arc::clone(life)));
-}
-
-/// A computer whose calendar is a year ahead.
-#[derive(Debug)]
-struct Ahead(Arc<dyn Env>);
-
-impl Env for Ahead {
-    fn wall(&self) -> WallTime {
-        self.0.wall().saturating_add(YEAR)
-    }
-
-    fn now(&self) -> Instant {
-        self.0.now()
-    }
-
-    fn clock(&self) -> SystemClock {
-        self.0.clock()
-    }
-
-    fn timer(&self) -> Box<dyn Timer> {
-        self.0.timer()
-    }
-
-    fn spawn(&self, task: Task) {
-        self.0.spawn(task);
-    }
-
-    fn pool(&self, name: String, threads: usize) -> io::Result<Arc<dyn Schedule>> {
-        self.0.pool(name, threads)
-    }
-
-    fn wait(&self, until: Instant, stop: &Stop) {
-        self.0.wait(until, stop);
-    }
-
-    fn files(&self) -> &Arc<dyn FileSystem> {
-        self.0.files()
-    }
-
-    fn limits(&self) -> &Limits {
-        self.0.limits()
-    }
 }
