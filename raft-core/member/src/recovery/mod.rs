@@ -39,13 +39,19 @@ pub async fn run<F: Future<Output = Result<Recovery, RecoverFailed>>>(
     attempt: impl Fn(Option<Vec<NodeId>>) -> F,
 ) -> Result<Recovery, Failed> {
     survey.check(lost.as_deref()).map_err(Failed::Guard)?;
-    if lost.is_some() || survey.protected().is_empty() {
-        return attempt(lost).await.map_err(Failed::Node);
+    if lost.is_none() && survey.protected().is_empty() {
+        return attempt(None).await.map_err(Failed::Node);
     }
     // Without a list, the core would give up all members that it does not reach. With a list, it
     // refuses before any vote if others are silent, and names them.
-    match attempt(Some(survey.lost())).await {
-        Err(RecoverFailed::Refused(RecoverError::OthersAreSilent { silent })) => {
+    let is_allowed = |silent: &[NodeId]| {
+        let named = lost.as_deref();
+        named.is_none_or(|named| survey.differ_by_empty_members(named, silent))
+    };
+    match attempt(Some(lost.clone().unwrap_or_else(|| survey.lost()))).await {
+        Err(RecoverFailed::Refused(RecoverError::OthersAreSilent { silent }))
+            if is_allowed(&silent) =>
+        {
             survey.check(Some(&silent)).map_err(Failed::Guard)?;
             attempt(Some(silent)).await.map_err(Failed::Node)
         }

@@ -193,6 +193,14 @@ impl Survey {
         self.lost_for(&self.own)
     }
 
+    /// Whether all `silent` members are `named` as lost, and the other named ones are empty. The
+    /// core hears an empty member that runs a core, but the data of that member is lost.
+    pub(super) fn differ_by_empty_members(&self, named: &[NodeId], silent: &[NodeId]) -> bool {
+        let is_lost =
+            |id: &NodeId| silent.contains(id) || matches!(self.state_of(*id), State::Empty);
+        silent.iter().all(|id| named.contains(id)) && named.iter().all(is_lost)
+    }
+
     /// Predicts the refusals of the core, too.
     fn obstacle(&self, lost: Option<&[NodeId]>) -> Result<(), Refusal> {
         let survivors = self.survivors();

@@ -320,6 +320,12 @@ fn inits_meet_a_missing_second_voter_and_a_slow_wall_clock() {
     }
 }
 
+/// With this seed, the plan gives up an empty learner whose core answers.
+#[test]
+fn a_recovery_accepts_the_list_of_its_plan() {
+    inits(2_000_950, &plan_of(2_000_950), None).unwrap();
+}
+
 /// This is the documented limit of `init`. It also shows that the check spans clusters.
 #[test]
 fn an_init_that_omits_hidden_survivors_loses_commands() {

@@ -99,6 +99,7 @@ pub struct Standing {
     /// Whether its disk was admitted after the bootstrap.
     pub(super) was_added: bool,
     pub(super) is_only_member: bool,
+    pub(super) is_learner: bool,
 }
 
 impl Standing {
@@ -124,6 +125,7 @@ impl Standing {
             has_entries: raft.last.index > Index::ZERO,
             was_added: matches!(state, Some(DiskState::Admitted { since }) if since > Index::ZERO),
             is_only_member: members.members() == [raft.id],
+            is_learner: members.is_learner(raft.id),
         }
     }
 

@@ -329,7 +329,7 @@ pub(super) fn sight(answers: &[Answer]) -> Sight {
     if !members.iter().any(|(_, cluster)| cluster.has_leader) {
         return Sight::Unusable(format!(
             "{described} has no leader. Start its other members. If they are lost for good, run \
-             `quorate members recover`"
+             `quorate members recover` at a node that has its data"
         ));
     }
     members.sort_by_key(|(_, cluster)| !cluster.has_leader);

@@ -258,6 +258,10 @@ impl Start {
                  Keep one cluster, and let the other nodes join it with empty directories"
             )));
         }
+        // A recovery can take the vote away, and so can a late request of an earlier disk.
+        if node.is_learner && node.cluster.has_leader && !self.plan.kind.joins_before_node() {
+            return self.join_with_node(self.any_contact());
+        }
         self.keep_running();
     }
 

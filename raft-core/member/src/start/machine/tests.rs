@@ -241,3 +241,22 @@ fn a_member_warns_when_its_cluster_has_outgrown_its_list() {
         assert_eq!(is_warning, warns, "{first:?}");
     }
 }
+
+#[test]
+fn a_running_member_that_has_lost_its_vote_asks_for_it_again() {
+    let content = Content {
+        stage: Stage::Used,
+        ..Content::default()
+    };
+    let mut start = opened(manual(Kind::Member, 1), Disk::Sound(content));
+    feed(&mut start, Event::Joined(Joined::Done));
+    let mut node = Standing::default();
+    node.cluster.has_leader = true;
+    for is_learner in [false, true] {
+        start.actions.clear();
+        let node = Standing { is_learner, ..node };
+        start.handle(Event::Surveyed(Vec::new()), Some(node), Instant::ORIGIN);
+        let asks = matches!(start.poll_action(), Some(Action::Join { .. }));
+        assert_eq!(asks, is_learner);
+    }
+}
