@@ -388,10 +388,11 @@ fn damage_and_recoveries_hide_no_command() {
 }
 
 #[test]
-fn damage_can_leave_a_member_unknown_or_before_its_seat() {
+fn damage_reaches_the_limits_of_repair_and_recovery() {
     for (seed, path) in [
         (2_100_574, "no survivor knows a damaged member"),
         (2_100_319, "the only log ends before its seat"),
+        (3_000_485, "the only voter is damaged"),
     ] {
         let report = damage(seed, &plan_of(seed), None).unwrap();
         assert_eq!(report.never(&[path]), [""; 0]);

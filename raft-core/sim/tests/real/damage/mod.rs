@@ -185,6 +185,10 @@ impl Operator<'_, '_> {
         self.start_all();
         let mut leaderless_ms = 0;
         for look in 0..PATIENCE_MS / LOOK_MS {
+            if lock(&self.setup.record).has_lost_sole_voter {
+                self.hands.count("the only voter is damaged");
+                return Ok(ControlFlow::Break(NeedsRestore));
+            }
             self.install_added();
             self.retire_ended();
             let leader = self.leader();

@@ -166,7 +166,16 @@ impl Process {
         }
         let handle = match started {
             Ok(handle) => handle,
-            Err(error) => return self.judge_end(&error),
+            Err(error) => {
+                let mut record = lock(&self.setup.record);
+                let lacks_peers = error.to_string().contains("A member without peers");
+                if lacks_peers && record.was_left_alone(computer.id()) {
+                    record.has_lost_sole_voter = true;
+                    return;
+                }
+                drop(record);
+                return self.judge_end(&error);
+            }
         };
         self.count_repair(&*handle);
         let mut record = lock(&self.setup.record);

@@ -22,6 +22,8 @@ pub(super) struct Record {
     pub(super) have_written: BTreeSet<NodeId>,
     /// The damaged members that have not started since, each with its last status.
     pub(super) damaged: BTreeMap<NodeId, Status>,
+    /// Whether the only voter has refused to start, because nobody can send it its damaged entries.
+    pub(super) has_lost_sole_voter: bool,
     /// Clients make no calls meanwhile.
     pub(super) is_recovering: bool,
     /// The last status before each damage since the last recovery. The operator cannot see it.
@@ -137,6 +139,16 @@ impl Record {
     pub(super) fn note_damage(&mut self, before: Status) {
         self.before_damage.push(before.clone());
         self.damaged.insert(before.id, before);
+    }
+
+    /// Whether this member is damaged, and the operator has tried to remove all other voters.
+    pub(super) fn was_left_alone(&self, id: NodeId) -> bool {
+        self.damaged.get(&id).is_some_and(|before| {
+            let voters = before.membership.voters().members();
+            voters
+                .iter()
+                .all(|it| *it == id || self.leaving.contains(it))
+        })
     }
 
     pub(super) fn stop_clients(&mut self) {
