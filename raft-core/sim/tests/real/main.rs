@@ -392,6 +392,7 @@ fn damage_reaches_the_limits_of_repair_and_recovery() {
     for (seed, path) in [
         (2_100_574, "no survivor knows a damaged member"),
         (2_100_319, "the only log ends before its seat"),
+        (4_000_517, "a recovery reports dropped commands"),
         (3_000_485, "the only voter is damaged"),
     ] {
         let report = damage(seed, &plan_of(seed), None).unwrap();

@@ -24,6 +24,8 @@ pub(super) struct Record {
     pub(super) damaged: BTreeMap<NodeId, Status>,
     /// Whether the only voter has refused to start, because nobody can send it its damaged entries.
     pub(super) has_lost_sole_voter: bool,
+    /// The survivors for which [`ends_before_seat`] has held when the recovery began.
+    pub(super) unseated: BTreeSet<NodeId>,
     /// Clients make no calls meanwhile.
     pub(super) is_recovering: bool,
     /// The last status before each damage since the last recovery. The operator cannot see it.
@@ -76,12 +78,11 @@ pub(super) fn is_reachable(raft: &Status, survivors: &[Status]) -> bool {
     !raft.membership.members().is_empty() || survivors.iter().any(names_it)
 }
 
-/// Whether damage has cut the log of a new member before the entry that records its disk.
+/// Whether the log of a new member ends before the entry that records its disk. It cannot lead.
 pub(super) fn ends_before_seat(node: &NodeStatus) -> bool {
     let raft = &node.raft;
     let seat = raft.membership.contact(raft.id).and_then(|it| it.disk);
     matches!(node.disk, Some((_, DiskState::Admitted { since })) if raft.last.index < since)
-        && raft.lost.is_some()
         && seat.is_none()
 }
 
@@ -151,6 +152,10 @@ impl Record {
         })
     }
 
+    pub(super) fn can_lead(&self, survivor: &Status) -> bool {
+        has_commands(survivor) && !self.unseated.contains(&survivor.id)
+    }
+
     pub(super) fn stop_clients(&mut self) {
         self.is_recovering = true;
         self.epoch += 1;
@@ -174,7 +179,7 @@ impl Record {
         let mut has_dropped = false;
         for missing in dropped.into_values() {
             let mut holders = survivors.iter().filter(|it| missing.is_on_disk_of(it));
-            if let Some(Status { id, .. }) = holders.find(|it| has_commands(it)) {
+            if let Some(Status { id, .. }) = holders.find(|it| self.can_lead(it)) {
                 return Err(format!("dropped: the survivor {id} has {missing:?}"));
             }
             let has_survived = |it: &&Status| {

@@ -35,6 +35,12 @@ impl Operator<'_, '_> {
         let mut refusals = Vec::new();
         for round in 0..ROUNDS {
             let survivors = self.statuses();
+            if before.is_none() {
+                let is_unseated =
+                    |id: &NodeId| self.status(*id).is_some_and(|it| ends_before_seat(&it));
+                let unseated = self.computers.iter().copied().filter(is_unseated).collect();
+                lock(&self.setup.record).unseated = unseated;
+            }
             let names_lost = round == 0 && self.hands.random.below(2) == 0;
             match self.try_survivors(&survivors, names_lost)? {
                 Round::Begun(result) => {
@@ -228,7 +234,8 @@ impl Operator<'_, '_> {
         let is_left_out = |id| !leader.membership.contains(id) && !leaving.contains(&id);
         for raft in survivors {
             let is_intact = raft.lost.is_none() && raft.membership_index <= raft.commit;
-            if is_intact && has_commands(raft) && is_left_out(raft.id) {
+            let can_lead = lock(&self.setup.record).can_lead(raft);
+            if is_intact && can_lead && is_left_out(raft.id) {
                 let what = format!("left out: the intact member {}", raft.id);
                 return Err(self.failure_among(&what, survivors));
             }
