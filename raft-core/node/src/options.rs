@@ -249,5 +249,5 @@ impl From<Config> for NodeOptions {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, not(loom)))]
 mod tests;
