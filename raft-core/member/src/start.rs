@@ -152,14 +152,19 @@ fn follow(local: Arc<Local>, desk: Arc<Desk>, gate: Gate) -> Boxed<'static, ()> 
         let (roster, settings) = (&local.roster, &local.settings);
         let address = settings.address().unwrap_or_default();
         let itself = settings.replaces_itself.then_some(settings.id);
-        let replaces = settings.replaces.or(itself);
+        let mut replaces = settings.replaces.or(itself);
         while let Some(action) = desk.next(&local.link).await {
             match action {
                 Action::Join { through, .. } => {
                     roster.ask_through(through);
                     let version = local.announced_version();
                     let joined = roster.try_to_join(&address, version, replaces, &gate);
-                    desk.handle(Event::Joined(joined.await));
+                    let joined = joined.await;
+                    // By the next request for a vote, the replaced id may be a member again.
+                    if joined == machine::Joined::Done {
+                        replaces = itself;
+                    }
+                    desk.handle(Event::Joined(joined));
                 }
                 Action::Campaign => on_node!(&local.node, |node| drop(node.campaign().await)),
                 Action::Allow(founding) => on_node!(&local.node, |it| it.set_founding(founding)),

@@ -67,8 +67,8 @@ pub struct NodeOptions {
     pub keep_bytes: u64,
     /// While a follower receives a snapshot, the log keeps the entries after it, up to this many
     /// bytes. If more is written meanwhile, the follower needs another snapshot, and under steady
-    /// writes it may never catch up. 0 keeps none. The default is 1 GiB, or less on a small
-    /// volume.
+    /// writes it may never catch up. 0 keeps none. The default is 1 GiB, or less for a single
+    /// node on a small volume.
     pub keep_bytes_for_followers: u64,
     /// How fast a node writes snapshots, its own and those from a leader, in bytes per second.
     /// Syncs of the log on the same disk wait for these writes. 0 is no limit. The default is 100

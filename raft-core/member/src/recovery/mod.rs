@@ -70,8 +70,11 @@ pub(crate) async fn survey(link: &Link, own: Answer, addresses: Vec<String>) -> 
             Err(CallError::NotSent(_)) => None,
             Err(_) => return Sighting::Silent,
         };
-        if let Some(answer) = answer.filter(|it| !it.is_of_another_cluster(ours)) {
-            return Sighting::Member(answer);
+        match answer {
+            Some(answer) if !answer.is_of_another_cluster(ours) => return Sighting::Member(answer),
+            // The card of 0.1.1 does not tell whether there is a leader.
+            Some(answer) if answer.leader.is_none() => return Sighting::OtherCluster,
+            _ => {}
         }
         let card = link.card(&address).await;
         card.map_or(Sighting::Silent, |card| Sighting::of_card(&card, ours))

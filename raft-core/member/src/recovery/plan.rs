@@ -92,6 +92,8 @@ pub enum Refusal {
          another member, or restore a backup"
     )]
     NothingLeft,
+    #[error("{0} may have data, but sends no report. When it has started, ask it for the plan")]
+    NoReport(NodeId),
 }
 
 impl Survey {
@@ -196,8 +198,9 @@ impl Survey {
     /// Whether all `silent` members are `named` as lost, and the other named ones are empty. The
     /// core hears an empty member that runs a core, but the data of that member is lost.
     pub(super) fn differ_by_empty_members(&self, named: &[NodeId], silent: &[NodeId]) -> bool {
-        let is_lost =
-            |id: &NodeId| silent.contains(id) || matches!(self.state_of(*id), State::Empty);
+        let is_lost = |id: &NodeId| {
+            silent.contains(id) || matches!(self.state_of(*id), State::Empty | State::Damaged)
+        };
         silent.iter().all(|id| named.contains(id)) && named.iter().all(is_lost)
     }
 
@@ -214,7 +217,9 @@ impl Survey {
         let is_damaged = survivors.values().any(|answer| answer.lost().is_some());
         let longest = self.longest();
         let longest = longest.filter(|answer| answer.last.index > Index::ZERO || !is_damaged);
-        let longest = longest.ok_or(Refusal::NothingLeft)?;
+        let unreadable = self.unreadable().next();
+        let without_log = unreadable.map_or(Refusal::NothingLeft, Refusal::NoReport);
+        let longest = longest.ok_or(without_log)?;
         let would_vote = |voter: &Answer| {
             let is_seated = longest.details.is_none() || longest.seat(voter.id).is_some();
             is_seated && !voter.is_new() && voter.lost().unwrap_or(voter.last) <= longest.last

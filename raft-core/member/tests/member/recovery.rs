@@ -236,3 +236,14 @@ async fn a_member_that_was_given_up_recovers_nothing_beside_the_recovered_cluste
     let first = first.await;
     is_refused("n3 has a leader", async || first.recover(&OTHERS).await).await;
 }
+
+#[test]
+fn a_plan_advises_no_restore_while_a_member_sends_no_report() {
+    let damaged = survivor(5, 0, |details| details.lost = Some(at(9)));
+    let mut survey = survey(damaged, []);
+    let refusal = |survey: &Survey| survey.plan(None).refusal.unwrap();
+    assert_eq!(refusal(&survey), Refusal::NothingLeft.to_string());
+    let loads = Sighting::Unreadable(NodeId(4));
+    survey.found.push(("n4:1".to_owned(), loads));
+    assert_eq!(refusal(&survey), Refusal::NoReport(NodeId(4)).to_string());
+}
