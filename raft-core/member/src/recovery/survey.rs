@@ -1,14 +1,13 @@
 //! Asking who runs at the addresses of a cluster.
 
 use std::collections::BTreeSet;
-use std::future::poll_fn;
-use std::task::Poll;
 
 use quorate_raft_node::{Membership, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::Answer;
 use crate::start::machine::{Card, Phase};
+use crate::start::peers::join_all;
 
 /// Maximum number of addresses that one survey asks.
 const MAX_ADDRESSES: usize = 2 * Membership::MAX_MEMBERS;
@@ -82,6 +81,7 @@ impl Survey {
             if next.is_empty() {
                 return survey;
             }
+            // Silent addresses must not add up their timeouts.
             let sightings = join_all(next.iter().cloned().map(&ask).collect()).await;
             survey.found.extend(next.into_iter().zip(sightings));
         }
@@ -101,26 +101,4 @@ impl Survey {
         let counts = !own.is_empty() || others.clone().next().is_none();
         counts.then_some(own).into_iter().chain(others)
     }
-}
-
-/// Silent addresses must not add up their timeouts.
-async fn join_all<F: Future>(futures: Vec<F>) -> Vec<F::Output> {
-    let mut running = Vec::from_iter(futures.into_iter().map(|future| (Box::pin(future), None)));
-    poll_fn(|context| {
-        for (future, output) in running.iter_mut().filter(|(_, output)| output.is_none()) {
-            if let Poll::Ready(ready) = future.as_mut().poll(context) {
-                *output = Some(ready);
-            }
-        }
-        if running.iter().all(|(_, output)| output.is_some()) {
-            Poll::Ready(())
-        } else {
-            Poll::Pending
-        }
-    })
-    .await;
-    running
-        .into_iter()
-        .filter_map(|(_, output)| output)
-        .collect()
 }

@@ -65,7 +65,7 @@ fn without_unused_family(mut answers: Vec<Answer>) -> Vec<Answer> {
 }
 
 /// Runs a few futures at once, and returns their outputs in order.
-async fn join_all<F: Future>(futures: Vec<F>) -> Vec<F::Output> {
+pub(crate) async fn join_all<F: Future>(futures: Vec<F>) -> Vec<F::Output> {
     let mut futures = Vec::from_iter(futures.into_iter().map(Box::pin));
     let mut outputs = Vec::from_iter(futures.iter().map(|_| None));
     poll_fn(|cx| {

@@ -55,9 +55,11 @@ async fn init_creates_one_cluster_and_restores_it() {
     assert_refused(admin(1).init(restore.clone()).await, "insecure_admin");
 
     let three = cluster.wait(3, false);
-    let (first, second) = (admin(3), admin(1));
+    let first = admin(3);
+    let second = admin(1);
     let calls = tokio::join!(first.init(Init::nodes(3)), second.init(Init::nodes(3)));
-    let (first, second) = (calls.0.unwrap(), calls.1.unwrap());
+    let first = calls.0.unwrap();
+    let second = calls.1.unwrap();
     assert_ne!(first.is_new, second.is_new);
     assert_eq!(first.cluster_id, second.cluster_id);
     let members = started([one, two, three]).await;
