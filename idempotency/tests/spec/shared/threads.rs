@@ -538,22 +538,28 @@ fn the_answers_to_threads_are_linearizable() {
 /// The checker refuses wrong answers.
 #[test]
 fn the_checker_refuses_wrong_answers() {
-    let (events, ..) = history(99);
-    let of_key: Vec<_> = events.into_iter().filter(|event| event.key == 1).collect();
-    assert!(is_linearizable(&of_key));
-    let mut noticed = 0;
-    for at in 0..of_key.len() {
-        let mut wrong = of_key.clone();
-        match &mut wrong[at].answer {
-            Answer::Attempt(attempt, _) => attempt.reached = 999,
-            Answer::InProgress(token, _) => token.0 += 1_000,
-            Answer::Replay(response) => *response = Bytes::from_static(b"another's"),
-            _ => continue,
+    // The scheduler decides how many answers of one history can be falsified.
+    let mut refused = 0;
+    for seed in 99..199 {
+        let (mut events, ..) = history(seed);
+        events.retain(|event| event.key == 1);
+        assert!(is_linearizable(&events));
+        for at in 0..events.len() {
+            let mut wrong = events.clone();
+            match &mut wrong[at].answer {
+                Answer::Attempt(attempt, _) => attempt.reached = 999,
+                Answer::InProgress(token, _) => token.0 += 1_000,
+                Answer::Replay(response) => *response = Bytes::from_static(b"another's"),
+                _ => continue,
+            }
+            assert!(!is_linearizable(&wrong));
+            refused += 1;
         }
-        assert!(!is_linearizable(&wrong));
-        noticed += 1;
+        if refused > 10 {
+            return;
+        }
     }
-    assert!(noticed > 10);
+    panic!("100 histories had only {refused} answers to falsify");
 }
 
 #[test]
