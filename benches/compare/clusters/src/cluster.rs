@@ -12,6 +12,7 @@ use quorate_test_kit::free_address;
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
+use crate::disk::Disk;
 use crate::load::{self, Call, FILL, KEYS, Order, Outcome, Pace};
 use crate::node::{Addresses, Place};
 use crate::systems::{System, etcd, service};
@@ -19,8 +20,6 @@ use crate::{Arguments, delay, wire};
 
 /// After this time, a step fails.
 pub const PATIENCE: Duration = Duration::from_secs(120);
-/// More than the calls of any run.
-pub const UNLIMITED: u64 = (1 << 32) + 1;
 
 /// Is killed when it is dropped.
 pub struct Process(pub Child);
@@ -149,6 +148,7 @@ pub struct Cluster {
     /// The most anonymous memory that a node has had during a run.
     pub peak_kib: u64,
     next_number: u64,
+    disk: Disk,
     _data: TempDir,
 }
 
@@ -158,6 +158,10 @@ impl Cluster {
         // The temporary folder is often in memory.
         let beside = std::env::current_exe()?.with_file_name("");
         let data = tempfile::tempdir_in(arguments.folder.as_ref().unwrap_or(&beside))?;
+        let disk = Disk::of(data.path())?;
+        if is_far {
+            disk.await_quick_syncs()?;
+        }
         let addresses = || {
             let listen = free_address();
             let advertised = if is_far {
@@ -191,6 +195,7 @@ impl Cluster {
             nodes,
             peak_kib: 0,
             next_number: KEYS,
+            disk,
             _data: data,
         };
         let numbers = cluster.numbers(1);
@@ -225,8 +230,11 @@ impl Cluster {
     pub async fn run(&mut self, call: Call, count: u64, pace: Pace) -> Result<Outcome> {
         let numbers = self.numbers(count);
         let leader = &self.nodes[self.leader().await?];
+        self.disk.settle().await?;
+        let ticks = self.ticks();
+        let flushes = self.disk.flushes();
         let mut running = Box::pin(leader.ask(Order::Run(call, numbers.clone(), pace)));
-        let outcome = loop {
+        let mut outcome = loop {
             let sizes = self.nodes.iter().filter_map(Node::anonymous_kib);
             self.peak_kib = sizes.fold(self.peak_kib, u64::max);
             if let Ok(outcome) = timeout(Duration::from_millis(100), &mut running).await {
@@ -237,22 +245,27 @@ impl Cluster {
             self.check(call, numbers.start..numbers.start + outcome.calls)
                 .await?;
         }
+        outcome.processor_seconds = self.ticks().saturating_sub(ticks) as f64 / 100.0;
+        outcome.flushes = flushes.and_then(|before| Some(self.disk.flushes()? - before));
         Ok(outcome)
+    }
+
+    fn ticks(&self) -> u64 {
+        self.nodes.iter().filter_map(Node::ticks).sum()
     }
 
     /// Waits until all nodes have the writes. Then waits up to 3 s until they are idle, so that a
     /// snapshot does not slow the next system.
     async fn check(&self, call: Call, numbers: Range<u64>) -> Result<()> {
-        if self.system != System::Floor {
+        if !self.system.is_floor() {
             for node in &self.nodes {
                 node.insist(Order::Check(call, numbers.clone())).await?;
             }
         }
-        let ticks = || self.nodes.iter().filter_map(Node::ticks).sum::<u64>();
         for _ in 0..40 {
-            let before = ticks();
+            let before = self.ticks();
             sleep(Duration::from_millis(75)).await;
-            if ticks() <= before + 1 {
+            if self.ticks() <= before + 1 {
                 break;
             }
         }

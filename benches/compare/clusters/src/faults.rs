@@ -49,7 +49,15 @@ pub async fn hang(cluster: &mut Cluster) -> Result<f64> {
     BufReader::new(strace.0.stderr.as_mut().context("strace has no output")?)
         .read_line(&mut said)?;
     ensure!(said.contains("attached"), "{said}");
-    Ok(longest_gap(cluster, Duration::from_secs(3)).await)
+    let gap = longest_gap(cluster, Duration::from_secs(3)).await;
+    drop(strace);
+    if gap.is_finite() {
+        // Waits until the former leader has caught up.
+        cluster
+            .run(Call::Write, 1, Pace::Callers(1, PATIENCE))
+            .await?;
+    }
+    Ok(gap)
 }
 
 /// Writes for at least `span`, and returns the longest time without an answer.

@@ -58,6 +58,10 @@ pub struct Outcome {
     pub seconds: f64,
     /// At a fixed rate: the milliseconds from when each call was due to its answer.
     pub latencies: Vec<f64>,
+    /// Of all nodes, until they were idle again.
+    pub processor_seconds: f64,
+    /// Of the whole disk, in the same time. `None` if the system does not count them.
+    pub flushes: Option<u64>,
 }
 
 impl Call {

@@ -7,6 +7,7 @@
 
 mod cluster;
 mod delay;
+mod disk;
 mod faults;
 mod load;
 mod node;

@@ -53,7 +53,7 @@ pub fn run(place: Place) -> Result<()> {
             System::Sqlite => obey(member::start::<sqlite::Table>(&place).await?, orders).await,
             System::Openraft => obey(open_raft::start(&place).await?, orders).await,
             System::Hiqlite => obey(hiqlite::start(&place).await?, orders).await,
-            System::Floor => obey(floor::start(&place)?, orders).await,
+            System::Floor | System::FloorWithState => obey(floor::start(&place)?, orders).await,
             System::Service | System::Etcd => bail!("a service has a program of its own"),
         }
     })

@@ -79,10 +79,15 @@ impl Table<'_> {
                 .map(|runs| (figure(runs), runs.chunks(1).map(&figure)))
             {
                 Some((all, each)) if all.is_finite() => {
-                    let (min, max) =
-                        each.fold((all, all), |(min, max), one| (min.min(one), max.max(one)));
+                    let mut each: Vec<_> = each.collect();
+                    each.sort_unstable_by(f64::total_cmp);
+                    let min = each[0].min(all);
+                    let max = each[each.len() - 1].max(all);
+                    let median = each[each.len() / 2].midpoint(each[(each.len() - 1) / 2]);
                     systems.push(json!({ "name": name, "median": all, "min": min, "max": max }));
-                    text += &format!("\n  {name:<26} {all:>10.2}  {min:.2}-{max:.2}");
+                    text += &format!(
+                        "\n  {name:<26} {all:>10.2}  {min:.2}-{max:.2}, median {median:.2}"
+                    );
                 }
                 other => {
                     let why = other.map_or_else(

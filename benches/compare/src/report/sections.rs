@@ -74,8 +74,7 @@ pub(super) const SECTIONS: &[Section] = &[
                 due. The figures are over all runs together, because a median would hide the runs with a snapshot. The clusters with \
                 a round trip of 20 ms begin empty. `benches/DETAILS.md` has the settings of each system.",
         obstacle: "Quorate has threads of its own for Raft and for the state, and each call crosses them. `Member` also runs each write \
-                   exactly once, and by default reads each snapshot back into a second state. A leader of Quorate answers only after \
-                   its own sync, so it hands over if its disk hangs. A leader of openraft answers when both followers have synced.",
+                   exactly once, and by default reads each snapshot back into a second state.",
         program: Program::Clusters,
         quick: "--runs 1",
         in_markdown: &["writes", "reads", "memory", "gap"],

@@ -1,20 +1,24 @@
 //! The least that a replicated write costs. Node 1 sends each batch to the others, each node syncs
-//! it, and the callers are answered after two syncs. There is no Raft, state or checksum.
+//! it, and the callers are answered after two syncs. There is no Raft and no checksum. In one
+//! variant, each node also keeps the map of `Member`, and saves its snapshots.
 
 use std::collections::VecDeque;
 use std::fs::File;
-use std::io::{Read, Write};
+use std::io::{BufWriter, Read, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use tokio::sync::oneshot;
 
-use super::Store;
+use super::member::Map;
+use super::{Store, System, WRITES_PER_SNAPSHOT};
+use crate::load::SMALL;
 use crate::node::Place;
 
 const RING_BYTES: u64 = 16 << 20;
@@ -35,6 +39,65 @@ impl Ring {
     }
 }
 
+/// The map, and the file of its snapshots.
+struct State {
+    map: Map,
+    file: PathBuf,
+    bytes_since_snapshot: usize,
+    /// Received bytes that are no whole write yet.
+    unread: Vec<u8>,
+}
+
+impl State {
+    fn of(place: &Place) -> Option<Self> {
+        (place.system == System::FloorWithState).then(|| Self {
+            map: Map::default(),
+            file: place.folder.join("snapshot"),
+            bytes_since_snapshot: 0,
+            unread: Vec::new(),
+        })
+    }
+
+    /// Applies the next bytes of the leader. A write is its key, its length and its value.
+    fn receive(&mut self, bytes: &[u8]) {
+        let mut unread = std::mem::take(&mut self.unread);
+        unread.extend_from_slice(bytes);
+        let mut rest = &unread[..];
+        while let Some((key, value)) = next_write(&mut rest) {
+            self.put(key, Bytes::copy_from_slice(value));
+        }
+        unread.drain(..unread.len() - rest.len());
+        self.unread = unread;
+    }
+
+    fn put(&mut self, key: u64, value: Bytes) {
+        self.bytes_since_snapshot += value.len();
+        self.map.0.insert(key, value);
+        if self.bytes_since_snapshot < WRITES_PER_SNAPSHOT as usize * SMALL {
+            return;
+        }
+        self.bytes_since_snapshot = 0;
+        let map = self.map.clone();
+        let mut options = File::options();
+        let file = options.write(true).create(true).open(&self.file);
+        thread::spawn(move || {
+            let mut file = BufWriter::with_capacity(1 << 20, file?);
+            rmp_serde::encode::write(&mut file, &map)?;
+            drop(map);
+            anyhow::Ok(file.into_inner()?.sync_data()?)
+        });
+    }
+}
+
+fn next_write<'a>(bytes: &mut &'a [u8]) -> Option<(u64, &'a [u8])> {
+    let mut rest = *bytes;
+    let key = rest.try_get_u64().ok()?;
+    let length = rest.try_get_u32().ok()?;
+    let value = rest.split_off(..length as usize)?;
+    *bytes = rest;
+    Some((key, value))
+}
+
 #[derive(Default)]
 struct Progress {
     synced: [u64; 3],
@@ -53,7 +116,7 @@ impl Progress {
     }
 }
 
-type Put = (Bytes, oneshot::Sender<()>);
+type Put = (u64, Bytes, oneshot::Sender<()>);
 
 pub struct Floor(mpsc::Sender<Put>);
 
@@ -90,12 +153,14 @@ pub fn start(place: &Place) -> Result<Floor> {
         });
     }
     let (sender, puts) = mpsc::channel();
-    thread::spawn(move || lead(ring, &followers, &puts, &progress));
+    let state = State::of(place);
+    thread::spawn(move || lead(ring, state, &followers, &puts, &progress));
     Ok(Floor(sender))
 }
 
 fn lead(
     mut ring: Ring,
+    mut state: Option<State>,
     followers: &[TcpStream],
     puts: &mpsc::Receiver<Put>,
     progress: &Mutex<Progress>,
@@ -103,8 +168,13 @@ fn lead(
     let mut batch = Vec::new();
     loop {
         batch.clear();
-        for (value, caller) in [puts.recv()?].into_iter().chain(puts.try_iter()) {
+        for (key, value, caller) in [puts.recv()?].into_iter().chain(puts.try_iter()) {
+            batch.extend(key.to_be_bytes());
+            batch.extend((value.len() as u32).to_be_bytes());
             batch.extend_from_slice(&value);
+            if let Some(state) = &mut state {
+                state.put(key, value);
+            }
             let end = ring.written + batch.len() as u64;
             progress.lock().unwrap().waiting.push_back((end, caller));
         }
@@ -120,8 +190,12 @@ fn follow(place: &Place, ring: &mut Ring) -> Result<()> {
     let mut leader = TcpStream::connect(place.of(1).advertised)?;
     leader.set_nodelay(true)?;
     let mut batch = vec![0; 4 << 20];
+    let mut state = State::of(place);
     while let size @ 1.. = leader.read(&mut batch)? {
         leader.write_all(&ring.save(&batch[..size])?.to_le_bytes())?;
+        if let Some(state) = &mut state {
+            state.receive(&batch[..size]);
+        }
     }
     Ok(())
 }
@@ -131,13 +205,13 @@ impl Store for Floor {
         Ok(true)
     }
 
-    async fn put(&self, _: u64, value: Bytes) -> Result<()> {
+    async fn put(&self, key: u64, value: Bytes) -> Result<()> {
         let (caller, answer) = oneshot::channel();
-        self.0.send((value, caller))?;
+        self.0.send((key, value, caller))?;
         Ok(answer.await?)
     }
 
     async fn get(&self, _: u64, _: bool) -> Result<Bytes> {
-        bail!("the floor has no state")
+        bail!("a floor answers no reads")
     }
 }

@@ -59,6 +59,7 @@ impl<S: State> Store for Member<S> {
         } else {
             ReadLevel::Local
         };
-        self.read(level, move |state, _| state.get(key)).await?
+        self.read_inline(level, move |state, _| state.get(key))
+            .await?
     }
 }

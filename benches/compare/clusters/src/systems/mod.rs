@@ -14,13 +14,14 @@ use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
 
 /// The libraries save a snapshot when the log has twice the size of the state, as `Member` does.
-const WRITES_PER_SNAPSHOT: u64 = 2 * crate::load::KEYS;
+pub const WRITES_PER_SNAPSHOT: u64 = 2 * crate::load::KEYS;
 
 #[derive(Clone, Copy, Deserialize, PartialEq, Serialize, clap::ValueEnum)]
 pub enum System {
     Member,
     Openraft,
     Floor,
+    FloorWithState,
     Sqlite,
     Hiqlite,
     Service,
@@ -28,11 +29,21 @@ pub enum System {
 }
 
 impl System {
+    /// A floor only writes.
+    pub fn is_floor(self) -> bool {
+        matches!(self, Self::Floor | Self::FloorWithState)
+    }
+
+    pub fn has_sqlite(self) -> bool {
+        matches!(self, Self::Sqlite | Self::Hiqlite)
+    }
+
     pub fn name(self) -> &'static str {
         match self {
             Self::Member => "quorate Member",
             Self::Openraft => "openraft",
             Self::Floor => "floor: no Raft",
+            Self::FloorWithState => "floor: with the state",
             Self::Sqlite => "quorate Member, SQLite",
             Self::Hiqlite => "hiqlite",
             Self::Service => "quorate serve",

@@ -51,6 +51,7 @@ pub async fn start(place: &Place) -> Result<OpenRaft> {
         // average, as in Quorate and etcd.
         election_timeout_min: 300,
         election_timeout_max: 400,
+        heartbeat_min_interval: Some(100),
         enable_pre_vote: Some(true),
         backoff: Some("50ms 50ms 50ms".into()),
         install_snapshot_timeout: 30_000,
