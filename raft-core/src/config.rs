@@ -31,15 +31,17 @@ pub struct Config {
     /// The time between heartbeats of an idle leader. Default: 100 ms.
     pub heartbeat_interval: Duration,
     /// A leader hands over if an entry has been on another voter's disk for this time, and is not
-    /// on its own. If that disk was slow, too, it waits four times that delay longer.
+    /// on its own. If that disk was slow, too, it waits four times that delay longer. While the
+    /// application waits for the own disk, such delays of consecutive entries add up.
     ///
     /// A leader also hands over if an [`Event::Load`](crate::Event::Load) is open for this time,
     /// and followers that a commit needs wait for it. If the successor waits too, the leader steps
     /// down, and its uncommitted entries may be lost. A load for its own application gets five
     /// times as long.
     ///
-    /// Each hand-over doubles the time, up to a minute, until ten minutes pass without one. A node
-    /// gives its state machine five times as long. Zero turns all of this off. Default: 1.5 s.
+    /// Except for a single write after the first of a term, each hand-over doubles the time, up to
+    /// a minute, until ten minutes pass without one. A node gives its state machine five times as
+    /// long. Zero turns all of this off. Default: 1.5 s.
     pub stall_timeout: Duration,
     /// When this member founds a cluster, if it is a founder on an empty disk and has an
     /// [`Identity`](crate::Identity). Default: [`Founding::Auto`].
@@ -100,8 +102,9 @@ pub struct Config {
     /// Size of the newest entries to keep in memory, in bytes. Default: 16 MiB. Older ones are
     /// loaded with [`Event::Load`](crate::Event::Load).
     ///
-    /// A host of many groups frees entries sooner, to keep its `host_memory_bytes`. It has no such
-    /// budget by default if you raise this above 1 MiB.
+    /// A node keeps only an eighth of this once it has applied the entries, and all its followers
+    /// have them. A host of many groups frees entries sooner, to keep its `host_memory_bytes`.
+    /// It has no such budget by default if you raise this above 1 MiB.
     pub window_bytes: usize,
     /// Maximum encoded size of the entries in one [`Event::Committed`](crate::Event::Committed), in
     /// bytes. Default: 1 MiB. One entry always fits.

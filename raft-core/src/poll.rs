@@ -160,6 +160,22 @@ impl Raft {
         self.next_load()
     }
 
+    /// On the leader, the committed entries that [`poll_event`](Self::poll_event) holds back until
+    /// its own disk has them. A quorum of the other voters has them durably.
+    ///
+    /// Only for a state that a crash forgets. Save no snapshot of it until [`durable`](Self::durable)
+    /// has reached the snapshot's last entry.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use = "the event is returned only once"]
+    pub fn poll_unsynced(&mut self) -> Option<Event> {
+        if self.role != Role::Leader || self.applied == self.commit || self.has_event() {
+            return None;
+        }
+        debug_assert!(self.restoring.is_none() && self.gate.durable_index() <= self.applied);
+        self.next_committed(self.applied.next(), self.commit)
+    }
+
     /// Like [`poll_event`](Self::poll_event), but borrows the event until the next call. It is
     /// faster for an application that runs on the thread that calls the core.
     ///
@@ -293,7 +309,7 @@ impl Raft {
         };
         let last = entries.last_position();
         debug_assert!(entries.first().is_some_and(|it| it.position.index == from));
-        debug_assert!(last.is_some_and(|last| last.index <= self.applicable()));
+        debug_assert!(last.is_some_and(|last| last.index <= to));
         self.applied = last.map_or(self.applied, |last| last.index);
         Some(Event::Committed { entries })
     }

@@ -25,11 +25,25 @@ impl Raft {
     pub fn compact(&mut self, through: Index) {
         // Invariant: the snapshot and the log together contain every committed entry (§7). The
         // driver guarantees the snapshot. The core guarantees that the application has received
-        // each entry that is removed.
+        // each entry that is removed, and that no write still needs it.
         //
         // Check all followers again: one of them may need a snapshot now.
         self.next_peer.0 = 0;
-        self.log.compact(through.min(self.applied));
+        let through = through.min(self.applied).min(self.gate.durable_index());
+        self.log.compact(through);
+    }
+
+    /// Removes from memory the entries that this member has applied and synced, and that all
+    /// followers of a leader have. The newest `keep_bytes` of the log stay.
+    #[doc(hidden)]
+    pub fn release_applied(&mut self, keep_bytes: usize) {
+        let own = self.applied.min(self.gate.durable_index());
+        let through = self
+            .peers
+            .iter()
+            .map(|peer| peer.matched)
+            .fold(own, Index::min);
+        self.log.shrink_window(keep_bytes, through);
     }
 
     /// The last entry that [`compact`](Self::compact) may remove without sending this follower

@@ -1,8 +1,9 @@
-//! A leader whose disk hangs hands over. Its followers commit without it, but it applies only what
-//! is durable, so it would answer nobody.
+//! A leader whose disk hangs hands over. Its followers commit without it, but a state on disk
+//! applies only what is durable here, and the entries of any state pile up in memory.
 //!
 //! For writes, the leader times one entry after the other, on its own disk and on the fastest other
-//! one. So if all disks are slow, the leadership stays.
+//! one. So if all disks are slow, the leadership stays. While the application waits for the disk,
+//! the delays of consecutive entries add up, so a disk that is only slow causes a hand-over too.
 //!
 //! That needs a follower that gets the entry. A follower that waits for an
 //! [`Event::Load`](crate::Event::Load) gets nothing, so the leader also times each load.
@@ -16,7 +17,9 @@ use crate::{Cause, Index, Raft};
 
 /// On equal disks, an entry can just miss a sync of the leader, and wait for this many.
 const SLACK: u32 = 4;
-/// Against disks that stall in turn, each hand-over doubles the timeout, up to this.
+/// A delay adds up with the next one if it has at least this fraction of the timeout.
+const SLOW_FRACTION: u32 = 16;
+/// Against disks that stall for whoever leads, each hand-over doubles the timeout, up to this.
 const MAX_TIMEOUT: Duration = Duration::from_secs(60);
 const FORGIVEN_AFTER: Duration = Duration::from_secs(600);
 /// A load that delays only the leader's own application gets this many timeouts, like a state
@@ -31,6 +34,10 @@ pub(crate) struct DiskWatch {
     timed: Seen,
     /// The last time at which the successor was seen without the timed entry.
     even_at: Instant,
+    /// How long the application has waited for the timed entry, beyond the slack.
+    delay: Duration,
+    /// The sum of the long delays of the entries right before it.
+    earlier_delays: Duration,
     /// The last entry whose write has caused a hand-over.
     stalled: Index,
     /// When the open load began, or this leadership if that is later.
@@ -43,7 +50,7 @@ pub(crate) struct DiskWatch {
 }
 
 crate::saved::saved!(struct DiskWatch {
-    newest, timed, even_at, stalled, load_began, load_has_stalled, doubled_at, doubled_timeout
+    newest, timed, even_at, delay, earlier_delays, stalled, load_began, load_has_stalled, doubled_at, doubled_timeout
 });
 
 /// An entry, and when it was first seen.
@@ -94,21 +101,37 @@ impl Raft {
     /// Call it with each round of heartbeats, if the last entry is not durable.
     #[inline(never)]
     pub(crate) fn watch_writes(&mut self) {
-        let Some(timeout) = self.stall_timeout() else {
+        let Some(doubled) = self.stall_timeout() else {
             return;
         };
+        let durable = self.gate.durable_index();
+        // A leader that has synced an entry of its term has shown that hand-overs make progress.
+        let timeout = if durable >= self.term_start {
+            self.config.stall_timeout
+        } else {
+            doubled
+        };
+        let long = timeout / SLOW_FRACTION;
         let now = self.now;
         let last = self.log.last().index;
         let successor = self.successor();
         let others_suffice = self.others_suffice();
         let watch = &mut self.disk_watch;
+        // An entry that was appended and synced since the last call shows a fast disk.
+        let has_kept_up = durable > watch.newest.index;
         if watch.newest.index != last {
             watch.newest = Seen {
                 index: last,
                 at: now,
             };
         }
-        if watch.timed.index <= self.gate.durable_index() {
+        if watch.timed.index <= durable {
+            let delay = core::mem::take(&mut watch.delay);
+            watch.earlier_delays = if delay < long || has_kept_up {
+                Duration::ZERO
+            } else {
+                watch.earlier_delays + delay
+            };
             watch.timed = watch.newest;
             watch.even_at = now;
         }
@@ -122,12 +145,16 @@ impl Raft {
             return;
         }
         let slack = watch.even_at.since(timed.at).saturating_mul(SLACK);
-        let is_late = now.since(watch.even_at) >= timeout.saturating_add(slack);
-        if is_late && watch.stalled != timed.index {
+        let delay = now.since(watch.even_at).saturating_sub(slack);
+        if self.applied < timed.index {
+            watch.delay = delay;
+        }
+        let is_slow = watch.delay >= long && watch.earlier_delays + watch.delay >= doubled;
+        if (delay >= timeout || is_slow) && watch.stalled != timed.index {
             watch.stalled = timed.index;
             // One hand-over doubles the timeout once, also if a load hangs beside the write.
             if !watch.load_has_stalled {
-                watch.double(timeout, now);
+                watch.double(doubled, now);
             }
         }
         if self.has_stalled_write() && self.transfer.is_none() {

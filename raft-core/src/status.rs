@@ -229,6 +229,12 @@ impl Raft {
         self.applied
     }
 
+    /// The last entry that is durable on this member.
+    #[doc(hidden)]
+    pub const fn durable(&self) -> Index {
+        self.gate.durable_index()
+    }
+
     /// The last entry of the log. It may be neither durable nor committed.
     pub fn last(&self) -> Position {
         self.log.last()

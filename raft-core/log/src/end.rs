@@ -127,11 +127,19 @@ impl Log {
     /// Makes it durable how far the log is synced, and checks that its segments still have names.
     /// Call it about once a second, as a node does.
     ///
+    /// A log that is tended keeps up to 256 purged segments for reuse, instead of 4. This call
+    /// removes them when the disk runs short of room, and after 60 calls without a new segment.
+    ///
     /// # Errors
     ///
     /// If the disk fails, if a segment or the directory was deleted, or if another file has
     /// replaced the active segment. The log then refuses all further calls.
     pub fn tend(&mut self) -> Result<(), WriteError> {
+        self.check_and_sync_end()?;
+        self.tend_spares()
+    }
+
+    pub(crate) fn check_and_sync_end(&mut self) -> Result<(), WriteError> {
         self.check_health()?;
         // This needs no file descriptor, of which a busy program can be short.
         let is_gone = |name: &str| matches!(self.disk.files.kind(&self.disk.path(name)), Ok(None));

@@ -47,7 +47,7 @@
 //! | `segment-<number>.log` | records; the numbers have no gaps |
 //! | `end` | how far the segments were durable |
 //! | `damaged-<number>/` | the files that a repair has replaced; delete it when the member has healed |
-//! | `spare-<number>.log` | a purged segment to be reused; at most four, which can be deleted at any time |
+//! | `spare-<number>.log` | a purged segment to be reused; at most four, or 256 while the log is [tended](Log::tend) and busy. They can be deleted at any time |
 //! | `snapshot-<index>-<term>.snapshot` | a snapshot; only the newest is kept |
 //! | `*.tmp` | unfinished; removed when the log is opened |
 //!
@@ -108,6 +108,7 @@ mod segment;
 mod shared;
 mod small_file;
 mod snapshot;
+mod spares;
 mod stats;
 mod store;
 mod sync;

@@ -19,8 +19,11 @@ use crate::owner::Owner;
 use crate::record::Draft;
 use crate::recovered::recovered;
 use crate::recovery::recover;
-use crate::segment::{Active, MAX_SPARES, Opening, Segment, ZERO_STEP_BYTES, begin};
+use crate::segment::{
+    Active, LARGE_BATCH_BYTES, Opening, PAGE_BYTES, Segment, ZERO_STEP_BYTES, begin,
+};
 use crate::snapshot::{self, Origin};
+use crate::spares::Spares;
 use crate::{
     LogOptions, LogStats, OpenError, PreparedSnapshot, ReadError, Repair, SnapshotFile,
     SnapshotWriter, WriteError,
@@ -64,7 +67,7 @@ pub struct Log {
     /// Never empty; the last one is the active one.
     pub(crate) segments: VecDeque<Segment>,
     pub(crate) active: Active,
-    spares: Vec<String>,
+    pub(crate) spares: Spares,
     /// Records to write at the end of the active segment.
     pub(crate) buffer: BytesMut,
     /// The sequence number of the next record.
@@ -171,7 +174,7 @@ impl Log {
             damaged_snapshot: OnceLock::new(),
             segments: recovery.segments,
             active: recovery.active,
-            spares: recovery.spares,
+            spares: Spares::new(recovery.spares),
             buffer: BytesMut::new(),
             sequence: recovery.sequence,
             batch: recovery.sequence,
@@ -249,14 +252,19 @@ impl Log {
         debug_assert!(segment.end <= self.active.room);
         let batch_bytes = self.buffer.len();
         let end = segment.end + batch_bytes as u64;
-        if end > self.active.room {
-            // Fill the space for the next batches with zeros in the same write.
-            let room = end.next_multiple_of(self.options.scaled(ZERO_STEP_BYTES));
-            let room = room.min(self.options.segment_bytes.max(end));
-            let ahead = usize::try_from(room - end).unwrap_or(0);
-            self.buffer.resize(batch_bytes + ahead, 0);
-            self.active.room = room;
-        }
+        // Zeros follow the batch in the same write. In a new file, they make room for the next
+        // batches. Otherwise they complete the page, which the system would have to read first.
+        let is_growing = end > self.active.room && (batch_bytes as u64) < LARGE_BATCH_BYTES;
+        let step = if is_growing {
+            ZERO_STEP_BYTES
+        } else {
+            PAGE_BYTES
+        };
+        let most = self.options.segment_bytes.max(self.active.room).max(end);
+        let padded = end.next_multiple_of(self.options.scaled(step)).min(most);
+        let ahead = usize::try_from(padded - end).unwrap_or(0);
+        self.buffer.resize(batch_bytes + ahead, 0);
+        self.active.room = self.active.room.max(padded);
         // The batch goes after the last durable record, and overwrites none. If either call fails,
         // `done` poisons the log: a second sync could succeed without saving the data (Rebello and
         // others, ATC 2020).
@@ -445,13 +453,13 @@ impl Log {
             return Ok(false);
         }
         let name = segment_name(oldest.number);
-        let reuse = self.spares.len() < MAX_SPARES
-            && oldest.end <= self.options.segment_bytes.saturating_mul(2);
+        let reuse =
+            self.spares.has_room() && oldest.end <= self.options.segment_bytes.saturating_mul(2);
         if reuse {
             let spare = spare_name(oldest.number);
             let renamed = self.disk.rename(&name, &spare);
             self.done("rename", &name, renamed)?;
-            self.spares.push(spare);
+            self.spares.add(spare);
         } else {
             let removed = self.disk.remove(&name);
             self.done("remove", &name, removed)?;
@@ -556,8 +564,7 @@ impl Log {
             hard_state: self.hard_state,
             last: self.index.last(),
         };
-        debug_assert!(self.spares.len() <= MAX_SPARES);
-        let spare = self.spares.pop();
+        let spare = self.spares.take();
         let begun = begin(&self.disk, opening, spare.as_deref());
         let (segment, active) = self.done("begin", &segment_name(opening.number), begun)?;
         self.segments.push_back(segment);

@@ -18,9 +18,10 @@ use crate::owner::{self, Owner};
 use crate::record::Record;
 use crate::replay::Replay;
 use crate::scan::{Found, Scanner};
-use crate::segment::{Active, MAX_SPARES, Opening, Segment, begin};
+use crate::segment::{Active, Opening, Segment, begin};
 use crate::small_file::{BadFile, SmallFile};
 use crate::snapshot::{self, BadSnapshot, Origin};
+use crate::spares::MAX_SPARES;
 use crate::{LogOptions, OpenError, aside, directories, discard, own_disk};
 
 #[derive(Debug)]

@@ -11,12 +11,15 @@ use crate::files::OpenFile;
 use crate::format::{SEGMENT_HEADER_BYTES, SegmentHeader, UNFINISHED_SUFFIX, segment_name};
 use crate::record::Draft;
 
-/// Maximum number of purged segments to reuse. Writing to one is faster than extending a new file.
-pub(crate) const MAX_SPARES: usize = 4;
-
 /// The file grows in steps of at most this many bytes, which are filled with zeros. A sync is
 /// faster if the length of the file has not changed.
 pub(crate) const ZERO_STEP_BYTES: u64 = 256 << 10;
+
+/// A batch of this size grows the file only to the next page, because the next batch would use a
+/// whole step up at once.
+pub(crate) const LARGE_BATCH_BYTES: u64 = ZERO_STEP_BYTES / 2;
+
+pub(crate) const PAGE_BYTES: u64 = 4 << 10;
 
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct Segment {

@@ -2,6 +2,7 @@
 
 use std::any::TypeId;
 use std::cell::Cell;
+use std::io::Read;
 use std::path::Path;
 
 use quorate_raft_node::{Frozen, Rest, StoreError};
@@ -112,8 +113,10 @@ thread_local! {
 /// in responses and snapshots, and addresses under `tag` and `flatten` cannot be read.
 ///
 /// A state may be nested 256 levels deep. Each snapshot is read back before it replaces the log. If
-/// that fails, the member logs a warning and keeps its log. The check needs memory for a second
-/// state: see [`Settings::max_read_back_bytes`](crate::Settings::max_read_back_bytes).
+/// that fails, the member logs a warning and keeps its log. If the state comes back changed, for
+/// example because a skipped field has another `default`, the member logs a warning and uses the
+/// snapshot. The check needs memory for a second state: see
+/// [`Settings::max_read_back_bytes`](crate::Settings::max_read_back_bytes).
 pub trait App: Sized + Send + 'static {
     /// A change of the state. At most 1 MiB when encoded, and nested at most 64 levels deep.
     type Command: Serialize + DeserializeOwned + Send + 'static;
@@ -315,6 +318,8 @@ pub struct InMemory<A> {
     pub(crate) freeze: fn(&A, Encoding, Vec<u8>, ReadBack) -> Frozen,
     pub(crate) hash: fn(&A) -> Result<u64, String>,
     pub(crate) read: fn(&[u8], Unknown) -> Result<A, String>,
+    /// Reads this many bytes. `None` for a state that only `read` can read, or none.
+    pub(crate) read_stream: fn(&mut dyn Read, u64) -> Option<A>,
 }
 
 /// What to do with a field that the state does not know.
@@ -334,6 +339,9 @@ impl<A: App + Default + Serialize + DeserializeOwned> Stored for A {
         read: |bytes, unknown| match unknown {
             Unknown::Skip => codec::read(bytes),
             Unknown::Refuse => codec::read_all(bytes, MAX_STATE_DEPTH),
+        },
+        read_stream: |source, bytes| {
+            codec::read_stream(source, bytes, &mut Vec::new(), MAX_STATE_DEPTH)
         },
     });
 

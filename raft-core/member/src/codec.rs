@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::decode::{read_stream, without_marks};
 use self::encode::Marks;
-pub(crate) use self::encode::{WRONG_LENGTH, write_stream};
+pub(crate) use self::encode::{WRONG_LENGTH, Written, write_state, write_stream};
 pub(crate) use self::hasher::{fingerprint, hash};
 use crate::app::Unknown;
 

@@ -14,7 +14,7 @@
 //! | bootstrap a cluster, once | [`Admin::init`], or `quorate init` |
 //! | run a command exactly once | [`Member::write`], or [`Client::write`] in another process |
 //! | repeat a command safely after its caller has restarted | [`App::number`] |
-//! | read the state | [`Member::read`], or [`Client::read`] |
+//! | read the state | [`Member::read`], [`Member::read_inline`], or [`Client::read`] |
 //! | keep the state in a storage engine | [`Stored`] |
 //! | run a task on the leader | [`Member::while_leading`] |
 //! | follow the applied commands | [`Member::changes`], or [`Client::changes`] |
@@ -60,7 +60,7 @@
 //! |---|---|---|
 //! | 1 | | at its founding. Its members can return to 0.1.0 |
 //! | 2 | the [time](Context::time) and [migrations](App::upgrade) | with its next [`App::VERSION`], if no member runs 0.1.0 |
-//! | 2, with the new encoding | values that [come back unchanged](App#encoding) | by [`Member::upgrade_encoding`] |
+//! | 2, with the new encoding | values such as [`Some(None)`](App#encoding) | by [`Member::upgrade_encoding`] |
 //!
 //! A new cluster or group begins in the last row, unless a founder or a known host answers as
 //! 0.1.0. That release cannot read format 2, but its clients work with all formats.

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_raft_node::{
-    Applied, Membership, NodeId, ProposeFailed, ReadAt, ReadFailed, ReadLevel,
+    Applied, Membership, NodeId, ProposeFailed, ReadAt, ReadFailed, ReadLevel, Thread,
 };
 use tokio::sync::watch;
 
@@ -140,8 +140,18 @@ impl Local {
     }
 
     /// Retries until the timeout. `view` runs again if a majority does not confirm its first run.
-    pub(crate) async fn read<R: Send + 'static>(
+    pub(crate) fn read<R: Send + 'static>(
         &self,
+        level: ReadLevel,
+        view: impl Fn(&Replica, ReadAt) -> R + Send + Sync + 'static,
+        timeout: Duration,
+    ) -> impl Future<Output = Result<R, Error>> + Send {
+        self.read_on(Thread::Apply, level, view, timeout)
+    }
+
+    pub(crate) async fn read_on<R: Send + 'static>(
+        &self,
+        thread: Thread,
         level: ReadLevel,
         view: impl Fn(&Replica, ReadAt) -> R + Send + Sync + 'static,
         timeout: Duration,
@@ -151,13 +161,23 @@ impl Local {
             self.catch_up(timeout).await?;
         }
         let view = Arc::new(view);
-        let attempt = |patience| self.attempt_read(level, Arc::clone(&view), patience);
+        let attempt = |patience| self.attempt_read_on(thread, level, Arc::clone(&view), patience);
         retries.repeat(attempt).await
     }
 
     /// Fails until the first leader has settled the first state.
-    pub(crate) async fn attempt_read<R: Send + 'static>(
+    pub(crate) fn attempt_read<R: Send + 'static>(
         &self,
+        level: ReadLevel,
+        view: Arc<impl Fn(&Replica, ReadAt) -> R + Send + Sync + 'static>,
+        patience: Duration,
+    ) -> impl Future<Output = Result<R, Missed>> + Send {
+        self.attempt_read_on(Thread::Apply, level, view, patience)
+    }
+
+    async fn attempt_read_on<R: Send + 'static>(
+        &self,
+        thread: Thread,
         mut level: ReadLevel,
         view: Arc<impl Fn(&Replica, ReadAt) -> R + Send + Sync + 'static>,
         patience: Duration,
@@ -165,9 +185,11 @@ impl Local {
         let deadline = self.link.env.now().saturating_add(patience);
         loop {
             let view = Arc::clone(&view);
-            let read = self.read_once(level, move |replica, at| {
+            let view = move |replica: &mut Replica, at| {
                 (replica.control.format() != Format::Unset).then(|| view(replica, at))
-            });
+            };
+            let read =
+                async { on_node!(&self.node, |node| node.read_on(thread, level, view).await) };
             match self.link.env.timeout_at(deadline, read).await {
                 Ok(Ok(value)) => return value.ok_or_else(|| Missed::NotDone(self.no_leader())),
                 Ok(Err(ReadFailed::NotLeader { .. })) if level != ReadLevel::Anywhere => {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_raft_node::{NodeId, ReadAt, ReadLevel};
+use quorate_raft_node::{NodeId, ReadAt, ReadLevel, Thread};
 use quorate_tcp::{CallError, Origin};
 use tokio::sync::oneshot;
 
@@ -91,8 +91,8 @@ impl<A: Stored> Member<A> {
     /// [`Settings::timeout`]. [`Error`] says for each failure whether the
     /// command has run. If you drop the future, the command runs at most once.
     ///
-    /// Concurrent writes run in any order. If 4,096 are open on this member, a further one fails at
-    /// once.
+    /// Concurrent writes run in any order, and share their syncs. If 4,096 are open on this member,
+    /// a further one fails at once.
     pub fn write(
         &self,
         command: A::Command,
@@ -124,6 +124,23 @@ impl<A: Stored> Member<A> {
     ) -> Result<R, Error> {
         let view = move |replica: &Replica, at| view(replica.app(), at);
         self.local.read(level, view, self.timeout()).await
+    }
+
+    /// Like [`read`](Self::read), but `view` can run in a task that awaits such a read, which
+    /// saves a thread switch. Use it for a view that never blocks and needs microseconds, such as a
+    /// lookup in a map.
+    ///
+    /// That happens while no command is being applied: for a `Linearizable` read on the leader, and
+    /// for a `Local` read outside of [`Groups`](crate::Groups).
+    pub async fn read_inline<R: Send + 'static>(
+        &self,
+        level: ReadLevel,
+        view: impl Fn(&A, ReadAt) -> R + Send + Sync + 'static,
+    ) -> Result<R, Error> {
+        let view = move |replica: &Replica, at| view(replica.app(), at);
+        (self.local)
+            .read_on(Thread::Caller, level, view, self.timeout())
+            .await
     }
 
     /// Runs `view` on this member's state as a `Local` read, and follows all commands after that

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 
 use crate::App;
 use crate::app::MAX_STATE_DEPTH;
-use crate::codec::{self, Encoding};
+use crate::codec::{self, Encoding, Written};
 
 /// Which snapshots of a replica are read back. By default, all are.
 #[derive(Clone, Default)]
@@ -25,6 +25,7 @@ pub(crate) struct ReadBack {
     /// After one unreadable snapshot, all are read back. The apply thread then chooses their
     /// encoding, because only the state itself can be written in each one.
     has_failed: Arc<AtomicBool>,
+    has_warned: Arc<AtomicBool>,
 }
 
 /// A snapshot of `head`, followed by the state.
@@ -38,32 +39,46 @@ pub(crate) fn freeze<A: App + Serialize + DeserializeOwned>(
     let (copy, mut bytes) = (app.cheap_copy().filter(|_| !has_failed), Vec::new());
     let mut encoded = match copy {
         Some(_) => Ok(None),
-        None if has_failed => codec::write_readable(encoding, &mut bytes, app).map(|()| None),
-        None => codec::write_unchecked(encoding, &mut bytes, app),
+        None if has_failed => codec::write_readable(encoding, &mut bytes, app).map(|()| {
+            Some(Written {
+                fingerprint: codec::fingerprint(app).ok(),
+                // `write_readable` has already decided about them.
+                has_marks: false,
+            })
+        }),
+        None => codec::write_state(encoding, &mut bytes, app).map(Some),
     };
     Frozen::drafted(move |draft| {
         draft.write_all(&head)?;
         draft.write_all(&std::mem::take(&mut bytes))?;
         if let Some(copy) = copy {
-            encoded = codec::write_stream(encoding, draft, &copy);
+            encoded = codec::write_stream(encoding, draft, &copy).map(Some);
         }
         if encoded.as_ref().is_err_and(|it| it == codec::WRONG_LENGTH) {
             read_back.has_failed.store(true, Ordering::Relaxed);
         }
-        let fingerprint = encoded.map_err(io::Error::other)?;
+        let written = encoded.map_err(io::Error::other)?;
+        let written = written.expect("the state or its copy is encoded");
         let is_large = read_back.max_bytes.is_some_and(|most| draft.size() > most);
-        if is_large && fingerprint.is_none() && !has_failed {
+        if is_large && !written.has_marks && !has_failed {
             return Ok(());
         }
-        let checked = check::<A>(draft, &head, fingerprint);
+        let checked = check::<A>(draft, &head, written);
         // glibc returns the small blocks of the second state to the system only when it frees a
         // block of this size. Do that before another allocation takes one of them.
         drop(std::hint::black_box(Vec::<u8>::with_capacity(64 << 10)));
         let checked = checked?.and_then(|is_kept| {
-            let changed = || "it changes. The next attempt tries another encoding".to_owned();
-            (is_kept || read_back.accepts_changes)
-                .then_some(())
-                .ok_or_else(changed)
+            if is_kept || read_back.accepts_changes {
+                return Ok(());
+            }
+            if written.has_marks {
+                return Err("it changes. The next attempt tries another encoding".to_owned());
+            }
+            // A type may change a value on purpose, and without a snapshot the log fills the disk.
+            if !read_back.has_warned.swap(true, Ordering::Relaxed) {
+                warn_of_change(std::any::type_name::<A>());
+            }
+            Ok(())
         });
         checked.map_err(|error| {
             read_back.has_failed.store(true, Ordering::Relaxed);
@@ -72,23 +87,39 @@ pub(crate) fn freeze<A: App + Serialize + DeserializeOwned>(
     })
 }
 
+fn warn_of_change(state: &str) {
+    tracing::warn!(
+        state,
+        "the state comes back changed from its snapshot, so a member may differ from the others \
+         after a restart. Check the `default` and `skip_serializing_if` of its fields, and each \
+         `Deserialize` that is written by hand. A `HashMap` that is saved as one string can also \
+         cause this warning"
+    );
+}
+
 /// Reads the state back, and removes its marks if the type needs that. Returns whether it is
 /// unchanged. The outer error is one of the disk.
 fn check<A: Serialize + DeserializeOwned>(
     draft: &mut dyn Draft,
     head: &[u8],
-    fingerprint: Option<u64>,
+    written: Written,
 ) -> io::Result<Result<bool, String>> {
-    let is_kept = |back: A| fingerprint.is_none_or(|it| codec::fingerprint(&back) == Ok(it));
-    let (start, mut buffer) = (head.len() as u64, Vec::new());
-    if codec::read_stream(draft, start, &mut buffer, MAX_STATE_DEPTH).is_some_and(is_kept) {
-        return Ok(Ok(true));
+    let is_kept =
+        |back: A| (written.fingerprint).is_none_or(|it| codec::fingerprint(&back) == Ok(it));
+    let start = head.len() as u64;
+    let mut buffer = Vec::new();
+    let bytes = draft.size() - start;
+    let mut source = DraftReader { draft, at: start };
+    match codec::read_stream(&mut source, bytes, &mut buffer, MAX_STATE_DEPTH).map(is_kept) {
+        Some(true) => return Ok(Ok(true)),
+        Some(false) if !written.has_marks => return Ok(Ok(false)),
+        Some(false) | None => {}
     }
-    // A start has all bytes in memory, so this attempt decides.
+    // After such a failure, a start reads all bytes into memory, so this attempt decides.
     buffer.resize(draft.size() as usize - head.len(), 0);
     draft.read_at(&mut buffer, start)?;
     let with_marks = codec::read_all(&buffer, MAX_STATE_DEPTH).map(is_kept);
-    if fingerprint.is_some() && with_marks != Ok(true) {
+    if written.has_marks && with_marks != Ok(true) {
         buffer = codec::without_marks(&buffer);
         if codec::read_all(&buffer, MAX_STATE_DEPTH).is_ok_and(is_kept) {
             draft.clear()?;
@@ -97,4 +128,18 @@ fn check<A: Serialize + DeserializeOwned>(
         }
     }
     Ok(with_marks)
+}
+
+struct DraftReader<'a> {
+    draft: &'a mut dyn Draft,
+    at: u64,
+}
+
+impl io::Read for DraftReader<'_> {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        let count = (self.draft.size() - self.at).min(bytes.len() as u64);
+        self.draft.read_at(&mut bytes[..count as usize], self.at)?;
+        self.at += count;
+        Ok(count as usize)
+    }
 }

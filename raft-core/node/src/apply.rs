@@ -33,6 +33,8 @@ pub(crate) enum ApplyJob<S: Replicated> {
     /// Copy the state for a follower.
     Copy,
     Read(Read<S::View>),
+    /// Linearizable reads that share a proof.
+    Confirmed(Proof, Vec<Box<dyn ReadWork<S::View>>>),
     /// Fail the reads that wait for entries.
     FailReads(crate::ReadFailed),
 }
@@ -48,6 +50,20 @@ pub(crate) struct Read<V> {
 }
 
 impl<V> Read<V> {
+    pub(crate) const fn confirmed(
+        work: Box<dyn ReadWork<V>>,
+        level: ReadLevel,
+        proof: Proof,
+    ) -> Self {
+        Self {
+            level,
+            after: proof.commit,
+            until: None,
+            proof: Some(proof),
+            work,
+        }
+    }
+
     pub(crate) const fn local(work: Box<dyn ReadWork<V>>, proof: Option<Proof>) -> Self {
         Self {
             level: ReadLevel::Local,
@@ -70,6 +86,8 @@ pub(crate) struct Apply<S: Replicated> {
     /// Reads that wait for an entry, by its index.
     waiting: BTreeMap<(Index, u64), Read<S::View>>,
     next_waiting: u64,
+    /// When the waiting reads last failed, and why. A caller can bring an older read afterwards.
+    failed_reads: Option<(Instant, crate::ReadFailed)>,
     evidence: Evidence,
     inbox: Arc<Inbox<S>>,
 }
@@ -106,6 +124,7 @@ impl<S: Replicated> Apply<S> {
             digest_every,
             waiting: BTreeMap::new(),
             next_waiting: 0,
+            failed_reads: None,
             evidence: Evidence::default(),
             inbox,
         }
@@ -130,10 +149,12 @@ impl<S: Replicated> Apply<S> {
                 self.report_saved(what, begin);
             }
             ApplyJob::Read(read) => self.take_read(read),
+            ApplyJob::Confirmed(proof, works) => self.take_confirmed(proof, works),
             ApplyJob::FailReads(error) => {
                 while let Some((_, read)) = self.waiting.pop_first() {
                     read.work.fail(error.clone());
                 }
+                self.failed_reads = Some((self.now(), error));
             }
         }
         Ok(())
@@ -159,13 +180,20 @@ impl<S: Replicated> Apply<S> {
                 });
             }
             let mut responses = responses.into_iter();
+            let mut answered = SmallVec::<[_; 1]>::new();
             for entry in applied {
                 let position = entry.position;
                 let caller = callers.next_if(|(of, _)| *of == position);
                 let response = command(entry.payload).and_then(|_| responses.next());
                 if let (Some(response), Some((_, caller))) = (response, caller) {
-                    caller.send(Ok(Applied { position, response }));
+                    answered.push((caller, Applied { position, response }));
                 }
+            }
+            if answered.len() > 1 {
+                self.inbox.responses.add(answered);
+                self.inbox.send_responses();
+            } else if let Some((caller, applied)) = answered.pop() {
+                caller.send(Ok(applied));
             }
             entries = rest;
             self.take_digest();
@@ -230,6 +258,18 @@ impl<S: Replicated> Apply<S> {
             }
             let read = first.remove();
             self.serve(read);
+        }
+    }
+
+    fn take_confirmed(&mut self, proof: Proof, works: Vec<Box<dyn ReadWork<S::View>>>) {
+        if let Some((at, error)) = &self.failed_reads
+            && proof.at <= *at
+            && proof.commit > self.state.applied().index
+        {
+            return works.into_iter().for_each(|it| it.fail(error.clone()));
+        }
+        for work in works {
+            self.take_read(Read::confirmed(work, ReadLevel::Linearizable, proof));
         }
     }
 

@@ -6,7 +6,7 @@ use quorate_raft_core::{Config, DiskState, Identity, Position, Raft, Recovered};
 use quorate_raft_log::{LogStore, Opened};
 use tokio::sync::Semaphore;
 
-use crate::apply::{Apply, ApplyJob};
+use crate::apply::Apply;
 use crate::disk::OpenLog;
 use crate::driver::{AnyMember, MemberState, Parts, Standing};
 use crate::inbox::Inbox;
@@ -14,7 +14,7 @@ use crate::node::Handle;
 use crate::published::Published;
 use crate::replicated::Running;
 use crate::snapshots::Folder;
-use crate::work::{Jobs, Pools, Worker, lock};
+use crate::work::{Pools, Worker, lock};
 use crate::{NodeOptions, Replicated, StartError};
 
 /// What a single node, or a group of a host, starts from.
@@ -30,8 +30,6 @@ pub(crate) struct Origin<'a> {
 
 pub(crate) struct Assembled<S: Replicated> {
     pub(crate) handle: Handle<S>,
-    /// For local reads.
-    pub(crate) apply: Jobs<ApplyJob<S>>,
     pub(crate) raft: Raft,
     pub(crate) member: Box<dyn AnyMember>,
     pub(crate) log: OpenLog,
@@ -74,6 +72,9 @@ pub(crate) fn assemble<S: Replicated>(
     // Every worker that uses the folder keeps the log open, and with it the lock of the directory.
     let log = Arc::new(Mutex::new(log));
     let mut folder = folder.locked_by(Arc::clone(&log) as _);
+    if let Err(error) = folder.yield_spare() {
+        tracing::warn!(id = id.0, %error, "cannot remove an old snapshot");
+    }
     let (standing, with_state) = Standing::at_start(snapshot);
     let mut state = state.start(&folder, with_state.as_ref())?;
     let state_bytes = with_state.and_then(|snapshot| folder.state_bytes(&snapshot));
@@ -127,10 +128,10 @@ pub(crate) fn assemble<S: Replicated>(
         id,
         clock: env.clock(),
         inbox: Arc::clone(&inbox),
-        shortcut: None,
+        apply: apply.jobs(),
+        proof: None,
         reads: Arc::new(Semaphore::new(options.max_open_reads)),
     };
-    let jobs = apply.jobs();
     let parts = Parts {
         inbox,
         apply,
@@ -144,7 +145,6 @@ pub(crate) fn assemble<S: Replicated>(
     };
     Ok(Assembled {
         handle,
-        apply: jobs,
         member: MemberState::new(parts, &raft, options),
         raft,
         log,

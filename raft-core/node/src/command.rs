@@ -9,6 +9,7 @@ use quorate_raft_core::{
 };
 use tokio::sync::oneshot;
 
+use crate::confirmation::Confirm;
 use crate::many::Outcomes;
 use crate::read::ReadWork;
 use crate::work::lock;
@@ -68,6 +69,8 @@ pub(crate) enum Command<S: Replicated> {
         level: ReadLevel,
         work: Box<dyn ReadWork<S::View>>,
     },
+    /// Any number of linearizable reads.
+    Confirm(Confirm<S::View>),
     Members {
         request: MembersRequest,
         reply: ChangeReply,
@@ -103,6 +106,33 @@ pub(crate) enum Command<S: Replicated> {
     Status {
         reply: oneshot::Sender<NodeStatus>,
     },
+}
+
+/// The calls that share [batches](crate::group_commit) with each other.
+#[derive(Clone, Copy, Eq, PartialEq)]
+pub(crate) enum Kind {
+    Proposals,
+    Reads,
+}
+
+impl Kind {
+    pub(crate) const ALL: [Self; 2] = [Self::Proposals, Self::Reads];
+}
+
+impl<S: Replicated> Command<S> {
+    /// The kind and the size of a call that can wait for others.
+    pub(crate) const fn for_batch(&self) -> Option<(Kind, usize)> {
+        match self {
+            Self::Propose { command, .. }
+            | Self::ProposeInTerm { command, .. }
+            | Self::ProposeAnywhere { command, .. } => Some((Kind::Proposals, command.len())),
+            Self::Read {
+                level: ReadLevel::Linearizable | ReadLevel::Anywhere,
+                ..
+            } => Some((Kind::Reads, 0)),
+            _ => None,
+        }
+    }
 }
 
 pub(crate) enum MembersRequest {

@@ -10,7 +10,7 @@
 //! | start a member, for the first time and again | [`Node::open`] |
 //! | run a command, and get its response | [`Node::propose`] on the leader, [`Node::propose_anywhere`] on any member |
 //! | run many commands in order, with one call | [`Node::propose_many`] |
-//! | read the state, as current as you need it | [`Node::read`] with a [`ReadLevel`] |
+//! | read the state, as current as you need it | [`Node::read`] with a [`ReadLevel`]; [`Node::read_inline`] for a quick view |
 //! | read your own write on another member | [`Node::wait_applied`] |
 //! | find the leader | [`Node::leader`], or the error of a proposal: [`ProposeFailed::leader`] |
 //! | add, remove, promote and demote members | [`Node::change_membership`] |
@@ -123,6 +123,10 @@
 //! whose disk or state machine [stalls](NodeStatus::stall) hands over, if another member does
 //! better. A node whose log is deleted ends.
 //!
+//! With a state in memory, a leader answers when a majority has synced, even if its own disk has
+//! not. With a state on disk, it waits for its own sync, and hands over if its disk stays far
+//! slower than another. Every node reports a [slow disk](NodeStatus::slow_sync).
+//!
 //! # Threads
 //!
 //! * A tokio task runs the Raft core and the transport. It never waits for the disk or for your
@@ -154,7 +158,7 @@
 //! |---|---|
 //! | gauges of the log, as indexes | `quorate_last_index`, `quorate_durable_index`, `quorate_commit_index`, `quorate_applied_index`, `quorate_snapshot_index` |
 //! | gauges of lag | `quorate_apply_lag_entries`: committed, but not applied. `quorate_peer_lag_entries`, with the label `peer`: not acknowledged to this leader, or 0 on a former leader |
-//! | gauges for alarms | `quorate_disk_stalled`, `quorate_state_machine_stalled`, `quorate_healing` |
+//! | gauges for alarms | `quorate_disk_stalled`, `quorate_disk_slow`, `quorate_state_machine_stalled`, `quorate_healing` |
 //! | other gauges | `quorate_term`, `quorate_is_leader`, `quorate_has_leader`, `quorate_open_proposals`, `quorate_open_reads`, `quorate_diverged_members` |
 //! | counters of commands | `quorate_proposals_total`, `quorate_proposals_refused_total`, `quorate_entries_applied_total`, `quorate_reads_confirmed_total`, `quorate_lease_fallbacks_total` |
 //! | counters of the disk | `quorate_log_syncs_total`, `quorate_log_entries_total`, `quorate_log_bytes_total`, `quorate_snapshots_saved_total`, `quorate_snapshots_failed_total`, `quorate_snapshots_restored_total` |
@@ -183,6 +187,7 @@ mod apply;
 mod assemble;
 mod batch;
 mod command;
+mod confirmation;
 mod contacts;
 mod disk;
 mod driver;
@@ -191,6 +196,7 @@ mod durable;
 pub mod env;
 mod error;
 mod frozen;
+mod group_commit;
 mod histogram;
 mod host;
 mod inbox;
@@ -206,6 +212,7 @@ mod options;
 mod published;
 mod read;
 mod recorder;
+mod relay;
 mod replicated;
 mod report;
 mod snapshots;
@@ -247,6 +254,8 @@ pub use quorate_raft_log::{
 };
 /// [`Memory`] connects members in one process.
 pub use quorate_transport::{Memory, Transport};
+#[doc(hidden)]
+pub use read::Thread;
 pub use read::{ReadAt, ReadLevel};
 pub use recorder::FlightRecorder;
 pub use replicated::Replicated;

@@ -66,7 +66,7 @@ impl<S: Replicated> Node<S> {
             let replies = (0..count).map(move |at| Reply::OfMany(Arc::clone(&outcomes), at));
             let proposals = commands.into_iter().zip(replies).collect();
             match inbox.send(Command::ProposeMany { proposals }).await {
-                Ok(()) => answer.await.expect("dropped outcomes are sent"),
+                Ok(_) => answer.await.expect("dropped outcomes are sent"),
                 Err(_) => all(ProposeFailed::Stopped),
             }
         }

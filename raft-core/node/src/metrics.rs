@@ -10,11 +10,16 @@ use crate::{Histogram, NodeStatus, Stall};
 /// The name of a metric, its description, and its value.
 pub type Metric<T> = (&'static str, &'static str, fn(&NodeStatus) -> T);
 
-pub const GAUGES: [Metric<u64>; 15] = [
+pub const GAUGES: [Metric<u64>; 16] = [
     (
         "quorate_disk_stalled",
-        "1 while the disk hangs or is too slow, otherwise 0.",
+        "1 while the disk hangs, otherwise 0.",
         |node| u64::from(node.stall == Some(Stall::Disk)),
+    ),
+    (
+        "quorate_disk_slow",
+        "1 while all syncs of the log are slow, otherwise 0.",
+        |node| u64::from(node.slow_sync.is_some()),
     ),
     (
         "quorate_state_machine_stalled",

@@ -8,11 +8,12 @@ use bytes::Bytes;
 use quorate_clocks::{NodeId, SystemClock};
 use quorate_raft_core::{Index, Position, Rejection, Term};
 use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::task::coop::consume_budget;
 
 use crate::apply::{self, ApplyJob};
 use crate::command::{Command, Reply};
 use crate::inbox::Inbox;
-use crate::read::{Closure, ReadWork};
+use crate::read::{Closure, Thread};
 use crate::staleness::Proof;
 use crate::work::{Jobs, lock};
 use crate::{Fault, NodeStatus, ProposeFailed, ReadAt, ReadFailed, ReadLevel, Replicated, Stopped};
@@ -31,15 +32,11 @@ pub(crate) struct Handle<S: Replicated> {
     pub(crate) id: NodeId,
     pub(crate) clock: SystemClock,
     pub(crate) inbox: Arc<Inbox<S>>,
-    pub(crate) shortcut: Option<Shortcut<S>>,
-    pub(crate) reads: Arc<Semaphore>,
-}
-
-/// Takes local reads directly to the state machine. A group of a host has none, because its task
-/// publishes no proofs while the group is idle.
-pub(crate) struct Shortcut<S: Replicated> {
     pub(crate) apply: Jobs<ApplyJob<S>>,
-    pub(crate) proof: Arc<Mutex<Option<Proof>>>,
+    /// With it, local reads go directly to the state machine. A group of a host has none, because
+    /// its task publishes no proofs while the group is idle.
+    pub(crate) proof: Option<Arc<Mutex<Option<Proof>>>>,
+    pub(crate) reads: Arc<Semaphore>,
 }
 
 impl<S: Replicated> Drop for Handle<S> {
@@ -83,6 +80,9 @@ impl<S: Replicated> Node<S> {
     ///
     /// The future waits until a majority has the command, or until the command can never run. Put a
     /// timeout around it. Dropping the future does not cancel the command.
+    ///
+    /// Concurrent calls share a sync (group commit). With five or more open calls and a round trip
+    /// below 1 ms, a call waits for the answers to the batch before it, for at most about 5 ms.
     pub fn propose(
         &self,
         command: Bytes,
@@ -130,6 +130,25 @@ impl<S: Replicated> Node<S> {
         self.read_mut(level, |state: &mut S::View, at| view(state, at))
     }
 
+    /// Like [`read`](Self::read), but `view` can run in a task that awaits such a read, which
+    /// saves a thread switch. Use it for a view that never blocks, and needs microseconds.
+    ///
+    /// That happens while the state machine is idle, for a `Linearizable` read, and on a single
+    /// node also for a `Local` one.
+    pub fn read_inline<R, F>(
+        &self,
+        level: ReadLevel,
+        view: F,
+    ) -> impl Future<Output = Result<R, ReadFailed>> + Send + use<S, R, F>
+    where
+        R: Send + 'static,
+        F: FnOnce(&S::View, ReadAt) -> R + Send + 'static,
+    {
+        self.read_on(Thread::Caller, level, |state: &mut S::View, at| {
+            view(state, at)
+        })
+    }
+
     /// Like [`read`](Self::read), for [`copy`](crate::DurableStateMachine::copy). `view` must leave
     /// the content of the state as it is.
     #[doc(hidden)]
@@ -142,23 +161,49 @@ impl<S: Replicated> Node<S> {
         R: Send + 'static,
         F: FnOnce(&mut S::View, ReadAt) -> R + Send + 'static,
     {
+        self.read_on(Thread::Apply, level, view)
+    }
+
+    /// [`read_mut`](Self::read_mut) with a choice of the thread.
+    #[doc(hidden)]
+    pub fn read_on<R, F>(
+        &self,
+        thread: Thread,
+        level: ReadLevel,
+        view: F,
+    ) -> impl Future<Output = Result<R, ReadFailed>> + Send + use<S, R, F>
+    where
+        R: Send + 'static,
+        F: FnOnce(&mut S::View, ReadAt) -> R + Send + 'static,
+    {
         let place = Arc::clone(&self.handle.reads).try_acquire_owned();
         let inbox = self.inbox();
-        let shortcut = self.handle.shortcut.as_ref();
-        let shortcut = shortcut.filter(|_| level == ReadLevel::Local);
-        let shortcut = shortcut.map(|way| (way.apply.clone(), Arc::clone(&way.proof)));
+        let proof = self.handle.proof.as_ref();
+        let proof = proof.filter(|_| level == ReadLevel::Local).cloned();
+        let apply = self.handle.apply.clone();
         async move {
             let place = place.map_err(|_| ReadFailed::Overloaded)?;
             let (reply, answer) = oneshot::channel();
-            let work: Box<dyn ReadWork<S::View>> = Box::new(Closure { view, reply, place });
-            let taken = if let Some((apply, proof)) = shortcut {
-                let read = apply::Read::local(work, *lock(&proof));
-                apply.send(ApplyJob::Read(read))
+            let work = Box::new(Closure { view, reply, place });
+            let mut _caller = None;
+            // A worker that has ended drops the read, and so ends `answer`.
+            if let Some(proof) = proof {
+                let job = ApplyJob::Read(apply::Read::local(work, *lock(&proof)));
+                match thread {
+                    Thread::Apply => drop(apply.send(job)),
+                    Thread::Caller => apply.run_or_send(job),
+                }
+            } else if (thread, level) == (Thread::Caller, ReadLevel::Linearizable) {
+                // Yields now and then, or a caller that retries in a loop would block its thread.
+                consume_budget().await;
+                let (confirmation, caller) =
+                    inbox.confirm().map_err(|Stopped| ReadFailed::Stopped)?;
+                _caller = Some(caller);
+                let run = |proof, works| apply.run_or_send(ApplyJob::Confirmed(proof, works));
+                confirmation.settle(work, run).await;
             } else {
-                inbox.send(Command::Read { level, work }).await.is_ok()
-            };
-            if !taken {
-                return Err(ReadFailed::Stopped);
+                let sent = inbox.send(Command::Read { level, work }).await;
+                _caller = sent.map_err(|Stopped| ReadFailed::Stopped)?;
             }
             match answer.await {
                 Ok(Ok(Ok(value))) => Ok(value),
@@ -288,10 +333,12 @@ pub(crate) async fn outcome<S: Replicated>(
     proposal: Command<S>,
     answer: oneshot::Receiver<Result<Applied<S::Response>, ProposeFailed>>,
 ) -> Result<Applied<S::Response>, ProposeFailed> {
-    inbox
+    let _caller = inbox
         .send(proposal)
         .await
         .map_err(|Stopped| ProposeFailed::Stopped)?;
     // The node may have stopped after it proposed the command.
-    answer.await.unwrap_or(Err(ProposeFailed::Unknown))
+    let outcome = answer.await.unwrap_or(Err(ProposeFailed::Unknown));
+    inbox.send_responses();
+    outcome
 }

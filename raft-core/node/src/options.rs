@@ -4,6 +4,7 @@ use quorate_clocks::SystemClock;
 use quorate_raft_core::Config;
 use quorate_raft_log::files::FileSystem;
 
+use crate::snapshots::DEFAULT_BYTES_PER_SECOND;
 use crate::{FlightRecorder, StartError};
 
 const KEEP_BYTES_FOR_FOLLOWERS: u64 = 1 << 30;
@@ -72,7 +73,8 @@ pub struct NodeOptions {
     pub keep_bytes_for_followers: u64,
     /// How fast a node writes snapshots, its own and those from a leader, in bytes per second.
     /// Syncs of the log on the same disk wait for these writes. 0 is no limit. The default is 100
-    /// MB.
+    /// MB, and up to eight times the rate of the log on top, so that few commands run during a
+    /// snapshot. Any other value holds as it is.
     pub snapshot_bytes_per_second: u64,
     /// The number of entries after which the members compare the
     /// [digests](crate::StateMachine::digest) of their states. Must be equal on all members. 0
@@ -147,7 +149,7 @@ impl NodeOptions {
             keep_entries: 16_381,
             keep_bytes: 67_000_000,
             keep_bytes_for_followers: KEEP_BYTES_FOR_FOLLOWERS,
-            snapshot_bytes_per_second: 100_000_000,
+            snapshot_bytes_per_second: DEFAULT_BYTES_PER_SECOND,
             digest_every: 4_096,
             keeps_diverged: false,
             state_version: 0,

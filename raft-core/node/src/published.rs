@@ -51,6 +51,7 @@ impl Published {
             counters: Counters::default(),
             times: Times::default(),
             stall: None,
+            slow_sync: None,
             stopped: false,
             disk: raft.disk_record().map(|own| (own.disk, own.state)),
         };

@@ -86,6 +86,16 @@ pub struct ReadAt {
     pub staleness: Option<Duration>,
 }
 
+/// Where the closure of a read runs.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[non_exhaustive]
+pub enum Thread {
+    /// On the thread that applies commands.
+    Apply,
+    /// In a task that awaits such a read, if possible.
+    Caller,
+}
+
 /// Sends the result of the closure to the caller, or the error.
 pub(crate) type ReadReply = Box<dyn FnOnce(Result<(), ReadFailed>) + Send>;
 

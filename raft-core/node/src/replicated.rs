@@ -1,5 +1,6 @@
 //! What the node does with a state, in memory or on disk.
 
+use std::io::Read;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +24,13 @@ pub trait Replicated: Send + Sized + 'static {
     #[doc(hidden)]
     fn start(self, folder: &Folder, newest: Option<&Snapshot>)
     -> Result<Self::Running, StartError>;
+
+    /// See [`StateMachine::restore_unchecked`].
+    #[doc(hidden)]
+    fn restore_early(&mut self, source: &mut dyn Read, bytes: u64) -> bool {
+        let _ = (source, bytes);
+        false
+    }
 
     /// Prepares the first snapshot of a cluster that begins with `state`.
     #[doc(hidden)]
@@ -68,7 +76,7 @@ impl<S: StateMachine> Replicated for S {
         newest: Option<&Snapshot>,
     ) -> Result<Volatile<S>, StartError> {
         let applied = newest.map_or(Position::ZERO, |snapshot| snapshot.position);
-        if let Some(snapshot) = newest {
+        if let Some(snapshot) = newest.filter(|it| !folder.has_restored(it.position)) {
             let position = snapshot.position;
             folder
                 .restore(&mut self, snapshot)
@@ -80,6 +88,10 @@ impl<S: StateMachine> Replicated for S {
             at_once: 1,
             env: Arc::clone(folder.env()),
         })
+    }
+
+    fn restore_early(&mut self, source: &mut dyn Read, bytes: u64) -> bool {
+        self.restore_unchecked(source, bytes)
     }
 
     fn initial_snapshot(state: &mut S, _: &Folder) -> Result<(Position, SnapshotJob), StoreError> {

@@ -13,7 +13,6 @@ use crate::assemble::{Origin, assemble};
 use crate::contacts::Contacts;
 use crate::driver::Common;
 use crate::env::{Env, System};
-use crate::node::Shortcut;
 use crate::options::room_for_log;
 use crate::recorder::Recorder;
 use crate::snapshots::Folder;
@@ -136,7 +135,7 @@ impl<S: Replicated> Node<S> {
         mut log: Log,
         mut opened: Opened,
         transport: T,
-        state: S,
+        mut state: S,
     ) -> Result<Self, StartError>
     where
         T: Transport<Message = Message> + Send + 'static,
@@ -145,7 +144,7 @@ impl<S: Replicated> Node<S> {
         log.founders(options.raft.id, &options.raft.founders)?;
         let mut folder = Folder::in_directory(env, &log.directory());
         if may_repair(&options)
-            && let Some(damage) = folder.find_damage(opened.snapshot.as_ref())
+            && let Some(damage) = folder.find_damage(opened.snapshot.as_ref(), &mut state)
             && let Some(repaired) = log.give_up_snapshot(damage)?
         {
             opened = repaired;
@@ -210,10 +209,7 @@ where
         common: Common::new(pools, Arc::new(options), false),
         proof: Arc::default(),
     };
-    parts.handle.shortcut = Some(Shortcut {
-        apply: parts.apply,
-        proof: Arc::clone(&alone.proof),
-    });
+    parts.handle.proof = Some(Arc::clone(&alone.proof));
     let node = Node::new(parts.handle);
     #[cfg(feature = "metrics")]
     env.spawn(Box::pin(crate::metrics::facade::report(node.subscribe())));

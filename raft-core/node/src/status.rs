@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use quorate_clocks::NodeId;
 use quorate_raft_core::{DiskId, DiskState, Index, Status};
 
@@ -45,6 +47,10 @@ pub struct NodeStatus {
     /// What has not finished a job within [`Config::stall_timeout`](crate::Config::stall_timeout).
     /// Send no requests to such a node.
     pub stall: Option<Stall>,
+    /// The time of the last sync, if the disk is slow: for a whole
+    /// [`stall_timeout`](crate::Config::stall_timeout), each sync has taken at least an eighth of it.
+    /// The node still works.
+    pub slow_sync: Option<Duration>,
     /// Counters since the start.
     pub counters: Counters,
     /// Durations since the start.

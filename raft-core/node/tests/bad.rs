@@ -6,12 +6,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
-use quorate_raft_core::{HardState, Persist, Snapshot};
 use quorate_raft_node::env::System;
 use quorate_raft_node::{
-    Bytes, Config, Durable, Entry, Index, Log, LogOptions, LogStore, Membership, Node, NodeId,
-    NodeOptions, ReadLevel, Role, Stall, StartError, StoreError, discard_prepared, is_prepared,
-    prepare_log,
+    Config, Durable, Index, Log, LogOptions, Membership, Node, NodeId, NodeOptions, ReadLevel,
+    Role, Stall, StartError, discard_prepared, is_prepared, prepare_log,
 };
 use quorate_test_kit::{eventually, soon, until};
 
@@ -415,48 +413,6 @@ async fn a_leader_whose_state_machine_hangs_hands_over_once_another_one_works() 
         .await;
 }
 
-/// A log that reads no entries while a test holds the lock.
-struct HangingReads(Box<dyn LogStore>, Arc<RwLock<()>>);
-
-impl LogStore for HangingReads {
-    fn hard_state(&mut self) -> Result<HardState, StoreError> {
-        self.0.hard_state()
-    }
-
-    fn snapshot(&mut self) -> Result<Option<Snapshot>, StoreError> {
-        self.0.snapshot()
-    }
-
-    fn identity(&mut self) -> Result<Bytes, StoreError> {
-        self.0.identity()
-    }
-
-    fn entries(&mut self, from: Index, to: Index, bytes: usize) -> Result<Vec<Entry>, StoreError> {
-        drop(self.1.read());
-        self.0.entries(from, to, bytes)
-    }
-
-    fn write(&mut self, persist: &Persist) -> Result<(), StoreError> {
-        self.0.write(persist)
-    }
-
-    fn save_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), StoreError> {
-        self.0.save_snapshot(snapshot)
-    }
-
-    fn save_identity(&mut self, identity: &Bytes) -> Result<(), StoreError> {
-        self.0.save_identity(identity)
-    }
-
-    fn purge(&mut self, through: Index) -> Result<(), StoreError> {
-        self.0.purge(through)
-    }
-
-    fn sync(&mut self) -> Result<(), StoreError> {
-        self.0.sync()
-    }
-}
-
 #[tokio::test]
 #[allow(clippy::await_holding_lock, reason = "it holds up the disk")]
 async fn a_leader_that_cannot_read_its_backlog_steps_down_and_releases_its_callers() {
@@ -464,19 +420,9 @@ async fn a_leader_that_cannot_read_its_backlog_steps_down_and_releases_its_calle
         options.raft.stall_timeout = Duration::from_millis(200);
         options.raft.window_bytes = 1;
     });
-    let brakes: [Arc<RwLock<()>>; 3] = Default::default();
-    for (at, brake) in brakes.iter().cloned().enumerate() {
-        cluster.stop_node(at).await;
-        let directory = cluster.log_dir(at);
-        let (log, _) = Log::open(&directory, cluster.log_options.clone()).unwrap();
-        let node = Node::open_with_store(
-            &directory,
-            cluster.options(at),
-            HangingReads(Box::new(log), brake),
-            cluster.transport(at),
-            Ledger::default(),
-        );
-        cluster.nodes[at] = Some(node.unwrap());
+    let mut brakes = Vec::new();
+    for at in 0..3 {
+        brakes.push(cluster.restart_with_brakes(at, Ledger::default()).await);
     }
     let first = cluster.propose("first").await.position.index;
     for at in 0..3 {
@@ -489,7 +435,7 @@ async fn a_leader_that_cannot_read_its_backlog_steps_down_and_releases_its_calle
         followers.for_each(|it| it.store(loses, Ordering::Relaxed));
     };
     lose_entries(true);
-    let held = brakes[bad].write().unwrap();
+    let held = brakes[bad].hold_reads();
     let caller = tokio::spawn(cluster.node(bad).propose("backlog".into()));
     let is_synced = || cluster.node(bad).status().raft.durable > first;
     until("a backlog", || is_synced() || caller.is_finished()).await;

@@ -167,7 +167,7 @@ async fn damaged_files_are_replaced_when_a_follower_needs_them() {
 }
 
 #[tokio::test]
-async fn only_the_files_of_the_newest_snapshot_stay() {
+async fn only_the_files_of_the_newest_snapshot_and_a_spare_stay() {
     let (mut cluster, leader, away) = with_one_behind().await;
     cluster.start_node(away);
     catches_up(&cluster, away).await;
@@ -176,7 +176,10 @@ async fn only_the_files_of_the_newest_snapshot_stay() {
     }
     for at in [leader, away] {
         until("the removal of old files", || {
-            files(&cluster, at).len() == 1
+            let spare = format!("unfinished-{0:020}-{0:020}", 0);
+            let mut files = files(&cluster, at);
+            files.retain(|path| !path.ends_with(&spare));
+            files.len() == 1
         })
         .await;
     }

@@ -18,6 +18,7 @@ mod founders;
 mod founding;
 #[cfg(target_os = "linux")]
 mod full;
+mod group_commit;
 mod growth;
 mod host;
 mod joining;
@@ -35,6 +36,8 @@ mod recorder;
 mod recovery;
 mod removed;
 mod shutdown;
+mod slow_disk;
+mod spares;
 mod status;
 mod tcp;
 // Each run has its own loopback address. Only Linux accepts every address that begins with 127.

@@ -8,6 +8,7 @@ use super::introduce::Purpose;
 use super::peers::{Peer, Said};
 use crate::membership::Records;
 use crate::message::Credentials;
+use crate::progress::Mode;
 use crate::{Admission, DiskId, Event, Index, Introduction, Raft, Role};
 
 impl Raft {
@@ -76,9 +77,13 @@ impl Raft {
         // Messages for this node were dropped until now. Repeat those that it needs.
         if !was_reached && self.reaches(from) {
             self.request_vote_of(from);
-            // The leader resumes its appends when the node answers a heartbeat.
             if self.role == Role::Leader {
                 self.reads.want_round();
+                if let Some(peer) = self.peers.iter_mut().find(|peer| peer.id == from)
+                    && let Mode::Probe { waiting } = &mut peer.mode
+                {
+                    *waiting = false;
+                }
             }
         }
     }

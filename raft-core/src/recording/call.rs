@@ -42,6 +42,8 @@ pub(super) enum Call {
     Full(NodeId),
     Recover(Option<Vec<NodeId>>, Option<Bytes>),
     SetFounding(Founding),
+    PollUnsynced,
+    ReleaseApplied(usize),
 }
 
 crate::saved::saved!(enum Call {
@@ -74,6 +76,8 @@ crate::saved::saved!(enum Call {
     26 => Full(to),
     27 => Recover(lost, command),
     28 => SetFounding(founding),
+    29 => PollUnsynced,
+    30 => ReleaseApplied(keep_bytes),
 });
 
 impl Call {
@@ -81,7 +85,11 @@ impl Call {
     pub(super) const fn is_poll(&self) -> bool {
         matches!(
             self,
-            Self::PollTransmit | Self::PollWrite | Self::PollEvent | Self::PollNotice
+            Self::PollTransmit
+                | Self::PollWrite
+                | Self::PollEvent
+                | Self::PollNotice
+                | Self::PollUnsynced
         )
     }
 
@@ -95,6 +103,7 @@ impl Call {
             Self::PollWrite => return raft.poll_write().and_then(some),
             Self::PollEvent => return raft.poll_event().and_then(some),
             Self::PollNotice => return raft.poll_notice().and_then(some),
+            Self::PollUnsynced => return raft.poll_unsynced().and_then(some),
             Self::Message(from, message) => raft.handle_message(from, message, now),
             Self::Timeout => raft.handle_timeout(now),
             Self::Written(receipt) => raft.handle_written(receipt, now),
@@ -107,6 +116,7 @@ impl Call {
             Self::ProvideEntries(from, entries) => raft.provide_entries(from, entries, now),
             Self::ProvideSnapshot(to, snapshot) => raft.provide_snapshot(to, snapshot, now),
             Self::Compact(through) => raft.compact(through),
+            Self::ReleaseApplied(keep_bytes) => raft.release_applied(keep_bytes),
             Self::ChangeMembership(change) => return some(raft.change_membership(&change, now)),
             Self::LeaveJoint => return some(raft.leave_joint(now)),
             Self::ForceMembership(members) => return some(raft.force_membership(members, now)),

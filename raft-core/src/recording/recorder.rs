@@ -220,6 +220,13 @@ impl RecordedRaft {
         self.raft.compact(through);
     }
 
+    /// [`Raft::release_applied`], recorded.
+    #[doc(hidden)]
+    pub fn release_applied(&mut self, keep_bytes: usize) {
+        self.note(self.raft.now, || Call::ReleaseApplied(keep_bytes));
+        self.raft.release_applied(keep_bytes);
+    }
+
     /// [`Raft::poll_transmit`], recorded.
     #[must_use = "the message is lost unless the caller sends it"]
     pub fn poll_transmit(&mut self) -> Option<Transmit<Message>> {
@@ -253,6 +260,14 @@ impl RecordedRaft {
     pub fn poll_notice(&mut self) -> Option<Event> {
         self.note(Instant::ORIGIN, || Call::PollNotice);
         self.raft.poll_notice()
+    }
+
+    /// [`Raft::poll_unsynced`], recorded.
+    #[doc(hidden)]
+    #[must_use = "the event is returned only once"]
+    pub fn poll_unsynced(&mut self) -> Option<Event> {
+        self.note(Instant::ORIGIN, || Call::PollUnsynced);
+        self.raft.poll_unsynced()
     }
 
     /// [`Raft::poll_event_ref`], recorded as [`Raft::poll_event`].

@@ -46,12 +46,12 @@ fn led_by_one() -> Cluster {
 }
 
 #[test]
-fn a_leader_whose_disk_hangs_hands_over_and_waits_twice_as_long_the_next_time() {
+fn a_leader_whose_disk_hangs_hands_over_as_soon_each_time() {
     let mut cluster = led_by_one();
-    for (pause, millis) in [(1, 1_500), (1, 3_000), (600, 1_500)] {
-        cluster.run(Duration::from_secs(pause));
+    for _ in 0..4 {
+        cluster.run(Duration::from_secs(1));
         let took = work(&mut cluster, HANGS, 100).unwrap().as_millis();
-        assert!((millis..millis + 500).contains(&took), "{took}");
+        assert!((1_500..2_000).contains(&took), "{took}");
         let now = cluster.now;
         assert_eq!(cluster.raft(1).explain(now).commit, Commitment::DiskStalls);
         cluster.sync_at_once = true;
@@ -60,6 +60,41 @@ fn a_leader_whose_disk_hangs_hands_over_and_waits_twice_as_long_the_next_time() 
         let first = cluster.raft(1).config().id;
         cluster.raft(next).transfer_leadership(first, now).unwrap();
     }
+}
+
+#[test]
+fn a_leader_whose_application_waits_for_a_slow_disk_hands_over() {
+    let took = work(&mut led_by_one(), [4, 0, 0], 100).unwrap();
+    assert!(took < Duration::from_secs(4), "{took:?}");
+}
+
+#[test]
+fn delays_do_not_add_up_across_fast_syncs() {
+    let mut cluster = led_by_one();
+    for _ in 0..20 {
+        assert_eq!(work(&mut cluster, HANGS, 5), None);
+        assert_eq!(work(&mut cluster, [0; 3], 3), None);
+    }
+    assert_eq!(cluster.raft(1).counters().transfers, 0);
+}
+
+#[test]
+fn only_a_leader_returns_unsynced_entries_and_only_if_the_others_are_a_quorum() {
+    let mut cluster = led_by_one();
+    assert_eq!(work(&mut cluster, [u32::MAX, u32::MAX, 0], 2), None);
+    assert!(cluster.raft(1).poll_unsynced().is_none());
+    assert_eq!(work(&mut cluster, HANGS, 1), None);
+    assert!(cluster.raft(2).poll_unsynced().is_none());
+
+    let leader = cluster.raft(1);
+    let Some(Event::Committed { entries }) = leader.poll_unsynced() else {
+        panic!("both followers have synced the commands");
+    };
+    assert_eq!((entries.len(), leader.applied()), (3, leader.commit()));
+    assert!(leader.poll_unsynced().is_none() && leader.poll_event().is_none());
+    leader.compact(leader.applied());
+    assert_eq!(leader.compacted(), leader.durable());
+    assert!(leader.durable() < leader.applied());
 }
 
 #[test]
@@ -184,8 +219,12 @@ fn a_slow_load_doubles_the_timeout_once() {
     let next = leader(&cluster);
     cluster.raft(next).transfer_leadership(first, now).unwrap();
     cluster.run(TIMEOUT);
-    let took = work(&mut cluster, HANGS, 100).unwrap().as_millis();
-    assert!((3_000..3_500).contains(&took), "{took}");
+    let usual = work(&mut led_by_one(), [4, 0, 0], 200).unwrap();
+    let took = work(&mut cluster, [4, 0, 0], 200).unwrap();
+    assert!(
+        (usual * 3 / 2..usual * 3).contains(&took),
+        "{took:?}, {usual:?}"
+    );
 }
 
 /// Only a member with peers repairs its log.

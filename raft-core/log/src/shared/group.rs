@@ -265,7 +265,8 @@ impl LogStore for GroupLog {
     }
 
     fn tend(&mut self) -> Result<(), StoreError> {
-        Ok(self.shared.back().log.tend()?)
+        // An idle host stops calling this, so it could not give further spares back.
+        Ok(self.shared.back().log.check_and_sync_end()?)
     }
 
     fn max_record_bytes(&self) -> usize {

@@ -13,6 +13,7 @@ mod prepared;
 mod repair;
 mod restart;
 pub(crate) mod shared;
+mod spares;
 mod spec;
 mod store;
 

@@ -31,6 +31,9 @@ pub struct Report {
     pub paused_by: Option<NodeId>,
     /// The part that hangs or is too slow: `disk` or `state machine`.
     pub stall: Option<String>,
+    /// Whether all syncs of its log are [slow](crate::NodeStatus::slow_sync). The member still works.
+    #[serde(default)]
+    pub has_slow_disk: bool,
     /// Whether the member waits for entries that its disk has lost.
     pub is_healing: bool,
     /// For people: why there is no leader, what the next commit waits for, who lags, and whose
@@ -99,6 +102,7 @@ impl Report {
                 Stall::Disk => "disk".to_owned(),
                 _ => "state machine".to_owned(),
             }),
+            has_slow_disk: node.slow_sync.is_some(),
             is_healing: raft.lost.is_some(),
             explanation: String::new(),
             program_version: 0,

@@ -7,7 +7,8 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use quorate_clocks::codec::{Reader, Truncated};
-use quorate_raft_node::env::Draft;
+use std::io;
+
 use serde::de::value::{BorrowedBytesDeserializer, Error, SeqAccessDeserializer, SeqDeserializer};
 use serde::de::{self, DeserializeSeed, Deserializer, Error as _, IntoDeserializer, Visitor};
 
@@ -36,15 +37,15 @@ pub(super) fn read<T: de::DeserializeOwned>(
     }
 }
 
-/// Like a strict [`read`] of the draft from `offset` on. It also fails for a type that borrows from
-/// the bytes, and for an extension.
+/// Like a strict [`read`] of the next `bytes` of `source`. It also fails for a type that borrows
+/// from the bytes, and for an extension.
 pub(crate) fn read_stream<T: de::DeserializeOwned>(
-    draft: &mut dyn Draft,
-    offset: u64,
+    source: &mut dyn io::Read,
+    bytes: u64,
     buffer: &mut Vec<u8>,
     max_depth: usize,
 ) -> Option<T> {
-    let mut stream = Stream::new(draft, offset, buffer);
+    let mut stream = Stream::new(source, bytes, buffer);
     let mut decoder = Decoder {
         is_second: stream.take(MARK),
         stream: Some(stream),

@@ -6,6 +6,7 @@ use std::ops::Range;
 use serde::ser::Error;
 use serde::{Serialize, Serializer};
 
+use super::hasher::walk_and_fingerprint;
 use super::walk::{Done, Name, Plain, Shape, Sink, walk};
 use super::{Encoding, MARK, NIL, PIECE_BYTES, fingerprint};
 
@@ -26,41 +27,70 @@ pub(super) fn write(
     value: &impl Serialize,
     marks: Marks,
 ) -> Result<usize, String> {
-    encode(out, None, value, marks)
+    let mut encoder = Encoder::begin(out, None, marks);
+    walk(&mut encoder, value).map(|()| encoder.marked)
 }
 
-/// Like [`write_unchecked`](super::write_unchecked), with only a piece of the bytes in memory. A
-/// list or a map that announces no length stays in memory until its end.
+/// What the check of a written state compares.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Written {
+    /// `None` if only the first encoding can write the state.
+    pub(crate) fingerprint: Option<u64>,
+    /// Whether it has a marked `Some`, which not every type can read.
+    pub(crate) has_marks: bool,
+}
+
+/// Appends a state to `out`.
+pub(crate) fn write_state(
+    encoding: Encoding,
+    out: &mut Vec<u8>,
+    value: &impl Serialize,
+) -> Result<Written, String> {
+    if encoding == Encoding::First {
+        return write_stream(encoding, out, value);
+    }
+    Encoder::begin(out, None, Marks::Write).write_state(value)
+}
+
+/// Like [`write_state`], with only a piece of the bytes in memory. A list or a map that announces
+/// no length stays in memory until its end.
 pub(crate) fn write_stream(
     encoding: Encoding,
     mut stream: &mut dyn Write,
     value: &impl Serialize,
-) -> Result<Option<u64>, String> {
+) -> Result<Written, String> {
     if encoding == Encoding::First {
-        return super::write(&mut stream, value).map(|()| None);
+        super::write(&mut stream, value)?;
+        return Ok(Written {
+            fingerprint: fingerprint(value).ok(),
+            has_marks: false,
+        });
     }
     let mut rest = Vec::new();
-    let marked = encode(&mut rest, Some(stream), value, Marks::Write)?;
+    let written = Encoder::begin(&mut rest, Some(stream), Marks::Write).write_state(value)?;
     stream.write_all(&rest).map_err(|error| error.to_string())?;
-    (marked > 0).then(|| fingerprint(value)).transpose()
+    Ok(written)
 }
 
-fn encode<'a>(
-    out: &'a mut Vec<u8>,
-    stream: Option<&'a mut dyn Write>,
-    value: &impl Serialize,
-    marks: Marks,
-) -> Result<usize, String> {
-    out.push(MARK);
-    let mut encoder = Encoder {
-        out,
-        stream,
-        pieces: 0,
-        without_length: 0,
-        marks,
-        marked: 0,
-    };
-    walk(&mut encoder, value).map(|()| encoder.marked)
+impl<'a> Encoder<'a> {
+    fn begin(out: &'a mut Vec<u8>, stream: Option<&'a mut dyn Write>, marks: Marks) -> Self {
+        out.push(MARK);
+        Self {
+            out,
+            stream,
+            pieces: 0,
+            without_length: 0,
+            marks,
+            marked: 0,
+        }
+    }
+
+    fn write_state(mut self, value: &impl Serialize) -> Result<Written, String> {
+        Ok(Written {
+            fingerprint: Some(walk_and_fingerprint(&mut self, value)?),
+            has_marks: self.marked > 0,
+        })
+    }
 }
 
 struct Encoder<'a> {

@@ -19,17 +19,36 @@ pub(crate) fn hash(value: &impl Serialize) -> Result<u64, String> {
 
 /// Equal for two values if [`compare`] accepts them.
 pub(crate) fn fingerprint(value: &impl Serialize) -> Result<u64, String> {
-    hash_with_types(value, None)
+    let mut hasher = Hasher {
+        sees_types: true,
+        ..Hasher::default()
+    };
+    walk(&mut hasher, value).map(|()| hasher.state)
 }
 
-fn hash_with_types(value: &impl Serialize, trace: Option<&mut Trace>) -> Result<u64, String> {
+/// Walks `value` once, for `sink` and for its [`fingerprint`].
+pub(super) fn walk_and_fingerprint(
+    sink: &mut impl Sink,
+    value: &impl Serialize,
+) -> Result<u64, String> {
+    let hasher = Hasher {
+        sees_types: true,
+        ..Hasher::default()
+    };
+    let mut both = Both(sink, hasher);
+    walk(&mut both, value).map(|()| both.1.state)
+}
+
+fn trace(value: &impl Serialize) -> Result<Trace, String> {
+    let mut trace = Trace::default();
     let mut hasher = Hasher {
         state: 0,
         sees_types: true,
-        trace,
+        trace: Some(&mut trace),
     };
     // The tuple makes the whole value a part, which has a path.
-    walk(&mut hasher, &(value,)).map(|()| hasher.state)
+    walk(&mut hasher, &(value,))?;
+    Ok(trace)
 }
 
 /// Fails with the path of the deepest part that differs.
@@ -37,10 +56,7 @@ pub(super) fn compare<T: Serialize>(value: &T, back: &T) -> Result<(), String> {
     if fingerprint(value)? == fingerprint(back)? {
         return Ok(());
     }
-    let (mut before, mut after) = Default::default();
-    hash_with_types(value, Some(&mut before))?;
-    hash_with_types(back, Some(&mut after))?;
-    Err(name_change(&before, &after))
+    Err(name_change(&trace(value)?, &trace(back)?))
 }
 
 #[cold]
@@ -94,6 +110,19 @@ impl Hasher<'_> {
         let (words, rest) = bytes.as_chunks();
         let rest = (rest.iter()).fold(0, |word, byte| word << 8 | u64::from(*byte));
         self.word((bytes.len() as u64) << 8 | kind, rest);
+        let mut words = words;
+        // A fingerprint never leaves the process, so it can use four multiplications at once.
+        if self.sees_types && words.len() >= 16 {
+            let (blocks, rest) = words.as_chunks::<4>();
+            let mut lanes = [self.state, 1, 2, 3];
+            for block in blocks {
+                for (lane, word) in lanes.iter_mut().zip(block) {
+                    *lane = mix(*lane, u64::from_le_bytes(*word));
+                }
+            }
+            self.state = lanes.into_iter().fold(0, mix);
+            words = rest;
+        }
         for word in words {
             self.state = mix(self.state, u64::from_le_bytes(*word));
         }
@@ -180,5 +209,53 @@ impl Sink for Hasher<'_> {
         self.state = open.outer_state;
         self.word(open.shape as u64, open.parts);
         Ok(())
+    }
+}
+
+/// Passes each call to a sink and to a hasher.
+struct Both<'a, S>(&'a mut S, Hasher<'static>);
+
+impl<S: Sink> Sink for Both<'_, S> {
+    type Open = (S::Open, Open);
+
+    #[inline]
+    fn type_name(&mut self, name: Name) {
+        self.0.type_name(name);
+        self.1.type_name(name);
+    }
+
+    #[inline]
+    fn plain(&mut self, value: Plain<'_>) -> Done {
+        self.0.plain(value)?;
+        self.1.plain(value)
+    }
+
+    #[inline]
+    fn variant(&mut self, name: Name) -> Done {
+        self.0.variant(name)?;
+        self.1.variant(name)
+    }
+
+    #[inline]
+    fn field(&mut self, name: Name) -> Done {
+        self.0.field(name)?;
+        self.1.field(name)
+    }
+
+    #[inline]
+    fn open(&mut self, shape: Shape, length: usize) -> Done<Self::Open> {
+        Ok((self.0.open(shape, length)?, self.1.open(shape, length)?))
+    }
+
+    #[inline]
+    fn end_part(&mut self, open: &mut Self::Open) -> Done {
+        self.0.end_part(&mut open.0)?;
+        self.1.end_part(&mut open.1)
+    }
+
+    #[inline]
+    fn close(&mut self, open: Self::Open) -> Done {
+        self.0.close(open.0)?;
+        self.1.close(open.1)
     }
 }

@@ -1,25 +1,29 @@
 //! The input of a decoder that has only a piece of its bytes in memory.
 
-use quorate_raft_node::env::Draft;
+use std::io::Read;
+
 use serde::de::{Error, Visitor};
 
 use super::PIECE_BYTES;
 use super::decode::{Head, split_head};
 
 pub(super) struct Stream<'a> {
-    draft: &'a mut dyn Draft,
-    /// The first byte of the draft that has not reached the buffer.
-    offset: u64,
+    source: &'a mut dyn Read,
+    /// The bytes of the source that have not reached the buffer.
+    left: u64,
+    /// A type can ignore an error that it would not get from a slice, so the stream remembers it.
+    has_failed: bool,
     buffer: &'a mut Vec<u8>,
     /// The consumed bytes of the buffer.
     used: usize,
 }
 
 impl<'a> Stream<'a> {
-    pub(super) fn new(draft: &'a mut dyn Draft, offset: u64, buffer: &'a mut Vec<u8>) -> Self {
+    pub(super) fn new(source: &'a mut dyn Read, left: u64, buffer: &'a mut Vec<u8>) -> Self {
         let mut stream = Self {
-            draft,
-            offset,
+            source,
+            left,
+            has_failed: false,
             buffer,
             used: 0,
         };
@@ -27,13 +31,13 @@ impl<'a> Stream<'a> {
         stream
     }
 
-    /// The next bytes. They begin with a whole head, unless the draft has ended or failed.
+    /// The next bytes. They begin with a whole head, unless the source has ended or failed.
     pub(super) fn ahead(&self) -> &[u8] {
         &self.buffer[self.used..]
     }
 
     pub(super) fn is_done(&self) -> bool {
-        self.ahead().is_empty() && self.offset == self.draft.size()
+        self.ahead().is_empty() && self.left == 0 && !self.has_failed
     }
 
     /// Consumes the next byte if it is `marker`.
@@ -57,6 +61,12 @@ impl<'a> Stream<'a> {
 
     /// Consumes text or bytes.
     pub(super) fn visit<V: Visitor<'a>, E: Error>(&mut self, visitor: V) -> Result<V::Value, E> {
+        let value = self.visit_next(visitor);
+        self.has_failed |= value.is_err();
+        value
+    }
+
+    fn visit_next<V: Visitor<'a>, E: Error>(&mut self, visitor: V) -> Result<V::Value, E> {
         let (value, rest) = match split_head(self.ahead()) {
             Ok((Head::Text(text), rest)) => {
                 let text = str::from_utf8(text).map_err(E::custom)?;
@@ -72,16 +82,16 @@ impl<'a> Stream<'a> {
     /// Consumes the buffer except for its last `rest` bytes, and completes the next head.
     fn leave(&mut self, rest: usize) {
         self.used = self.buffer.len() - rest;
-        while split_head(self.ahead()).is_err() && self.offset < self.draft.size() {
+        while split_head(self.ahead()).is_err() && self.left > 0 && !self.has_failed {
             self.buffer.drain(..std::mem::take(&mut self.used));
-            let more = (self.draft.size() - self.offset).min(PIECE_BYTES as u64);
+            let more = self.left.min(PIECE_BYTES as u64);
             let kept = self.buffer.len();
             self.buffer.resize(kept + more as usize, 0);
-            let read = self.draft.read_at(&mut self.buffer[kept..], self.offset);
-            if read.is_err() {
+            if self.source.read_exact(&mut self.buffer[kept..]).is_err() {
+                self.has_failed = true;
                 return self.buffer.truncate(kept);
             }
-            self.offset += more;
+            self.left -= more;
         }
     }
 }

@@ -9,6 +9,7 @@ use serde::ser::SerializeSeq as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::codec::{self, Encoding};
+use crate::replica::Replica;
 use crate::snapshot::{ReadBack, freeze};
 use crate::{App, ReadLevel};
 
@@ -180,4 +181,85 @@ async fn a_snapshot_in_a_file_replaces_the_log_only_if_it_can_be_read() {
         assert_eq!(soon("a read", read).await.unwrap() != state, state.is_bad);
         node.shutdown().await.unwrap();
     }
+}
+
+#[derive(Clone, Default, Deserialize, Serialize)]
+struct Job {
+    has_copy: bool,
+    #[serde(default = "three", skip_serializing_if = "is_zero")]
+    retries: u8,
+}
+
+const fn three() -> u8 {
+    3
+}
+
+const fn is_zero(number: &u8) -> bool {
+    *number == 0
+}
+
+impl App for Job {
+    type Command = ();
+    type Response = ();
+
+    fn apply(&mut self, (): ()) -> Result<(), crate::StoreError> {
+        Ok(())
+    }
+
+    fn cheap_copy(&self) -> Option<Self> {
+        self.has_copy.then(|| self.clone())
+    }
+}
+
+#[test]
+fn a_state_that_comes_back_changed_is_saved_with_a_warning() {
+    // While only one subscriber exists, the thread of another test can disable the warning.
+    let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
+    for encoding in [Encoding::First, Encoding::Second] {
+        for (has_copy, retries) in [(false, 0), (true, 0), (false, 1), (true, 1)] {
+            let log = tempfile::NamedTempFile::new().unwrap();
+            let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().unwrap());
+            let _guard = tracing::subscriber::set_default(subscriber.finish());
+            let job = Job { has_copy, retries };
+            let frozen = freeze(&job, encoding, Vec::new(), ReadBack::default());
+            frozen.into_bytes().unwrap();
+            let logged = std::io::read_to_string(log).unwrap();
+            assert_eq!(logged.contains("comes back changed"), retries == 0);
+        }
+    }
+}
+
+#[test]
+fn a_start_restores_in_one_pass_unless_the_source_fails() {
+    let retries = |replica: &Replica| replica.app::<Job>().retries;
+    let job = Job {
+        has_copy: true,
+        retries: 9,
+    };
+    let bytes = Replica::first(job).snapshot();
+    let length = bytes.len() as u64;
+    let mut replica = Replica::first(Job::default());
+    for cut in 0..bytes.len() {
+        assert!(!replica.restore_unchecked(&mut &bytes[..cut], length));
+        assert_eq!(retries(&replica), 0);
+    }
+    assert!(replica.restore_unchecked(&mut &bytes[..], length));
+    assert_eq!(retries(&replica), 9);
+}
+
+#[test]
+fn a_stream_fails_for_a_type_that_ignores_that_it_cannot_borrow() {
+    struct Lenient;
+
+    impl<'de> Deserialize<'de> for Lenient {
+        fn deserialize<D: Deserializer<'de>>(field: D) -> Result<Self, D::Error> {
+            let _ = <&str>::deserialize(field);
+            Ok(Self)
+        }
+    }
+
+    let bytes = codec::write_own(Vec::new(), &"text");
+    assert!(codec::read_all::<Lenient>(&bytes, 8).is_ok());
+    let length = bytes.len() as u64;
+    assert!(codec::read_stream::<Lenient>(&mut &bytes[..], length, &mut Vec::new(), 8).is_none());
 }

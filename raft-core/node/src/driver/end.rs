@@ -124,6 +124,7 @@ impl<S: Replicated> Driver<'_, S> {
                     }
                 }
                 Command::Read { work, .. } => work.fail(ReadFailed::Stopped),
+                Command::Confirm(confirm) => confirm.end(Err(ReadFailed::Stopped)),
                 Command::Members { reply, .. } => {
                     let _ = reply.send(Err(ChangeFailed::Stopped));
                 }

@@ -107,6 +107,7 @@ impl<S: Replicated> Driver<'_, S> {
                 Some(Message::Digest(theirs)) => self.handle_digest(from, theirs),
                 _ => {}
             },
+            _ if kind == "heartbeat_reply" => self.take_heartbeat_reply(from, message),
             _ => self.raft.handle_message(from, message, self.now),
         }
         self.publish_role(Cause::Message { kind, from });
@@ -138,6 +139,10 @@ impl<S: Replicated> Driver<'_, S> {
                     self.propose_anywhere(command, reply);
                 }
                 Command::Read { level, work } => self.read(level, work),
+                Command::Confirm(confirm) => {
+                    let asked_at = self.now;
+                    self.confirm(WaitingRead::Shared { confirm, asked_at });
+                }
                 Command::Members { request, reply } => {
                     self.change_members(request, reply);
                     self.publish_role(Cause::Request);
@@ -192,8 +197,16 @@ impl<S: Replicated> Driver<'_, S> {
                 self.member.counters.log_entries += entries;
                 self.member.counters.log_bytes += bytes;
                 self.record(|times| times.log_sync.record(took, 1));
+                self.note_sync(took);
+                self.common.pools.pace.note_log_sync(bytes);
                 self.raft.handle_written(receipt, self.now);
                 self.publish_role(Cause::Written);
+                self.record_when_durable();
+                if !self.common.is_host {
+                    // The rest of the window is for members that lag. A host has a budget instead.
+                    let keep_bytes = self.raft.config().window_bytes / 8;
+                    self.raft.release_applied(keep_bytes);
+                }
             }
             DiskReport::Loaded { from, entries } => {
                 self.member.loads.is_reading = false;
@@ -219,7 +232,7 @@ impl<S: Replicated> Driver<'_, S> {
                 self.member.counters.snapshots_saved += 1;
                 self.member.counters.log_bytes += bytes;
                 self.member.snapshots.durable = self.member.snapshots.durable.max(position.index);
-                self.transfers().clean(position.index);
+                self.clean_behind(position.index);
                 self.compact_behind(position.index);
             }
             DiskReport::Tended => self.member.stalls.is_tending = false,
@@ -249,7 +262,7 @@ impl<S: Replicated> Driver<'_, S> {
                 self.member.stalls.apply_at = self.now;
                 // The leader's snapshot is durable and unpacked, so all older files can go.
                 self.member.counters.snapshots_restored += 1;
-                self.transfers().clean(position.index);
+                self.transfers().clean(position.index, false);
                 self.member.snapshots.durable = self.member.snapshots.durable.max(position.index);
             }
             ApplyReport::Saved {

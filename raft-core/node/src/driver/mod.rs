@@ -16,6 +16,7 @@ mod copies;
 mod digests;
 mod due;
 mod end;
+mod holds;
 mod inputs;
 mod jobs;
 mod leaving;
@@ -25,6 +26,7 @@ mod publish;
 mod reads;
 mod recovery;
 mod removed;
+mod rounds;
 mod sizes;
 mod snapshots;
 mod stalls;
@@ -54,10 +56,12 @@ use commits::Commits;
 pub(crate) use common::Common;
 use digests::Digests;
 use end::Stop;
+use holds::Holds;
 use jobs::{ApplyJobs, DiskJobs};
 use proposals::Proposals;
 use publish::Publisher;
 use reads::Reads;
+use rounds::Rounds;
 use snapshots::{Snapshots, Step};
 use stalls::Stalls;
 pub(crate) use stalls::TEND_EVERY;
@@ -143,6 +147,8 @@ pub(crate) struct MemberState<S: Replicated> {
     reads: Reads<S::View>,
     changes: Changes,
     commits: Commits,
+    rounds: Rounds,
+    holds: Holds,
     snapshots: Snapshots,
     /// Most groups of a host never need these two.
     transfers: Option<Box<Transfers>>,
@@ -192,6 +198,8 @@ impl<S: Replicated> MemberState<S> {
             reads: Reads::default(),
             changes: Changes::default(),
             commits: Commits::default(),
+            rounds: Rounds::default(),
+            holds: Holds::default(),
             snapshots: Snapshots::new(parts.folder, parts.snapshot, parts.seed, options)
                 .sized(parts.state_bytes),
             transfers: None,
@@ -222,7 +230,7 @@ impl<S: Replicated> AnyMember for MemberState<S> {
     ) -> Next {
         // The time is read after all inputs have arrived. A follower's promise not to vote counts
         // from it.
-        let arrived = self.inbox.0.take();
+        let arrived = self.inbox.0.take(self.holds.is_near(), &common.limits);
         let mut driver = Driver {
             now: common.env().now(),
             member: self,
@@ -230,9 +238,11 @@ impl<S: Replicated> AnyMember for MemberState<S> {
             outlet,
             common,
         };
+        driver.time_holds(arrived.holds);
         driver.take_inputs(arrived, inputs);
         driver.drain_and_follow_up();
         driver.send_commits_when_due();
+        driver.send_heartbeats_when_due();
         let next = if driver.has_to_stop() {
             driver.continue_stopping()
         } else {
@@ -284,6 +294,8 @@ impl<S: Replicated> Driver<'_, S> {
             member.stop.leaving.as_ref().map(|leaving| leaving.until),
             member.changes.handover_until(),
             member.commits.due(),
+            member.rounds.due(),
+            member.holds.due(),
             transfers.and_then(|transfers| transfers.due(self.now)),
         ];
         deadlines.into_iter().flatten().min()

@@ -65,7 +65,11 @@ impl<S: Replicated> Driver<'_, S> {
         let mut moved = false;
         while let Some(transmit) = self.raft.poll_transmit() {
             moved = true;
-            self.send_or_hold(transmit);
+            if transmit.message.name() == "heartbeat" {
+                self.send_heartbeat(transmit);
+            } else {
+                self.send_or_hold(transmit);
+            }
         }
         moved
     }
@@ -116,11 +120,16 @@ impl<S: Replicated> Driver<'_, S> {
     /// If the queue of the state machine is full, committed entries stay in the core, and only
     /// other events are returned.
     fn next_event(&mut self) -> Option<Event> {
-        if self.member.apply.batches() < self.common.limits.max_batches {
-            self.raft.poll_event()
-        } else {
-            self.raft.poll_notice()
+        if self.member.apply.batches() >= self.common.limits.max_batches {
+            return self.raft.poll_notice();
         }
+        let event = self.raft.poll_event();
+        // After a crash, a state on disk must not be ahead of the log. A state in memory starts
+        // from its snapshot, whose record waits for the entries.
+        if event.is_some() || S::Running::IS_DURABLE || self.raft.commit() <= self.raft.durable() {
+            return event;
+        }
+        self.raft.poll_unsynced()
     }
 
     fn take_event(&mut self, event: Event) {
@@ -213,6 +222,10 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     fn apply_entries(&mut self, mut entries: Entries) {
+        debug_assert!(
+            !S::Running::IS_DURABLE || self.raft.applied() <= self.raft.durable(),
+            "a state on disk gets only durable entries"
+        );
         self.settle_changes(&entries);
         let member = &mut *self.member;
         for entry in &entries {

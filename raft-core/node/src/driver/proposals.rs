@@ -116,6 +116,9 @@ impl<S: Replicated> Driver<'_, S> {
         match self.raft.propose_anywhere(command, self.now) {
             Ok(ticket) => {
                 self.member.counters.proposals += 1;
+                if self.member.proposals.forwarded.is_empty() {
+                    self.member.holds.timed = Some((ticket, self.now));
+                }
                 self.member.proposals.forwarded.insert(ticket, reply);
             }
             Err(error) => self.refuse(reply, failed(error)),
@@ -138,6 +141,9 @@ impl<S: Replicated> Driver<'_, S> {
 
     /// The leader has appended the command. Its response comes from this node's state machine.
     pub(super) fn proposal_placed(&mut self, ticket: ProposeTicket, position: Position) {
+        if let Some((_, at)) = self.member.holds.timed.take_if(|(of, _)| *of == ticket) {
+            self.note_round_trip(at);
+        }
         if let Some(reply) = self.member.proposals.forwarded.remove(&ticket) {
             self.member.proposals.placed.insert(position, reply);
         }

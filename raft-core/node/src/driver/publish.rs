@@ -125,6 +125,7 @@ impl<S: Replicated> Driver<'_, S> {
         member.inbox.0.published.update(|status| {
             raft.update_status(&mut status.raft);
             status.stall = member.stalls.found;
+            status.slow_sync = member.stalls.slow_sync;
             status.snapshot = member.snapshots.durable;
             status.open_proposals = member.proposals.len();
             status.open_reads = member.reads.unconfirmed.len();

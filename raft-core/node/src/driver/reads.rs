@@ -7,6 +7,7 @@ use quorate_raft_core::{Index, ReadError, ReadTicket};
 
 use super::Driver;
 use crate::apply::{ApplyJob, Read};
+use crate::confirmation::Confirm;
 use crate::read::{ReadReply, ReadWork};
 use crate::staleness::Proof;
 use crate::{ReadFailed, ReadLevel, Replicated};
@@ -39,13 +40,18 @@ pub(super) enum WaitingRead<V> {
     /// The closure has run, but the lease expired meanwhile. The result is valid if this node is
     /// still confirmed as the leader: then no other leader has committed anything before.
     Tell(ReadReply),
+    /// The callers have the closures.
+    Shared {
+        confirm: Confirm<V>,
+        asked_at: Instant,
+    },
 }
 
 impl<V> WaitingRead<V> {
     const fn level(&self) -> ReadLevel {
         match self {
             Self::Run { level, .. } => *level,
-            Self::Tell(_) => ReadLevel::Linearizable,
+            Self::Tell(_) | Self::Shared { .. } => ReadLevel::Linearizable,
         }
     }
 
@@ -53,6 +59,7 @@ impl<V> WaitingRead<V> {
         match self {
             Self::Run { work, .. } => work.fail(error),
             Self::Tell(answer) => answer(Err(error)),
+            Self::Shared { confirm, .. } => confirm.end(Err(error)),
         }
     }
 }
@@ -122,21 +129,26 @@ impl<S: Replicated> Driver<'_, S> {
                 asked_at,
             }) => {
                 self.member.counters.reads_confirmed += 1;
-                let read = Read {
-                    level,
-                    after: index,
-                    until: None,
-                    proof: Some(Proof {
-                        at: asked_at,
-                        commit: index,
-                    }),
-                    work,
+                self.note_round_trip(asked_at);
+                let proof = Proof {
+                    at: asked_at,
+                    commit: index,
                 };
+                let read = Read::confirmed(work, level, proof);
                 if self.will_apply(index) {
                     self.serve(read);
                 } else {
                     self.member.reads.ahead.insert((index, ticket), read);
                 }
+            }
+            Some(WaitingRead::Shared { confirm, asked_at }) => {
+                debug_assert!(self.will_apply(index), "only a leader confirms these");
+                self.member.counters.reads_confirmed += confirm.callers() as u64;
+                self.note_round_trip(asked_at);
+                confirm.end(Ok(Proof {
+                    at: asked_at,
+                    commit: index,
+                }));
             }
             Some(WaitingRead::Tell(answer)) => {
                 self.member.counters.reads_confirmed += 1;

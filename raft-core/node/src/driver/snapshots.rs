@@ -6,9 +6,10 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::{Index, Position};
+use quorate_raft_core::{Index, Position, Snapshot};
 
 use super::Driver;
 use super::due::Due;
@@ -23,6 +24,9 @@ use crate::{NodeOptions, Pace, Replicated};
 
 /// States above this size are saved less often.
 const LARGE_STATE_BYTES: u64 = 64 << 20;
+/// A node is quiet if its log grows by less than `BUSY_BYTES` within `QUIET_TIME`.
+const BUSY_BYTES: u64 = 8 << 20;
+const QUIET_TIME: Duration = Duration::from_secs(60);
 
 pub(super) struct Snapshots {
     /// `None` once the member stops. Then no further worker starts.
@@ -53,6 +57,11 @@ pub(super) struct Snapshots {
     pub(super) sizes: Sizes,
     /// How far a default limit of the log may grow with the state.
     pub(super) growth_bytes: u64,
+    /// Whether the folder may have the file of an old snapshot, for reuse.
+    may_have_spare: bool,
+    /// When the log was last seen busy, and the bytes at which it will be again.
+    busy_at: Instant,
+    busy_from_bytes: u64,
 }
 
 /// What the workers with snapshot files need. Dropping it interrupts their writing.
@@ -87,6 +96,9 @@ pub(super) enum Step {
     Writing {
         since: Instant,
     },
+    /// The state is written, but has entries that a leader has applied before its own sync. A start
+    /// would take its record beyond the end of the log for damage.
+    AheadOfLog(Box<Snapshot>),
     /// The log saves the record that names the written state. From then on the snapshot counts.
     Recording,
     /// The log removes old entries. It does so in parts, and these are the last indexes of the
@@ -104,6 +116,7 @@ impl Snapshots {
         let free = free_bytes(&**folder.env().files(), folder.path());
         let growth_bytes = options.growth.max_bytes.min(free / 8);
         let step_bytes = folder.env().limits().purge_step_bytes;
+        let may_have_spare = newest > Index::ZERO && folder.has_spare();
         Self {
             files: Some(Files { folder, pace: None }),
             save: None,
@@ -121,6 +134,9 @@ impl Snapshots {
             kept_until_passed: None,
             sizes: Sizes::new(bound_bytes, step_bytes),
             growth_bytes,
+            may_have_spare,
+            busy_at: Instant::ORIGIN,
+            busy_from_bytes: 0,
         }
     }
 
@@ -224,27 +240,60 @@ impl<S: Replicated> Driver<'_, S> {
         match (report, &self.member.snapshots.step) {
             (SaveReport::Copied(copy), _) => self.send_copy(copy),
             (SaveReport::Failed(fault), _) => self.fail(fault),
-            // A newer snapshot arrived from the leader during the write. This one gets no record,
-            // because its position is no longer in the log.
-            (SaveReport::Written(snapshot, _), Step::Writing { .. })
-                if snapshot.position.index < self.member.snapshots.newest =>
-            {
-                // Keep the files of a received snapshot that the state machine has not restored
-                // yet.
-                let newest = self.member.snapshots.durable.min(self.member.apply.applied);
-                self.transfers().clean(newest);
-                self.end_snapshot();
-            }
-            // The state is durable, so the log may name it. `DiskReport::Saved` starts the
-            // compaction.
             (SaveReport::Written(snapshot, state_bytes), &Step::Writing { since }) => {
-                self.record(|times| times.save.record(self.now.since(since), 1));
-                self.member.snapshots.state_bytes = state_bytes;
-                self.member.snapshots.step = Step::Recording;
-                self.ask_disk(DiskJob::Save(snapshot));
+                if snapshot.position.index >= self.member.snapshots.newest {
+                    self.record(|times| times.save.record(self.now.since(since), 1));
+                    self.member.snapshots.state_bytes = state_bytes;
+                }
+                self.member.snapshots.step = Step::AheadOfLog(Box::new(snapshot));
+                self.record_when_durable();
             }
             (SaveReport::GivenUp, Step::Writing { .. }) => self.end_snapshot(),
             (report, step) => unreachable!("{report:?} answers no job of {step:?}"),
+        }
+    }
+
+    /// Lets the log name a written state, once the log has all its entries. `DiskReport::Saved`
+    /// then starts the compaction.
+    pub(super) fn record_when_durable(&mut self) {
+        let snapshots = &mut self.member.snapshots;
+        let Step::AheadOfLog(snapshot) = &snapshots.step else {
+            return;
+        };
+        if snapshot.position.index < snapshots.newest {
+            // A newer snapshot has arrived from the leader. This one gets no record, because its
+            // position is no longer in the log. Keep the files of a received snapshot that the
+            // state machine has not restored yet.
+            let newest = snapshots.durable.min(self.member.apply.applied);
+            self.transfers().clean(newest, false);
+            self.end_snapshot();
+        } else if snapshot.position.index <= self.raft.durable() {
+            let record = DiskJob::Save(Snapshot::clone(snapshot));
+            snapshots.step = Step::Recording;
+            self.ask_disk(record);
+        }
+    }
+
+    /// Removes the snapshots before an own one. A single node keeps one file for its next snapshot.
+    /// A host would keep one for each of its groups.
+    pub(super) fn clean_behind(&mut self, newest: Index) {
+        let keeps_spare = !self.common.is_host && !S::Running::IS_DURABLE;
+        self.member.snapshots.may_have_spare |= keeps_spare;
+        self.transfers().clean(newest, keeps_spare);
+    }
+
+    /// Removes the spare file when it is no longer worth its room. Call it about once a second.
+    pub(super) fn tend_spare(&mut self) {
+        let snapshots = &mut self.member.snapshots;
+        let log_bytes = self.member.counters.log_bytes;
+        if log_bytes >= snapshots.busy_from_bytes {
+            snapshots.busy_from_bytes = log_bytes + BUSY_BYTES;
+            snapshots.busy_at = self.now;
+        }
+        if snapshots.may_have_spare {
+            let is_quiet = self.now.since(snapshots.busy_at) >= QUIET_TIME;
+            snapshots.may_have_spare = !is_quiet;
+            self.transfers().tend_spare(is_quiet);
         }
     }
 

@@ -20,6 +20,9 @@ pub(crate) const TEND_EVERY: Duration = Duration::from_secs(1);
 /// A state machine gets this many stall timeouts.
 const APPLY_PATIENCE: u32 = 5;
 
+/// A sync is slow if it takes this fraction of the stall timeout.
+const SLOW_FRACTION: u32 = 8;
+
 /// A snapshot is reported each time that it has taken this many more stall timeouts.
 const SNAPSHOT_PATIENCE: u32 = 40;
 
@@ -29,6 +32,10 @@ pub(super) struct Stalls {
     pub(super) disk_at: Instant,
     pub(super) apply_at: Instant,
     pub(super) found: Option<Stall>,
+    /// The time of the slow syncs since the last fast one. A single hang does not reach the
+    /// timeout.
+    slow_for: Duration,
+    pub(super) slow_sync: Option<Duration>,
     pub(super) is_tending: bool,
     ask_at: Instant,
     snapshot_warned_at: Instant,
@@ -80,7 +87,32 @@ impl<S: Replicated> Driver<'_, S> {
             && !mem::replace(&mut self.member.stalls.is_tending, true)
         {
             self.common.tend_at = self.now + TEND_EVERY;
+            self.tend_spare();
             self.ask_disk(DiskJob::Tend);
+        }
+    }
+
+    /// Reports a disk whose syncs have all been slow for a stall timeout.
+    pub(super) fn note_sync(&mut self, took: Duration) {
+        let timeout = Duration::from_nanos(self.common.stall_nanos);
+        let stalls = &mut self.member.stalls;
+        if took < timeout / SLOW_FRACTION && stalls.slow_for.is_zero() {
+            return;
+        }
+        stalls.slow_for = if took < timeout / SLOW_FRACTION {
+            Duration::ZERO
+        } else {
+            stalls.slow_for.saturating_add(took.min(timeout / 2))
+        };
+        let slow_sync = (stalls.slow_for >= timeout).then_some(took);
+        let id = self.member.id.0;
+        match (mem::replace(&mut stalls.slow_sync, slow_sync), slow_sync) {
+            (None, Some(_)) => tracing::warn!(
+                id,
+                "the disk is slow: a sync of the log takes {took:.0?}. Check whether the volume is throttled or failing"
+            ),
+            (Some(_), None) => tracing::info!(id, "the disk is fast again"),
+            _ => {}
         }
     }
 

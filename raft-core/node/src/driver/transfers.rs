@@ -138,8 +138,15 @@ impl Transfers {
         self.sending.contains_key(&follower) || self.copies.is_wanted_by(follower)
     }
 
-    pub(super) fn clean(&self, newest: Index) {
-        self.ask(TransferJob::Clean { newest });
+    pub(super) fn clean(&self, newest: Index, keeps_spare: bool) {
+        self.ask(TransferJob::Clean {
+            newest,
+            keeps_spare,
+        });
+    }
+
+    pub(super) fn tend_spare(&self, is_quiet: bool) {
+        self.ask(TransferJob::TendSpare { is_quiet });
     }
 
     /// When to call [`Driver::continue_transfers`] next.

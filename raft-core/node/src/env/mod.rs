@@ -9,6 +9,7 @@ use std::fmt::Debug;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_clocks::{Instant, SystemClock, WallTime};
 use quorate_raft_log::files::FileSystem;
@@ -94,6 +95,12 @@ pub struct Limits {
     /// Maximum number of turns of groups whose jobs go to the threads together. More would keep the
     /// threads idle for longer.
     pub turns_at_once: usize,
+    /// With this many open calls, further ones wait until the last batch of them is answered.
+    pub many_callers: u32,
+    /// How long they wait at most, from when that batch has left.
+    pub max_hold: Duration,
+    /// Calls wait only on a link with a shorter round trip than this.
+    pub near: Duration,
 }
 
 impl Limits {
@@ -108,5 +115,8 @@ impl Limits {
         max_batches: 8,
         max_queued: 1_024,
         turns_at_once: 256,
+        many_callers: 5,
+        max_hold: Duration::from_millis(5),
+        near: Duration::from_millis(1),
     };
 }

@@ -346,7 +346,7 @@ impl Open {
         &self,
         log: GroupLog,
         founders: Membership,
-        state: S,
+        mut state: S,
     ) -> Result<Node<S>, StartError> {
         let group = log.id();
         let mut log: Box<dyn LogStore> = Box::new(log);
@@ -362,7 +362,7 @@ impl Open {
         }
         let mut opened = log.recover().map_err(StartError::Store)?;
         if may_repair(&self.options)
-            && let Some(damage) = folder.find_damage(opened.snapshot.as_ref())
+            && let Some(damage) = folder.find_damage(opened.snapshot.as_ref(), &mut state)
         {
             drop(log);
             let old = &opened.recovered;

@@ -3,8 +3,9 @@
 use std::cmp::Reverse;
 use std::ffi::OsString;
 use std::fmt;
-use std::io::{self, BufReader};
+use std::io::{self, BufReader, Read};
 use std::ops::RangeInclusive;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
@@ -12,11 +13,12 @@ use quorate_raft_core::{Index, Position, Snapshot, Term};
 use quorate_raft_log::files::{FileSystem, Kind, Mode, OpenFile};
 
 use super::incoming;
-use super::source::{PIECE_BYTES, Source};
+use super::save::STATE;
+use super::source::{Checked, PIECE_BYTES, Source};
 use super::stored::{SnapshotData, StateFile, is_plain};
 use crate::env::Env;
 use crate::work::lock;
-use crate::{RestoreError, StateMachine};
+use crate::{Replicated, RestoreError, StateMachine};
 
 const UNFINISHED: &str = "unfinished-";
 const COPY: &str = "copy-";
@@ -32,9 +34,12 @@ pub struct Folder {
     /// The directory of the host, if the folder belongs to a group.
     host: Option<Arc<Path>>,
     /// The state and a transfer to a follower can need the same received snapshot at the same time.
-    unpacking: Arc<Mutex<()>>,
+    /// Two workers also move the spare.
+    moving: Arc<Mutex<()>>,
     /// The snapshot whose files this start has checked already.
     checked: Option<Position>,
+    /// Whether the state was restored during that check.
+    is_restored: bool,
     has_lost: bool,
     _lock: Option<Arc<dyn Send + Sync>>,
 }
@@ -59,8 +64,9 @@ impl Folder {
             env,
             path: log.join("snapshots").into(),
             host: None,
-            unpacking: Arc::default(),
+            moving: Arc::default(),
             checked: None,
+            is_restored: false,
             has_lost: false,
             _lock: None,
         }
@@ -101,24 +107,60 @@ impl Folder {
 
     /// Says what is wrong with the files of the newest snapshot, if they are damaged or missing. If
     /// they are intact, they are not checked again until [`distrust`](Self::distrust).
-    pub(crate) fn find_damage(&mut self, newest: Option<&Snapshot>) -> Option<String> {
+    ///
+    /// A state that can do so is restored in the same pass: see [`has_restored`](Self::has_restored).
+    pub(crate) fn find_damage(
+        &mut self,
+        newest: Option<&Snapshot>,
+        state: &mut impl Replicated,
+    ) -> Option<String> {
         let position = newest?.position;
         let checked = match SnapshotData::decode(&newest?.data).ok()? {
-            SnapshotData::Files(files) if !self.has_state(position).ok()? => {
-                self.open(FilesOf::Snapshot, position, &files).map(drop)
-            }
+            SnapshotData::Files(files) if !self.has_state(position).ok()? => match &files[..] {
+                [file] => self.check_with(position, file, &mut |source| {
+                    state.restore_early(source, file.bytes)
+                }),
+                _ => self
+                    .open(FilesOf::Snapshot, position, &files)
+                    .map(|_| false),
+            },
             // Only its engine can judge a durable state.
             _ => return None,
         };
-        self.checked = checked.is_ok().then_some(position);
-        checked
-            .err()
-            .filter(is_damage)
-            .map(|error| error.to_string())
+        match checked {
+            Ok(is_restored) => {
+                self.checked = Some(position);
+                self.is_restored = is_restored;
+                None
+            }
+            Err(error) => is_damage(&error).then(|| error.to_string()),
+        }
+    }
+
+    pub(crate) fn has_restored(&self, position: Position) -> bool {
+        self.is_restored && self.checked == Some(position)
     }
 
     pub(crate) const fn distrust(&mut self) {
         self.checked = None;
+    }
+
+    /// Checks the only file of a snapshot while `restore` reads it, and returns the result of that.
+    fn check_with(
+        &self,
+        position: Position,
+        listed: &StateFile,
+        restore: &mut dyn FnMut(&mut dyn Read) -> bool,
+    ) -> io::Result<bool> {
+        let folder = self.unpack(position, std::slice::from_ref(listed))?;
+        let path = folder.join(&listed.name);
+        let checked = self.files().open(&path, Mode::Read).and_then(|file| {
+            let mut source = Checked::new(&*file, 0, listed)?;
+            // Damaged bytes can cause a panic. Intact ones cause it again in the usual restore.
+            let restored = catch_unwind(AssertUnwindSafe(|| restore(&mut source)));
+            source.finish().map(|()| restored.unwrap_or(false))
+        });
+        checked.map_err(about(&path))
     }
 
     /// Replaces the state by a snapshot, whose files are checked first.
@@ -175,7 +217,7 @@ impl Folder {
 
     /// Returns the folder of a snapshot that the log names. A received snapshot is unpacked first.
     fn unpack(&self, position: Position, files: &[StateFile]) -> io::Result<PathBuf> {
-        let _alone = lock(&self.unpacking);
+        let _alone = lock(&self.moving);
         let folder = self.of(position);
         if !self.exists(&folder)? {
             incoming::unpack(self, position, files)?;
@@ -334,6 +376,69 @@ impl Folder {
         self.renew(self.unfinished(position))
     }
 
+    /// Like [`begin`](Self::begin), but the folder can have the file of an old snapshot.
+    pub(super) fn begin_with_spare(&self, position: Position) -> io::Result<PathBuf> {
+        let folder = self.unfinished(position);
+        let alone = lock(&self.moving);
+        if !self.has_spare() {
+            drop(alone);
+            return self.begin(position);
+        }
+        self.remove(&folder)?;
+        self.files().rename(&self.spare(), &folder)?;
+        Ok(folder)
+    }
+
+    /// An old snapshot that the next one overwrites, which is faster than allocating a file. Its
+    /// name is one that 0.1.1 removes.
+    fn spare(&self) -> PathBuf {
+        self.unfinished(Position::ZERO)
+    }
+
+    pub(crate) fn has_spare(&self) -> bool {
+        self.exists(&self.spare()).unwrap_or(false)
+    }
+
+    /// Makes a snapshot before `newest` the spare, if the disk has room for two more like it.
+    /// Nobody must read its file.
+    pub(super) fn keep_spare(&self, newest: Index, damaged: Option<Position>) -> io::Result<()> {
+        let _alone = lock(&self.moving);
+        let names = self.names()?;
+        let mut snapshots = names.iter().filter_map(|name| position(name));
+        let Some(old) = snapshots.rfind(|it| it.index < newest && Some(*it) != damaged) else {
+            return Ok(());
+        };
+        let needed = self.files().size(&self.of(old).join(STATE));
+        let free = self.files().free_bytes(&self.path).unwrap_or(u64::MAX);
+        if self.has_spare() || !needed.is_ok_and(|bytes| bytes <= free / 2) {
+            return Ok(());
+        }
+        // The last rename of a received snapshot may not be durable. If a crash undid it, the old
+        // file would later be unpacked over the new one.
+        self.files().sync_directory(&self.of(old))?;
+        self.files().rename(&self.of(old), &self.spare())
+    }
+
+    /// Removes the spare if it is larger than the free room.
+    pub(crate) fn yield_spare(&self) -> io::Result<()> {
+        let Ok(bytes) = self.files().size(&self.spare().join(STATE)) else {
+            return Ok(());
+        };
+        if self
+            .files()
+            .free_bytes(&self.path)
+            .is_ok_and(|free| free < bytes)
+        {
+            self.remove_spare()?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn remove_spare(&self) -> io::Result<()> {
+        let _alone = lock(&self.moving);
+        self.remove(&self.spare())
+    }
+
     /// Creates an empty folder for a copy of the state.
     pub(crate) fn begin_copy(&self, position: Position) -> io::Result<PathBuf> {
         self.renew(self.copy(position))
@@ -436,6 +541,7 @@ impl Folder {
                 position.index < newest
             }
             Content::Incoming(index) => index <= newest,
+            Content::Spare => false,
         })?;
         if let Some(position) = damaged.filter(|it| it.index < newest) {
             if self.exists(&self.of(position))? {
@@ -469,6 +575,7 @@ impl Folder {
         self.remove_if(|_, of| match of {
             Content::Whole(position) => position != newest,
             Content::Unfinished(_) | Content::Copy(_) => true,
+            Content::Spare => !is_unpacked,
             Content::Incoming(index) => {
                 index < newest.index || index == newest.index && is_unpacked
             }
@@ -525,6 +632,7 @@ enum Content {
     Unfinished(Position),
     Copy(Position),
     Incoming(Index),
+    Spare,
 }
 
 impl Content {
@@ -537,6 +645,7 @@ impl Content {
             return position(name).map(Self::Copy);
         }
         match name.strip_prefix(UNFINISHED) {
+            Some(name) if position(name) == Some(Position::ZERO) => Some(Self::Spare),
             Some(name) => position(name).map(Self::Unfinished),
             None => position(name).map(Self::Whole),
         }
@@ -557,16 +666,7 @@ fn position(name: &str) -> Option<Position> {
 
 /// Fails if the bytes of `file` from `offset` on are not what the record says.
 pub(super) fn check(file: &dyn OpenFile, offset: u64, expected: &StateFile) -> io::Result<()> {
-    let source = Source::new(file, offset, expected.bytes)?;
-    let what = if source.left() < expected.bytes {
-        let (missing, bytes) = (expected.bytes - source.left(), expected.bytes);
-        format!("{missing} of {bytes} bytes are missing")
-    } else if source.crc()? != expected.crc {
-        "the content does not match its checksum".to_owned()
-    } else {
-        return Ok(());
-    };
-    Err(io::Error::new(io::ErrorKind::InvalidData, what))
+    Checked::new(file, offset, expected)?.finish()
 }
 
 /// Adds the path to an error.

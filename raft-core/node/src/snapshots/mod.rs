@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `<index>-<term>/` | the files of a snapshot |
 //! | `unfinished-<index>-<term>/` | a snapshot that is being written |
+//! | the same with zeros | an old snapshot, whose file the next one overwrites; a quiet minute removes it |
 //! | `copy-<index>-<term>/` | a copy of the state for other members; a start or a later snapshot removes it |
 //! | `incoming-<index>-<checksum>/` | a snapshot that is arriving from another member |
 //! | `damaged-<index>-<term>/` | a damaged snapshot that a running node has replaced; nothing reads or removes it |
@@ -39,6 +40,7 @@ mod transfer;
 pub use first::{discard_prepared, found_log, is_prepared, prepare_log, restore_snapshot};
 pub(crate) use first::{first_after, save_first};
 pub(crate) use folder::{FilesOf, Folder, about};
+pub(crate) use pace::DEFAULT_BYTES_PER_SECOND;
 pub use pace::Pace;
 pub(crate) use save::{Save, SaveJob, SaveReport, SnapshotJob};
 pub(crate) use slots::TransferSlots;

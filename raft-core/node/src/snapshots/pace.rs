@@ -1,5 +1,6 @@
 use std::io;
 use std::panic::AssertUnwindSafe;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -7,6 +8,14 @@ use quorate_clocks::Instant;
 
 use crate::env::{Env, Stop, System};
 use crate::work::lock;
+
+/// Not round, so that it differs from the values that programs choose.
+pub(crate) const DEFAULT_BYTES_PER_SECOND: u64 = 100_000_007;
+/// With the default limit, each byte of the log lets a snapshot write this many further ones. The
+/// values that commands replace during a snapshot stay in memory until its end.
+const BYTES_PER_LOG_BYTE: u64 = 8;
+/// A snapshot may write this many times the log's last batch between two syncs.
+const BATCHES: u64 = 32;
 
 /// Limits how fast a node writes snapshots, so that the log's syncs on the same disk stay short.
 /// See [`NodeOptions::snapshot_bytes_per_second`](crate::NodeOptions::snapshot_bytes_per_second).
@@ -25,6 +34,10 @@ struct Limit {
     /// When everything that was written so far would be written at the limit.
     free_at: Mutex<Instant>,
     fastest_sync: Mutex<Option<Duration>>,
+    /// What the log has earned since a snapshot last wrote.
+    credit_bytes: AtomicU64,
+    /// The size of the last batch that the log has synced.
+    log_batch_bytes: AtomicU64,
 }
 
 impl Pace {
@@ -41,6 +54,8 @@ impl Pace {
                 free_at: Mutex::new(env.now()),
                 env: AssertUnwindSafe(env),
                 fastest_sync: Mutex::new(None),
+                credit_bytes: AtomicU64::new(0),
+                log_batch_bytes: AtomicU64::new(0),
             }),
             stop: Stop::default(),
         }
@@ -56,7 +71,9 @@ impl Pace {
 
     /// Waits after `bytes` were written. Fails if the node stops.
     pub fn wrote(&self, bytes: u64) -> io::Result<()> {
-        self.limit.env.wait(self.count(bytes), &self.stop);
+        let credit = self.limit.credit_bytes.swap(0, Ordering::Relaxed);
+        let until = self.count(bytes.saturating_sub(credit));
+        self.limit.env.wait(until, &self.stop);
         if self.is_stopped() {
             // `Write::write_all` would try again after `ErrorKind::Interrupted`.
             return Err(io::Error::other("the node is stopping"));
@@ -68,7 +85,8 @@ impl Pace {
     ///
     /// A sync of the log on the same disk may have to wait for all these bytes. So they are only
     /// what the rate limit allows in 2.5 ms. On a slow disk, that time is twice its fastest sync,
-    /// or the disk could not reach the rate.
+    /// or the disk could not reach the rate. Beside large batches of the log, larger steps delay
+    /// callers no more in proportion, and save syncs.
     pub(super) fn sync_bytes(&self) -> usize {
         let fewest = self.limit.env.limits().sync_step_bytes;
         let most = 64 * fewest;
@@ -78,8 +96,18 @@ impl Pace {
             0 => most,
             limit => (limit as f64 * time.as_secs_f64()) as u64,
         };
+        let batch_bytes = self.limit.log_batch_bytes.load(Ordering::Relaxed);
+        let bytes = bytes.max(batch_bytes.saturating_mul(BATCHES));
         // Whole pages, so that none is written twice.
         bytes.clamp(fewest, most).next_multiple_of(fewest) as usize
+    }
+
+    pub(crate) fn note_log_sync(&self, bytes: u64) {
+        self.limit.log_batch_bytes.store(bytes, Ordering::Relaxed);
+        if self.limit.bytes_per_second == DEFAULT_BYTES_PER_SECOND {
+            let credit = bytes.saturating_mul(BYTES_PER_LOG_BYTE);
+            self.limit.credit_bytes.fetch_add(credit, Ordering::Relaxed);
+        }
     }
 
     /// Runs a sync, and notes its time for [`sync_bytes`](Self::sync_bytes).
@@ -162,6 +190,27 @@ mod tests {
         }
         pace.time_sync(slow).unwrap();
         assert_eq!(pace.sync_bytes(), 256 << 10);
+    }
+
+    #[test]
+    fn large_batches_of_the_log_allow_larger_pieces() {
+        let pace = Pace::new(100_000_000);
+        let kib = [1_000, 64 << 10, u64::MAX, 0].map(|bytes| {
+            pace.note_log_sync(bytes);
+            pace.sync_bytes() >> 10
+        });
+        assert_eq!(kib, [256, 2_048, 4_096, 256]);
+    }
+
+    #[test]
+    fn a_busy_log_raises_only_the_default_limit() {
+        for (limit, is_raised) in [(DEFAULT_BYTES_PER_SECOND, true), (100_000_000, false)] {
+            let pace = Pace::new(limit);
+            pace.stop();
+            pace.note_log_sync(1 << 40);
+            pace.wrote(1 << 40).unwrap_err();
+            assert_eq!(pace.is_ahead(), !is_raised);
+        }
     }
 
     #[test]

@@ -11,13 +11,14 @@ use bytes::Bytes;
 use quorate_raft_core::{Membership, Position, Snapshot};
 use quorate_raft_log::files::{FileSystem, Mode, OpenFile};
 
+use super::source::PIECE_BYTES;
 use super::stored::{SnapshotData, StateFile};
 use super::{FilesOf, Folder, Pace};
 use crate::env::Draft;
 use crate::work::{Reports, Work};
 use crate::{Fault, Frozen, Rest};
 
-const STATE: &str = "state";
+pub(super) const STATE: &str = "state";
 
 #[derive(Debug)]
 pub(crate) struct SaveJob {
@@ -200,7 +201,7 @@ impl Output<'_> {
             Some(file) => file,
             none => none.insert(StateWriter::create(
                 self.folder.files(),
-                self.folder.begin(self.position)?,
+                self.folder.begin_with_spare(self.position)?,
             )?),
         };
         file.write(&self.buffer, self.pace)?;
@@ -228,11 +229,19 @@ impl Output<'_> {
 impl Write for Output<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let most = self.folder.env().limits().max_here_bytes;
-        if self.buffer.len() + bytes.len() > most && !self.buffer.is_empty() {
+        // Whole pages go to the file, because the system would first read a part of an old one.
+        // They are few, so that the processor's cache still has them.
+        let most = if self.file.is_some() {
+            most.min(PIECE_BYTES)
+        } else {
+            most
+        };
+        if self.buffer.len() >= most && !bytes.is_empty() {
             self.write_buffer()
                 .inspect_err(|_| self.has_failed = true)?;
         }
-        let taken = bytes.get(..most).unwrap_or(bytes);
+        let room = most.saturating_sub(self.buffer.len());
+        let taken = bytes.get(..room).unwrap_or(bytes);
         self.buffer.extend_from_slice(taken);
         Ok(taken.len())
     }
@@ -279,9 +288,10 @@ struct StateWriter {
 }
 
 impl StateWriter {
+    /// Overwrites the file if it exists.
     fn create(files: &dyn FileSystem, folder: PathBuf) -> io::Result<Self> {
         Ok(Self {
-            file: files.open(&folder.join(STATE), Mode::Create)?,
+            file: files.open(&folder.join(STATE), Mode::Continue)?,
             folder,
             crc: crc32fast::Hasher::new(),
             bytes: 0,
@@ -314,6 +324,7 @@ impl StateWriter {
 
     /// Also returns the folder of the file.
     fn finish(self, pace: &Pace) -> io::Result<(PathBuf, StateFile)> {
+        self.file.set_size(self.bytes)?;
         self.file.sync()?;
         pace.wrote(self.unsynced_bytes as u64)?;
         let written = StateFile {

@@ -4,6 +4,8 @@ use std::io::{self, Read};
 
 use quorate_raft_log::files::OpenFile;
 
+use super::stored::StateFile;
+
 /// The size of reads and writes.
 pub(super) const PIECE_BYTES: usize = 256 << 10;
 
@@ -64,5 +66,47 @@ impl Read for Source<'_> {
         self.file.read_exact_at(piece, self.at)?;
         self.at += count;
         Ok(piece.len())
+    }
+}
+
+/// A part of a file with a checksum. It returns its last byte only if all are right.
+pub(super) struct Checked<'a> {
+    source: Source<'a>,
+    crc: crc32fast::Hasher,
+    expected_crc: u32,
+}
+
+impl<'a> Checked<'a> {
+    pub(super) fn new(file: &'a dyn OpenFile, offset: u64, listed: &StateFile) -> io::Result<Self> {
+        let source = Source::new(file, offset, listed.bytes)?;
+        let missing = listed.bytes - source.left();
+        if missing > 0 {
+            let what = format!("{missing} of {} bytes are missing", listed.bytes);
+            return Err(io::Error::new(io::ErrorKind::InvalidData, what));
+        }
+        Ok(Self {
+            source,
+            crc: crc32fast::Hasher::new(),
+            expected_crc: listed.crc,
+        })
+    }
+
+    /// Reads the rest, and checks all bytes.
+    pub(super) fn finish(mut self) -> io::Result<()> {
+        let mut piece = vec![0; self.source.left().min(PIECE_BYTES as u64) as usize];
+        while self.read(&mut piece)? > 0 {}
+        Ok(())
+    }
+}
+
+impl Read for Checked<'_> {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        let count = self.source.read(bytes)?;
+        self.crc.update(bytes.split_at(count).0);
+        if self.source.left() == 0 && self.crc.clone().finalize() != self.expected_crc {
+            let what = "the content does not match its checksum";
+            return Err(io::Error::new(io::ErrorKind::InvalidData, what));
+        }
+        Ok(count)
     }
 }

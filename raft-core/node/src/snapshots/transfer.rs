@@ -53,9 +53,15 @@ pub(crate) enum TransferJob {
     },
     /// Remove the copies of the state.
     RemoveCopies,
+    /// Remove the spare if the node is quiet, or the disk is short of room.
+    TendSpare {
+        is_quiet: bool,
+    },
     /// Remove everything older than the newest snapshot.
     Clean {
         newest: Index,
+        /// Whether one old file stays for the next snapshot.
+        keeps_spare: bool,
     },
 }
 
@@ -208,9 +214,25 @@ impl TransferFiles {
                 self.noted(self.folder.remove_copies());
                 self.done.report(TransferReport::CopiesRemoved);
             }
-            TransferJob::Clean { newest } => {
+            TransferJob::Clean {
+                newest,
+                keeps_spare,
+            } => {
+                // A follower may still receive the old file, so it must not be overwritten.
+                let spare = if keeps_spare && self.outgoing.is_empty() {
+                    self.folder.keep_spare(newest, self.damaged)
+                } else {
+                    self.folder.remove_spare()
+                };
+                self.noted(spare);
                 let cleaned = self.folder.clean(newest, &mut self.damaged);
                 self.noted(cleaned);
+            }
+            TransferJob::TendSpare { is_quiet: true } => {
+                self.noted(self.folder.remove_spare());
+            }
+            TransferJob::TendSpare { is_quiet: false } => {
+                self.noted(self.folder.yield_spare());
             }
             TransferJob::Write(write) => {
                 self.write(&write.what);
@@ -231,6 +253,7 @@ impl TransferFiles {
         installed: &RangeInclusive<Index>,
     ) -> io::Result<u64> {
         debug_assert!(self.incoming.is_empty(), "one snapshot arrives at a time");
+        self.folder.remove_spare()?;
         let (incoming, have) = Incoming::begin(&self.folder, manifest, self.window, installed)?;
         check_room(&self.folder, manifest.length - have)?;
         self.incoming.insert(from, incoming);

@@ -9,7 +9,11 @@ use smallvec::SmallVec;
 use super::Pool;
 use crate::Fault;
 use crate::env::Run;
-use crate::sync::{Mutex, lock};
+use crate::sync::{Mutex, MutexGuard, lock};
+
+/// How often a caller tries the lock of an idle worker. Another caller holds it for less time than
+/// a thread needs to wake.
+const TRIES: usize = if cfg!(loom) { 1 } else { 64 };
 
 /// What a [`Worker`] does. After a `Break` or a panic, it is dropped with all further jobs.
 pub(crate) trait Work: Send + 'static {
@@ -61,6 +65,9 @@ pub(crate) struct Jobs<J>(Arc<dyn Queue<J>>);
 trait Queue<J>: Send + Sync {
     /// `None` ends the worker after the queued jobs. Returns false if it has ended already.
     fn push(self: Arc<Self>, job: Option<J>) -> bool;
+
+    /// Does the job on this thread if the worker is idle, and otherwise returns it.
+    fn run_if_idle(&self, job: J) -> Option<J>;
 }
 
 struct Shared<W: Work> {
@@ -128,6 +135,14 @@ impl<J> Jobs<J> {
     pub(crate) fn send(&self, job: J) -> bool {
         Arc::clone(&self.0).push(Some(job))
     }
+
+    /// Like [`send`](Self::send), but an idle worker does the job within this call, and without
+    /// [`Work::finish`]. Never waits for another job.
+    pub(crate) fn run_or_send(&self, job: J) {
+        if let Some(job) = self.0.run_if_idle(job) {
+            self.send(job);
+        }
+    }
 }
 
 impl<J> Clone for Jobs<J> {
@@ -137,6 +152,20 @@ impl<J> Clone for Jobs<J> {
 }
 
 impl<W: Work> Queue<W::Job> for Shared<W> {
+    fn run_if_idle(&self, job: W::Job) -> Option<W::Job> {
+        if lock(&self.waiting).is_scheduled {
+            return Some(job);
+        }
+        for _ in 0..TRIES {
+            if let Ok(running) = self.running.try_lock() {
+                self.step_locked(running, |work| work.take(job));
+                return None;
+            }
+            std::hint::spin_loop();
+        }
+        Some(job)
+    }
+
     fn push(self: Arc<Self>, job: Option<W::Job>) -> bool {
         let mut waiting = lock(&self.waiting);
         if waiting.pool.is_none() {
@@ -193,7 +222,14 @@ impl<W: Work> Run for Shared<W> {
 impl<W: Work> Shared<W> {
     /// Ends the worker if `step` breaks or panics. After a panic, the work is never used again.
     fn step(&self, step: impl FnOnce(&mut W) -> ControlFlow<()>) {
-        let mut running = lock(&self.running);
+        self.step_locked(lock(&self.running), step);
+    }
+
+    fn step_locked(
+        &self,
+        mut running: MutexGuard<'_, Option<Running<W>>>,
+        step: impl FnOnce(&mut W) -> ControlFlow<()>,
+    ) {
         let Some(Running { work, .. }) = &mut *running else {
             return;
         };

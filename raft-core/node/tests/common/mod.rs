@@ -1,5 +1,6 @@
 //! What the tests share.
 
+mod brakes;
 mod cluster;
 mod erased;
 mod lines;

@@ -320,5 +320,7 @@ pub(super) fn drawn_limits(random: &mut SplitMix64) -> Limits {
     limits.max_batches = pick([1, 2, 8]);
     limits.max_queued = pick([1, 4, 1_024]);
     limits.turns_at_once = pick([1, 2, 256]);
+    limits.many_callers = limits.turns_at_once.min(5) as u32;
+    limits.near = Duration::from_micros(limits.sync_step_bytes * 2);
     limits
 }

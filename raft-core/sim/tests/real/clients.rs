@@ -101,9 +101,13 @@ pub(super) fn propose<S: State>(
 
 fn read<S: State>(node: &Node<S>, seat: &Seat, level: ReadLevel) {
     let (seen, computer) = (seat.book().seen, seat.computer.clone());
-    let answer = node.read(level, move |view, at| {
-        (S::hash(view), at, computer.true_now())
-    });
+    let is_inline = computer.below(2) == 0;
+    let view = move |view: &S::View, at| (S::hash(view), at, computer.true_now());
+    let answer: std::pin::Pin<Box<dyn Future<Output = _> + Send>> = if is_inline {
+        Box::pin(node.read_inline(level, view))
+    } else {
+        Box::pin(node.read(level, view))
+    };
     let reader = seat.clone();
     begin(seat, "a read", async move {
         match answer.await {

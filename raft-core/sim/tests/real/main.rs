@@ -150,7 +150,7 @@ fn sweep(run: Run, usual: Range<u64>, paths: &[&str]) {
     }
 }
 
-const PATHS: [&str; 34] = [
+const PATHS: [&str; 35] = [
     "a caller drops its future",
     "a command finds the node overloaded",
     "a command is lost",
@@ -158,6 +158,7 @@ const PATHS: [&str; 34] = [
     "a disk is full",
     "a file operation fails",
     "a founder is absent",
+    "a leader has answered before its own sync",
     "a learner is promoted",
     "a member ends because of its disk",
     "a member is removed",

@@ -144,6 +144,9 @@ fn examine(seat: &Seat, status: &NodeStatus, arriving: &mut BTreeSet<(Index, Str
     if raft.start.index > Index::ZERO && seat.member(|member| member.is_witness) == Some(true) {
         computer.count("a witness that has joined has a snapshot");
     }
+    if status.applied > raft.durable && raft.role == Role::Leader {
+        computer.count("a leader has answered before its own sync");
+    }
     if status.counters.snapshots_restored > 0 {
         computer.count("a member runs on a snapshot of another");
     }

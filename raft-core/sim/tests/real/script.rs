@@ -1,5 +1,5 @@
-//! The course of a run: faults, recovery, a power failure everywhere, tidying up, and work with a
-//! bare majority.
+//! The course of a run: faults, recovery, a power failure everywhere, tidying up, a stalled
+//! leader, and work with a bare majority.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -9,14 +9,16 @@ use quorate_clocks::{NodeId, SplitMix64};
 use quorate_raft_log::files::{Operation, Simulated};
 use quorate_raft_node::Membership;
 use quorate_raft_sim::Plan;
-use quorate_raft_sim::real::{Lab, Program, lock};
+use quorate_raft_sim::real::{Ailment, Lab, Program, lock};
 use quorate_sim::{Failure, Fault};
 
 use super::book::{Forwarding, SharedBook};
 use super::settings::Settings;
 
-/// Four spare segments, and those of three groups that are at most half empty.
-const MAX_SEGMENTS: usize = 4 + 2 * 3 * 3;
+/// The segments of three groups that are at most half empty.
+const MAX_SEGMENTS: usize = 2 * 3 * 3;
+/// The file that a single node keeps for its next snapshot.
+const SPARE: &str = "unfinished-00000000000000000000-00000000000000000000";
 
 /// The steps of a member that receives a snapshot as files.
 const TRAPS: [(Operation, &str); 6] = [
@@ -52,6 +54,7 @@ impl Script<'_> {
         self.write(lab, self.settings.max_entries() + 1, &nobody)?;
         lab.wait_for(|lab| self.is_tidy(lab))?;
         self.forward_across_restart(lab)?;
+        self.write_during_stall(lab)?;
         self.work_with_majority(lab)
     }
 
@@ -79,6 +82,30 @@ impl Script<'_> {
                 }) => Ok(()),
                 left => Err(format!("no results: {left:?} in {}", directory.display())),
             })?;
+        }
+        Ok(())
+    }
+
+    /// The leader's disk hangs for more commands than a snapshot takes, and then works again. The
+    /// second time, all computers go down meanwhile, and half of them lose their power.
+    fn write_during_stall<P: Program>(&self, lab: &mut Lab<P>) -> Result<(), Failure> {
+        let (book, _) = &self.groups[0];
+        let mut random = SplitMix64::new(self.seed);
+        for goes_down in [false, true] {
+            let (leader, _) = last_leader(book);
+            let ailment = Ailment {
+                pools: "disk",
+                hangs: true,
+            };
+            lab.afflict(leader, Some(ailment));
+            lock(book).writes_wanted = self.settings.max_entries() + 1;
+            lab.pass(Duration::from_millis(200 + random.below(1_000)))?;
+            for id in lab.ids().into_iter().filter(|_| goes_down) {
+                lab.switch_off(id);
+                lab.switch_on(id);
+            }
+            lab.afflict(leader, None);
+            self.write(lab, 1, &BTreeSet::new())?;
         }
         Ok(())
     }
@@ -120,13 +147,14 @@ impl Script<'_> {
                 let newest = status.map_or(u64::MAX, |status| status.snapshot.0);
                 let first_needed = format!("copy-{newest:020}");
                 snapshots.retain(|name| !name.starts_with("copy-") || *name < first_needed);
+                snapshots.retain(|name| name != SPARE || self.groups.len() > 1);
                 let states = names(disk, &directory.join("states"));
                 let is_whole = |name: &String| name.starts_with('0');
                 let most = usize::from(book.members.contains_key(&id));
                 let logs = disk
                     .sizes()
                     .into_keys()
-                    .filter(|path| path.extension().is_some_and(|end| end == "log"));
+                    .filter(|path| path.to_string_lossy().contains("/segment-"));
                 let (segments, place) = (logs.count(), directory.display());
                 if snapshots.len() > most || !snapshots.iter().all(is_whole) || states.len() > most
                 {

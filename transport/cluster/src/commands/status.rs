@@ -18,7 +18,7 @@ use crate::client::{Client, Outcome, Route};
 use crate::numbers::grouped;
 use crate::terminal::{Table, print, visible};
 
-/// The exit code if the cluster works, but a member stalls or heals.
+/// The exit code if the cluster works, but a member stalls, heals or has a slow disk.
 const AILING: u8 = 4;
 /// How long each member has to answer.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -303,6 +303,7 @@ fn as_json(view: &Members, strangers: &Strangers, asked: &[Asked]) -> String {
                 "status": asked.answer.status.as_ref().ok().map(|status| &status.json),
                 "error": asked.answer.status.as_ref().err(),
                 "stall": asked.answer.view.stall,
+                "slow_disk": asked.answer.view.slow_disk,
                 "healing": asked.answer.view.healing,
                 "explanation": asked.answer.explanation,
                 "limits_reached": asked.answer.limits,

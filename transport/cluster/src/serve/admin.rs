@@ -106,7 +106,7 @@ pub(super) async fn ready(State(app): State<Arc<App>>) -> Answered {
     if let Some(pause) = app.pause() {
         return Err(pause);
     }
-    if let Some(ailment) = members(&app, &app.node.status()).ailment() {
+    if let Some(ailment) = members(&app, &app.node.status()).hindrance() {
         return Err(not_ready(format!("this node {ailment}")));
     }
     match catch_up(&app.node, &*app.env, 2 * app.election_timeout).await {

@@ -93,6 +93,11 @@ impl StateMachine for Replica {
         Ok(())
     }
 
+    fn restore_unchecked(&mut self, source: &mut dyn std::io::Read, bytes: u64) -> bool {
+        let mut data = vec![0; bytes as usize];
+        source.read_exact(&mut data).is_ok() && self.restore(&data.into()).is_ok()
+    }
+
     fn digest(&self) -> Option<u64> {
         Some(self.service.digest())
     }

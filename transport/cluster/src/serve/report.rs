@@ -29,6 +29,7 @@ pub(crate) fn members_of(cluster: &str, report: &Report) -> Members {
     body.cluster_id = report.cluster_id.clone();
     body.paused_by = report.paused_by.map(|id| id.0);
     body.stall = report.stall.clone();
+    body.slow_disk = report.has_slow_disk;
     body.healing = report.is_healing;
     let survivor = report.survivor.as_ref();
     body.survivor = survivor.and_then(|details| serde_json::to_value(details).ok());

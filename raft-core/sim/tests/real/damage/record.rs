@@ -75,7 +75,8 @@ pub(super) fn has_commands(raft: &Status) -> bool {
 pub(super) fn is_reachable(raft: &Status, survivors: &[Status]) -> bool {
     let names_it =
         |by: &Status| by.membership.contains(raft.id) || by.remembered.contains(&raft.id);
-    !raft.membership.members().is_empty() || survivors.iter().any(names_it)
+    let mut others = survivors.iter().filter(|by| by.id != raft.id);
+    !raft.membership.members().is_empty() || others.any(names_it)
 }
 
 /// Whether the log of a new member ends before the entry that records its disk. It cannot lead.

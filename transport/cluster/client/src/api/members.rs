@@ -30,6 +30,9 @@ pub struct Members {
     /// The part of the answering node that hangs or is too slow: `disk` or `state machine`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stall: Option<String>,
+    /// Whether all syncs of the answering node's log are slow. The node still works.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub slow_disk: bool,
     /// Whether the answering node has lost entries of its log, and has not got them again yet.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub healing: bool,
@@ -46,6 +49,14 @@ impl Members {
     /// What is wrong with the answering node, as the rest of a sentence about it.
     #[doc(hidden)]
     pub fn ailment(&self) -> Option<String> {
+        let slow = "has a slow disk: check whether its volume is throttled or failing";
+        self.hindrance()
+            .or_else(|| self.slow_disk.then(|| slow.to_owned()))
+    }
+
+    /// The [`ailment`](Self::ailment), if the node should get no requests because of it.
+    #[doc(hidden)]
+    pub fn hindrance(&self) -> Option<String> {
         let healing = "is healing: its log was damaged, and it waits for the lost entries";
         match &self.stall {
             Some(part) => Some(format!("stalls: its {part} hangs or is too slow")),
