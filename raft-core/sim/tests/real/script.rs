@@ -53,6 +53,10 @@ impl Script<'_> {
         }
         self.write(lab, self.settings.max_entries() + 1, &nobody)?;
         lab.wait_for(|lab| self.is_tidy(lab))?;
+        if self.seed % 16 == 6 {
+            lab.pass(Duration::from_secs(60))?;
+            lab.wait_for(|lab| self.has_few_spares(lab))?;
+        }
         self.forward_across_restart(lab)?;
         self.write_during_stall(lab)?;
         self.work_with_majority(lab)
@@ -167,6 +171,21 @@ impl Script<'_> {
                         "long log: {id} keeps {entries} entries of {place}, and {segments} segments"
                     ));
                 }
+            }
+        }
+        Ok(())
+    }
+
+    /// After a quiet minute, a running member has given the room of its spare files back.
+    fn has_few_spares<P: Program>(&self, lab: &Lab<P>) -> Result<(), String> {
+        let (_, membership) = last_leader(&self.groups[0].0);
+        for &id in membership.members() {
+            let paths = lab.disk(id).expect("it has started").sizes();
+            let names = paths.keys().filter_map(|path| path.file_name()?.to_str());
+            let spares = names.filter(|name| name.starts_with("spare-") || *name == SPARE);
+            let spares = Vec::from_iter(spares);
+            if spares.len() > 4 || spares.contains(&SPARE) {
+                return Err(format!("spares: {id} is quiet, and keeps {spares:?}"));
             }
         }
         Ok(())

@@ -191,3 +191,18 @@ pub struct RecoverWithout {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost: Option<Vec<u64>>,
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_disk_is_an_ailment_that_keeps_no_request_away() {
+        let members = Members {
+            slow_disk: true,
+            ..Members::default()
+        };
+        assert!(members.ailment().unwrap().contains("slow disk"));
+        assert_eq!(members.hindrance(), None);
+    }
+}

@@ -176,10 +176,10 @@ fn is_tidy(lab: &Lab<Nodes>, cluster: &Cluster, id: NodeId) -> Result<(), String
     let paths = disk.sizes();
     let inside =
         |folder: &Path| Vec::from_iter(paths.keys().filter(|path| path.parent() == Some(folder)));
-    let (mut data, snapshots) = (
-        inside(Path::new(DATA)),
-        inside(&Path::new(DATA).join("log/snapshots")),
-    );
+    let mut data = inside(Path::new(DATA));
+    let mut snapshots = inside(&Path::new(DATA).join("log/snapshots"));
+    // One old file stays for the next snapshot.
+    snapshots.retain(|path| !path.ends_with(format!("unfinished-{0:020}-{0:020}", 0)));
     // The data directory has the identity and the log, and perhaps values for watchers.
     data.retain(|path| !path.ends_with("watch-history"));
     data.retain(|path| !path.to_string_lossy().contains("damaged-"));
