@@ -287,6 +287,13 @@ fn slips_lose_no_command() {
     sweep(slips, 0..bound(3, 24), &paths);
 }
 
+/// With this seed, a member starts on a second volume that has a cluster of its own.
+#[test]
+fn a_sole_member_is_refused_beside_another_cluster() {
+    let report = slips(8_300_018, &plan_of(8_300_018), None).unwrap();
+    assert_eq!(report.never(&["a member is refused"]), [""; 0]);
+}
+
 #[test]
 fn inits_lose_no_command() {
     let paths = [
@@ -392,9 +399,9 @@ fn damage_and_recoveries_hide_no_command() {
 fn damage_reaches_the_limits_of_repair_and_recovery() {
     for (seed, path) in [
         (2_100_574, "no survivor knows a damaged member"),
-        (2_100_319, "the only log ends before its seat"),
+        (8_303_161, "the only log ends before its seat"),
         (4_000_517, "a recovery reports dropped commands"),
-        (3_000_485, "the only voter is damaged"),
+        (8_308_469, "the only voter is damaged"),
     ] {
         let report = damage(seed, &plan_of(seed), None).unwrap();
         assert_eq!(report.never(&[path]), [""; 0]);

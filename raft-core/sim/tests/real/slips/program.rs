@@ -255,6 +255,9 @@ impl Process {
         match world.start_serving(settings, transport, None, serve).await {
             Ok(member) => self.attend(0, Handle::Member(member)),
             Err(error @ Error::Removed) => self.refuse(0, error.to_string()),
+            Err(Error::Start(why)) if why.contains("has a cluster of its own") => {
+                self.refuse(0, why)
+            }
             Err(error) => self.give_up(&error),
         }
     }
