@@ -161,7 +161,8 @@ impl Raft {
     }
 
     /// On the leader, the committed entries that [`poll_event`](Self::poll_event) holds back until
-    /// its own disk has them. A quorum of the other voters has them durably.
+    /// its own disk has them. A quorum of the other voters has them durably. Returns none while
+    /// that disk is far behind, so that callers wait for it and are not refused.
     ///
     /// Only for a state that a crash forgets. Save no snapshot of it until [`durable`](Self::durable)
     /// has reached the snapshot's last entry.
@@ -170,6 +171,9 @@ impl Raft {
     #[must_use = "the event is returned only once"]
     pub fn poll_unsynced(&mut self) -> Option<Event> {
         if self.role != Role::Leader || self.applied == self.commit || self.has_event() {
+            return None;
+        }
+        if self.is_disk_far_behind() {
             return None;
         }
         debug_assert!(self.restoring.is_none() && self.gate.durable_index() <= self.applied);

@@ -116,6 +116,7 @@ impl Raft {
         let last = self.log.last().index;
         let successor = self.successor();
         let others_suffice = self.others_suffice();
+        let is_far_behind = self.is_disk_far_behind();
         let watch = &mut self.disk_watch;
         // An entry that was appended and synced since the last call shows a fast disk.
         let has_kept_up = durable > watch.newest.index;
@@ -146,7 +147,7 @@ impl Raft {
         }
         let slack = watch.even_at.since(timed.at).saturating_mul(SLACK);
         let delay = now.since(watch.even_at).saturating_sub(slack);
-        if self.applied < timed.index {
+        if self.applied < timed.index || is_far_behind {
             watch.delay = delay;
         }
         let is_slow = watch.delay >= long && watch.earlier_delays + watch.delay >= doubled;
@@ -200,6 +201,12 @@ impl Raft {
     /// open.
     pub(crate) fn has_stalled_disk(&self) -> bool {
         self.has_stalled_write() || self.disk_watch.load_has_stalled
+    }
+
+    /// Whether the entries that wait for the disk take over half of the room for proposals. Then a
+    /// state in memory waits for the disk too.
+    pub(crate) const fn is_disk_far_behind(&self) -> bool {
+        self.gate.waiting_bytes() > self.config.max_uncommitted_bytes / 2
     }
 
     fn has_stalled_write(&self) -> bool {

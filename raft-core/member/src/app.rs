@@ -2,7 +2,6 @@
 
 use std::any::TypeId;
 use std::cell::Cell;
-use std::io::Read;
 use std::path::Path;
 
 use quorate_raft_node::{Frozen, Rest, StoreError};
@@ -318,8 +317,6 @@ pub struct InMemory<A> {
     pub(crate) freeze: fn(&A, Encoding, Vec<u8>, ReadBack) -> Frozen,
     pub(crate) hash: fn(&A) -> Result<u64, String>,
     pub(crate) read: fn(&[u8], Unknown) -> Result<A, String>,
-    /// Reads this many bytes. `None` for a state that only `read` can read, or none.
-    pub(crate) read_stream: fn(&mut dyn Read, u64) -> Option<A>,
 }
 
 /// What to do with a field that the state does not know.
@@ -339,9 +336,6 @@ impl<A: App + Default + Serialize + DeserializeOwned> Stored for A {
         read: |bytes, unknown| match unknown {
             Unknown::Skip => codec::read(bytes),
             Unknown::Refuse => codec::read_all(bytes, MAX_STATE_DEPTH),
-        },
-        read_stream: |source, bytes| {
-            codec::read_stream(source, bytes, &mut Vec::new(), MAX_STATE_DEPTH)
         },
     });
 

@@ -12,7 +12,6 @@
 
 use std::any::Any;
 use std::cell::RefCell;
-use std::io::Read;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -35,8 +34,6 @@ use crate::notes::NoteLog;
 use crate::snapshot::ReadBack;
 use crate::{Context, Note, Settings, Stored, codec};
 
-/// The bytes of a snapshot before its control state.
-const HEAD_BYTES: usize = 1 + 4 + 8;
 const REPAIR_ADVICE: &str = "If the disk is sound, every member stops at this entry. Start them with a mended program; no entry can be skipped";
 
 /// A replica before its node has started.
@@ -243,33 +240,18 @@ impl Replica {
 
     fn read_snapshot(&mut self, data: &[u8]) -> Result<(), StoreError> {
         let mut reader = Reader::new(data);
-        let (written_by, length) = read_head(&mut reader)?;
+        if !matches!(reader.u8()?, 1 | 2) {
+            Err("it is from another program, or from a newer quorate-raft")?;
+        }
+        let written_by = reader.u32()?;
+        let length = reader.u64()?;
         let (control, window) = ControlState::load(reader.bytes(length)?)?;
         check_version(&control, self.app.version())?;
         self.read_state(written_by, reader.rest())?;
-        self.restore_control(control, window);
-        Ok(())
-    }
-
-    /// Changes nothing if it fails. [`read_snapshot`](Self::read_snapshot) then says why.
-    fn stream_snapshot(&mut self, source: &mut dyn Read, bytes: u64) -> Option<()> {
-        let mut head = [0; HEAD_BYTES];
-        source.read_exact(&mut head).ok()?;
-        let (_, length) = read_head(&mut Reader::new(&head)).ok()?;
-        let state_bytes = bytes.checked_sub(length)?.checked_sub(HEAD_BYTES as u64)?;
-        let mut control = Vec::new();
-        source.take(length).read_to_end(&mut control).ok()?;
-        let (control, window) = ControlState::load(&control).ok()?;
-        check_version(&control, self.app.version()).ok()?;
-        self.app.read_stream(source, state_bytes)?;
-        self.restore_control(control, window);
-        Some(())
-    }
-
-    fn restore_control(&mut self, control: ControlState, window: Option<Window>) {
         self.control = control;
         self.hashes.restore(window);
         self.end_streams();
+        Ok(())
     }
 
     fn read_state(&mut self, written_by: u32, state: &[u8]) -> Result<(), StoreError> {
@@ -285,14 +267,6 @@ impl Replica {
         })?;
         Ok(())
     }
-}
-
-/// The version of a snapshot's writer, and the length of its control state.
-fn read_head(reader: &mut Reader<'_>) -> Result<(u32, u64), StoreError> {
-    if !matches!(reader.u8()?, 1 | 2) {
-        Err("it is from another program, or from a newer quorate-raft")?;
-    }
-    Ok((reader.u32()?, reader.u64()?))
 }
 
 fn check_version(control: &ControlState, own: u32) -> Result<(), StoreError> {
@@ -335,9 +309,8 @@ impl StateMachine for Replica {
         (self.app).freeze(self.control.encoding(), head, self.read_back.clone())
     }
 
-    fn restore_unchecked(&mut self, source: &mut dyn Read, bytes: u64) -> bool {
-        // Damaged bytes can make the application panic, and the node must then repair its files.
-        cfg!(panic = "unwind") && self.stream_snapshot(source, bytes).is_some()
+    fn restores_from_memory(&self) -> bool {
+        true
     }
 
     fn restore(&mut self, data: &Bytes) -> Result<(), RestoreError> {
@@ -392,7 +365,6 @@ trait AnyApp: Any + Send {
     /// Appends the state, and reads it back at once.
     fn write_first(&self, out: &mut Vec<u8>) -> Result<(), String>;
     fn read(&mut self, bytes: &[u8], unknown: Unknown) -> Result<(), String>;
-    fn read_stream(&mut self, source: &mut dyn Read, bytes: u64) -> Option<()>;
     fn freeze(&self, encoding: Encoding, head: Vec<u8>, read_back: ReadBack) -> Frozen;
 }
 
@@ -458,11 +430,6 @@ impl<A: Stored> AnyApp for A {
         *self = (memory.create)();
         *self = (memory.read)(bytes, unknown)?;
         Ok(())
-    }
-
-    fn read_stream(&mut self, source: &mut dyn Read, bytes: u64) -> Option<()> {
-        *self = (A::IN_MEMORY?.read_stream)(source, bytes)?;
-        Some(())
     }
 
     fn freeze(&self, encoding: Encoding, head: Vec<u8>, read_back: ReadBack) -> Frozen {

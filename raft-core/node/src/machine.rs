@@ -111,14 +111,10 @@ pub trait StateMachine: Send + 'static {
         self.restore(&data.into())
     }
 
-    /// Restores the state at a start, in the same pass that checks the snapshot's file. `source`
-    /// has `bytes` bytes that may be damaged, and then fails before it returns the last one.
-    ///
-    /// The state must stay unchanged unless it has read them all. If this returns false, the node
-    /// checks the rest, and reads the file again for [`restore_from`](Self::restore_from).
+    /// Whether [`restore_from`](Self::restore_from) is the default. A start then reads its snapshot
+    /// only once, for the checksum and for [`restore`](Self::restore).
     #[doc(hidden)]
-    fn restore_unchecked(&mut self, source: &mut dyn Read, bytes: u64) -> bool {
-        let _ = (source, bytes);
+    fn restores_from_memory(&self) -> bool {
         false
     }
 

@@ -1,9 +1,10 @@
 //! What the node does with a state, in memory or on disk.
 
-use std::io::Read;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use quorate_raft_core::{Index, Position, Snapshot};
 
 use crate::env::Env;
@@ -25,11 +26,12 @@ pub trait Replicated: Send + Sized + 'static {
     fn start(self, folder: &Folder, newest: Option<&Snapshot>)
     -> Result<Self::Running, StartError>;
 
-    /// See [`StateMachine::restore_unchecked`].
+    /// Restores a state that [wants all bytes at once](StateMachine::restores_from_memory), and
+    /// returns whether it has succeeded. `read` returns the checked bytes.
     #[doc(hidden)]
-    fn restore_early(&mut self, source: &mut dyn Read, bytes: u64) -> bool {
-        let _ = (source, bytes);
-        false
+    fn restore_early(&mut self, read: &mut dyn FnMut() -> io::Result<Bytes>) -> io::Result<bool> {
+        let _ = read;
+        Ok(false)
     }
 
     /// Prepares the first snapshot of a cluster that begins with `state`.
@@ -90,8 +92,9 @@ impl<S: StateMachine> Replicated for S {
         })
     }
 
-    fn restore_early(&mut self, source: &mut dyn Read, bytes: u64) -> bool {
-        self.restore_unchecked(source, bytes)
+    fn restore_early(&mut self, read: &mut dyn FnMut() -> io::Result<Bytes>) -> io::Result<bool> {
+        // After a failure, `start` tries again, and reports the error.
+        Ok(self.restores_from_memory() && self.restore(&read()?).is_ok())
     }
 
     fn initial_snapshot(state: &mut S, _: &Folder) -> Result<(Position, SnapshotJob), StoreError> {

@@ -49,7 +49,7 @@ pub struct NodeStatus {
     pub stall: Option<Stall>,
     /// The time of the last sync, if the disk is slow: for a whole
     /// [`stall_timeout`](crate::Config::stall_timeout), each sync has taken at least an eighth of it.
-    /// The node still works.
+    /// The node still works. A fast sync clears it, and so do twenty such timeouts without a sync.
     pub slow_sync: Option<Duration>,
     /// Counters since the start.
     pub counters: Counters,

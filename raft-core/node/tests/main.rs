@@ -35,6 +35,7 @@ mod reads;
 mod recorder;
 mod recovery;
 mod removed;
+mod restore;
 mod shutdown;
 mod slow_disk;
 mod spares;

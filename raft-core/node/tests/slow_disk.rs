@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use quorate_raft_node::{Durable, Index, NodeOptions, Role};
+use quorate_raft_node::{Durable, Index, NodeOptions, ProposeFailed, Role};
 use quorate_test_kit::{eventually, soon, until};
 
 use crate::common::{Cluster, Ledger, Lines, commands, no_elections};
@@ -88,4 +88,45 @@ async fn a_slow_disk_is_reported_and_a_state_in_memory_goes_on() {
         cluster.node(0).status().slow_sync.is_none().then_some(())
     };
     eventually("the end of the report", fast).await;
+}
+
+#[tokio::test]
+async fn the_report_of_a_slow_disk_ends_on_an_idle_node() {
+    let mut cluster = Cluster::start_with(1, |options| {
+        options.raft.stall_timeout = Duration::from_millis(100);
+    });
+    let brakes = cluster.restart_with_brakes(0, Ledger::default()).await;
+    cluster.elect().await;
+    brakes.sync_millis.store(50, Ordering::Relaxed);
+    let slow = async || {
+        cluster.propose("a").await;
+        cluster.node(0).status().slow_sync
+    };
+    eventually("the report", slow).await;
+    let has_ended = || cluster.node(0).status().slow_sync.is_none();
+    until("the end of the report", has_ended).await;
+}
+
+#[tokio::test]
+async fn a_leader_that_falls_behind_its_followers_hands_over_and_refuses_no_lone_caller() {
+    let mut cluster = Cluster::start_with(3, |options| {
+        no_elections(options);
+        options.raft.leases = false;
+        options.raft.max_command_bytes = 1_000;
+        options.raft.max_uncommitted_bytes = 8_000;
+    });
+    let brakes = cluster.restart_with_brakes(0, Ledger::default()).await;
+    cluster.elect().await;
+    brakes.sync_millis.store(400, Ordering::Relaxed);
+    let until_it_fails = async {
+        loop {
+            if let Err(failed) = cluster.node(0).propose(vec![b'a'; 500].into()).await {
+                return failed;
+            }
+        }
+    };
+    let failed = soon("a hand-over", until_it_fails).await;
+    assert_ne!(failed, ProposeFailed::Overloaded);
+    let has_handed_over = || cluster.node(0).status().raft.role == Role::Follower;
+    until("another leader", has_handed_over).await;
 }

@@ -9,7 +9,6 @@ use serde::ser::SerializeSeq as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::codec::{self, Encoding};
-use crate::replica::Replica;
 use crate::snapshot::{ReadBack, freeze};
 use crate::{App, ReadLevel};
 
@@ -227,24 +226,6 @@ fn a_state_that_comes_back_changed_is_saved_with_a_warning() {
             assert_eq!(logged.contains("comes back changed"), retries == 0);
         }
     }
-}
-
-#[test]
-fn a_start_restores_in_one_pass_unless_the_source_fails() {
-    let retries = |replica: &Replica| replica.app::<Job>().retries;
-    let job = Job {
-        has_copy: true,
-        retries: 9,
-    };
-    let bytes = Replica::first(job).snapshot();
-    let length = bytes.len() as u64;
-    let mut replica = Replica::first(Job::default());
-    for cut in 0..bytes.len() {
-        assert!(!replica.restore_unchecked(&mut &bytes[..cut], length));
-        assert_eq!(retries(&replica), 0);
-    }
-    assert!(replica.restore_unchecked(&mut &bytes[..], length));
-    assert_eq!(retries(&replica), 9);
 }
 
 #[test]

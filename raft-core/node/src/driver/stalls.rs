@@ -23,6 +23,9 @@ const APPLY_PATIENCE: u32 = 5;
 /// A sync is slow if it takes this fraction of the stall timeout.
 const SLOW_FRACTION: u32 = 8;
 
+/// Slow syncs are forgotten after this many stall timeouts without a further one.
+const SLOW_MEMORY: u32 = 20;
+
 /// A snapshot is reported each time that it has taken this many more stall timeouts.
 const SNAPSHOT_PATIENCE: u32 = 40;
 
@@ -35,6 +38,8 @@ pub(super) struct Stalls {
     /// The time of the slow syncs since the last fast one. A single hang does not reach the
     /// timeout.
     slow_for: Duration,
+    /// When the last of them has ended.
+    slow_at: Instant,
     pub(super) slow_sync: Option<Duration>,
     pub(super) is_tending: bool,
     ask_at: Instant,
@@ -55,6 +60,7 @@ impl<S: Replicated> MemberState<S> {
     pub(super) fn waits_for_workers(&self) -> bool {
         let batches = self.apply.batches();
         self.stalls.found.is_some()
+            || self.stalls.slow_sync.is_some()
             || !self.disk.is_idle()
             || batches > 0 && batches > self.inbox.0.published.batches()
     }
@@ -79,6 +85,9 @@ impl<S: Replicated> Driver<'_, S> {
         {
             self.check_workers();
         }
+        if !self.member.stalls.slow_for.is_zero() {
+            self.forget_old_syncs();
+        }
         if let Step::Writing { since } = self.member.snapshots.step {
             self.watch_snapshot(since);
         }
@@ -99,6 +108,7 @@ impl<S: Replicated> Driver<'_, S> {
         if took < timeout / SLOW_FRACTION && stalls.slow_for.is_zero() {
             return;
         }
+        stalls.slow_at = self.now;
         stalls.slow_for = if took < timeout / SLOW_FRACTION {
             Duration::ZERO
         } else {
@@ -113,6 +123,20 @@ impl<S: Replicated> Driver<'_, S> {
             ),
             (Some(_), None) => tracing::info!(id, "the disk is fast again"),
             _ => {}
+        }
+    }
+
+    /// An idle node has no sync that could show that its disk has recovered.
+    #[cold]
+    fn forget_old_syncs(&mut self) {
+        let stalls = &mut self.member.stalls;
+        if self.now.since(stalls.slow_at) / SLOW_MEMORY < self.raft.config().stall_timeout {
+            return;
+        }
+        stalls.slow_for = Duration::ZERO;
+        if stalls.slow_sync.take().is_some() {
+            tracing::info!(id = self.member.id.0, "no recent sync has been slow");
+            self.publish();
         }
     }
 

@@ -3,9 +3,8 @@
 use std::cmp::Reverse;
 use std::ffi::OsString;
 use std::fmt;
-use std::io::{self, BufReader, Read};
+use std::io::{self, BufReader};
 use std::ops::RangeInclusive;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
@@ -117,9 +116,7 @@ impl Folder {
         let position = newest?.position;
         let checked = match SnapshotData::decode(&newest?.data).ok()? {
             SnapshotData::Files(files) if !self.has_state(position).ok()? => match &files[..] {
-                [file] => self.check_with(position, file, &mut |source| {
-                    state.restore_early(source, file.bytes)
-                }),
+                [file] => self.check_with(position, file, state),
                 _ => self
                     .open(FilesOf::Snapshot, position, &files)
                     .map(|_| false),
@@ -145,20 +142,20 @@ impl Folder {
         self.checked = None;
     }
 
-    /// Checks the only file of a snapshot while `restore` reads it, and returns the result of that.
+    /// Checks the only file of a snapshot. Returns whether the state was restored from the same
+    /// bytes.
     fn check_with(
         &self,
         position: Position,
         listed: &StateFile,
-        restore: &mut dyn FnMut(&mut dyn Read) -> bool,
+        state: &mut impl Replicated,
     ) -> io::Result<bool> {
         let folder = self.unpack(position, std::slice::from_ref(listed))?;
         let path = folder.join(&listed.name);
         let checked = self.files().open(&path, Mode::Read).and_then(|file| {
             let mut source = Checked::new(&*file, 0, listed)?;
-            // Damaged bytes can cause a panic. Intact ones cause it again in the usual restore.
-            let restored = catch_unwind(AssertUnwindSafe(|| restore(&mut source)));
-            source.finish().map(|()| restored.unwrap_or(false))
+            let is_restored = state.restore_early(&mut || source.read_all())?;
+            source.finish().map(|()| is_restored)
         });
         checked.map_err(about(&path))
     }

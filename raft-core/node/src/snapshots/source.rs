@@ -2,6 +2,7 @@
 
 use std::io::{self, Read};
 
+use bytes::Bytes;
 use quorate_raft_log::files::OpenFile;
 
 use super::stored::StateFile;
@@ -89,6 +90,17 @@ impl<'a> Checked<'a> {
             crc: crc32fast::Hasher::new(),
             expected_crc: listed.crc,
         })
+    }
+
+    /// Returns all bytes, if they are right.
+    pub(super) fn read_all(&mut self) -> io::Result<Bytes> {
+        let length = usize::try_from(self.source.left()).map_err(io::Error::other)?;
+        let mut bytes = vec![0; length];
+        // The checksum of a piece is computed while the processor's cache has it.
+        for piece in bytes.chunks_mut(PIECE_BYTES) {
+            self.read_exact(piece)?;
+        }
+        Ok(bytes.into())
     }
 
     /// Reads the rest, and checks all bytes.

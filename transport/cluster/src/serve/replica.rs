@@ -93,9 +93,8 @@ impl StateMachine for Replica {
         Ok(())
     }
 
-    fn restore_unchecked(&mut self, source: &mut dyn std::io::Read, bytes: u64) -> bool {
-        let mut data = vec![0; bytes as usize];
-        source.read_exact(&mut data).is_ok() && self.restore(&data.into()).is_ok()
+    fn restores_from_memory(&self) -> bool {
+        true
     }
 
     fn digest(&self) -> Option<u64> {
