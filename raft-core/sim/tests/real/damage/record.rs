@@ -71,12 +71,14 @@ pub(super) fn has_commands(raft: &Status) -> bool {
     raft.last.index > Index::ZERO && members.contains(raft.id) && !members.is_witness(raft.id)
 }
 
-/// Whether a member can take part in a recovery. One that knows no members waits to be asked.
+/// Whether a member can take part in a recovery. One that knows no members waits to be asked. So
+/// does the only founder without a log, whose settings name only itself.
 pub(super) fn is_reachable(raft: &Status, survivors: &[Status]) -> bool {
     let names_it =
         |by: &Status| by.membership.contains(raft.id) || by.remembered.contains(&raft.id);
     let mut others = survivors.iter().filter(|by| by.id != raft.id);
-    !raft.membership.members().is_empty() || others.any(names_it)
+    let mut members = raft.membership.members().iter();
+    members.any(|id| *id != raft.id || raft.last.index > Index::ZERO) || others.any(names_it)
 }
 
 /// Whether the log of a new member ends before the entry that records its disk. It cannot lead.
