@@ -399,7 +399,7 @@ fn damage_and_recoveries_hide_no_command() {
 fn damage_reaches_the_limits_of_repair_and_recovery() {
     for (seed, path) in [
         (2_100_574, "no survivor knows a damaged member"),
-        (8_303_161, "the only log ends before its seat"),
+        (9_101_039, "the only log ends before its seat"),
         (4_000_517, "a recovery reports dropped commands"),
         (8_308_469, "the only voter is damaged"),
     ] {
