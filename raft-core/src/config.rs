@@ -32,7 +32,7 @@ pub struct Config {
     pub heartbeat_interval: Duration,
     /// A leader hands over if an entry has been on another voter's disk for this time, and is not
     /// on its own. If that disk was slow, too, it waits four times that delay longer. While the
-    /// application waits for the own disk, such delays of consecutive entries add up.
+    /// application waits for the leader's disk, the delays of consecutive entries add up.
     ///
     /// A leader also hands over if an [`Event::Load`](crate::Event::Load) is open for this time,
     /// and followers that a commit needs wait for it. If the successor waits too, the leader steps

@@ -19,7 +19,7 @@ use crate::{Cause, Index, Raft};
 const SLACK: u32 = 4;
 /// A delay adds up with the next one if it has at least this fraction of the timeout.
 const SLOW_FRACTION: u32 = 16;
-/// Against disks that stall for whoever leads, each hand-over doubles the timeout, up to this.
+/// The disk of every leader may stall. So each hand-over doubles the timeout, up to this limit.
 const MAX_TIMEOUT: Duration = Duration::from_secs(60);
 const FORGIVEN_AFTER: Duration = Duration::from_secs(600);
 /// A load that delays only the leader's own application gets this many timeouts, like a state

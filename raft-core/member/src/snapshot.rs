@@ -115,7 +115,7 @@ fn check<A: Serialize + DeserializeOwned>(
         Some(false) if !written.has_marks => return Ok(Ok(false)),
         Some(false) | None => {}
     }
-    // After such a failure, a start reads all bytes into memory, so this attempt decides.
+    // A start has all bytes in memory, so this attempt decides.
     buffer.resize(draft.size() as usize - head.len(), 0);
     draft.read_at(&mut buffer, start)?;
     let with_marks = codec::read_all(&buffer, MAX_STATE_DEPTH).map(is_kept);
