@@ -10,6 +10,9 @@ use serde::Serialize;
 
 use super::walk::{Done, Name, Plain, Shape, Sink, walk};
 
+/// From this length on, CRC-32 is faster than [`mix`].
+const LONG_BYTES: usize = 128;
+
 /// Ignores the order of maps, fields and sequences, the names of types, the widths of numbers, and
 /// the payload of a NaN. Members of different releases compare the results, so they never change.
 pub(crate) fn hash(value: &impl Serialize) -> Result<u64, String> {
@@ -107,22 +110,14 @@ impl Hasher<'_> {
 
     #[inline]
     fn bytes(&mut self, kind: u64, bytes: &[u8]) {
+        // A fingerprint never leaves the process, so it can use the processor's faster checksum.
+        if self.sees_types && bytes.len() >= LONG_BYTES {
+            let crc = crc32fast::hash(bytes);
+            return self.word((bytes.len() as u64) << 8 | kind, crc.into());
+        }
         let (words, rest) = bytes.as_chunks();
         let rest = (rest.iter()).fold(0, |word, byte| word << 8 | u64::from(*byte));
         self.word((bytes.len() as u64) << 8 | kind, rest);
-        let mut words = words;
-        // A fingerprint never leaves the process, so it can use four multiplications at once.
-        if self.sees_types && words.len() >= 16 {
-            let (blocks, rest) = words.as_chunks::<4>();
-            let mut lanes = [self.state, 1, 2, 3];
-            for block in blocks {
-                for (lane, word) in lanes.iter_mut().zip(block) {
-                    *lane = mix(*lane, u64::from_le_bytes(*word));
-                }
-            }
-            self.state = lanes.into_iter().fold(0, mix);
-            words = rest;
-        }
         for word in words {
             self.state = mix(self.state, u64::from_le_bytes(*word));
         }

@@ -179,3 +179,14 @@ fn similar_values_have_different_hashes() {
         hashes.len()
     );
 }
+
+#[test]
+fn a_fingerprint_sees_each_byte_of_a_long_text() {
+    let text = "x".repeat(300);
+    let unchanged = fingerprint(&text);
+    for at in 0..text.len() {
+        let mut changed = text.clone();
+        changed.replace_range(at..=at, "y");
+        assert_ne!(fingerprint(&changed), unchanged, "byte {at}");
+    }
+}
