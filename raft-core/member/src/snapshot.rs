@@ -28,6 +28,30 @@ pub(crate) struct ReadBack {
     has_warned: Arc<AtomicBool>,
 }
 
+/// What the apply thread hands to the thread that writes.
+enum Taken<A> {
+    Copy(A),
+    Encoded(Vec<u8>, Result<Written, String>),
+}
+
+fn encode<A: Serialize + DeserializeOwned>(
+    app: &A,
+    encoding: Encoding,
+    has_failed: bool,
+) -> Taken<A> {
+    let mut bytes = Vec::new();
+    let written = if has_failed {
+        codec::write_readable(encoding, &mut bytes, app).map(|()| Written {
+            fingerprint: codec::fingerprint(app).ok(),
+            // `write_readable` has already decided about them.
+            has_marks: false,
+        })
+    } else {
+        codec::write_state(encoding, &mut bytes, app)
+    };
+    Taken::Encoded(bytes, written)
+}
+
 /// A snapshot of `head`, followed by the state.
 pub(crate) fn freeze<A: App + Serialize + DeserializeOwned>(
     app: &A,
@@ -36,29 +60,20 @@ pub(crate) fn freeze<A: App + Serialize + DeserializeOwned>(
     read_back: ReadBack,
 ) -> Frozen {
     let has_failed = read_back.has_failed.load(Ordering::Relaxed);
-    let (copy, mut bytes) = (app.cheap_copy().filter(|_| !has_failed), Vec::new());
-    let mut encoded = match copy {
-        Some(_) => Ok(None),
-        None if has_failed => codec::write_readable(encoding, &mut bytes, app).map(|()| {
-            Some(Written {
-                fingerprint: codec::fingerprint(app).ok(),
-                // `write_readable` has already decided about them.
-                has_marks: false,
-            })
-        }),
-        None => codec::write_state(encoding, &mut bytes, app).map(Some),
+    let taken = match app.cheap_copy().filter(|_| !has_failed) {
+        Some(copy) => Taken::Copy(copy),
+        None => encode(app, encoding, has_failed),
     };
     Frozen::drafted(move |draft| {
         draft.write_all(&head)?;
-        draft.write_all(&std::mem::take(&mut bytes))?;
-        if let Some(copy) = copy {
-            encoded = codec::write_stream(encoding, draft, &copy).map(Some);
-        }
+        let encoded = match taken {
+            Taken::Copy(copy) => codec::write_stream(encoding, draft, &copy),
+            Taken::Encoded(bytes, written) => draft.write_all(&bytes).map(|()| written)?,
+        };
         if encoded.as_ref().is_err_and(|it| it == codec::WRONG_LENGTH) {
             read_back.has_failed.store(true, Ordering::Relaxed);
         }
         let written = encoded.map_err(io::Error::other)?;
-        let written = written.expect("the state or its copy is encoded");
         let is_large = read_back.max_bytes.is_some_and(|most| draft.size() > most);
         if is_large && !written.has_marks && !has_failed {
             return Ok(());
@@ -108,9 +123,7 @@ fn check<A: Serialize + DeserializeOwned>(
         |back: A| (written.fingerprint).is_none_or(|it| codec::fingerprint(&back) == Ok(it));
     let start = head.len() as u64;
     let mut buffer = Vec::new();
-    let bytes = draft.size() - start;
-    let mut source = DraftReader { draft, at: start };
-    match codec::read_stream(&mut source, bytes, &mut buffer, MAX_STATE_DEPTH).map(is_kept) {
+    match codec::read_stream(draft, start, &mut buffer, MAX_STATE_DEPTH).map(is_kept) {
         Some(true) => return Ok(Ok(true)),
         Some(false) if !written.has_marks => return Ok(Ok(false)),
         Some(false) | None => {}
@@ -128,18 +141,4 @@ fn check<A: Serialize + DeserializeOwned>(
         }
     }
     Ok(with_marks)
-}
-
-struct DraftReader<'a> {
-    draft: &'a mut dyn Draft,
-    at: u64,
-}
-
-impl io::Read for DraftReader<'_> {
-    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        let count = (self.draft.size() - self.at).min(bytes.len() as u64);
-        self.draft.read_at(&mut bytes[..count as usize], self.at)?;
-        self.at += count;
-        Ok(count as usize)
-    }
 }

@@ -7,8 +7,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use quorate_clocks::codec::{Reader, Truncated};
-use std::io;
-
+use quorate_raft_node::env::Draft;
 use serde::de::value::{BorrowedBytesDeserializer, Error, SeqAccessDeserializer, SeqDeserializer};
 use serde::de::{self, DeserializeSeed, Deserializer, Error as _, IntoDeserializer, Visitor};
 
@@ -37,15 +36,15 @@ pub(super) fn read<T: de::DeserializeOwned>(
     }
 }
 
-/// Like a strict [`read`] of the next `bytes` of `source`. It also fails for a type that borrows
+/// Like a strict [`read`] of `source` from `start` on. It also fails for a type that borrows
 /// from the bytes, and for an extension.
 pub(crate) fn read_stream<T: de::DeserializeOwned>(
-    source: &mut dyn io::Read,
-    bytes: u64,
+    source: &mut dyn Draft,
+    start: u64,
     buffer: &mut Vec<u8>,
     max_depth: usize,
 ) -> Option<T> {
-    let mut stream = Stream::new(source, bytes, buffer);
+    let mut stream = Stream::new(source, start, buffer);
     let mut decoder = Decoder {
         is_second: stream.take(MARK),
         stream: Some(stream),

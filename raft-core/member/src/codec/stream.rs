@@ -1,14 +1,13 @@
 //! The input of a decoder that has only a piece of its bytes in memory.
 
-use std::io::Read;
-
+use quorate_raft_node::env::Draft;
 use serde::de::{Error, Visitor};
 
 use super::PIECE_BYTES;
 use super::decode::{Head, split_head};
 
 pub(super) struct Stream<'a> {
-    source: &'a mut dyn Read,
+    source: &'a mut dyn Draft,
     /// The bytes of the source that have not reached the buffer.
     left: u64,
     /// A type can ignore an error that it would not get from a slice, so the stream remembers it.
@@ -19,10 +18,10 @@ pub(super) struct Stream<'a> {
 }
 
 impl<'a> Stream<'a> {
-    pub(super) fn new(source: &'a mut dyn Read, left: u64, buffer: &'a mut Vec<u8>) -> Self {
+    pub(super) fn new(source: &'a mut dyn Draft, start: u64, buffer: &'a mut Vec<u8>) -> Self {
         let mut stream = Self {
+            left: source.size() - start,
             source,
-            left,
             has_failed: false,
             buffer,
             used: 0,
@@ -87,7 +86,8 @@ impl<'a> Stream<'a> {
             let more = self.left.min(PIECE_BYTES as u64);
             let kept = self.buffer.len();
             self.buffer.resize(kept + more as usize, 0);
-            if self.source.read_exact(&mut self.buffer[kept..]).is_err() {
+            let at = self.source.size() - self.left;
+            if self.source.read_at(&mut self.buffer[kept..], at).is_err() {
                 self.has_failed = true;
                 return self.buffer.truncate(kept);
             }

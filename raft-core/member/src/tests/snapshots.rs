@@ -239,8 +239,7 @@ fn a_stream_fails_for_a_type_that_ignores_that_it_cannot_borrow() {
         }
     }
 
-    let bytes = codec::write_own(Vec::new(), &"text");
+    let mut bytes = codec::write_own(Vec::new(), &"text");
     assert!(codec::read_all::<Lenient>(&bytes, 8).is_ok());
-    let length = bytes.len() as u64;
-    assert!(codec::read_stream::<Lenient>(&mut &bytes[..], length, &mut Vec::new(), 8).is_none());
+    assert!(codec::read_stream::<Lenient>(&mut bytes, 0, &mut Vec::new(), 8).is_none());
 }

@@ -153,9 +153,11 @@ impl Folder {
         let folder = self.unpack(position, std::slice::from_ref(listed))?;
         let path = folder.join(&listed.name);
         let checked = self.files().open(&path, Mode::Read).and_then(|file| {
-            let mut source = Checked::new(&*file, 0, listed)?;
-            let is_restored = state.restore_early(&mut || source.read_all())?;
-            source.finish().map(|()| is_restored)
+            let read = &mut || Checked::new(&*file, 0, listed)?.read_all();
+            if state.restore_early(read)? {
+                return Ok(true);
+            }
+            check(&*file, 0, listed).map(|()| false)
         });
         checked.map_err(about(&path))
     }
@@ -663,7 +665,7 @@ fn position(name: &str) -> Option<Position> {
 
 /// Fails if the bytes of `file` from `offset` on are not what the record says.
 pub(super) fn check(file: &dyn OpenFile, offset: u64, expected: &StateFile) -> io::Result<()> {
-    Checked::new(file, offset, expected)?.finish()
+    Checked::new(file, offset, expected)?.check()
 }
 
 /// Adds the path to an error.

@@ -70,10 +70,9 @@ impl Read for Source<'_> {
     }
 }
 
-/// A part of a file with a checksum. It returns its last byte only if all are right.
+/// A part of a file that a record lists with its checksum.
 pub(super) struct Checked<'a> {
     source: Source<'a>,
-    crc: crc32fast::Hasher,
     expected_crc: u32,
 }
 
@@ -87,38 +86,33 @@ impl<'a> Checked<'a> {
         }
         Ok(Self {
             source,
-            crc: crc32fast::Hasher::new(),
             expected_crc: listed.crc,
         })
     }
 
     /// Returns all bytes, if they are right.
-    pub(super) fn read_all(&mut self) -> io::Result<Bytes> {
+    pub(super) fn read_all(mut self) -> io::Result<Bytes> {
         let length = usize::try_from(self.source.left()).map_err(io::Error::other)?;
         let mut bytes = vec![0; length];
+        let mut crc = crc32fast::Hasher::new();
         // The checksum of a piece is computed while the processor's cache has it.
         for piece in bytes.chunks_mut(PIECE_BYTES) {
-            self.read_exact(piece)?;
+            self.source.read_exact(piece)?;
+            crc.update(piece);
         }
-        Ok(bytes.into())
+        compare(crc.finalize(), self.expected_crc).map(|()| bytes.into())
     }
 
-    /// Reads the rest, and checks all bytes.
-    pub(super) fn finish(mut self) -> io::Result<()> {
-        let mut piece = vec![0; self.source.left().min(PIECE_BYTES as u64) as usize];
-        while self.read(&mut piece)? > 0 {}
-        Ok(())
+    /// Checks all bytes, and keeps none.
+    pub(super) fn check(self) -> io::Result<()> {
+        compare(self.source.crc()?, self.expected_crc)
     }
 }
 
-impl Read for Checked<'_> {
-    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        let count = self.source.read(bytes)?;
-        self.crc.update(bytes.split_at(count).0);
-        if self.source.left() == 0 && self.crc.clone().finalize() != self.expected_crc {
-            let what = "the content does not match its checksum";
-            return Err(io::Error::new(io::ErrorKind::InvalidData, what));
-        }
-        Ok(count)
+fn compare(crc: u32, expected: u32) -> io::Result<()> {
+    if crc == expected {
+        return Ok(());
     }
+    let what = "the content does not match its checksum";
+    Err(io::Error::new(io::ErrorKind::InvalidData, what))
 }

@@ -132,9 +132,7 @@ fn a_stream_has_the_same_bytes_and_values_wherever_a_piece_ends() {
             let mut unmarked = Vec::new();
             encode::write(&mut unmarked, &value, Marks::Omit).unwrap();
             assert!(without_marks(&bytes) == unmarked);
-            let read = |bytes: &mut Vec<u8>| {
-                read_stream(&mut &bytes[..], bytes.len() as u64, &mut Vec::new(), 64)
-            };
+            let read = |bytes: &mut Vec<u8>| read_stream(bytes, 0, &mut Vec::new(), 64);
             assert!(read(&mut bytes) == Some(value));
             bytes.push(0);
             assert!(read(&mut bytes).is_none());
@@ -161,7 +159,7 @@ fn a_stream_has_only_a_piece_in_memory() {
         let value = Some(vec!["x".repeat(1_000); 1_000]);
         let (mut out, mut buffer) = (Pieces(Vec::new()), Vec::new());
         write_stream(encoding, &mut out, &value).unwrap();
-        assert!(read_stream(&mut &out.0[..], out.0.len() as u64, &mut buffer, 2) == Some(value));
+        assert!(read_stream(&mut out.0, 0, &mut buffer, 2) == Some(value));
         assert!(buffer.capacity() <= 2 * PIECE_BYTES);
     }
 }
