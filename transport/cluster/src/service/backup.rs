@@ -4,7 +4,7 @@ use imbl::OrdMap;
 use quorate_leases::{FencingToken, LeaseTable};
 
 use super::Limits;
-use super::state::{Counter, Service, Value, entry_bytes};
+use super::state::{Counter, Service, Value, Values, entry_bytes};
 use crate::api::{CounterEntry, KeyEntry, MAX_NAME_BYTES, MAX_VALUE_BYTES};
 
 /// All keys and counters at one moment. Later commands do not change them.
@@ -12,7 +12,7 @@ pub(crate) struct Contents {
     pub(crate) limits: Limits,
     /// The newest fencing token that was granted.
     pub(crate) last_token: u64,
-    values: OrdMap<String, Value>,
+    values: Values,
     counters: OrdMap<String, Counter>,
 }
 
@@ -20,7 +20,7 @@ impl Contents {
     pub(crate) fn keys(&self) -> impl Iterator<Item = KeyEntry> + use<> {
         let values = self.values.clone().into_iter();
         values.map(|(key, value)| KeyEntry {
-            key,
+            key: key.into(),
             revision: value.revision,
             value: Some(value.bytes),
         })

@@ -37,7 +37,7 @@ use super::digest::Sum;
 use super::ended_leases::EndedLeases;
 use super::fencing::{Space, fence_name};
 use super::state::{
-    BOUNDS, Bounds, Counter, Rules, Service, Value, entry_bytes, fence_limits, key_policy,
+    BOUNDS, Bounds, Counter, Rules, Service, Value, Values, entry_bytes, fence_limits, key_policy,
 };
 use crate::api::MAX_VALUE_BYTES;
 
@@ -54,7 +54,7 @@ pub struct FrozenService {
     rules: Rules,
     limits: Limits,
     now: Instant,
-    values: OrdMap<String, Value>,
+    values: Values,
     counters: OrdMap<String, Counter>,
     fences: FenceSet,
     leases: LeaseTable,
@@ -212,7 +212,7 @@ impl Service {
             bounds,
             limits,
             now,
-            values: values.into(),
+            values: values.into_iter().collect(),
             counters: counters.into(),
             fences: restore_fences(bounds, &pinned_fences, floor, &other_fences)
                 .ok_or_else(|| CodecError::invalid("the fences contradict each other"))?,

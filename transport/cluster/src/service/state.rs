@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
+use compact_str::CompactString;
 use imbl::OrdMap;
 use quorate_clocks::Instant;
 use quorate_idempotency::{KeyStore, Policy, Pressure, Remember};
@@ -77,7 +78,7 @@ pub struct Service {
     /// The newest stamp that was applied.
     pub(super) now: Instant,
     /// A clone shares everything, so that a snapshot does not interrupt the commands.
-    pub(super) values: OrdMap<String, Value>,
+    pub(super) values: Values,
     pub(super) counters: OrdMap<String, Counter>,
     /// A fence is pinned while its key or counter exists.
     pub(super) fences: FenceSet,
@@ -92,6 +93,9 @@ pub struct Service {
     /// change of them updates it.
     pub(super) sum: Sum,
 }
+
+/// A short key is stored in the node of the tree, so that a search reads little other memory.
+pub(super) type Values = OrdMap<CompactString, Value>;
 
 /// `revision` is the index of the command that wrote the value.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -181,7 +185,7 @@ impl Service {
     pub(super) fn set_value(&mut self, key: String, value: Value) {
         let name = Hash::of_key(&key);
         let new = name.with_value(&value);
-        let old = self.values.insert(key, value);
+        let old = self.values.insert(key.into(), value);
         self.sum
             .replace(old.map(|old| name.with_value(&old)), Some(new));
     }
