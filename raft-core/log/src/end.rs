@@ -139,7 +139,7 @@ impl Log {
         self.tend_spares()
     }
 
-    pub(crate) fn check_and_sync_end(&mut self) -> Result<(), WriteError> {
+    fn check_and_sync_end(&mut self) -> Result<(), WriteError> {
         self.check_health()?;
         // This needs no file descriptor, of which a busy program can be short.
         let is_gone = |name: &str| matches!(self.disk.files.kind(&self.disk.path(name)), Ok(None));

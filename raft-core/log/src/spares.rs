@@ -20,6 +20,8 @@ const REMOVED_AT_ONCE: usize = 16;
 pub(crate) struct Spares {
     names: Vec<String>,
     limit: usize,
+    /// Beyond the first few, they take only what the segments leave of this size.
+    pub(crate) budget_bytes: u64,
     /// The calls of `tend` since the last new segment.
     tends: u32,
 }
@@ -29,12 +31,17 @@ impl Spares {
         Self {
             names,
             limit: FEW,
+            budget_bytes: u64::MAX,
             tends: 0,
         }
     }
 
     pub(crate) const fn has_room(&self) -> bool {
         self.names.len() < self.limit
+    }
+
+    pub(crate) const fn are_many(&self) -> bool {
+        self.names.len() > FEW
     }
 
     pub(crate) fn add(&mut self, name: String) {
@@ -51,6 +58,9 @@ impl Spares {
 
 impl Log {
     pub(crate) fn tend_spares(&mut self) -> Result<(), WriteError> {
+        let left_bytes = (self.spares.budget_bytes).saturating_sub(self.stats().log_bytes);
+        // A spare has at most twice the size of a segment.
+        let fitting = left_bytes / 2 / self.options.segment_bytes;
         let spares = &mut self.spares;
         spares.tends = spares.tends.saturating_add(1);
         // The spares take less than half of the room that the rest of the disk leaves.
@@ -60,7 +70,7 @@ impl Log {
         spares.limit = if is_short || spares.tends >= QUIET_AFTER {
             FEW
         } else {
-            MAX_SPARES
+            fitting.clamp(FEW as u64, MAX_SPARES as u64) as usize
         };
         let excess = spares.names.len().saturating_sub(spares.limit);
         let kept = spares.names.len() - excess.min(REMOVED_AT_ONCE);

@@ -19,9 +19,16 @@ pub struct Gauge {
 }
 
 impl Gauge {
-    pub fn new(log: &SharedLog) -> Self {
+    /// The spare segments of the log stay within `budget_bytes`.
+    pub fn new(log: &SharedLog, budget_bytes: u64) -> Self {
+        log.0.back().log.spares.budget_bytes = budget_bytes;
         let shared = Arc::downgrade(&log.0);
         Self { shared, written: 0 }
+    }
+
+    /// Whether the log must still be tended, to give its spare segments back.
+    pub fn has_many_spares(&self) -> bool {
+        (self.shared.upgrade()).is_some_and(|shared| shared.front().has_many_spares)
     }
 
     /// The bytes of each group's entries, if `step_bytes` were written since the last measurement.

@@ -265,8 +265,10 @@ impl LogStore for GroupLog {
     }
 
     fn tend(&mut self) -> Result<(), StoreError> {
-        // An idle host stops calling this, so it could not give further spares back.
-        Ok(self.shared.back().log.check_and_sync_end()?)
+        let mut back = self.shared.back();
+        back.log.tend()?;
+        self.shared.front().has_many_spares = back.log.spares.are_many();
+        Ok(())
     }
 
     fn max_record_bytes(&self) -> usize {

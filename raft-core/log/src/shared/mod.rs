@@ -107,6 +107,8 @@ struct Front {
     changed_bytes: u64,
     /// A [`Compaction`] exists. Only that type changes this.
     is_compacting: bool,
+    /// Whether the log kept more spare segments than a quiet one, when it was last tended.
+    has_many_spares: bool,
 }
 
 /// The files. Their lock is held during I/O.
@@ -201,6 +203,7 @@ impl SharedLog {
                 written_bytes: 0,
                 changed_bytes: log.stats().log_bytes,
                 is_compacting: false,
+                has_many_spares: log.spares.are_many(),
             }),
             back_queue: Mutex::new(()),
             back: Mutex::new(Back { log, synced: last }),

@@ -123,8 +123,9 @@ pub(crate) trait AnyMember: Send {
 
     fn has_failed(&self) -> bool;
 
-    /// Whether the member needs a turn now and then, to notice a stall or its end.
-    fn may_stall(&self) -> bool;
+    /// Whether the member needs a turn now and then, to notice a stall or its end, or to give a
+    /// spare file back.
+    fn needs_watching(&self) -> bool;
 
     fn usage(&self) -> Usage;
 
@@ -262,8 +263,8 @@ impl<S: Replicated> AnyMember for MemberState<S> {
         self.stop.has_failed()
     }
 
-    fn may_stall(&self) -> bool {
-        self.waits_for_workers()
+    fn needs_watching(&self) -> bool {
+        self.waits_for_workers() || self.snapshots.spare.is_some()
     }
 
     fn usage(&self) -> Usage {

@@ -11,9 +11,9 @@ use std::time::Duration;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Index, Position, Snapshot};
 
-use super::Driver;
 use super::due::Due;
 use super::sizes::Sizes;
+use super::{Driver, TEND_EVERY};
 use crate::apply::ApplyJob;
 use crate::disk::DiskJob;
 use crate::options::free_bytes;
@@ -24,7 +24,7 @@ use crate::{NodeOptions, Pace, Replicated};
 
 /// States above this size are saved less often.
 const LARGE_STATE_BYTES: u64 = 64 << 20;
-/// A node is quiet if its log grows by less than `BUSY_BYTES` within `QUIET_TIME`.
+/// A member is quiet if its log grows by less than `BUSY_BYTES` within `QUIET_TIME`.
 const BUSY_BYTES: u64 = 8 << 20;
 const QUIET_TIME: Duration = Duration::from_secs(60);
 
@@ -57,8 +57,13 @@ pub(super) struct Snapshots {
     pub(super) sizes: Sizes,
     /// How far a default limit of the log may grow with the state.
     pub(super) growth_bytes: u64,
-    /// Whether the folder may have the file of an old snapshot, for reuse.
-    may_have_spare: bool,
+    /// `None` unless the folder may have the file of an old snapshot, for reuse.
+    pub(super) spare: Option<Spare>,
+}
+
+#[derive(Default)]
+pub(super) struct Spare {
+    pub(super) tend_at: Instant,
     /// When the log was last seen busy, and the bytes at which it will be again.
     busy_at: Instant,
     busy_from_bytes: u64,
@@ -116,7 +121,7 @@ impl Snapshots {
         let free = free_bytes(&**folder.env().files(), folder.path());
         let growth_bytes = options.growth.max_bytes.min(free / 8);
         let step_bytes = folder.env().limits().purge_step_bytes;
-        let may_have_spare = newest > Index::ZERO && folder.has_spare();
+        let spare = (newest > Index::ZERO && folder.has_spare()).then(Spare::default);
         Self {
             files: Some(Files { folder, pace: None }),
             save: None,
@@ -134,9 +139,7 @@ impl Snapshots {
             kept_until_passed: None,
             sizes: Sizes::new(bound_bytes, step_bytes),
             growth_bytes,
-            may_have_spare,
-            busy_at: Instant::ORIGIN,
-            busy_from_bytes: 0,
+            spare,
         }
     }
 
@@ -165,7 +168,8 @@ impl<S: Replicated> Driver<'_, S> {
         // A state on disk is only synced.
         let is_written = !S::Running::IS_DURABLE;
         let cost = if is_written { snapshots.state_bytes } else { 0 };
-        let worth_bytes = cost.saturating_mul(2).min(snapshots.growth_bytes);
+        // `Due` leaves out an eighth on average, so the log grows by twice the state.
+        let worth_bytes = (cost.saturating_mul(16) / 7).min(snapshots.growth_bytes);
         let is_worth = bytes >= snapshots.due.after(worth_bytes);
         let by_entries = (1..=since).contains(&every)
             && (cost <= LARGE_STATE_BYTES || bytes >= cost / 4)
@@ -274,27 +278,32 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// Removes the snapshots before an own one. A single node keeps one file for its next snapshot.
-    /// A host would keep one for each of its groups.
+    /// Removes the snapshots before an own one, but keeps one file for the next snapshot.
     pub(super) fn clean_behind(&mut self, newest: Index) {
-        let keeps_spare = !self.common.is_host && !S::Running::IS_DURABLE;
-        self.member.snapshots.may_have_spare |= keeps_spare;
+        let snapshots = &mut self.member.snapshots;
+        let has_file = snapshots.state_bytes >= self.common.limits.max_here_bytes as u64;
+        let keeps_spare = has_file && !S::Running::IS_DURABLE;
+        snapshots.spare = keeps_spare.then(Spare::default);
         self.transfers().clean(newest, keeps_spare);
     }
 
-    /// Removes the spare file when it is no longer worth its room. Call it about once a second.
+    /// Removes the spare file when it is no longer worth its room.
+    #[cold]
     pub(super) fn tend_spare(&mut self) {
-        let snapshots = &mut self.member.snapshots;
+        let Some(spare) = &mut self.member.snapshots.spare else {
+            return;
+        };
+        spare.tend_at = self.now + TEND_EVERY;
         let log_bytes = self.member.counters.log_bytes;
-        if log_bytes >= snapshots.busy_from_bytes {
-            snapshots.busy_from_bytes = log_bytes + BUSY_BYTES;
-            snapshots.busy_at = self.now;
+        if log_bytes >= spare.busy_from_bytes {
+            spare.busy_from_bytes = log_bytes + BUSY_BYTES;
+            spare.busy_at = self.now;
         }
-        if snapshots.may_have_spare {
-            let is_quiet = self.now.since(snapshots.busy_at) >= QUIET_TIME;
-            snapshots.may_have_spare = !is_quiet;
-            self.transfers().tend_spare(is_quiet);
+        let is_quiet = self.now.since(spare.busy_at) >= QUIET_TIME;
+        if is_quiet {
+            self.member.snapshots.spare = None;
         }
+        self.transfers().tend_spare(is_quiet);
     }
 
     /// Ends a snapshot, and begins the next one if it is due. An idle member gets no later batch

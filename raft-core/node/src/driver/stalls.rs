@@ -91,12 +91,14 @@ impl<S: Replicated> Driver<'_, S> {
         if let Step::Writing { since } = self.member.snapshots.step {
             self.watch_snapshot(since);
         }
+        if (self.member.snapshots.spare.as_ref()).is_some_and(|spare| self.now >= spare.tend_at) {
+            self.tend_spare();
+        }
         // The groups of a host share their files, so any of them does this for all.
         if self.now >= self.common.tend_at
             && !mem::replace(&mut self.member.stalls.is_tending, true)
         {
             self.common.tend_at = self.now + TEND_EVERY;
-            self.tend_spare();
             self.ask_disk(DiskJob::Tend);
         }
     }

@@ -66,6 +66,10 @@ impl Budget {
         self.used_bytes > self.full_bytes
     }
 
+    pub(super) fn has_many_spares(&self) -> bool {
+        self.gauge.has_many_spares()
+    }
+
     /// Frees entries of a group, and counts the rest. A stopping group has no `place`.
     pub(super) fn release(&mut self, share: &mut Share, cores: &mut MultiRaft, place: Option<u32>) {
         let release = |place| cores.release_entries(place, self.used_bytes, self.memory_bytes);

@@ -146,7 +146,11 @@ impl Host {
             Common::new(Arc::clone(&pools), Arc::clone(&groups), true),
             requested,
             options.spread_leaders,
-            Budget::new(&options, env.limits().max_batches, Gauge::new(&log)),
+            Budget::new(
+                &options,
+                env.limits().max_batches,
+                Gauge::new(&log, options.log_bytes()),
+            ),
         );
         env.spawn(Box::pin(async move {
             task.run().await;

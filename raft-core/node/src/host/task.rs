@@ -273,15 +273,16 @@ impl Task {
                 }
             }
             self.look_at = now + TEND_EVERY / 2;
-            // Any group tends the shared log in its turn. That wakes it, so an idle host does not.
-            let mut is_first = self.common.is_untended;
+            // Any group tends the shared log in its turn. That wakes it, so an idle host does so
+            // only until it has given its spare segments back.
+            let mut is_first = self.common.is_untended || self.budget.has_many_spares();
             for (slot, group) in (0..).map(Slot).zip(&self.groups) {
                 if let Some(Group {
                     member,
                     stopping: None,
                     ..
                 }) = group
-                    && (mem::take(&mut is_first) || member.may_stall())
+                    && (mem::take(&mut is_first) || member.needs_watching())
                 {
                     self.work.add(slot, None);
                 }

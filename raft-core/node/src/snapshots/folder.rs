@@ -24,6 +24,9 @@ const COPY: &str = "copy-";
 const INCOMING: &str = "incoming-";
 /// The folder beside the log for intact data that the node cannot use, and must not delete.
 const SET_ASIDE: &str = "set-aside";
+/// The spares of many groups could fill the disk together. So they leave this many times the usual
+/// reserve, which is 1 GiB.
+const HOST_RESERVES: u64 = 16;
 
 /// The folder with the files of large snapshots. The [module](super) lists their names.
 #[derive(Clone)]
@@ -408,8 +411,7 @@ impl Folder {
             return Ok(());
         };
         let needed = self.files().size(&self.of(old).join(STATE));
-        let free = self.files().free_bytes(&self.path).unwrap_or(u64::MAX);
-        if self.has_spare() || !needed.is_ok_and(|bytes| bytes <= free / 2) {
+        if self.has_spare() || !needed.is_ok_and(|bytes| bytes <= self.room_for_spare() / 2) {
             return Ok(());
         }
         // The last rename of a received snapshot may not be durable. If a crash undid it, the old
@@ -423,14 +425,18 @@ impl Folder {
         let Ok(bytes) = self.files().size(&self.spare().join(STATE)) else {
             return Ok(());
         };
-        if self
-            .files()
-            .free_bytes(&self.path)
-            .is_ok_and(|free| free < bytes)
-        {
+        if self.room_for_spare() < bytes {
             self.remove_spare()?;
         }
         Ok(())
+    }
+
+    fn room_for_spare(&self) -> u64 {
+        let free = self.files().free_bytes(&self.path).unwrap_or(u64::MAX);
+        match self.host {
+            Some(_) => free.saturating_sub(HOST_RESERVES * self.env.limits().reserved_bytes),
+            None => free,
+        }
     }
 
     pub(super) fn remove_spare(&self) -> io::Result<()> {

@@ -6,6 +6,7 @@ mod formats;
 mod kills;
 mod moves;
 mod refusals;
+mod spares;
 
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex};

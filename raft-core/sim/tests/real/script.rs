@@ -151,7 +151,7 @@ impl Script<'_> {
                 let newest = status.map_or(u64::MAX, |status| status.snapshot.0);
                 let first_needed = format!("copy-{newest:020}");
                 snapshots.retain(|name| !name.starts_with("copy-") || *name < first_needed);
-                snapshots.retain(|name| name != SPARE || self.groups.len() > 1);
+                snapshots.retain(|name| name != SPARE);
                 let states = names(disk, &directory.join("states"));
                 let is_whole = |name: &String| name.starts_with('0');
                 let most = usize::from(book.members.contains_key(&id));

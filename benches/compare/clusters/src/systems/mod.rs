@@ -13,8 +13,8 @@ use bytes::Bytes;
 use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
 
-/// The libraries save a snapshot when the log has twice the size of the state. `Member` does so up
-/// to a quarter earlier.
+/// The libraries save a snapshot when the log has twice the size of the state. `Member` also
+/// counts the headers of its entries, so its snapshots come slightly earlier.
 pub const WRITES_PER_SNAPSHOT: u64 = 2 * crate::load::KEYS;
 
 #[derive(Clone, Copy, Deserialize, PartialEq, Serialize, clap::ValueEnum)]
