@@ -14,7 +14,8 @@ jobs:
       fail-fast: false
       matrix:
         command:
-          - .ci/run format lock_files python planted_bugs_fit clippy
+          - .ci/run format lock_files dependencies python planted_bugs_fit clippy
+          - target/kubernetes/bin/cargo-deny --workspace --locked check --config .cargo/deny.toml advisories
           - .ci/run tests
           - .ci/run pages
           - .ci/long embedding

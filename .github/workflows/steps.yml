@@ -25,6 +25,6 @@ jobs:
           fetch-depth: 0
       # The checkout belongs to a user outside of the container.
       - run: git config --global --add safe.directory "$PWD"
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: .ci/run tools
       - run: ${{ inputs.command }}

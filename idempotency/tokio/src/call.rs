@@ -6,7 +6,7 @@ use bytes::Bytes;
 use quorate_cells::SwapIn;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tracing::Instrument as _;
+use tracing::{Instrument as _, Span};
 
 use crate::once::Ended;
 use crate::{BoxError, CallError, Fingerprint, Key, Once, OnceError, Run, canonical};
@@ -26,6 +26,8 @@ impl Once {
     /// The error can have any type. If the compiler cannot infer it, end the work with
     /// `anyhow::Ok(..)` or `Ok::<_, MyError>(..)`.
     ///
+    /// The call and its work run in a `tracing` span `once` at the level `debug`, with the key.
+    ///
     /// # Errors
     ///
     /// See [`CallError`]. Once the transaction of [`Run::record_result_in`] is committed, its
@@ -41,7 +43,7 @@ impl Once {
         work: impl FnOnce(Run) -> F,
     ) -> impl Future<Output = Result<T, CallError<E>>> {
         // The future does not hold the input, which so need not be `Sync`.
-        self.call_with(key, fingerprint(input), work)
+        (self.call_with(key, fingerprint(input), work)).instrument(span(key))
     }
 
     /// Like [`call`](Self::call), in a task that starts at once and passes `input` to the work.
@@ -82,8 +84,9 @@ impl Once {
     {
         let (once, fingerprint) = (self.clone(), fingerprint(&input));
         let work = move |run| work(run, input);
+        let span = span(&key).or_current();
         let call = async move { once.call_with(&key, fingerprint, work).await };
-        let task = tokio::spawn(call.in_current_span());
+        let task = tokio::spawn(call.instrument(span));
         async {
             match task.await {
                 Ok(result) => result,
@@ -132,6 +135,10 @@ impl Run {
         self.succeed_in(store, connection, record).await?;
         Ok(result)
     }
+}
+
+fn span(key: &Key) -> Span {
+    tracing::debug_span!("once", scope = key.scope(), key = key.name())
 }
 
 fn fingerprint(input: &(impl Serialize + ?Sized)) -> Result<Fingerprint, OnceError> {

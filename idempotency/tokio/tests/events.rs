@@ -113,11 +113,13 @@ async fn each_outcome_is_an_event_with_its_scope_and_key() {
     let _hung = hang(&once, "bytes").await;
     sleep(1_500 * SECOND).await;
     let text = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
+    let is_in_span = |line: &str| line.contains(r#" once{scope="jobs" key="typed"}: "#);
+    assert!(text.lines().any(is_in_span), "{text}");
     let warnings = text
         .lines()
         .filter(|line| line.contains("WARN") && line.contains("`longest_run`"));
     let fields: Vec<_> = warnings
-        .map(|line| line.split_once("key=").unwrap().1)
+        .map(|line| line.rsplit_once("key=").unwrap().1)
         .collect();
     assert_eq!(
         fields,

@@ -9,6 +9,7 @@ use quorate_cells::{BoxFuture, CellStore, Source};
 use quorate_clocks::Incarnation;
 use quorate_leases::{AcquireError, FencingToken, HolderConfig, LeaseHolder, Limits};
 use tokio::sync::{oneshot, watch};
+use tracing::Instrument as _;
 
 use crate::election::Candidate;
 use crate::keeper::Keeper;
@@ -207,6 +208,8 @@ impl Leases {
     /// `Leases`. Other processes [poll](Self::with_poll), and have no queue. To let them in, a
     /// process that has handed a lease on for ten poll times leaves it free for two.
     ///
+    /// The wait is a `tracing` span `acquire` at the level `debug`, with the name.
+    ///
     /// # Errors
     ///
     /// [`LeaseError`] if the name or the owner is empty or longer than 255 bytes, if the fence
@@ -214,7 +217,8 @@ impl Leases {
     /// store that fails later is asked again until it answers. A missing table, right or password
     /// ends the call at once, unless it has already waited twice as long as a lease lasts.
     pub async fn acquire(&self, name: &str) -> Result<Lease, LeaseError> {
-        Candidate::new(self, name).win().await
+        let span = tracing::debug_span!("acquire", lease = name);
+        Candidate::new(self, name).win().instrument(span).await
     }
 
     /// Acquires a lease, or returns `None` if somebody else holds it. Do the work only for `Some`,
@@ -232,7 +236,8 @@ impl Leases {
     ///
     /// As [`acquire`](Self::acquire), but a missing table, right or password always ends it.
     pub async fn try_acquire(&self, name: &str) -> Result<Option<Lease>, LeaseError> {
-        self.request(name, false, None).await
+        let span = tracing::debug_span!("try_acquire", lease = name);
+        self.request(name, false, None).instrument(span).await
     }
 
     /// Returns `None` if somebody else holds the lease, or got it before the fence was raised.

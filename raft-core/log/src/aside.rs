@@ -1,4 +1,4 @@
-//! Damaged files are never deleted. They move to a new folder `damaged-<number>`.
+//! Damaged files move to a new folder `damaged-<number>`, and are [kept](crate::kept) there.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,18 +6,27 @@ use std::sync::Arc;
 
 use quorate_raft_core::Membership;
 
-use crate::OpenError;
 use crate::directories::{LOCK, failed};
 use crate::disk::LockedDirectory;
+use crate::end::End;
 use crate::files::{FileSystem, Kind};
 use crate::format::segment_number;
+use crate::kept::Loss;
 use crate::salvage::Wreck;
+use crate::{OpenError, own_disk};
 
 const PREFIX: &str = "damaged-";
 
 /// The folder while all files of a directory move there. The remaining ones must not pass for a
 /// log.
 pub(crate) const UNFINISHED: &str = "damaged-unfinished";
+
+/// Where a node keeps the states with commands that a recovery has dropped.
+const DROPPED_STATES: &str = "set-aside";
+
+pub(crate) fn folder_number(name: &str) -> Option<u32> {
+    name.strip_prefix(PREFIX)?.parse().ok()
+}
 
 /// Empties the directory of a log, so that its member can start on a new disk. Returns the folder
 /// that has its content.
@@ -26,12 +35,16 @@ pub fn set_aside(files: Arc<dyn FileSystem>, directory: &Path) -> Result<PathBuf
     let disk = LockedDirectory::lock(files, directory)?;
     let move_all = || {
         let mut names = disk.names()?;
+        let loss = disk.whole_loss(&names);
         // `lost+found` belongs to the file system.
         names.retain(|it| it != LOCK && it != "lost+found" && !it.starts_with(PREFIX));
         disk.move_into(UNFINISHED, &names)?;
         let folder = disk.unused_folder()?;
         disk.rename(UNFINISHED, &folder)?;
         disk.sync_names()?;
+        if let Some(loss) = loss {
+            loss.note_in(&disk, &disk.path(&folder));
+        }
         Ok(disk.path(&folder))
     };
     move_all().map_err(failed("set aside the files of", directory))
@@ -66,6 +79,30 @@ pub fn last_members(files: &Arc<dyn FileSystem>, log: &Path) -> Result<Membershi
 }
 
 impl LockedDirectory {
+    /// What a member loses with all files of its log. `None` if they do not name their cluster, or
+    /// if the cluster may never have had all of it.
+    fn whole_loss(&self, names: &[String]) -> Option<Loss> {
+        if names.iter().any(|name| name == DROPPED_STATES) {
+            return None;
+        }
+        let numbers = names.iter().filter_map(|it| segment_number(it)).collect();
+        let wreck = Wreck {
+            disk: self,
+            numbers,
+        };
+        let cluster = match own_disk::read(self) {
+            Ok(record) => record.cluster()?,
+            Err(_) => wreck.members(names).ok()??.1.cluster()?,
+        };
+        let mut end = End::read(self).unwrap_or_default();
+        wreck.extend(&mut end).ok()?;
+        Some(Loss {
+            cluster,
+            index: end.last.index,
+            group: None,
+        })
+    }
+
     /// Moves files to a new folder, in their order, and returns that folder.
     pub(crate) fn keep(&self, names: &[String]) -> io::Result<PathBuf> {
         let folder = self.unused_folder()?;
@@ -75,7 +112,7 @@ impl LockedDirectory {
 
     fn unused_folder(&self) -> io::Result<String> {
         let names = self.names()?.into_iter();
-        let numbers = names.filter_map(|name| name.strip_prefix(PREFIX)?.parse::<u32>().ok());
+        let numbers = names.filter_map(|name| folder_number(&name));
         Ok(format!(
             "{PREFIX}{}",
             numbers.max().map_or(0, u64::from) + 1

@@ -128,7 +128,8 @@ impl Log {
     /// Call it about once a second, as a node does.
     ///
     /// A log that is tended keeps up to 256 purged segments for reuse, instead of 4. This call
-    /// removes them when the disk runs short of room, and after 60 calls without a new segment.
+    /// removes them when the disk runs short of room, and after 60 calls without a new segment. It
+    /// also removes the files of earlier [repairs](Self::repair) that the member no longer needs.
     ///
     /// # Errors
     ///
@@ -136,6 +137,7 @@ impl Log {
     /// replaced the active segment. The log then refuses all further calls.
     pub fn tend(&mut self) -> Result<(), WriteError> {
         self.check_and_sync_end()?;
+        self.tend_kept();
         self.tend_spares()
     }
 

@@ -29,6 +29,7 @@
 //!   operating system may have dropped the data, and could report success for a second sync.
 //! * [`Log::open`] removes a torn end, which was never acknowledged. It refuses a damaged log,
 //!   names the file and the byte, and changes nothing. The file `end` tells the two apart.
+//!   A sector that stays unreadable after a retry counts as one with wrong bytes.
 //! * [`Log::purge`] never removes entries that the newest durable snapshot does not contain.
 //!
 //! # Another storage engine
@@ -46,7 +47,7 @@
 //! | `disk` | a random id of the disk, whether the member may vote on it, the disks of the other members, and in version 2 the id of the cluster |
 //! | `segment-<number>.log` | records; the numbers have no gaps |
 //! | `end` | how far the segments were durable |
-//! | `damaged-<number>/` | the files that a repair has replaced; delete it when the member has healed |
+//! | `damaged-<number>/` | the files that a repair has replaced. Its file `loss` has a line with the cluster and the last lost index. [`Log::tend`] removes an older folder once the log has reached that index in that cluster; the newest one stays |
 //! | `spare-<number>.log` | a purged segment to be reused; at most four, or 256 while the log is [tended](Log::tend) and busy. They can be deleted at any time |
 //! | `snapshot-<index>-<term>.snapshot` | a snapshot; only the newest is kept |
 //! | `*.tmp` | unfinished; removed when the log is opened |
@@ -90,6 +91,7 @@ pub mod files;
 mod format;
 mod identity;
 mod index;
+mod kept;
 mod log;
 mod memory;
 mod options;

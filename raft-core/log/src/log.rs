@@ -15,6 +15,7 @@ use crate::end::{self, End, EndFile};
 use crate::files::{FileSystem, System};
 use crate::format::{UNFINISHED_SUFFIX, segment_name, spare_name};
 use crate::index::{LogIndex, SPAN_BYTES, follow};
+use crate::kept::Kept;
 use crate::owner::Owner;
 use crate::record::Draft;
 use crate::recovered::recovered;
@@ -68,6 +69,7 @@ pub struct Log {
     pub(crate) segments: VecDeque<Segment>,
     pub(crate) active: Active,
     pub(crate) spares: Spares,
+    pub(crate) kept: Kept,
     /// Records to write at the end of the active segment.
     pub(crate) buffer: BytesMut,
     /// The sequence number of the next record.
@@ -175,6 +177,7 @@ impl Log {
             segments: recovery.segments,
             active: recovery.active,
             spares: Spares::new(recovery.spares),
+            kept: recovery.kept,
             buffer: BytesMut::new(),
             sequence: recovery.sequence,
             batch: recovery.sequence,

@@ -14,6 +14,7 @@ use crate::format::{
     is_spare, segment_name, segment_number,
 };
 use crate::index::LogIndex;
+use crate::kept::Kept;
 use crate::owner::{self, Owner};
 use crate::record::Record;
 use crate::replay::Replay;
@@ -40,6 +41,7 @@ pub(crate) struct Recovery {
     /// Whether the last segment says that there is a file `end`.
     pub(crate) has_end: bool,
     pub(crate) spares: Vec<String>,
+    pub(crate) kept: Kept,
     pub(crate) snapshot: Option<Snapshot>,
     pub(crate) snapshots: Vec<Position>,
     pub(crate) torn_bytes: u64,
@@ -143,6 +145,7 @@ pub(crate) fn recover(
             room,
         },
         spares: spares.into_iter().cloned().collect(),
+        kept: Kept::find(disk, &names),
         snapshot: snapshots.newest,
         snapshots: snapshots.kept,
         torn_bytes: last.torn,
@@ -198,7 +201,8 @@ fn in_pieces(
     mut each: impl FnMut(u64, usize) -> io::Result<()>,
 ) -> io::Result<()> {
     while from < to {
-        let count = usize::try_from(to - from).map_or(PIECE_BYTES, |left| left.min(PIECE_BYTES));
+        // Only a write of a whole sector replaces an unreadable one.
+        let count = (to - from).min(PIECE_BYTES as u64 - from % PIECE_BYTES as u64) as usize;
         each(from, count)?;
         from += count as u64;
     }
@@ -311,6 +315,7 @@ impl Reader<'_> {
             segments: VecDeque::from([segment]),
             active,
             spares: Vec::new(),
+            kept: Kept::find(self.disk, names),
             snapshot: None,
             snapshots: Vec::new(),
             torn_bytes: 0,
@@ -397,7 +402,7 @@ impl Reader<'_> {
             return corrupt("the file is shorter than its header".to_owned());
         }
         let mut header = [0; SEGMENT_HEADER_BYTES];
-        file.read_exact_at(&mut header, 0)
+        file.read_to_check(&mut header, 0)
             .map_err(self.failed("read", &name))?;
         match SegmentHeader::decode(&header) {
             Ok(header) if header.number == number => Ok(header),

@@ -13,7 +13,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_raft_core::{DiskRecord, HardState, Position};
+use quorate_raft_core::{DiskRecord, HardState, Index, Position};
 
 use crate::directories::failed;
 use crate::disk::LockedDirectory;
@@ -21,6 +21,7 @@ use crate::end::{End, EndFile};
 use crate::files::{FileSystem, System};
 use crate::format::{is_spare, segment_name, segment_number};
 use crate::index::SPAN_BYTES;
+use crate::kept::Loss;
 use crate::owner::{self, Owner, SHARED_LOG};
 use crate::salvage::Wreck;
 use crate::segment::Opening;
@@ -37,7 +38,8 @@ const LARGE_SNAPSHOTS: &str = "snapshots";
 pub struct Repair {
     /// The first damage that was found, with its file.
     pub damage: String,
-    /// The folder with the old files. Nothing deletes it.
+    /// The folder with the old files. It stays until there has been a later repair, and the member
+    /// has got all lost entries back.
     pub kept_in: PathBuf,
     /// The last entry of the new log.
     pub intact: Position,
@@ -132,10 +134,17 @@ fn open(
         .map(snapshot::name)
         .zip(&mut opened.damaged_snapshots)
     {
-        *path = disk
-            .keep(std::slice::from_ref(&name))
-            .map_err(failed("move", path))?
-            .join(name);
+        let kept_in = disk.keep(std::slice::from_ref(&name));
+        let kept_in = kept_in.map_err(failed("move", path))?;
+        if let Some(cluster) = log.disk_record.as_ref().and_then(DiskRecord::cluster) {
+            let loss = Loss {
+                cluster,
+                index: Index::ZERO,
+                group: None,
+            };
+            loss.note_in(&disk, &kept_in);
+        }
+        *path = kept_in.join(name);
     }
     Ok((log, opened))
 }
@@ -183,7 +192,9 @@ fn rebuild(disk: &LockedDirectory, way: Way) -> io::Result<Option<(PathBuf, Posi
     for spare in names.iter().filter(|name| is_spare(name)) {
         disk.remove(spare)?;
     }
-    if let Some(mut record) = record.filter(DiskRecord::has_peers) {
+    let record = record.filter(DiskRecord::has_peers);
+    let cluster = record.as_ref().and_then(DiskRecord::cluster);
+    if let Some(mut record) = record {
         record.note_loss(end.last);
         own_disk::write(disk, &record)?;
     }
@@ -214,7 +225,16 @@ fn rebuild(disk: &LockedDirectory, way: Way) -> io::Result<Option<(PathBuf, Posi
             .map(|it| it.0.to_owned()),
     );
     old.extend(wreck.numbers.into_iter().map(segment_name));
-    Ok(Some((disk.keep(&old)?, end.last)))
+    let kept_in = disk.keep(&old)?;
+    if let Some(cluster) = cluster {
+        let loss = Loss {
+            cluster,
+            index: end.last.index,
+            group: None,
+        };
+        loss.note_in(disk, &kept_in);
+    }
+    Ok(Some((kept_in, end.last)))
 }
 
 /// Returns the position of the newest intact snapshot or zero, and the names of the newer ones.

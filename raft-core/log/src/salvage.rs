@@ -109,7 +109,7 @@ impl Wreck<'_> {
             let mut scanner = Scanner::new(&*file, u64::MAX)?;
             let (mut start, mut from) = ([0; SEGMENT_HEADER_BYTES], SEGMENT_HEADER_BYTES as u64);
             if scanner.len() >= from {
-                file.read_exact_at(&mut start, 0)?;
+                file.read_to_check(&mut start, 0)?;
             }
             // Without the salt, a record may be an old one, or a part of a command. Its header can
             // still show that the log was longer.

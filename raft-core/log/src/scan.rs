@@ -68,7 +68,7 @@ impl<'a> Scanner<'a> {
                     .resize(self.window_bytes.max(wanted).min(left), 0);
                 // Marks the window as empty in case reading fails.
                 self.window_at = u64::MAX;
-                self.file.read_exact_at(&mut self.window, offset)?;
+                self.file.read_to_check(&mut self.window, offset)?;
                 self.window_at = offset;
                 0
             }
@@ -93,7 +93,7 @@ impl<'a> Scanner<'a> {
             Bytes::copy_from_slice(bytes.get(..body_len).unwrap_or_default())
         } else {
             let mut body = vec![0; body_len];
-            self.file.read_exact_at(&mut body, body_at)?;
+            self.file.read_to_check(&mut body, body_at)?;
             body.into()
         };
         if crc32fast::hash(&body) != header.body_crc {

@@ -58,7 +58,7 @@ impl SmallFile {
     pub(crate) fn bytes(self, disk: &LockedDirectory) -> io::Result<Vec<u8>> {
         let file = disk.open(self.name)?;
         let mut bytes = vec![0; usize::try_from(file.size()?.min(MAX_BYTES)).unwrap_or(0)];
-        file.read_exact_at(&mut bytes, 0)?;
+        file.read_to_check(&mut bytes, 0)?;
         Ok(bytes)
     }
 

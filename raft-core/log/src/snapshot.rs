@@ -195,7 +195,7 @@ fn read_header(file: &dyn OpenFile, position: Position) -> Result<Header, BadSna
         return Err(damaged(0, "the file is shorter than its header"));
     }
     let mut bytes = [0; HEADER_BYTES];
-    file.read_exact_at(&mut bytes, 0)?;
+    file.read_to_check(&mut bytes, 0)?;
     let (checked, mut crc) = bytes.split_at(HEADER_BYTES - CRC_BYTES);
     let Some(mut fields) = checked.strip_prefix(MAGIC) else {
         return Err(damaged(0, "this is not a snapshot file"));
@@ -243,7 +243,7 @@ fn read_header(file: &dyn OpenFile, position: Position) -> Result<Header, BadSna
 fn read_membership(file: &dyn OpenFile, header: &Header) -> Result<Membership, BadSnapshot> {
     let at = HEADER_BYTES as u64;
     let mut bytes = vec![0; header.membership_len as usize + CRC_BYTES];
-    file.read_exact_at(&mut bytes, at)?;
+    file.read_to_check(&mut bytes, at)?;
     let crc = bytes.split_off(header.membership_len as usize);
     if crc.as_slice().get_u32_le() != membership_crc(&header.bytes, &bytes) {
         return Err(damaged(at, "the membership does not match its checksum"));
@@ -264,9 +264,9 @@ fn read_chunks(file: &dyn OpenFile, header: &Header) -> Result<Bytes, BadSnapsho
     let chunk_len = usize::try_from(header.chunk_bytes).map_err(too_long)?;
     let mut offset = header.data_at();
     for (number, chunk) in (0_u64..).zip(data.chunks_mut(chunk_len)) {
-        file.read_exact_at(chunk, offset)?;
+        file.read_to_check(chunk, offset)?;
         let mut crc = [0; CRC_BYTES];
-        file.read_exact_at(&mut crc, offset + chunk.len() as u64)?;
+        file.read_to_check(&mut crc, offset + chunk.len() as u64)?;
         if u32::from_le_bytes(crc) != chunk_crc(&header.bytes, number, chunk) {
             let what = format!("chunk {number} does not match its checksum");
             return Err(damaged(offset, &what));

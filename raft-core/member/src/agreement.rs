@@ -5,17 +5,18 @@
 //!
 //! For whole states, the caller asks each member to hash its state at the next [`MARKER`], writes
 //! one, and collects the hashes. Nobody has asked a member that replays its log, so old markers
-//! cost nothing. At last, all learn the usual hash. A member with another one salts its digests, so
-//! that each leader lists it.
+//! cost nothing. At last, all learn the usual hash. A member with another one marks itself as
+//! diverged, as it does when a quorum outvotes its responses.
 
 use std::cell::Cell;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_raft_node::{Index, NodeId, ReadLevel};
 
 use crate::Error;
+use crate::any_node::{AnyNode, on_node};
 use crate::entry::Entry;
 use crate::error::list;
 use crate::local::Local;
@@ -51,8 +52,6 @@ pub(crate) struct Hashes {
     window: Option<u64>,
     /// `None` if the window has an entry that this member cannot vouch for.
     sum: Option<u64>,
-    /// 0 unless the last comparison of whole states has shown that this member differs.
-    salt: Cell<u64>,
     /// At how many further markers to hash the state.
     wanted: Cell<usize>,
     states: VecDeque<(Index, Result<u64, String>)>,
@@ -70,12 +69,11 @@ impl Hashes {
 
     pub(crate) fn restore(&mut self, saved: Option<Window>) {
         (self.window, self.sum) = saved.unzip();
-        self.salt.set(0);
         self.states.clear();
     }
 
-    pub(crate) fn digest(&self) -> Option<u64> {
-        self.sum.map(|sum| sum ^ self.salt.get())
+    pub(crate) const fn digest(&self) -> Option<u64> {
+        self.sum
     }
 
     pub(crate) fn reach(&mut self, index: Index) {
@@ -105,70 +103,135 @@ impl Hashes {
 }
 
 impl Local {
-    /// The hash of the state at a marker. Without one, asks for a hash at the next marker.
+    /// The hash of the state at a marker. If that is not the `usual` one, this member marks itself
+    /// as diverged.
+    ///
+    /// Without a marker, asks for a hash at the next one, and returns the index of this member's
+    /// mark, or 0.
     pub(crate) async fn hash(
         &self,
         at: Option<Index>,
         usual: Option<u64>,
         patience: Duration,
     ) -> Result<u64, Missed> {
+        let mark = self.roster.status().mark().unwrap_or(Index::ZERO);
         let view = Arc::new(move |replica: &Replica, _| {
             let refused = |why| Missed::Final(Error::Refused(why));
             replica.check_comparable().map_err(refused)?;
-            let Hashes {
-                wanted,
-                states,
-                salt,
-                ..
-            } = &replica.hashes;
+            let Hashes { wanted, states, .. } = &replica.hashes;
             let Some(at) = at else {
                 wanted.set(MAX_COMPARISONS.min(wanted.get() + 1));
-                return Ok(0);
+                return Ok(mark.0);
             };
             let Some((_, hash)) = states.iter().find(|(index, _)| *index == at) else {
                 return Err(Missed::NotDone(format!("it has no hash for entry {at}")));
             };
-            let hash = hash.clone().map_err(refused)?;
-            if let Some(usual) = usual {
-                salt.set(hash ^ usual);
-            }
-            Ok(hash)
+            hash.clone().map_err(refused)
         });
-        self.attempt_read(ReadLevel::Anywhere, view, patience)
-            .await?
+        let read = self.attempt_read(ReadLevel::Anywhere, view, patience);
+        let hash = read.await??;
+        if usual.is_some_and(|usual| usual != hash) {
+            self.set_mark(at).await.map_err(Missed::NotDone)?;
+        }
+        Ok(hash)
     }
 
-    /// The members outside the largest group with equal states. Of two such groups, the leader's
-    /// counts.
+    /// Marks this member as diverged, or with `None` clears the mark.
+    pub(crate) async fn set_mark(&self, found_at: Option<Index>) -> Result<(), String> {
+        let saved = on_node!(&self.node, |node| node.mark_diverged(found_at).await);
+        let id = self.roster.id();
+        saved.map_err(|error| format!("cannot save whether {id} has diverged: {error}"))
+    }
+
+    /// Fails if this member must give no backup.
+    pub(crate) fn check_unmarked(&self) -> Result<(), Error> {
+        match self.roster.status().mark() {
+            None => Ok(()),
+            Some(index) => Err(Error::NotDone(format!(
+                "the state of {} has differed from that of the others since entry {index} or earlier. \
+                 Take the backup from another member, or use `quorate backup --force`",
+                self.roster.id()
+            ))),
+        }
+    }
+
+    /// Returns and marks the members outside the [usual](usual_hash) group of equal states.
     pub(crate) async fn verify(&self, timeout: Duration) -> Result<Vec<NodeId>, Error> {
         let deadline = self.link.env.now().saturating_add(timeout);
         let left = move || deadline.since(self.link.env.now());
         let attempt = |patience| async move {
             self.learn(ReadLevel::Anywhere, patience).await?;
-            self.ask_all(Ask::Hash(None, None), patience).await?;
+            let marks = self.ask_all(Ask::Hash(None, None), patience).await?;
             // A large state takes long, and a retry would hash it again.
             let at = Some(self.propose(&MARKER, None, left()).await?.position.index);
-            Ok((at, self.ask_all(Ask::Hash(at, None), left()).await?))
+            Ok((marks, at, self.ask_all(Ask::Hash(at, None), left()).await?))
         };
-        let (at, hashes) = Retries::within(&self.link, timeout).repeat(attempt).await?;
-        let leader = self.roster.status().raft.leader;
-        let usual = hashes.iter().max_by_key(|(id, hash)| {
-            let equal = hashes.values().filter(|other| other == hash);
-            (equal.count(), Some(**id) == leader)
-        });
-        let usual = usual.map(|(_, hash)| *hash);
-        // The result stands even if a member misses it.
-        let _ = self.ask_all(Ask::Hash(at, usual), left() / 4).await;
+        let (marks, at, hashes) = Retries::within(&self.link, timeout).repeat(attempt).await?;
+        let is_marked = |id| marks.get(&id).is_some_and(|mark| *mark > 0);
+        let usual = usual_hash(&hashes, is_marked, self.roster.status().raft.leader);
         let differs = |id: &NodeId| Some(hashes[id]) != usual;
         let different = Vec::from_iter(hashes.keys().copied().filter(differs));
-        if !different.is_empty() {
-            let (members, group) = (list(&different), self.link.group.map(|group| group.0));
-            tracing::error!(
-                members,
-                group,
-                "these members have another state. Mend the cause, and replace them"
-            );
+        if different.is_empty() {
+            return Ok(different);
+        }
+        let (members, group) = (list(&different), self.link.group.map(|group| group.0));
+        tracing::error!(
+            members,
+            group,
+            "these members have another state. Fix the cause, and replace them"
+        );
+        let tell = |patience| self.ask_all(Ask::Hash(at, usual), patience);
+        // The result stands even if a member misses it.
+        if let Err(error) = Retries::within(&self.link, left() / 2).repeat(tell).await {
+            tracing::error!(members, group, %error, "cannot mark all of them. Repeat the comparison");
         }
         Ok(different)
+    }
+
+    /// Runs [`Settings::verify_every`](crate::Settings::verify_every) on a leader.
+    pub(crate) async fn verify_periodically(&self) {
+        let is_in_memory = matches!(self.node, AnyNode::InMemory(_));
+        let every = self.settings.verify_every;
+        let Some(every) = every.filter(|every| is_in_memory && !every.is_zero()) else {
+            return;
+        };
+        loop {
+            self.link.env.sleep(every).await;
+            if let Err(error) = Box::pin(self.verify(self.link.timeout)).await {
+                let group = self.link.group.map(|group| group.0);
+                tracing::info!(group, %error, "skipped the periodic comparison of the states");
+            }
+        }
+    }
+}
+
+/// The hash of the most unmarked members. So a wrong state does not win because marked members
+/// share it. Among equals, a hash that no marked member has counts, then that of more members, and
+/// then that of the leader, whose responses the clients have seen.
+fn usual_hash(
+    hashes: &BTreeMap<NodeId, u64>,
+    is_marked: impl Fn(NodeId) -> bool,
+    leader: Option<NodeId>,
+) -> Option<u64> {
+    let usual = hashes.iter().max_by_key(|(id, hash)| {
+        let equal = hashes.iter().filter(|(_, other)| other == hash);
+        let unmarked = equal.clone().filter(|(id, _)| !is_marked(**id)).count();
+        let all = equal.count();
+        (unmarked, unmarked == all, all, Some(**id) == leader)
+    });
+    usual.map(|(_, hash)| *hash)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn marked_members_do_not_outvote_a_sound_one() {
+        let hashes = [1, 2, 3].map(NodeId).into_iter().zip([7, 8, 8]).collect();
+        let usual =
+            |marked: &[u64]| usual_hash(&hashes, |id| marked.contains(&id.0), Some(NodeId(1)));
+        assert_eq!([usual(&[]), usual(&[1]), usual(&[1, 2, 3])], [Some(8); 3]);
+        assert_eq!([usual(&[2]), usual(&[2, 3])], [Some(7); 2]);
     }
 }

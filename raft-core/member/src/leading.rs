@@ -1,5 +1,5 @@
 //! What a member does while it leads: it settles the first state, gets a fencing token, advances
-//! the time of the sessions, and records the members' versions.
+//! the time of the sessions, records the members' versions, and compares their states.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -81,7 +81,8 @@ impl Leader<'_> {
         }
         tokio::join!(
             self.tick(limits.idle / TICKS),
-            self.record_versions(self.local.announced_version())
+            self.record_versions(self.local.announced_version()),
+            self.local.verify_periodically()
         );
     }
 

@@ -66,7 +66,8 @@
 //! 0.1.0. That release cannot read format 2, but its clients work with all formats.
 //!
 //! The member that creates a cluster has a file `bootstrap` until a second member votes. Its line
-//! is `nodes=` and their number. Earlier releases ignore it.
+//! is `nodes=` and their number. A member or group that is [marked](Member::verify#the-mark) has a
+//! file `diverged`, whose line is `index=` and an index. Earlier releases ignore both.
 //!
 //! The directory of [`Groups`] is that of a `Host`, with version 2 of the shared log. It also has a
 //! record of each group, in format 1. 0.1.0 skips its field for the replacement of a lost copy. The
@@ -78,7 +79,8 @@
 //! [choose the provider of rustls](quorate_tcp#the-provider-of-rustls). The default is `tls`.
 //!
 //! `metrics` reports each member's status through the `metrics` facade, as `quorate-raft-node`
-//! describes, and the [certificates](quorate_tcp#renew-certificates) of each member and host. A
+//! describes, also as sums for [`Groups`]. It reports the
+//! [certificates](quorate_tcp#renew-certificates) of each member and host. A
 //! member outside of [`Groups`] also has these gauges, with the label `node`:
 //!
 //! | gauge | meaning |

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use quorate_raft_node::{NodeId, ReadAt, ReadLevel, Thread};
 use quorate_tcp::{CallError, Origin};
 use tokio::sync::oneshot;
+use tracing::Instrument as _;
 
 use crate::any_node::{AnyNode, on_node};
 use crate::calls::{self, Boxed, Link, Request, Topic};
@@ -93,16 +94,20 @@ impl<A: Stored> Member<A> {
     ///
     /// Concurrent writes run in any order, and share their syncs. If 4,096 are open on this member,
     /// a further one fails at once.
+    ///
+    /// The call runs in a `tracing` span `write` at the level `debug`.
     pub fn write(
         &self,
         command: A::Command,
     ) -> impl Future<Output = Result<A::Response, Error>> + Send {
         let (command, token) = (Command::of::<A>(&command, Purpose::Write), self.token);
-        async move {
+        let write = async move {
             let command = command.map_err(Error::Refused)?;
             let command = Command { token, ..command };
             read_response(&self.local.write(command, self.timeout()).await?)
-        }
+        };
+        let group = self.local.link.group.map(|group| group.0);
+        write.instrument(tracing::debug_span!("write", member = self.id().0, group))
     }
 
     /// Runs `view` on this member's state, when the state is as current as `level` requires. Every
@@ -237,21 +242,36 @@ impl<A: Stored> Member<A> {
     /// from most others. Commands wait while each member hashes its state.
     ///
     /// It needs a state in memory, an answer from every member, and no open upgrade of
-    /// [`App::VERSION`](crate::App::VERSION).
+    /// [`App::VERSION`](crate::App::VERSION). [`Settings::verify_every`] calls it periodically.
     ///
     /// Without any call, the leader compares the members' responses every 1,024 entries. It misses
     /// those during such an upgrade, those of a member that is away or far behind, and the first
     /// ones after a restart in [format 1](crate#formats). It logs a member that differs, and
-    /// lists it in [`NodeStatus::diverged`](crate::NodeStatus::diverged) while it leads. If it
-    /// lists most members, its own state is wrong.
+    /// lists it in [`NodeStatus::diverged`](crate::NodeStatus::diverged).
     ///
-    /// Neither comparison stops anything. Mend the cause, let a sound member lead, and replace the
-    /// others.
+    /// # The mark
     ///
-    /// Both compare what serde shows, **without the order of maps and sequences**: to serde, a
-    /// `HashSet` looks like a `Vec`.
+    /// A member that this call returns, or whose responses differ from those of a quorum, is marked
+    /// on its disk. It lists itself, and each leader lists it, until you replace it or call
+    /// [`clear_diverged`](Self::clear_diverged). It hands over the leadership, unless no unmarked
+    /// voter can take it. It sends no snapshot and no backup, but still votes and serves clients.
+    /// Fix the cause, and then replace the member.
+    ///
+    /// # What it cannot see
+    ///
+    /// - A mistake that most members share. It then blames the sound ones. In a tie, the leader
+    ///   counts as right.
+    /// - Fields that serde skips, and anything outside the state.
+    /// - **The order of maps and sequences**: to serde, a `HashSet` looks like a `Vec`.
+    /// - A state on disk. Only its responses are compared.
     pub async fn verify(&self) -> Result<Vec<NodeId>, Error> {
         self.local.verify(self.timeout()).await
+    }
+
+    /// Removes this member's [mark](Self::verify#the-mark), if you know that its state is right.
+    /// The next comparison that finds a difference marks it again.
+    pub async fn clear_diverged(&self) -> Result<(), Error> {
+        self.local.set_mark(None).await.map_err(Error::NotDone)
     }
 
     /// Switches a cluster that 0.1.0 has founded to the [encoding](crate::App#encoding) that keeps

@@ -28,7 +28,7 @@ pub(crate) const RAISE_VERSION: &str =
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The variables that [`Settings::from_env`] reads.
-const VARIABLES: [&str; 21] = [
+const VARIABLES: [&str; 22] = [
     "QUORATE_ID",
     "QUORATE_INIT",
     "QUORATE_FOUNDERS",
@@ -45,6 +45,7 @@ const VARIABLES: [&str; 21] = [
     "QUORATE_RESTORE",
     "QUORATE_RESTORE_AFTER",
     "QUORATE_MAX_READ_BACK_BYTES",
+    "QUORATE_VERIFY_EVERY",
     "QUORATE_INSECURE_ADMIN",
     "QUORATE_TLS_DOMAIN",
     "QUORATE_TLS_CERT",
@@ -194,6 +195,11 @@ pub struct Settings {
     /// A state with a value such as `Some(None)` is always read back, and so is one that has failed
     /// the check since the start. The default is `None`, which reads back all.
     pub max_read_back_bytes: Option<u64>,
+    /// How often the leader calls [`verify`](crate::Member::verify), which finds a difference that
+    /// no response shows. Commands wait while the members hash their states. A new leader waits for
+    /// a whole interval, and a comparison that fails is skipped. A state on disk is not compared.
+    /// The default is `None`, which disables this.
+    pub verify_every: Option<Duration>,
     /// Whether the start was given a backup or a first state, even one that it does not use.
     pub(crate) has_first_state: bool,
     tune: Tune,
@@ -231,6 +237,7 @@ impl Settings {
             restore: None,
             restore_after: None,
             max_read_back_bytes: None,
+            verify_every: None,
             has_first_state: false,
             tune: Tune(Arc::new(|_| {})),
         }
@@ -266,6 +273,7 @@ impl Settings {
     /// | `QUORATE_RESTORE` | `/backups/bank` | none |
     /// | `QUORATE_RESTORE_AFTER` | `1900000000000000` | none |
     /// | `QUORATE_MAX_READ_BACK_BYTES` | `10000000` | none |
+    /// | `QUORATE_VERIFY_EVERY` | `90s`, `30m` or `1h` | none |
     /// | `QUORATE_INSECURE_ADMIN` | `true` | `false` |
     /// | `QUORATE_TLS_DOMAIN`, `QUORATE_TLS_CERT`, `QUORATE_TLS_KEY`, `QUORATE_TLS_CA` | the fields of `TlsOptions` | no TLS |
     ///
@@ -372,6 +380,12 @@ impl Settings {
             restore: path("QUORATE_RESTORE"),
             restore_after: parse(text, "QUORATE_RESTORE_AFTER", "a number")?,
             max_read_back_bytes: parse(text, "QUORATE_MAX_READ_BACK_BYTES", "a number")?,
+            verify_every: parse(
+                text,
+                "QUORATE_VERIFY_EVERY",
+                "a time such as 90s, 30m or 1h",
+            )?
+            .map(|Interval(every)| every),
             insecure_admin: flag("QUORATE_INSECURE_ADMIN")?,
             hold_version: parse(text, "QUORATE_HOLD_VERSION", "a number such as 1")?,
             #[cfg(feature = "tls-no-provider")]
@@ -484,10 +498,27 @@ impl Settings {
         options.raft.waits_for_seat = self.replaces_itself || self.founding == Founding::Never;
         options.digest_every = digest_every(options.digest_every);
         options.keeps_diverged = true;
+        options.marks_diverged = true;
         // The user's limit is for the command alone.
         let limit = &mut options.raft.max_command_bytes;
         *limit = limit.saturating_add(MAX_HEAD_BYTES);
         Ok(())
+    }
+}
+
+/// A number of seconds, minutes or hours, with its unit.
+struct Interval(Duration);
+
+impl FromStr for Interval {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<Self, ()> {
+        let seconds = [('s', 1), ('m', 60), ('h', 3_600)].map(|(unit, seconds)| {
+            let count: u32 = text.strip_suffix(unit)?.trim_end().parse().ok()?;
+            Some(u64::from(count) * seconds)
+        });
+        let seconds = seconds.into_iter().flatten().next().ok_or(())?;
+        Ok(Self(Duration::from_secs(seconds)))
     }
 }
 

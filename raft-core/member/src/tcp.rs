@@ -7,6 +7,7 @@ use std::time::Duration;
 use quorate_clocks::Incarnation;
 use quorate_raft_node::env::{Env, System};
 use quorate_tcp::{TcpCalls, TcpOptions, TcpTransport};
+use quorate_transport::Transport as _;
 use quorate_transport::Wire;
 use tokio::net::TcpListener;
 
@@ -68,7 +69,9 @@ pub(crate) async fn bind<M: Wire + Send + 'static>(
     let thread = RaftThread::start().map_err(Error::of_start)?;
     let bound = thread.runtime().spawn(async {
         let transport = TcpTransport::bind(options).await;
-        let transport = transport.map_err(|error| Error::Start(error.to_string()))?;
+        let mut transport = transport.map_err(|error| Error::Start(error.to_string()))?;
+        // Members connect while this one loads its state. A refusal would log wrong advice.
+        transport.accept_strangers();
         Ok((transport, System::current().map_err(Error::of_start)?))
     });
     let bound: Result<_, Error> = bound

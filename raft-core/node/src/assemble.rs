@@ -26,6 +26,8 @@ pub(crate) struct Origin<'a> {
     pub(crate) opened: Opened,
     pub(crate) folder: Folder,
     pub(crate) max_message_bytes: usize,
+    /// Whether this start has replaced damaged files.
+    pub(crate) has_repaired: bool,
 }
 
 pub(crate) struct Assembled<S: Replicated> {
@@ -47,6 +49,7 @@ pub(crate) fn assemble<S: Replicated>(
         opened,
         folder,
         max_message_bytes,
+        has_repaired,
     } = origin;
     let (id, env) = (config.id, &pools.env);
     // The core numbers its requests from the seed. With the seed of an earlier incarnation, it
@@ -75,6 +78,8 @@ pub(crate) fn assemble<S: Replicated>(
     if let Err(error) = folder.yield_spare() {
         tracing::warn!(id = id.0, %error, "cannot remove an old snapshot");
     }
+    let mark = options.marks_diverged.then(|| folder.read_mark());
+    let mark = (mark.transpose()).map_err(|error| StartError::Store(error.into()))?;
     let (standing, with_state) = Standing::at_start(snapshot);
     let mut state = state.start(&folder, with_state.as_ref())?;
     let state_bytes = with_state.and_then(|snapshot| folder.state_bytes(&snapshot));
@@ -142,6 +147,8 @@ pub(crate) fn assemble<S: Replicated>(
         applied: applied.index,
         ahead,
         standing,
+        mark: mark.flatten(),
+        has_repaired: has_repaired || lost.is_some(),
     };
     Ok(Assembled {
         handle,

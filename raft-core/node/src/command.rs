@@ -1,11 +1,12 @@
 //! Commands from the handles to the node's task.
 
+use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_clocks::NodeId;
 use quorate_raft_core::{
-    Explanation, Founding, Membership, MembershipChange, Position, Recovery, Term,
+    Explanation, Founding, Index, Membership, MembershipChange, Position, Recovery, Term,
 };
 use tokio::sync::oneshot;
 
@@ -42,6 +43,7 @@ impl<R> Reply<R> {
 }
 
 pub(crate) type ChangeReply = oneshot::Sender<Result<Position, ChangeFailed>>;
+pub(crate) type MarkReply = oneshot::Sender<io::Result<()>>;
 pub(crate) type HandoverReply = oneshot::Sender<Result<NodeId, TransferFailed>>;
 /// Receives the recovery, and a receiver for the result of its membership.
 pub(crate) type RecoverReply = oneshot::Sender<
@@ -95,6 +97,11 @@ pub(crate) enum Command<S: Replicated> {
         reply: oneshot::Sender<bool>,
     },
     Snapshot,
+    /// Marks the state as diverged, or clears the mark.
+    Mark {
+        found_at: Option<Index>,
+        reply: MarkReply,
+    },
     SetFounding(Founding),
     SuggestAddress(NodeId, String),
     Explain {

@@ -1,7 +1,9 @@
 //! Leadership transfers and elections.
 
+use std::io;
+
 use quorate_clocks::NodeId;
-use quorate_raft_core::Explanation;
+use quorate_raft_core::{Explanation, Index};
 use tokio::sync::oneshot;
 
 use crate::command::Command;
@@ -92,6 +94,22 @@ impl<S: Replicated> Node<S> {
     #[doc(hidden)]
     pub fn request_snapshot(&self) {
         self.inbox().post(Command::Snapshot);
+    }
+
+    /// Durably marks this member's state as diverged at an index, or with `None` clears the mark. A
+    /// marked member lists itself in its status, hands over, and sends no snapshot.
+    #[doc(hidden)]
+    pub fn mark_diverged(
+        &self,
+        found_at: Option<Index>,
+    ) -> impl Future<Output = io::Result<()>> + Send + use<S> {
+        let inbox = self.inbox();
+        async move {
+            let (reply, answer) = oneshot::channel();
+            let queued = inbox.send(Command::Mark { found_at, reply }).await;
+            queued.map_err(io::Error::other)?;
+            answer.await.map_err(|_| io::Error::other(Stopped))?
+        }
     }
 
     /// Offers an address to try while `peer` is silent. On a host, it serves all groups.

@@ -158,8 +158,8 @@
 //! |---|---|
 //! | gauges of the log, as indexes | `quorate_last_index`, `quorate_durable_index`, `quorate_commit_index`, `quorate_applied_index`, `quorate_snapshot_index` |
 //! | gauges of lag | `quorate_apply_lag_entries`: committed, but not applied. `quorate_peer_lag_entries`, with the label `peer`: not acknowledged to this leader, or 0 on a former leader |
-//! | gauges for alarms | `quorate_disk_stalled`, `quorate_disk_slow`, `quorate_state_machine_stalled`, `quorate_healing` |
-//! | other gauges | `quorate_term`, `quorate_is_leader`, `quorate_has_leader`, `quorate_open_proposals`, `quorate_open_reads`, `quorate_diverged_members` |
+//! | gauges for alerts | `quorate_silent_voters`, `quorate_disk_stalled`, `quorate_disk_slow`, `quorate_state_machine_stalled`, `quorate_healing`, `quorate_repaired`, `quorate_diverged_members`, `quorate_other_cluster_nodes`, `quorate_paused` |
+//! | other gauges | `quorate_term`, `quorate_is_leader`, `quorate_has_leader`, `quorate_open_proposals`, `quorate_open_reads` |
 //! | counters of commands | `quorate_proposals_total`, `quorate_proposals_refused_total`, `quorate_entries_applied_total`, `quorate_reads_confirmed_total`, `quorate_lease_fallbacks_total` |
 //! | counters of the disk | `quorate_log_syncs_total`, `quorate_log_entries_total`, `quorate_log_bytes_total`, `quorate_snapshots_saved_total`, `quorate_snapshots_failed_total`, `quorate_snapshots_restored_total` |
 //! | counters of digests | `quorate_digests_compared_total`, `quorate_digests_skipped_total` |
@@ -168,6 +168,10 @@
 //!
 //! The values are those of [`NodeStatus`], [`Counters`] and [`Times`]. As in [`Histogram`],
 //! durations are rounded up by at most an eighth.
+//!
+//! A [`Host`] reports sums over its groups, without the term, the indexes, the lag of peers and the
+//! histograms. Its `quorate_has_leader` is 1 if all groups have a leader. It adds the gauges
+//! `quorate_groups` and `quorate_groups_without_leader`, and looks at 1,024 groups in a second.
 #![cfg_attr(
     test,
     allow(

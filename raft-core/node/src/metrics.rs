@@ -3,14 +3,15 @@
 #[cfg(feature = "metrics")]
 pub(crate) mod facade;
 
-use quorate_raft_core::Role;
+use quorate_raft_core::{Conflict, Role};
 
 use crate::{Histogram, NodeStatus, Stall};
 
 /// The name of a metric, its description, and its value.
 pub type Metric<T> = (&'static str, &'static str, fn(&NodeStatus) -> T);
 
-pub const GAUGES: [Metric<u64>; 16] = [
+/// The gauges that a host adds up over its groups.
+pub const GAUGES: [Metric<u64>; 13] = [
     (
         "quorate_disk_stalled",
         "1 while the disk hangs, otherwise 0.",
@@ -31,40 +32,35 @@ pub const GAUGES: [Metric<u64>; 16] = [
         "1 while the log lacks entries that its disk has lost, otherwise 0.",
         |node| u64::from(node.raft.lost.is_some()),
     ),
-    ("quorate_term", "Raft term.", |node| node.raft.term.0),
+    (
+        "quorate_repaired",
+        "1 if the node has replaced damaged files at or since its start, otherwise 0.",
+        |node| u64::from(node.has_repaired),
+    ),
     (
         "quorate_is_leader",
         "1 if this node is the leader, otherwise 0.",
         |node| u64::from(node.raft.role == Role::Leader && !node.stopped),
     ),
     (
-        "quorate_has_leader",
-        "1 if a leader is known, otherwise 0.",
-        |node| u64::from(node.raft.leader.is_some() && !node.stopped),
+        "quorate_silent_voters",
+        "On the leader, the voters that have not answered within an election timeout.",
+        silent_voters,
     ),
-    ("quorate_last_index", "Last index of the log.", |node| {
-        node.raft.last.index.0
-    }),
-    ("quorate_commit_index", "Last committed index.", |node| {
-        node.raft.commit.0
-    }),
-    ("quorate_applied_index", "Last applied index.", |node| {
-        node.applied.0
-    }),
+    (
+        "quorate_other_cluster_nodes",
+        "Nodes of a second cluster that have reached this node.",
+        other_cluster_nodes,
+    ),
+    (
+        "quorate_paused",
+        "1 while this leader refuses clients because of a second cluster, otherwise 0.",
+        |node| u64::from(node.raft.paused_by.is_some()),
+    ),
     (
         "quorate_apply_lag_entries",
         "Committed entries that this node has not applied yet.",
         |node| node.raft.commit.0.saturating_sub(node.applied.0),
-    ),
-    (
-        "quorate_durable_index",
-        "Last index that is durable on this node.",
-        |node| node.raft.durable.0,
-    ),
-    (
-        "quorate_snapshot_index",
-        "Last index in a durable snapshot.",
-        |node| node.snapshot.0,
     ),
     (
         "quorate_open_proposals",
@@ -78,10 +74,57 @@ pub const GAUGES: [Metric<u64>; 16] = [
     ),
     (
         "quorate_diverged_members",
-        "On the leader, the members whose state differs from its own.",
+        "Members whose state differs. The leader counts all, and a follower only itself.",
         |node| node.diverged.len() as u64,
     ),
 ];
+
+/// The gauges that make sense only for one group.
+pub const GAUGES_OF_ONE_GROUP: [Metric<u64>; 7] = [
+    (
+        "quorate_has_leader",
+        "1 if a leader is known, otherwise 0.",
+        |node| u64::from(node.raft.leader.is_some() && !node.stopped),
+    ),
+    ("quorate_term", "Raft term.", |node| node.raft.term.0),
+    ("quorate_last_index", "Last index of the log.", |node| {
+        node.raft.last.index.0
+    }),
+    ("quorate_commit_index", "Last committed index.", |node| {
+        node.raft.commit.0
+    }),
+    ("quorate_applied_index", "Last applied index.", |node| {
+        node.applied.0
+    }),
+    (
+        "quorate_durable_index",
+        "Last index that is durable on this node.",
+        |node| node.raft.durable.0,
+    ),
+    (
+        "quorate_snapshot_index",
+        "Last index in a durable snapshot.",
+        |node| node.snapshot.0,
+    ),
+];
+
+fn silent_voters(node: &NodeStatus) -> u64 {
+    let peers = node.raft.peers.iter().filter(|_| !node.stopped);
+    let voters = peers.filter(|peer| node.raft.membership.is_voter(peer.id));
+    voters.filter(|peer| !peer.active).count() as u64
+}
+
+fn other_cluster_nodes(node: &NodeStatus) -> u64 {
+    use Conflict::{OtherCluster, OtherFounders, Superseded};
+    let conflicts = node.raft.conflicts.iter();
+    let of_clusters = conflicts.filter(|it| {
+        matches!(
+            it,
+            OtherCluster { .. } | OtherFounders { .. } | Superseded { .. }
+        )
+    });
+    of_clusters.count() as u64
+}
 
 pub const COUNTERS: [Metric<u64>; 20] = [
     ("quorate_proposals_total", "Accepted proposals.", |node| {

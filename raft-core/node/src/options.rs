@@ -84,6 +84,10 @@ pub struct NodeOptions {
     /// has another disk. Set it if a digest covers only the newest commands. The default is
     /// `false`.
     pub keeps_diverged: bool,
+    /// Whether a member whose digest differs from that of a quorum is marked: see
+    /// [`Node::mark_diverged`](crate::Node::mark_diverged). It needs a `state_version` above 0.
+    #[doc(hidden)]
+    pub marks_diverged: bool,
     /// The version of the state machine's code. Raise it with each change after which the same
     /// commands have other results. The members compare only states of equal versions, so a rolling
     /// upgrade is no false alarm. The default is 0.
@@ -152,6 +156,7 @@ impl NodeOptions {
             snapshot_bytes_per_second: DEFAULT_BYTES_PER_SECOND,
             digest_every: 4_096,
             keeps_diverged: false,
+            marks_diverged: false,
             state_version: 0,
             max_open_proposals: 65_536,
             max_open_reads: 65_536,

@@ -52,6 +52,7 @@ impl Published {
             times: Times::default(),
             stall: None,
             slow_sync: None,
+            has_repaired: false,
             stopped: false,
             disk: raft.disk_record().map(|own| (own.disk, own.state)),
         };

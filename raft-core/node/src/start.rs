@@ -150,7 +150,9 @@ impl<S: Replicated> Node<S> {
             opened = repaired;
             warn_of_repair(options.raft.id, log.repaired());
         }
-        begin(options, Box::new(log), opened, folder, transport, state)
+        let has_repaired = log.has_replaced_files() || !opened.damaged_snapshots.is_empty();
+        let log = Box::new(log);
+        begin(options, log, opened, folder, has_repaired, transport, state)
     }
 
     /// Like [`open`](Self::open), with a log in a storage engine of your own. `directory` is for
@@ -169,7 +171,15 @@ impl<S: Replicated> Node<S> {
         let mut store: Box<dyn LogStore> = Box::new(store);
         let opened = store.recover().map_err(StartError::Store)?;
         let folder = Folder::in_directory(System::current()?, directory);
-        begin(options.into(), store, opened, folder, transport, state)
+        begin(
+            options.into(),
+            store,
+            opened,
+            folder,
+            false,
+            transport,
+            state,
+        )
     }
 }
 
@@ -178,6 +188,7 @@ fn begin<S, T>(
     log: Box<dyn LogStore>,
     opened: Opened,
     folder: Folder,
+    has_repaired: bool,
     transport: T,
     state: S,
 ) -> Result<Node<S>, StartError>
@@ -200,6 +211,7 @@ where
         opened,
         folder,
         max_message_bytes: transport.max_message_bytes(),
+        has_repaired,
     };
     let mut parts = assemble(origin, &pools, state)?;
     let alone = Alone {

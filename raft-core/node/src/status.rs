@@ -39,6 +39,9 @@ pub struct NodeStatus {
     /// [digest](crate::StateMachine::digest) that differed: a command at this index or shortly
     /// before had another result there. If most members are listed, the leader's state is wrong.
     /// Replace the members with the wrong state.
+    ///
+    /// In `quorate-raft` and `quorate serve`, a member that a quorum has outvoted also lists
+    /// itself, and each later leader lists it.
     pub diverged: Vec<(NodeId, Index)>,
     /// On the leader, the [state version](crate::NodeOptions::state_version) of each other member
     /// that has told it since the leader was elected. A member that is not listed may have version
@@ -51,6 +54,8 @@ pub struct NodeStatus {
     /// [`stall_timeout`](crate::Config::stall_timeout), each sync has taken at least an eighth of it.
     /// The node still works. A fast sync clears it, and so do twenty such timeouts without a sync.
     pub slow_sync: Option<Duration>,
+    /// Whether the node has replaced damaged files, at or since its start. Check its disk.
+    pub has_repaired: bool,
     /// Counters since the start.
     pub counters: Counters,
     /// Durations since the start.
@@ -60,6 +65,15 @@ pub struct NodeStatus {
     /// This member's disk, and whether it is admitted.
     #[doc(hidden)]
     pub disk: Option<(DiskId, DiskState)>,
+}
+
+impl NodeStatus {
+    /// The index at which this member was marked as diverged.
+    #[doc(hidden)]
+    pub fn mark(&self) -> Option<Index> {
+        let own = self.diverged.iter().find(|(id, _)| *id == self.raft.id);
+        own.map(|(_, index)| *index)
+    }
 }
 
 /// A part of a node that hangs, or is very slow.

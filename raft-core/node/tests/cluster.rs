@@ -283,13 +283,12 @@ async fn concurrent_proposals_share_syncs() {
         });
     }
     soon("64 proposers", proposers.join_all()).await;
-    let after = soon("a status", leader.fresh_status())
-        .await
-        .unwrap()
-        .counters;
+    // The leader can answer before its own sync.
+    let written = || leader.status().counters.log_entries - before.log_entries;
+    quorate_test_kit::until("the leader's own writes", || written() >= 64 * 20).await;
+    let after = leader.status().counters;
     let entries = after.log_entries - before.log_entries;
     let syncs = after.log_syncs - before.log_syncs;
-    assert!(entries >= 64 * 20, "{entries} entries");
     assert!(syncs * 2 < entries, "{syncs} syncs of {entries} entries");
     println!("{syncs} syncs of {entries} entries");
 }

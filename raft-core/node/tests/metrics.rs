@@ -61,8 +61,9 @@ async fn the_metrics_of_the_docs_go_on_after_a_restart() {
     let docs = include_str!("../src/lib.rs");
     let documented = docs.split('`').filter(|name| name.starts_with("quorate_"));
     let mut documented: Vec<_> = documented.filter(|name| !name.contains(':')).collect();
-    // A node that is alone has no peers.
+    // A node that is alone has no peers, and only a host counts groups.
     documented.retain(|name| *name != "quorate_peer_lag_entries");
+    documented.retain(|name| !name.starts_with("quorate_groups"));
     documented.sort_unstable();
     assert_eq!(values.keys().collect::<Vec<_>>(), documented);
 }

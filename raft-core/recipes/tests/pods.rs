@@ -1,13 +1,16 @@
-//! Processes with the manifest in the guide, and a list of initial members in place of `init`.
+//! Processes with the variables of the manifests, and a list of initial members in place of `init`.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::process::Stdio;
 
 use quorate_raft::{App, Client, ClientSettings, Member, Settings, StoreError};
-use quorate_test_kit::{PATIENCE, Process, eventually, nowhere, this_test, until};
+use quorate_test_kit::{PATIENCE, Process, eventually, nowhere, this_test, until, variables_in};
 
-const GUIDE: &str = include_str!("../../member/PRODUCTION.md");
+const MANIFESTS: [&str; 2] = [
+    include_str!("../../../transport/cluster/deploy/kubernetes/base/statefulset.yaml"),
+    include_str!("../../member/deploy/kubernetes/pod.yaml"),
+];
 const FOUNDERS: &str = "0=bank-0.bank:7000,1=bank-1.bank:7000,2=bank-2.bank:7000";
 const VOTES: &str = "votes";
 
@@ -35,10 +38,8 @@ impl Pods {
     fn variables(&self, pod: usize) -> impl Iterator<Item = (&str, String)> {
         let addresses = &self.addresses;
         let volume = self.directory.path().join(pod.to_string());
-        let (template, _) = GUIDE.split_once("volumeClaimTemplates").unwrap();
-        template.lines().filter_map(move |line| {
-            let variable = line.trim().strip_prefix("- {name: ")?.split_once("\"}")?.0;
-            let (name, value) = variable.split_once(", value: \"")?;
+        let variables = MANIFESTS.into_iter().flat_map(variables_in);
+        variables.filter_map(move |(name, value)| {
             let (name, value) = match name {
                 "QUORATE_JOIN" => ("QUORATE_FOUNDERS", FOUNDERS),
                 "QUORATE_INIT" => ("QUORATE_FOUND", "all"),
@@ -46,7 +47,7 @@ impl Pods {
             };
             let mut value = value
                 .replace(".$(NAMESPACE).svc", "")
-                .replace("$(POD_NAME)", &format!("bank-{pod}"))
+                .replace("$(POD)", &format!("bank-{pod}"))
                 .replace("0.0.0.0:7000", &addresses[pod])
                 .replace("/data", volume.to_str().unwrap());
             for (other, address) in addresses.iter().enumerate() {
@@ -63,7 +64,7 @@ impl Pods {
     fn start(&mut self, pods: &[usize]) {
         for &pod in pods {
             let mut command = this_test("pods::pod");
-            assert_eq!(self.variables(pod).count(), 8);
+            assert_eq!(self.variables(pod).count(), 9);
             command.envs(self.variables(pod)).stdout(Stdio::piped());
             self.running.insert(pod, Process::start(&mut command));
         }

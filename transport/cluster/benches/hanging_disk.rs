@@ -145,7 +145,7 @@ impl Cluster {
         let directory = tempdir().unwrap();
         let library = directory.path().join("hanging_disk.so");
         let mut cc = Command::new("cc");
-        cc.args(["-shared", "-fPIC", "benches/hanging_disk.c", "-o"]);
+        cc.args(["-shared", "-fPIC", "tests/serve/bad_disk.c", "-o"]);
         assert!(cc.arg(&library).status().unwrap().success());
         let nodes = [0, 1, 2].map(|id| {
             let mut node = Command::new(program);

@@ -11,6 +11,7 @@
 //! | let the caller choose the seeds of a simulation | [`seeds`] |
 //! | explore less in `cargo test` than in `cargo thorough` | [`bound`], [`scaled`], [`is_thorough`] |
 //! | skip a test whose tools are missing, except in CI | [`not_tested`] |
+//! | start a process like a pod of our manifests | [`variables_in`] |
 //! | check every state of a small system | [`search`] |
 //!
 //! Random numbers come from `quorate_clocks::SplitMix64`, and database servers from
@@ -23,6 +24,7 @@
 
 mod bounds;
 mod cable;
+mod manifests;
 mod missing;
 // With loom, tokio has no sockets.
 #[cfg(not(loom))]
@@ -34,6 +36,7 @@ mod wait;
 
 pub use bounds::{bound, is_thorough, scaled, seeds};
 pub use cable::{Cable, Switch};
+pub use manifests::variables_in;
 pub use missing::not_tested;
 #[cfg(not(loom))]
 pub use ports::{free_address, nowhere};

@@ -116,6 +116,9 @@ impl<M: Wire + Send + 'static> Acceptor<M> {
                 match greeted {
                     Ok(Some(greeted)) => inbound.serve(address, greeted).await,
                     Ok(None) => {}
+                    Err(error @ HandshakeError::PeerChanged(_)) => {
+                        debug!(%address, %error, "refused a connection");
+                    }
                     Err(error) => {
                         count(&inbound.setup.counters.connections_refused, 1);
                         warn!(%address, %error, "refused a connection");
@@ -159,7 +162,7 @@ impl<M: Wire> Inbound<M> {
         let caller = setup.strangers.caller(node, &self.known)?;
         let admitted = caller.registry.admit(found, hello.group);
         let admission = admitted.map_err(|refused| match refused {
-            NotAdmitted::Removed => HandshakeError::UnknownPeer(node),
+            NotAdmitted::Removed => HandshakeError::PeerChanged(node),
             NotAdmitted::Older { known } => HandshakeError::OldIncarnation { node, found, known },
             NotAdmitted::Elsewhere { known } => HandshakeError::Elsewhere { node, found, known },
         })?;

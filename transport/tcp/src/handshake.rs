@@ -92,13 +92,15 @@ pub(crate) enum HandshakeError {
     Hello(#[from] HelloError),
     #[error("{0} is not a peer of this node; add it to the peers, or stop it")]
     UnknownPeer(NodeId),
+    #[error("{0} was added, moved or removed during the handshake; it connects again by itself")]
+    PeerChanged(NodeId),
     #[error(
         "{node} is not a peer of this node, and {limit} other nodes that are not peers are connected; retry when they are gone"
     )]
     TooManyStrangers { node: NodeId, limit: usize },
     #[error(
-        "{node} has incarnation {}, but was already here with {}; correct the address of {node} on this node, or start \
-         {node} with a higher incarnation",
+        "{node} has incarnation {}, but was already here with {}; it is admitted when it answers at the address of \
+         {node}. That is normal after a replacement, but if it lasts, correct that address on this node",
         found.0, known.0
     )]
     OldIncarnation {

@@ -43,12 +43,12 @@ async fn three_terms() -> ([FencingToken; 3], Lease) {
     ([first_token, second.token(), block], third.unwrap())
 }
 
-/// Keeps a line for each event about the life of a lease.
+/// Keeps a line for each span, and for each event about the life of a lease.
 struct Lines(Arc<Mutex<Vec<String>>>);
 
 impl Subscriber for Lines {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.target() == "quorate_leases_tokio::events"
+        metadata.is_span() || metadata.target() == "quorate_leases_tokio::events"
     }
 
     fn event(&self, event: &Event<'_>) {
@@ -57,7 +57,10 @@ impl Subscriber for Lines {
         self.0.lock().unwrap().push(line);
     }
 
-    fn new_span(&self, _: &span::Attributes<'_>) -> span::Id {
+    fn new_span(&self, span: &span::Attributes<'_>) -> span::Id {
+        let mut line = span.metadata().name().to_owned();
+        span.record(&mut |_: &Field, value: &dyn fmt::Debug| write!(line, " {value:?}").unwrap());
+        self.0.lock().unwrap().push(line);
         span::Id::from_u64(1)
     }
 
@@ -76,8 +79,12 @@ async fn each_grant_release_loss_takeover_and_revocation_is_an_event() {
     let _default = tracing::subscriber::set_default(Lines(Arc::clone(&lines)));
     let ([ann, bob, block], third) = three_terms().await;
     let cid = third.token();
+    let lines = lines.lock().unwrap().clone().into_iter();
+    let (events, spans): (Vec<_>, Vec<_>) = lines.partition(|line| line.contains(','));
+    let [waits, tries] = [r#"acquire "job""#, r#"try_acquire "job""#];
+    assert_eq!(spans, [waits, tries, waits, waits]);
     assert_eq!(
-        *lines.lock().unwrap(),
+        events,
         [
             format!("INFO, acquired the lease, job, ann, {ann}"),
             format!("INFO, released the lease, job, ann, {ann}"),

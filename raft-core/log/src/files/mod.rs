@@ -1,6 +1,7 @@
 //! The seam between the drivers and their files: the real [`System`], or a simulated disk that
 //! loses power.
 
+mod sectors;
 mod simulated;
 mod system;
 

@@ -108,6 +108,10 @@ impl Content {
         }
     }
 
+    pub(super) fn last(&self) -> Index {
+        self.spans.back().map_or(self.purged, |span| span.last)
+    }
+
     fn push(&mut self, span: Span) {
         self.span_bytes += span.bytes as u64;
         self.spans.push_back(span);

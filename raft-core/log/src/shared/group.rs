@@ -16,6 +16,7 @@ use super::preloaded::Preloaded;
 use super::slots::Key;
 use super::{Back, Shared, SharedLog};
 use crate::identity::Identity;
+use crate::kept::Loss;
 use crate::owner::Owner;
 use crate::sync::MutexGuard;
 use crate::{LogStore, Repair, StoreError};
@@ -108,6 +109,21 @@ impl GroupLog {
     }
 }
 
+impl Shared {
+    /// The frames up to `synced` are durable. The group's last index may come from a later one.
+    fn has_made_good(&self, loss: Loss, synced: Place) -> bool {
+        let front = self.front();
+        let group = loss.group.and_then(|group| front.groups.get(group));
+        let Some(content) = group.filter(|_| front.last <= synced).map(|it| &it.content) else {
+            return false;
+        };
+        let record = Identity::decode(&content.identity)
+            .ok()
+            .and_then(|it| it.disk);
+        record.is_some_and(|record| loss.is_made_good(&record, content.last()))
+    }
+}
+
 impl SharedLog {
     /// Like [`Log::give_up_snapshot`](crate::Log::give_up_snapshot), for a group whose log ends at
     /// `last`. The `folder` with its snapshots moves aside.
@@ -125,6 +141,11 @@ impl SharedLog {
             return Ok(None);
         };
         record.note_loss(last);
+        let loss = record.cluster().map(|cluster| Loss {
+            cluster,
+            index: last.index,
+            group: Some(group),
+        });
         let term = log.hard_state()?.term.next();
         let frame = Frame {
             hard_state: Some(HardState { term, vote: None }),
@@ -143,6 +164,10 @@ impl SharedLog {
         front.push(group, Some(key), &frame);
         drop(front);
         self.sync()?;
+        // Only now does the group's record show the loss.
+        if let Some(loss) = loss {
+            loss.note_in(disk, &kept_in);
+        }
         Ok(Some(Repair {
             damage,
             kept_in,
@@ -267,6 +292,11 @@ impl LogStore for GroupLog {
     fn tend(&mut self) -> Result<(), StoreError> {
         let mut back = self.shared.back();
         back.log.tend()?;
+        if back.log.kept.has_older() {
+            let synced = back.synced;
+            let is_made_good = |loss| self.shared.has_made_good(loss, synced);
+            back.log.kept.remove_one(&self.shared.disk, is_made_good);
+        }
         self.shared.front().has_many_spares = back.log.spares.are_many();
         Ok(())
     }

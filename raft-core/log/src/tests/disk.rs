@@ -127,6 +127,10 @@ impl TestDisk {
         self.disk.damage(&path(name), change);
     }
 
+    pub(crate) fn spoil(&self, name: &str, bytes: std::ops::Range<usize>) {
+        self.disk.spoil(&path(name), bytes);
+    }
+
     /// Syncs the log, and leaves the file `end` as if the power had failed during that sync.
     pub(crate) fn sync_unconfirmed(&self, log: &mut crate::Log) {
         let end = self.bytes("end");

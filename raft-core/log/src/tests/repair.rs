@@ -1,11 +1,19 @@
 //! The file `end`, and the repair of damaged logs.
 
-use quorate_clocks::NodeId;
-use quorate_raft_core::{DiskId, DiskRecord, Index, Membership, Persist, Position, Term};
+use std::path::Path;
 
+use bytes::{BufMut, BytesMut};
+use quorate_clocks::NodeId;
+use quorate_raft_core::multi::GroupId;
+use quorate_raft_core::{
+    DiskId, DiskRecord, DiskState, Index, Membership, Persist, Position, Term,
+};
+
+use super::shared::open_shared;
 use super::{DIRECTORY, TestDisk, all, at, entries, entry, hard_state, open, options, snapshot};
 use crate::format::{SEGMENT_HEADER_BYTES, SegmentHeader, segment_name};
-use crate::{Log, OpenError, Opened, set_aside};
+use crate::identity::Identity;
+use crate::{Log, LogOptions, LogStore as _, OpenError, Opened, set_aside};
 
 const LAST: u64 = 60;
 
@@ -83,6 +91,151 @@ fn after_any_damage_to_a_segment_the_log_knows_what_it_has_lost() {
             assert_promises_are_kept(repair(&disk).unwrap().0);
             assert_eq!(disk.files().remove(&format!("damaged-1/{name}")), damaged);
         }
+    }
+}
+
+#[test]
+fn an_unreadable_sector_is_damage_unless_the_log_does_not_use_it() {
+    let whole = filled(true);
+    for name in [1, 2, 3].map(segment_name) {
+        let disk = whole.copy();
+        disk.spoil(&name, 512..1_024);
+        assert!(open(&disk).unwrap_err().is_damage());
+        assert_promises_are_kept(repair(&disk).unwrap().0);
+    }
+    for name in ["end", "disk", &crate::snapshot::name(at(2, 10))] {
+        let disk = whole.copy();
+        let (mut log, _) = open(&disk).unwrap();
+        log.purge(Index(10)).unwrap();
+        (LAST + 1..=2 * LAST).for_each(|index| write(&mut log, &entries(5, index..=index)));
+        disk.spoil(name, 0..10);
+        match open(&disk) {
+            Ok((_, opened)) => assert_eq!(opened.damaged_snapshots.len(), 1, "{name}"),
+            Err(error) => assert!(error.is_damage(), "{name}: {error}"),
+        }
+    }
+
+    let disk = TestDisk::default();
+    let open = || Log::open_in(disk.start(), DIRECTORY.as_ref(), LogOptions::default());
+    write(&mut open().unwrap().0, &entries(2, 1..=3));
+    disk.spoil(&segment_name(1), 8_192..12_288);
+    assert_eq!(open().unwrap().0.last(), at(2, 3));
+    assert_eq!(open().unwrap().1.torn_bytes, 0, "the sector was replaced");
+}
+
+/// The record of a member with a peer, in the cluster with this id.
+pub(super) fn record_in(cluster: u128) -> DiskRecord {
+    let mut record = DiskRecord::of_member(DiskId(1));
+    record.others.insert(NodeId(2), DiskId(2));
+    let mut bytes = BytesMut::new();
+    record.encode(&mut bytes);
+    bytes[16] |= 128;
+    bytes.put_u128_le(cluster);
+    // It has had no recovery.
+    bytes.put_bytes(0, 5);
+    DiskRecord::decode(&mut bytes.freeze()).unwrap()
+}
+
+fn kept_folders(disk: &TestDisk) -> Vec<String> {
+    let files = disk.files().into_keys();
+    let mut folders = Vec::from_iter(files.filter_map(|it| Some(it.split_once('/')?.0.to_owned())));
+    folders.dedup();
+    folders
+}
+
+#[test]
+fn the_files_of_an_earlier_repair_go_only_when_their_cluster_has_sent_all_entries_again() {
+    for (cluster, left) in [(7, &["damaged-2"][..]), (8, &["damaged-1", "damaged-2"])] {
+        let disk = filled(true);
+        open(&disk).unwrap().0.remember(&record_in(7)).unwrap();
+        flip_entry(&disk, 40);
+        repair(&disk).unwrap();
+        let note = "cluster=00000000000000000000000000000007 index=60\n";
+        assert_eq!(disk.bytes("damaged-1/loss"), note.as_bytes());
+        flip_entry(&disk, 20);
+        let (mut log, _) = repair(&disk).unwrap();
+        let mut keeps_both = |change: &dyn Fn(&mut Log)| {
+            change(&mut log);
+            log.tend().unwrap();
+            kept_folders(&disk).len() == 2
+        };
+        assert!(keeps_both(&|log| write(log, &entries(2, 20..=LAST - 1))));
+        // A recovery also ends the healing, and changes the id of the cluster.
+        assert!(keeps_both(&|log| log
+            .remember(&record_in(cluster))
+            .unwrap()));
+        assert!(keeps_both(&|log| log
+            .write(&entries(2, LAST..=LAST))
+            .unwrap()));
+        keeps_both(&|log| log.sync().unwrap());
+        keeps_both(&|_| {});
+        assert_eq!(kept_folders(&disk), left);
+    }
+}
+
+#[test]
+fn a_log_that_was_set_aside_goes_only_when_the_new_disk_is_admitted_and_has_caught_up() {
+    let disk = filled(true);
+    for _ in 0..2 {
+        open(&disk).unwrap().0.remember(&record_in(7)).unwrap();
+        set_aside(disk.start(), DIRECTORY.as_ref()).unwrap();
+    }
+    let (mut log, _) = open(&disk).unwrap();
+    assert!(log.has_replaced_files());
+    let mut record = record_in(7);
+    record.state = DiskState::Admitted { since: Index(70) };
+    log.remember(&record).unwrap();
+    for (indexes, folders) in [(1..=69, 2), (70..=70, 1)] {
+        write(&mut log, &entries(2, indexes));
+        log.tend().unwrap();
+        assert_eq!(kept_folders(&disk).len(), folders);
+    }
+}
+
+#[test]
+fn a_log_that_was_set_aside_with_a_state_that_its_cluster_has_dropped_stays() {
+    for has_state in [false, true] {
+        let disk = filled(true);
+        open(&disk).unwrap().0.remember(&record_in(7)).unwrap();
+        let (files, directory) = (disk.start(), Path::new(DIRECTORY));
+        if has_state {
+            files.establish(&directory.join("set-aside")).unwrap();
+        }
+        let folder = set_aside(files.clone(), directory).unwrap();
+        let note = files.kind(&folder.join("loss")).unwrap();
+        assert_eq!(note.is_none(), has_state);
+    }
+}
+
+#[test]
+fn the_snapshots_that_a_group_has_given_up_go_only_when_it_has_its_entries_again() {
+    let disk = TestDisk::default();
+    let (group, folder) = (GroupId(1), Path::new(DIRECTORY).join("snapshots"));
+    let identity = Identity {
+        owner: None,
+        disk: Some(record_in(7)),
+    };
+    for _ in 0..2 {
+        let log = open_shared(&disk).unwrap();
+        let mut store = log.group(group).unwrap();
+        store.save_identity(&identity.encode()).unwrap();
+        drop(store);
+        let given_up = log.give_up_snapshot(group, at(2, LAST), &folder, String::new());
+        given_up.unwrap().unwrap();
+    }
+    let log = open_shared(&disk).unwrap();
+    let mut other = log.group(GroupId(2)).unwrap();
+    other.save_identity(&identity.encode()).unwrap();
+    other.write(&entries(2, 1..=LAST)).unwrap();
+    let mut store = log.group(group).unwrap();
+    store.save_identity(&identity.encode()).unwrap();
+    for (indexes, folders) in [(1..=LAST - 1, 2), (LAST..=LAST, 1)] {
+        store.write(&entries(2, indexes)).unwrap();
+        store.tend().unwrap();
+        assert_eq!(kept_folders(&disk).len(), 2, "before the sync");
+        store.sync().unwrap();
+        store.tend().unwrap();
+        assert_eq!(kept_folders(&disk).len(), folders);
     }
 }
 

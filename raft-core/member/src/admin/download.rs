@@ -47,14 +47,22 @@ impl Admin {
         Ok(self.download_from(self.retry(Ask::Backup).await?))
     }
 
-    /// Begins a backup of the newest state that a member has. Needs no majority.
+    /// Begins a backup at the first member that answers, even if it is marked as diverged.
+    pub async fn download_forced(&self, is_current: bool) -> Result<Download<'_>, Error> {
+        Ok(self.download_from(self.retry(Ask::ForcedBackup { is_current }).await?))
+    }
+
+    /// Begins a backup of the newest state that a member has, an unmarked one if possible. Needs no
+    /// majority.
     pub async fn download_stale(&self) -> Result<Download<'_>, Error> {
         let mut states = Vec::new();
         for address in self.addresses() {
             let report = self.meet(&address).await;
-            states.extend(report.map(|it| (it.applied.0, address, it.cluster_id)));
+            let report = report.ok().filter(|it| it.applied.0 > 0);
+            states
+                .extend(report.map(|it| (!it.has_diverged, it.applied.0, address, it.cluster_id)));
         }
-        let Some((1.., address, cluster)) = states.into_iter().max() else {
+        let Some((_, _, address, cluster)) = states.into_iter().max() else {
             let why = "no member that answers has a snapshot, or has had a leader since its start. Start a majority, or recover the cluster";
             return Err(Error::NotDone(why.to_owned()));
         };

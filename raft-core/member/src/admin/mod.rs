@@ -42,7 +42,7 @@ const RECOVERY: Duration = Duration::from_secs(90);
 /// | call | with TLS | without TLS |
 /// |---|---|---|
 /// | `status`, `status_of`, `plan_recovery` | any certificate | allowed |
-/// | `init`, `change`, `transfer`, `verify`, `upgrade_encoding` | a node's certificate | allowed |
+/// | `init`, `change`, `transfer`, `verify`, `clear_diverged`, `upgrade_encoding` | a node's certificate | allowed |
 /// | `backup`, `recover`, `init` from a backup | a node's certificate | only with [`insecure_admin`](crate::Settings::insecure_admin) |
 ///
 /// ```
@@ -144,6 +144,16 @@ impl Admin {
     /// Returns the members whose state differs, like [`Member::verify`](crate::Member::verify).
     pub async fn verify(&self) -> Result<Vec<NodeId>, Error> {
         Ok(self.retry(Ask::Verify).await?.1)
+    }
+
+    /// Removes the mark of a member, like
+    /// [`Member::clear_diverged`](crate::Member::clear_diverged). That member must answer.
+    pub async fn clear_diverged(&self, id: NodeId) -> Result<(), Error> {
+        let report = self.status().await?;
+        if report.members.iter().all(|seat| seat.id != id) {
+            return Err(Error::Refused(format!("{id} is not a member")));
+        }
+        self.retry(Ask::ClearDiverged(id)).await.map(|it| it.1)
     }
 
     /// Like [`Member::upgrade_encoding`](crate::Member::upgrade_encoding).

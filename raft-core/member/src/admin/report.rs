@@ -36,6 +36,12 @@ pub struct Report {
     pub has_slow_disk: bool,
     /// Whether the member waits for entries that its disk has lost.
     pub is_healing: bool,
+    /// See [`NodeStatus::has_repaired`](crate::NodeStatus::has_repaired).
+    #[serde(default)]
+    pub has_repaired: bool,
+    /// Whether the member is [marked as diverged](crate::Member::verify#the-mark).
+    #[serde(default)]
+    pub has_diverged: bool,
     /// For people: why there is no leader, what the next commit waits for, who lags, and whose
     /// state differs. Each fact has a line.
     pub explanation: String,
@@ -104,6 +110,8 @@ impl Report {
             }),
             has_slow_disk: node.slow_sync.is_some(),
             is_healing: raft.lost.is_some(),
+            has_repaired: node.has_repaired,
+            has_diverged: node.mark().is_some(),
             explanation: String::new(),
             program_version: 0,
             hold_version: None,
@@ -121,8 +129,13 @@ impl Report {
             text += &format!("{conflict}\n");
         }
         for (member, index) in &node.diverged {
+            let (from, otherwise) = if *member == node.raft.id {
+                ("that of the others", "")
+            } else {
+                ("the leader's", ", or the leader if most members differ")
+            };
             text += &format!(
-                "the state of {member} differs from the leader's, found at index {}; replace {member}, or the leader if most members differ\n",
+                "the state of {member} differs from {from}, found at index {}; replace {member}{otherwise}\n",
                 index.0
             );
         }

@@ -51,6 +51,11 @@ pub(super) enum Ask {
     /// Who answers this member, for the plan of a recovery.
     Survey,
     Init(InitRequest),
+    /// Like `Backup` or `StaleBackup`, also from a member that is marked as diverged.
+    ForcedBackup {
+        is_current: bool,
+    },
+    ClearDiverged(NodeId),
 }
 
 impl Ask {
@@ -58,7 +63,13 @@ impl Ask {
     pub(super) const fn is_change(&self) -> bool {
         !matches!(
             self,
-            Self::Status | Self::Leader | Self::Verify | Self::Backup | Self::Survey
+            Self::Status
+                | Self::Leader
+                | Self::Verify
+                | Self::Backup
+                | Self::Survey
+                | Self::ForcedBackup { .. }
+                | Self::ClearDiverged(_)
         )
     }
 
@@ -69,9 +80,11 @@ impl Ask {
             _ if origin != Origin::Node => Err(
                 "the certificate of a client only permits the status. Use the certificate of a node",
             ),
-            Self::Change { .. } | Self::Transfer { .. } | Self::Verify | Self::UpgradeEncoding => {
-                Ok(())
-            }
+            Self::Change { .. }
+            | Self::Transfer { .. }
+            | Self::Verify
+            | Self::UpgradeEncoding
+            | Self::ClearDiverged(_) => Ok(()),
             Self::Init(request) if request.from.is_none() => Ok(()),
             #[cfg(feature = "tls-no-provider")]
             _ if settings.tls.is_some() => Ok(()),
@@ -130,7 +143,16 @@ pub(crate) async fn answer(local: &Arc<Local>, request: &Request) -> Result<Byte
             Some(desk) => reply(&desk.request_init(init)),
             None => reply(&InitAnswer::Exists),
         },
-        Ask::StaleBackup => send(download::begin(local, false)),
+        Ask::Backup | Ask::StaleBackup if local.check_unmarked().is_err() => {
+            send(local.check_unmarked())
+        }
+        Ask::StaleBackup | Ask::ForcedBackup { is_current: false } => {
+            send(download::begin(local, false))
+        }
+        Ask::ClearDiverged(id) if id != raft.id => {
+            Err(CallError::NotSent(format!("{} is not {id}", raft.id)))
+        }
+        Ask::ClearDiverged(_) => send(local.set_mark(None).await.map_err(Error::NotDone)),
         Ask::Chunk(key, number) => reply(&download::chunk(local, key, number).await),
         // This member may be cut off, so let the caller try another one.
         _ if raft.leader.is_none() => Err(CallError::NotSent(NotReady::NoLeader.to_string())),
@@ -142,7 +164,7 @@ pub(crate) async fn answer(local: &Arc<Local>, request: &Request) -> Result<Byte
         Ask::Transfer { from, to } => send(roster.transfer_from(from, to).await),
         Ask::Verify => send(local.verify(wait).await),
         Ask::UpgradeEncoding => send(local.upgrade_encoding(wait).await),
-        Ask::Backup => send(
+        Ask::Backup | Ask::ForcedBackup { is_current: true } => send(
             roster
                 .ready()
                 .await

@@ -37,7 +37,8 @@ pub struct Backup {
 
 impl<A: Stored> Member<A> {
     /// Saves the state and the writers' [numbers](crate::App::number) in one file, for
-    /// [`Init::from`](crate::Init::from). Works on every member, and needs a majority.
+    /// [`Init::from`](crate::Init::from). Works on every member that is not [marked as
+    /// diverged](Self::verify#the-mark), and needs a majority.
     ///
     /// The file has every write that has returned before the call, and a checksum. Only its owner
     /// can read it. It replaces `path` when it is complete and durable, so a failure keeps an older
@@ -49,6 +50,7 @@ impl<A: Stored> Member<A> {
     /// within the member's directory, which needs room for that. That copy can overlap with others.
     /// A state in memory needs the memory of a snapshot, and also that of the whole file.
     pub async fn backup(&self, path: impl AsRef<Path>) -> Result<Backup, Error> {
+        self.local().check_unmarked()?;
         let source = self.local().begin_backup(true, self.timeout()).await?;
         save(&self.local().link.env, path.as_ref(), source).await
     }
@@ -59,6 +61,7 @@ impl<A: Stored> Member<A> {
     /// A member that has had no leader since its start has only the state of its last snapshot or
     /// sync: see [`Backup::unapplied`]. [`recover`](crate::Roster::recover) keeps its whole log.
     pub async fn backup_stale(&self, path: impl AsRef<Path>) -> Result<Backup, Error> {
+        self.local().check_unmarked()?;
         let source = self.local().begin_backup(false, self.timeout()).await?;
         save(&self.local().link.env, path.as_ref(), source).await
     }

@@ -42,6 +42,7 @@ fn each_variable_sets_its_field() {
     (all.insecure_admin, all.hold_version) = (true, Some(2));
     (all.restore, all.restore_after) = (Some("/backup".into()), Some(9));
     all.cluster = "bank".into();
+    all.verify_every = Some(Duration::from_secs(1_800));
     all.tls = Some(TlsOptions {
         domain: "test".into(),
         certificate: "cert".into(),
@@ -50,7 +51,7 @@ fn each_variable_sets_its_field() {
     });
     let variables = "ID=my-bank-4;DATA=/data;LISTEN=0.0.0.0:4;JOIN=a:1, b:2;REPLACES=3;ADVERTISE=d:4;CLUSTER=bank;\
                      TLS_DOMAIN=test;TLS_CERT=cert;TLS_KEY=key;TLS_CA=ca;FOUND=all;REPLACES_ITSELF=true;\
-                     INSECURE_ADMIN=true;HOLD_VERSION=2;RESTORE=/backup;RESTORE_AFTER=9";
+                     INSECURE_ADMIN=true;HOLD_VERSION=2;RESTORE=/backup;RESTORE_AFTER=9;VERIFY_EVERY=30m";
     assert_reads(variables, &all);
     assert_eq!(read("ID=4;ADVERTISE=d:4").unwrap().listen, "d:4");
 }
@@ -66,6 +67,7 @@ fn an_error_names_its_variable() {
         ("FOUNDERS=1=a:1", "set QUORATE_ID"),
         ("ID=bank-", "QUORATE_ID has the id \"bank-\""),
         ("FOUND=yes", "write auto, all or never"),
+        ("VERIFY_EVERY=60", "write a time such as 90s"),
         ("REPLACES_ITSELF=2", "write true or false"),
         ("JOIN=a:1", "set QUORATE_ID"),
         ("REPLACES=1", "set QUORATE_ID"),

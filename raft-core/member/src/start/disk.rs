@@ -110,7 +110,7 @@ fn read_bootstrap(files: &dyn FileSystem, log: &Path) -> io::Result<Option<u32>>
         opened => opened?,
     };
     let mut bytes = vec![0; file.size()?.min(64) as usize];
-    file.read_exact_at(&mut bytes, 0)?;
+    file.read_to_check(&mut bytes, 0)?;
     let text = String::from_utf8_lossy(&bytes);
     let nodes = text.trim().strip_prefix("nodes=");
     Ok(Some(nodes.and_then(|it| it.parse().ok()).unwrap_or(2)))

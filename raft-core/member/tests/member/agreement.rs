@@ -4,6 +4,7 @@
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 
+use quorate_raft::{GroupId, Groups};
 use tokio::task::JoinSet;
 
 use super::*;
@@ -75,7 +76,6 @@ async fn a_member_that_differs_is_found_by_its_state_and_by_one_response_until_i
     odd.write(Do::SetBonus).await.unwrap();
     assert_eq!(compare(&even).await, []);
 
-    // An election in between ends the alarm.
     eventually("an alarm that outlasts equal responses", async || {
         odd.write(Do::ShowBonus).await.unwrap();
         (compare(&even).await == [odd.id()]).then_some(())
@@ -161,16 +161,165 @@ async fn a_default_that_is_larger_than_a_command_stays_on_its_member() {
     assert_eq!(members[0].verify().await.unwrap().len(), 1);
 }
 
+type Odd = Member<Names<true>>;
+
+async fn lists<A: Stored>(member: &Member<A>, expected: &[u64]) {
+    until(&format!("that {} lists {expected:?}", member.id()), || {
+        let listed = member.status().diverged.into_iter();
+        Vec::from_iter(listed.map(|(id, _)| id.0)) == expected
+    })
+    .await;
+}
+
 #[tokio::test]
-async fn each_leader_lists_a_member_that_verify_has_found() {
+async fn a_mark_outlasts_restarts_and_elections_and_prevents_backups_until_it_is_cleared() {
     let cluster = Cluster::of(3);
-    let even: [Even; 2] = [cluster.start(1).await, cluster.start(2).await];
-    let odd = cluster.start::<Names<true>>(3).await;
+    let start = async || {
+        let mut settings = cluster.settings(3);
+        settings.insecure_admin = true;
+        let even: [Even; 2] = [cluster.start(1).await, cluster.start(2).await];
+        (even, Odd::start(settings).await.unwrap())
+    };
+    let (even, odd) = start().await;
     odd.write(Do::SetBonus).await.unwrap();
-    assert_eq!(odd.verify().await.unwrap(), [odd.id()]);
+    assert_eq!(even[0].verify().await.unwrap(), [odd.id()]);
+    tokio::join!(stop(&even[0]), stop(&even[1]), stop(&odd));
+
+    let (even, odd) = start().await;
+    assert_eq!(odd.status().diverged.len(), 1, "before its first turn");
     for leader in &even {
         leader.transfer(Some(leader.id())).await.unwrap();
-        let lists = async || (compare(&even).await == [odd.id()]).then_some(());
-        eventually("an alarm", lists).await;
+        lists(leader, &[3]).await;
     }
+    let file = cluster.directory.path().join("backup");
+    for refused in [odd.backup(&file).await, odd.backup_stale(&file).await] {
+        let why = refused.unwrap_err().to_string();
+        assert!(why.contains("the state of n3 has differed"), "{why}");
+    }
+    let admin = cluster.admin_at(3);
+    // The others refuse all backups without TLS.
+    assert_refused(admin.download().await, "insecure_admin");
+    let forced = admin.download_forced(true).await.unwrap();
+    forced.save(&file).await.unwrap();
+
+    cluster.admin_at(1).clear_diverged(odd.id()).await.unwrap();
+    lists(&even[leader(&even).await], &[]).await;
+    odd.backup(&file).await.unwrap();
+    stop(&odd).await;
+    assert_eq!(cluster.start::<Names<true>>(3).await.status().diverged, []);
+}
+
+#[tokio::test]
+async fn a_mark_that_could_not_be_saved_is_saved_later() {
+    let cluster = Cluster::of(3);
+    let _even: [Even; 2] = [cluster.start(1).await, cluster.start(2).await];
+    let odd: Odd = cluster.start(3).await;
+    odd.write(Do::SetBonus).await.unwrap();
+    let data = cluster.settings(3).data;
+    std::fs::create_dir(data.join("diverged.new")).unwrap();
+    compare_at(&odd).await;
+    // The first attempt has failed by then.
+    let heard = || odd.status().counters.messages_received;
+    let before = heard();
+    until("some heartbeats", || heard() > before + 20).await;
+    assert!(!data.join("diverged").exists());
+    std::fs::remove_dir(data.join("diverged.new")).unwrap();
+    until("the file", || data.join("diverged").exists()).await;
+}
+
+#[tokio::test]
+async fn a_leader_that_the_responses_of_the_others_outvote_marks_itself_and_hands_over() {
+    let cluster = Cluster::of(3);
+    let even: [Even; 2] = [cluster.start(1).await, cluster.start(2).await];
+    let odd: Odd = cluster.start(3).await;
+    odd.write(Do::SetBonus).await.unwrap();
+    odd.transfer(Some(odd.id())).await.unwrap();
+    odd.write(Do::ShowBonus).await.unwrap();
+    assert_eq!(compare_at(&odd).await, [odd.id()]);
+    lists(&even[leader(&even).await], &[3]).await;
+}
+
+/// Writes until the member is marked, and returns whom it lists.
+async fn compare_at(odd: &Odd) -> Vec<NodeId> {
+    eventually("a mark", async || {
+        let write = |_| {
+            let member = odd.clone();
+            async move { member.write(Do::ShowBonus).await.unwrap() }
+        };
+        JoinSet::from_iter((0..200).map(write)).join_all().await;
+        let listed = Vec::from_iter(odd.status().diverged.iter().map(|(id, _)| *id));
+        listed.contains(&odd.id()).then_some(listed)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_marked_member_leads_if_no_other_can_but_sends_no_snapshot() {
+    let cluster = Cluster::of(3);
+    let settings = |id| {
+        let mut settings = cluster.settings(id);
+        settings.tune(|options| {
+            options.raft.election_timeout = ELECTION_TIMEOUT;
+            options.raft.heartbeat_interval = ELECTION_TIMEOUT / 5;
+            options.snapshot_every = 10;
+            options.keep_entries = 1;
+        });
+        settings
+    };
+    let start = async |id| Even::start(settings(id)).await.unwrap();
+    let (behind, sound) = (start(1).await, start(2).await);
+    let odd = Odd::start(settings(3)).await.unwrap();
+    odd.write(Do::SetBonus).await.unwrap();
+    assert_eq!(odd.verify().await.unwrap(), [odd.id()]);
+    stop(&behind).await;
+    let last = behind.status().raft.last.index;
+    eventually("a log that has lost its start", async || {
+        odd.write(Do::Add(1)).await.unwrap();
+        (odd.status().raft.start.index.0 > last.0 + 10).then_some(())
+    })
+    .await;
+    stop(&sound).await;
+
+    let behind = start(1).await;
+    until("many heartbeats of the marked member", || {
+        let status = behind.status();
+        assert_eq!(status.counters.snapshots_restored, 0);
+        status.raft.leader == Some(odd.id()) && status.counters.messages_received > 40
+    })
+    .await;
+    let sound = start(2).await;
+    behind.ready().await.unwrap();
+    assert_eq!(sound.verify().await.unwrap(), [odd.id()]);
+}
+
+#[tokio::test]
+async fn the_leader_compares_the_states_periodically_also_in_a_group_and_marks_are_kept() {
+    let cluster = Cluster::of(3);
+    let settings = |id| {
+        let mut settings = cluster.settings(id);
+        settings.verify_every = Some(Duration::from_millis(200));
+        settings
+    };
+    let open = async |id| Groups::<Names<false>>::open(settings(id)).await.unwrap();
+    let even = [open(1).await, open(2).await];
+    let odd = Groups::<Names<true>>::open(settings(3)).await.unwrap();
+    let (group, ids) = (GroupId(1), [1, 2, 3].map(NodeId));
+    let member = even[0].create(group, &ids, Names::default()).await.unwrap();
+    member.write(Do::SetBonus).await.unwrap();
+    lists(&eventually("a copy", async || odd.get(group)).await, &[3]).await;
+
+    tokio::join!(even[0].shutdown(), even[1].shutdown(), odd.shutdown());
+    let open = async |id| {
+        Groups::<Names<false>>::open(cluster.settings(id))
+            .await
+            .unwrap()
+    };
+    let hosts = [open(1).await, open(2).await, open(3).await];
+    let mut members = Vec::new();
+    for host in &hosts {
+        members.push(eventually("a copy", async || host.get(group)).await);
+    }
+    // The marked member may win this election, and then hands over.
+    let _ = members[0].transfer(Some(NodeId(3))).await;
+    lists(&members[leader(&members[..2]).await], &[3]).await;
 }

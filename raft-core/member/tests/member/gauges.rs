@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use metrics::{Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
 use quorate_raft::{GroupId, Groups};
 use quorate_test_kit::{block_until, this_test};
+use tracing_subscriber::fmt::format::FmtSpan;
 
 use super::certificates::issue;
 use super::*;
@@ -91,14 +92,21 @@ fn metrics_show_versions_sessions_lag_failed_snapshots_and_certificates() {
     assert!(said.contains("ok. 1 passed"), "{said}{errors}");
     assert!(said.contains("correct how the program encodes"), "{said}");
     assert!(!said.contains("whether it is full"), "{said}");
+    for span in ["write{member=2}", "write{member=11 group=1}"] {
+        assert!(said.contains(span), "{said}");
+    }
 }
 
 #[tokio::test]
 #[ignore = "needs the recorder of its process"]
 async fn recorded() {
     metrics::set_global_recorder(Keeper).unwrap();
-    tracing_subscriber::fmt().with_env_filter("error").init();
-    tokio::join!(of_members(), of_a_host());
+    tracing_subscriber::fmt()
+        .with_env_filter("error,quorate_raft[write]=debug")
+        .with_span_events(FmtSpan::CLOSE)
+        .with_ansi(false)
+        .init();
+    tokio::join!(of_members(), of_a_host(), of_groups());
 
     let docs = [
         include_str!("../../src/lib.rs"),
@@ -109,8 +117,8 @@ async fn recorded() {
     for series in SERIES.lock().unwrap().keys() {
         let (name, labels) = series.split_once(' ').unwrap();
         assert!(docs.contains(&format!("`{name}`")), "{name}");
-        let is_of_host = labels.starts_with('5');
-        assert_eq!(is_of_host, name.contains("certificate"), "{series}");
+        let is_of_one_group = name.ends_with("_index") || name.ends_with("_version");
+        assert!(!(labels.starts_with('5') && is_of_one_group), "{series}");
     }
 }
 
@@ -147,9 +155,48 @@ async fn of_members() {
     let lag = |node, peer| value(&format!("peer_lag_entries {node} {peer}"));
     let leads = |node| lag(node, 3) >= Some(25) && lag(node, 3 - node) == Some(0);
     until("the lag of member 3", || leads(1) || leads(2)).await;
+    let silent = |node| value(&format!("silent_voters {node}"));
+    until("a silent voter", || silent(1).max(silent(2)) == Some(1)).await;
     stop(&members[0]).await;
     stop(&members[1]).await;
     until("no lag", || lag(1, 3).max(lag(2, 3)) == Some(0)).await;
+}
+
+async fn of_groups() {
+    let cluster = Cluster::of(3);
+    let ids = [11, 12, 13].map(NodeId);
+    let mut hosts = Vec::new();
+    for (at, id) in (1..).zip(ids) {
+        let mut settings = cluster.settings(at);
+        settings.id = id;
+        settings.founders = ids
+            .into_iter()
+            .zip(settings.founders.into_values())
+            .collect();
+        hosts.push(Groups::open(settings).await.unwrap());
+    }
+    for group in [1, 2].map(GroupId) {
+        let member = hosts[0].create(group, &ids, Counter(0)).await.unwrap();
+        member.write(Command::Add(1)).await.unwrap();
+        until("three voters", || {
+            member.status().raft.membership.is_voter(ids[2])
+        })
+        .await;
+    }
+    becomes("groups 12", 2).await;
+    becomes("has_leader 12", 1).await;
+    exceeds("entries_applied_total 11", 2).await;
+
+    // The groups are idle.
+    hosts[2].shutdown().await;
+    let silent = |host| value(&format!("silent_voters {host}")).unwrap_or(0);
+    until("a silent voter in each group", || {
+        silent(11) + silent(12) == 2
+    })
+    .await;
+    hosts[1].shutdown().await;
+    becomes("groups_without_leader 11", 2).await;
+    becomes("has_leader 11", 0).await;
 }
 
 async fn of_a_host() {

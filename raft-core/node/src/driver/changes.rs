@@ -160,7 +160,7 @@ impl<S: Replicated> Driver<'_, S> {
         if to.is_none() && self.raft.role() != Role::Leader {
             return Err(TransferError::NotLeader { leader }.into());
         }
-        let to = to.or_else(|| self.raft.successor());
+        let to = to.or_else(|| self.successor());
         let to = to.ok_or(TransferFailed::NoSuccessor)?;
         self.raft.transfer_leadership(to, self.now)?;
         Ok(to)

@@ -19,7 +19,7 @@ const SENT_BYTES_PER_SECOND: u64 = 100_000_000;
 pub(crate) struct Common {
     pub(crate) pools: Arc<Pools>,
     pub(crate) limits: Limits,
-    pub(super) options: Arc<NodeOptions>,
+    pub(crate) options: Arc<NodeOptions>,
     pub(super) is_host: bool,
     mailbox: Arc<Mailbox>,
     disk: Worker<Vec<(Slot, DiskJob)>>,

@@ -14,6 +14,7 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{DiskId, Index, Message, Raft, Role, StateDigest};
 use quorate_transport::{Lane, Refused, Transmit};
 
+use super::marks::{HAS_MARK, Marks, VERDICT};
 use super::{Driver, MemberState};
 use crate::Replicated;
 
@@ -23,14 +24,20 @@ const MAX_KEPT: usize = 64;
 /// How often a follower tells the leader its version. A message may be lost.
 const TELL_VERSION_EVERY: Duration = Duration::from_secs(1);
 
+/// A member and its disk. Findings about a member end when it gets another disk.
+pub(super) type Seat = (NodeId, Option<DiskId>);
+
 #[derive(Default)]
 pub(super) struct Digests {
     /// This member's digests, ascending by index.
     own: VecDeque<StateDigest>,
+    /// The digests that this leader has compared, with its own, at the indexes in `own`.
+    compared: BTreeMap<Index, BTreeMap<Seat, u64>>,
+    pub(super) marks: Marks,
     /// Digests of other members, at indexes that this member has not reached.
     ahead: VecDeque<(NodeId, StateDigest)>,
-    /// The first index at which a member differed, by the member and its disk.
-    diverged: BTreeMap<(NodeId, Option<DiskId>), Index>,
+    /// The first index at which a member differed from this leader.
+    diverged: BTreeMap<Seat, Index>,
     /// The versions that members have told this leader.
     versions: BTreeMap<NodeId, u32>,
     /// When this follower last told its version to the leader.
@@ -49,15 +56,38 @@ enum Found {
 }
 
 impl Digests {
-    /// Only a leader lists members, and only current ones. So the alarm ends when the member is
-    /// replaced.
+    pub(super) fn with_mark(mark: Index) -> Box<Self> {
+        Box::new(Self {
+            marks: Marks::with_own(mark),
+            ..Self::default()
+        })
+    }
+
+    /// Only a leader lists other members, and only current ones. So the alert ends when the member
+    /// is replaced.
     pub(super) fn diverged(&self, raft: &Raft) -> Vec<(NodeId, Index)> {
-        let is_listed = |id| raft.role() == Role::Leader && raft.membership().contains(id);
-        let diverged = self
-            .diverged
-            .iter()
-            .filter(|(of, _)| is_listed(of.0) && **of == seat(raft, of.0));
-        diverged.map(|((id, _), index)| (*id, *index)).collect()
+        if self.diverged.is_empty() && self.marks.is_empty() {
+            return Vec::new();
+        }
+        let is_current = |of: Seat| raft.membership().contains(of.0) && of == seat(raft, of.0);
+        let differing = self.diverged.iter().map(|(seat, index)| (*seat, *index));
+        let others = differing.chain(self.marks.of_others());
+        let others = others.filter(|(of, _)| raft.role() == Role::Leader && is_current(*of));
+        let mut listed = BTreeMap::from_iter(others.map(|((id, _), index)| (id, index)));
+        listed.extend(self.marks.own.map(|mark| (raft.config().id, mark)));
+        Vec::from_iter(listed)
+    }
+
+    pub(super) fn forget_differences(&mut self) {
+        self.diverged.clear();
+        self.compared.clear();
+    }
+
+    pub(super) fn forget_difference_of(&mut self, seat: Seat) {
+        self.diverged.remove(&seat);
+        for digests in self.compared.values_mut() {
+            digests.remove(&seat);
+        }
     }
 
     pub(super) fn versions(&self) -> Vec<(NodeId, u32)> {
@@ -65,9 +95,11 @@ impl Digests {
         versions.map(|(id, version)| (*id, *version)).collect()
     }
 
-    /// Call it when the leader changes: the followers must tell the new one their versions again.
-    pub(super) fn forget_versions(&mut self) {
+    /// Call it when the leader changes: the followers tell the new one their versions and marks.
+    pub(super) fn forget_followers(&mut self) {
         self.versions.clear();
+        self.compared.clear();
+        self.marks.forget_others();
         self.told_version_at = None;
     }
 
@@ -78,6 +110,8 @@ impl Digests {
         if self.own.len() > MAX_KEPT {
             self.own.pop_front();
         }
+        let earlier = self.own[0].index..own.index;
+        self.compared.retain(|index, _| earlier.contains(index));
     }
 
     fn compare(&self, theirs: &StateDigest) -> Found {
@@ -94,13 +128,17 @@ impl Digests {
     }
 }
 
-fn seat(raft: &Raft, id: NodeId) -> (NodeId, Option<DiskId>) {
+pub(super) fn seat(raft: &Raft, id: NodeId) -> Seat {
     (id, raft.membership().contact(id).and_then(|it| it.disk))
 }
 
 impl<S: Replicated> MemberState<S> {
-    fn digests(&mut self) -> &mut Digests {
+    pub(super) fn digests(&mut self) -> &mut Digests {
         self.digests.get_or_insert_default()
+    }
+
+    pub(super) fn needs_turns_for_mark(&self) -> bool {
+        (self.digests.as_ref()).is_some_and(|digests| digests.marks.needs_turns())
     }
 }
 
@@ -125,10 +163,15 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     /// Tells the leader the version of this follower, unless it is 0: the leader assumes 0 by
-    /// default.
-    pub(super) fn tell_version_when_due(&mut self) {
-        let version = self.common.options.state_version;
-        if version == 0 || self.raft.role() == Role::Leader {
+    /// default. A marked member also acts on its mark.
+    pub(super) fn tend_digests(&mut self) {
+        if self.common.options.state_version == 0 {
+            return;
+        }
+        if self.member.needs_turns_for_mark() {
+            self.tend_mark();
+        }
+        if self.raft.role() == Role::Leader {
             return;
         }
         let told_at = self.member.digests().told_version_at;
@@ -141,6 +184,9 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     pub(super) fn tell_version(&mut self, to: NodeId) -> bool {
+        if self.raft.role() != Role::Leader && self.member.needs_turns_for_mark() {
+            self.tell_mark(to);
+        }
         let version = StateDigest {
             index: Index::ZERO,
             version: self.common.options.state_version,
@@ -150,7 +196,7 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     /// Returns whether the member can be reached. A lost digest is not resent.
-    fn send_digest(&mut self, to: Option<NodeId>, digest: StateDigest) -> bool {
+    pub(super) fn send_digest(&mut self, to: Option<NodeId>, digest: StateDigest) -> bool {
         let Some(to) = to.filter(|to| self.raft.reaches(*to)) else {
             return false;
         };
@@ -165,22 +211,31 @@ impl<S: Replicated> Driver<'_, S> {
 
     pub(super) fn handle_digest(&mut self, from: NodeId, theirs: StateDigest) {
         if self.raft.role() != Role::Leader {
-            if theirs.index == Index::ZERO && self.raft.leader() == Some(from) {
-                self.tell_version(from);
+            match theirs.index {
+                _ if self.raft.leader() != Some(from) => {}
+                Index::ZERO => _ = self.tell_version(from),
+                VERDICT => self.take_verdict(Index(theirs.digest)),
+                _ => {}
             }
             return;
         }
         self.member.digests().versions.insert(from, theirs.version);
-        if theirs.index == Index::ZERO {
-            self.compare_applied(from, Index(theirs.digest));
-        } else {
-            self.compare_digest(from, theirs);
+        match theirs.index {
+            Index::ZERO => {
+                self.review_mark_of(from, Index(theirs.digest));
+                self.compare_applied(from, Index(theirs.digest));
+            }
+            HAS_MARK => self.take_mark_of(from, Index(theirs.digest)),
+            // It is from a former leader.
+            VERDICT => {}
+            _ => self.compare_digest(from, theirs),
         }
     }
 
     fn compare_digest(&mut self, from: NodeId, theirs: StateDigest) {
         let digests = self.member.digests.get_or_insert_default();
-        match digests.compare(&theirs) {
+        let found = digests.compare(&theirs);
+        match found {
             Found::Ahead => {
                 digests.ahead.push_back((from, theirs));
                 if digests.ahead.len() > MAX_KEPT {
@@ -198,7 +253,10 @@ impl<S: Replicated> Driver<'_, S> {
             }
             Found::Different => {
                 self.member.counters.digests_compared += 1;
-                if let Entry::Vacant(first) = digests.diverged.entry(seat(self.raft, from)) {
+                // All sound members differ from a marked leader.
+                if digests.marks.own.is_none()
+                    && let Entry::Vacant(first) = digests.diverged.entry(seat(self.raft, from))
+                {
                     first.insert(theirs.index);
                     tracing::error!(
                         id = self.member.id.0,
@@ -210,6 +268,24 @@ impl<S: Replicated> Driver<'_, S> {
                     );
                 }
             }
+        }
+        if self.common.options.marks_diverged && matches!(found, Found::Equal | Found::Different) {
+            self.count_vote(from, theirs);
+        }
+    }
+
+    /// Judges the members as soon as the digests at one index differ.
+    fn count_vote(&mut self, from: NodeId, theirs: StateDigest) {
+        let own_seat = seat(self.raft, self.member.id);
+        let Digests { own, compared, .. } = self.member.digests();
+        let own = own.iter().find(|own| own.index == theirs.index);
+        let digests = compared.entry(theirs.index).or_default();
+        digests.extend(own.map(|own| (own_seat, own.digest)));
+        digests.insert(seat(self.raft, from), theirs.digest);
+        digests.retain(|of, _| *of == seat(self.raft, of.0));
+        if digests.values().any(|digest| *digest != theirs.digest) {
+            let digests = BTreeMap::from_iter(digests.iter().map(|(of, digest)| (of.0, *digest)));
+            self.judge(theirs.index, &digests);
         }
     }
 }

@@ -140,6 +140,7 @@ impl<S: Replicated> Driver<'_, S> {
                 // Dropping the sender tells the caller that the node has stopped.
                 Command::ForgetLeader { .. }
                 | Command::Snapshot
+                | Command::Mark { .. }
                 | Command::SetFounding(_)
                 | Command::SuggestAddress(..)
                 | Command::Explain { .. }

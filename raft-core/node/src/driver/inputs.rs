@@ -58,7 +58,7 @@ impl<S: Replicated> Driver<'_, S> {
         self.settle_reads_ahead();
         self.compact_when_passed();
         self.serve_as_witness();
-        self.tell_version_when_due();
+        self.tend_digests();
         self.continue_transfers();
         self.time_commits();
     }
@@ -166,6 +166,7 @@ impl<S: Replicated> Driver<'_, S> {
                     self.member.snapshots.is_wanted = true;
                     self.snapshot_when_due();
                 }
+                Command::Mark { found_at, reply } => self.set_mark(found_at, Some(reply)),
                 Command::SetFounding(founding) => self.raft.set_founding(founding, self.now),
                 Command::SuggestAddress(peer, address) => {
                     self.offer(peer, Source::Settings, &address)

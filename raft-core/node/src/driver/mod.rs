@@ -20,6 +20,7 @@ mod holds;
 mod inputs;
 mod jobs;
 mod leaving;
+mod marks;
 mod outputs;
 mod proposals;
 mod publish;
@@ -123,9 +124,16 @@ pub(crate) trait AnyMember: Send {
 
     fn has_failed(&self) -> bool;
 
-    /// Whether the member needs a turn now and then, to notice a stall or its end, or to give a
-    /// spare file back.
+    /// Whether the member needs a turn now and then: to notice a stall or its end, to give a spare
+    /// file back, or to act on its mark.
     fn needs_watching(&self) -> bool;
+
+    /// Whether this member is marked as diverged, or as the leader knows one that is.
+    fn knows_marks(&self) -> bool;
+
+    /// The status after the last turn.
+    #[cfg(feature = "metrics")]
+    fn status(&self) -> crate::NodeStatus;
 
     fn usage(&self) -> Usage;
 
@@ -173,6 +181,9 @@ pub(crate) struct Parts<S: Replicated> {
     pub(crate) applied: Index,
     pub(crate) ahead: Option<Position>,
     pub(crate) standing: Standing,
+    /// The index at which the state was found to differ.
+    pub(crate) mark: Option<Index>,
+    pub(crate) has_repaired: bool,
 }
 
 /// A member during one turn.
@@ -204,11 +215,16 @@ impl<S: Replicated> MemberState<S> {
             snapshots: Snapshots::new(parts.folder, parts.snapshot, parts.seed, options)
                 .sized(parts.state_bytes),
             transfers: None,
-            digests: None,
+            digests: parts.mark.map(Digests::with_mark),
             counters: Counters::default(),
             publisher: Publisher::new(raft, now),
             stalls: Stalls::new(now),
             stop: Stop::default(),
+        });
+        member.snapshots.has_repaired = parts.has_repaired;
+        // A backup may be asked for before the first turn.
+        member.inbox.0.published.update(|status| {
+            status.diverged.extend(parts.mark.map(|it| (member.id, it)));
         });
         // Before the first local read, which does not pass the driver.
         member.settle_standing(raft, false);
@@ -264,7 +280,16 @@ impl<S: Replicated> AnyMember for MemberState<S> {
     }
 
     fn needs_watching(&self) -> bool {
-        self.waits_for_workers() || self.snapshots.spare.is_some()
+        self.waits_for_workers() || self.snapshots.spare.is_some() || self.needs_turns_for_mark()
+    }
+
+    fn knows_marks(&self) -> bool {
+        (self.digests.as_ref()).is_some_and(|digests| !digests.marks.is_empty())
+    }
+
+    #[cfg(feature = "metrics")]
+    fn status(&self) -> crate::NodeStatus {
+        self.inbox.0.published.newest()
     }
 
     fn usage(&self) -> Usage {

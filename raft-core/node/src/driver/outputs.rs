@@ -270,6 +270,9 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     fn ask_snapshot_for(&mut self, to: NodeId) {
+        if self.withholds_snapshot_from(to) {
+            return;
+        }
         self.member.snapshots.followers.insert(to);
         // The core repeats its request during a long transfer. Ignore the repetitions.
         if (self.member.transfers.as_ref()).is_some_and(|transfers| transfers.serves(to)) {

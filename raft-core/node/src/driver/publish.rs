@@ -96,7 +96,7 @@ impl<S: Replicated> Driver<'_, S> {
             "the role, the term or the leader changed"
         );
         if let Some(digests) = &mut self.member.digests {
-            digests.forget_versions();
+            digests.forget_followers();
         }
         self.settle_handover();
         if was == Role::Leader && role != Role::Leader {
@@ -126,6 +126,7 @@ impl<S: Replicated> Driver<'_, S> {
             raft.update_status(&mut status.raft);
             status.stall = member.stalls.found;
             status.slow_sync = member.stalls.slow_sync;
+            status.has_repaired = member.snapshots.has_repaired;
             status.snapshot = member.snapshots.durable;
             status.open_proposals = member.proposals.len();
             status.open_reads = member.reads.unconfirmed.len();

@@ -43,6 +43,8 @@ pub(super) struct Snapshots {
     pub(super) state_bytes: u64,
     /// Whether the newest snapshot is damaged and must be replaced.
     pub(super) is_damaged: bool,
+    /// See [`NodeStatus::has_repaired`](crate::NodeStatus::has_repaired).
+    pub(super) has_repaired: bool,
     /// Whether the program has asked for a snapshot.
     pub(super) is_wanted: bool,
     /// The host wants the entries up to this one removed.
@@ -131,6 +133,7 @@ impl Snapshots {
             durable: newest,
             state_bytes: 0,
             is_damaged: false,
+            has_repaired: false,
             is_wanted: false,
             cut: Index::ZERO,
             due: Due::new(seed),

@@ -183,6 +183,9 @@ impl<S: Replicated> Driver<'_, S> {
 
     /// Sends a snapshot to a follower that needs it. A large one travels as files.
     pub(super) fn send_snapshot(&mut self, to: NodeId, snapshot: Option<Snapshot>) {
+        if self.withholds_snapshot_from(to) {
+            return;
+        }
         match snapshot {
             Some(snapshot)
                 if matches!(
@@ -199,6 +202,9 @@ impl<S: Replicated> Driver<'_, S> {
     pub(super) fn send_files(&mut self, to: NodeId, snapshot: Snapshot, files_of: FilesOf) {
         // The end of an earlier transfer must not pass for the end of this one.
         self.forget_sending(to);
+        if self.withholds_snapshot_from(to) {
+            return;
+        }
         let Some(slot) = self.common.pools.slots.take(to) else {
             // The core asks again.
             self.raft.provide_snapshot(to, None, self.now);
@@ -245,18 +251,21 @@ impl<S: Replicated> Driver<'_, S> {
         if bulk.poll_timeout().is_some_and(|due| due <= self.now) {
             bulk.handle_timeout(self.now);
         }
-        // The id of a removed member can return as a witness, which must get no state.
-        while let Some(removed) = self.removed_receiver() {
-            self.stop_sending(removed);
+        while let Some(receiver) = self.forbidden_receiver() {
+            self.stop_sending(receiver);
         }
         self.install_arrived();
         self.choose_offer();
     }
 
-    fn removed_receiver(&self) -> Option<NodeId> {
+    /// The id of a removed member can return as a witness, which must get no state. Nobody must get
+    /// a state that has diverged.
+    fn forbidden_receiver(&self) -> Option<NodeId> {
         let mut receivers = self.member.transfers.as_ref()?.sending.keys().copied();
         let members = self.raft.membership();
-        receivers.find(|id| !members.contains(*id) || members.is_witness(*id))
+        receivers.find(|id| {
+            !members.contains(*id) || members.is_witness(*id) || self.is_marked(self.member.id)
+        })
     }
 
     /// Hands a complete snapshot to the core, which may not accept it yet.
@@ -545,6 +554,7 @@ impl<S: Replicated> Driver<'_, S> {
                 transfers.bulk.handle_written(receipt, self.now);
             }
             TransferReport::CopiesRemoved => self.send_copy(None),
+            TransferReport::MarkNotSaved => self.note_unsaved_mark(),
             TransferReport::NotWritten { from } => {
                 if transfers.receiving.as_ref().is_some_and(|it| it.is_ready) {
                     transfers.stop_receiving(from);
@@ -563,6 +573,7 @@ impl<S: Replicated> Driver<'_, S> {
         self.stop_sending(to);
         self.transfers().copies.forget();
         self.member.snapshots.is_damaged = !S::Running::IS_DURABLE;
+        self.member.snapshots.has_repaired |= !S::Running::IS_DURABLE;
         self.snapshot_when_due();
     }
 }

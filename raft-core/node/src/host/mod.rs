@@ -8,6 +8,8 @@ mod budget;
 #[cfg(all(test, not(loom)))]
 mod crashes;
 mod folders;
+#[cfg(feature = "metrics")]
+mod gauges;
 mod options;
 mod spread;
 mod switch;
@@ -69,6 +71,8 @@ struct Open {
     pools: Arc<Pools>,
     /// The longest message of a group that the transport accepts.
     carried_bytes: usize,
+    /// Whether this start has moved a damaged log aside.
+    has_set_aside: bool,
     /// The bytes of entries that groups may still keep from their start. The others load theirs.
     tail_bytes: AtomicUsize,
     /// Once this is dropped, the task ends with its last group.
@@ -120,10 +124,12 @@ impl Host {
             let folders = Folders::open(Arc::clone(&env), directory, &log);
             Ok((log, folders.map_err(StartError::Store)?))
         };
+        let mut has_set_aside = false;
         let (log, folders) = match open() {
             Err(error) if is_damage(&error) && options.sets_damage_aside && may_repair(&groups) => {
                 let kept_in = quorate_raft_log::set_aside(Arc::clone(env.files()), directory)?;
                 tracing::warn!(id = id.0, %error, kept_in = %kept_in.display(), "the log was damaged, so the host starts empty. Check the disk");
+                has_set_aside = true;
                 open()?
             }
             opened => opened?,
@@ -162,6 +168,7 @@ impl Host {
             folders,
             pools,
             carried_bytes,
+            has_set_aside,
             tail_bytes: AtomicUsize::new(options.memory_bytes() / 4),
             requests,
         }));
@@ -397,6 +404,7 @@ impl Open {
             log,
             folder,
             max_message_bytes: self.carried_bytes,
+            has_repaired: self.has_set_aside,
         };
         let parts = assemble(origin, &self.pools, state)?;
         let start = Request::Start(Box::new(Start {

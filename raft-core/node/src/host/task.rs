@@ -59,6 +59,8 @@ pub(super) struct Task {
     budget: Budget,
     /// Whether a group has started since the last look. It can have a long log.
     has_new_group: bool,
+    #[cfg(feature = "metrics")]
+    sweep: super::gauges::Sweep,
 }
 
 struct Group {
@@ -72,6 +74,7 @@ struct Group {
     /// Adds the group to the driver's log lines.
     span: Span,
     deadline: Option<(TimerId, Instant)>,
+    /// Whether [`Spread`] may move the leadership from here.
     leads: bool,
     share: Share,
 }
@@ -118,6 +121,8 @@ impl Task {
             look_at: Instant::ORIGIN,
             budget,
             has_new_group: false,
+            #[cfg(feature = "metrics")]
+            sweep: Default::default(),
         }
     }
 
@@ -273,6 +278,8 @@ impl Task {
                 }
             }
             self.look_at = now + TEND_EVERY / 2;
+            #[cfg(feature = "metrics")]
+            self.report_metrics(now);
             // Any group tends the shared log in its turn. That wakes it, so an idle host does so
             // only until it has given its spare segments back.
             let mut is_first = self.common.is_untended || self.budget.has_many_spares();
@@ -291,6 +298,29 @@ impl Task {
         if let Some(spread) = &mut self.spread {
             spread.hand_over_when_due(&mut self.cores, now);
         }
+    }
+
+    #[cfg(feature = "metrics")]
+    fn report_metrics(&mut self, now: Instant) {
+        // A feature must not change the run of a simulation.
+        if !self.common.env().has_tokio_timers() {
+            return;
+        }
+        for slot in self.sweep.next_slots(self.groups.len()) {
+            let Some(group) = &self.groups[slot] else {
+                continue;
+            };
+            let mut status = group.member.status();
+            // An idle leader has no turn in which it could publish that a follower is silent.
+            if status.raft.role == Role::Leader
+                && let Ok(current) = self.cores.with(group.id, now, |core| core.status())
+            {
+                status.raft = current;
+            }
+            self.sweep.add(&status);
+        }
+        let id = self.common.options.raft.id;
+        self.sweep.report_if_complete(id, self.groups.len());
     }
 
     /// Sends the heartbeats, and what timeouts and heartbeats have caused.
@@ -356,7 +386,8 @@ impl Task {
         };
         drop(entered);
         let (due, leads) = match next {
-            Next::Runs { due, .. } => (due, leads),
+            // A group with a diverged member chooses its leader by itself.
+            Next::Runs { due, .. } => (due, leads && !group.member.knows_marks()),
             Next::Stops | Next::HasStopped => (None, false),
         };
         let place = matches!(next, Next::Runs { .. }).then_some(group.place);

@@ -86,7 +86,7 @@ impl Tombstones {
 
     fn read(&mut self, file: &dyn OpenFile) -> io::Result<()> {
         let mut bytes = vec![0; usize::try_from(file.size()?).map_err(io::Error::other)?];
-        file.read_exact_at(&mut bytes, 0)?;
+        file.read_or_retry(&mut bytes, 0)?;
         let (records, _) = bytes.as_chunks::<RECORD_BYTES>();
         let ids = records.iter().skip(1).map_while(id_in);
         let whole = if records.first() == Some(&HEADER) {

@@ -3,7 +3,7 @@
 use metrics::{Unit, counter, gauge, histogram, labels};
 use tokio::sync::watch;
 
-use super::{COUNTERS, GAUGES, HISTOGRAMS};
+use super::{COUNTERS, GAUGES, GAUGES_OF_ONE_GROUP, HISTOGRAMS};
 use crate::NodeStatus;
 
 /// Reports each status until the node has stopped. Call it before the node runs.
@@ -18,7 +18,7 @@ pub(crate) fn report(mut published: watch::Receiver<NodeStatus>) -> impl Future<
             let status = published.borrow_and_update().clone();
             // These macros ask for the recorder each time, so a program may install it after it has
             // started the node.
-            for (name, help, value) in GAUGES {
+            for (name, help, value) in GAUGES.into_iter().chain(GAUGES_OF_ONE_GROUP) {
                 gauge!(description: help, name, &labels).set(value(&status) as f64);
             }
             for (name, help, value) in COUNTERS {

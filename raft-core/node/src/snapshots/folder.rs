@@ -20,6 +20,7 @@ use crate::work::lock;
 use crate::{Replicated, RestoreError, StateMachine};
 
 const UNFINISHED: &str = "unfinished-";
+const DAMAGED: &str = "damaged-";
 const COPY: &str = "copy-";
 const INCOMING: &str = "incoming-";
 /// The folder beside the log for intact data that the node cannot use, and must not delete.
@@ -550,7 +551,11 @@ impl Folder {
         })?;
         if let Some(position) = damaged.filter(|it| it.index < newest) {
             if self.exists(&self.of(position))? {
-                let kept = self.path.join(format!("damaged-{}", name(position)));
+                // The newest snapshot has all that the earlier ones had.
+                for earlier in self.names()?.iter().filter(|it| it.starts_with(DAMAGED)) {
+                    self.remove(&self.path.join(earlier))?;
+                }
+                let kept = self.path.join(format!("{DAMAGED}{}", name(position)));
                 self.files().rename(&self.of(position), &kept)?;
             }
             self.files().sync_directory(&self.path)?;

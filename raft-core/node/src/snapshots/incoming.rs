@@ -147,7 +147,7 @@ fn describe(file: &dyn OpenFile) -> io::Result<(Snapshot, Vec<StateFile>, u64)> 
     let end = file.size()?;
     let end = end.checked_sub(LENGTH_BYTES).ok_or_else(damaged)?;
     let mut length = [0; LENGTH_BYTES as usize];
-    file.read_exact_at(&mut length, end)?;
+    file.read_or_retry(&mut length, end)?;
     let length = u32::from_le_bytes(length);
     let begin = end.checked_sub(length.into()).ok_or_else(damaged)?;
     let mut description = Vec::new();

@@ -10,7 +10,7 @@
 //! | the same with zeros | an old snapshot, whose file the next one overwrites; a quiet minute removes it |
 //! | `copy-<index>-<term>/` | a copy of the state for other members; a start or a later snapshot removes it |
 //! | `incoming-<index>-<checksum>/` | a snapshot that is arriving from another member |
-//! | `damaged-<index>-<term>/` | a damaged snapshot that a running node has replaced; nothing reads or removes it |
+//! | `damaged-<index>-<term>/` | the last damaged snapshot that a running node has replaced; nothing reads it |
 //!
 //! A snapshot counts once the log has its record, and its files are durable before that.
 //! [`Folder::clean`] removes the files of older ones.
@@ -27,6 +27,7 @@ pub(crate) mod crashes;
 mod first;
 mod folder;
 mod incoming;
+mod mark;
 mod outgoing;
 mod pace;
 mod save;

@@ -72,7 +72,7 @@ impl Outgoing {
             if offset < *end && !rest.is_empty() {
                 let here = usize::try_from(*end - offset).unwrap_or(usize::MAX);
                 let (part, after) = rest.split_at_mut(here.min(rest.len()));
-                file.read_exact_at(part, offset - begin)?;
+                file.read_or_retry(part, offset - begin)?;
                 offset += part.len() as u64;
                 rest = after;
             }

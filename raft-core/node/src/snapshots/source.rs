@@ -64,7 +64,7 @@ impl Read for Source<'_> {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         let count = self.left().min(bytes.len() as u64);
         let piece = bytes.split_at_mut(count as usize).0;
-        self.file.read_exact_at(piece, self.at)?;
+        self.file.read_or_retry(piece, self.at)?;
         self.at += count;
         Ok(piece.len())
     }

@@ -153,16 +153,19 @@ fn a_received_state_is_complete_after_a_crash_at_any_step() {
 }
 
 #[test]
-fn a_damaged_snapshot_stays_until_it_can_be_renamed() {
+fn a_damaged_snapshot_replaces_earlier_ones_once_a_newer_snapshot_exists() {
     let directory = tempfile::tempdir().unwrap();
     let folder = Folder::in_directory(System::without_runtime(), directory.path());
     fs::create_dir_all(folder.of(AT)).unwrap();
     fs::write(folder.of(AT).join("state"), "damaged").unwrap();
     let kept = folder.path().join(format!("damaged-{:020}-{:020}", 7, 3));
+    let earlier = folder.path().join(format!("damaged-{:020}-{:020}", 2, 1));
     fs::create_dir_all(kept.join("obstacle")).unwrap();
+    fs::create_dir_all(&earlier).unwrap();
     let mut damaged = Some(AT);
-    folder.clean(Index(8), &mut damaged).unwrap_err();
-    fs::remove_dir_all(&kept).unwrap();
+    folder.clean(AT.index, &mut damaged).unwrap();
+    assert!(earlier.exists());
     folder.clean(Index(9), &mut damaged).unwrap();
+    assert!(!earlier.exists());
     assert_eq!(read(&kept)["state"], b"damaged");
 }

@@ -15,6 +15,7 @@ use super::folder::is_damage;
 use super::incoming::{Incoming, check_room};
 use super::outgoing::Outgoing;
 use super::{FilesOf, Folder, Pace};
+use crate::command::MarkReply;
 use crate::work::{Reports, Work};
 
 #[derive(Debug)]
@@ -50,6 +51,11 @@ pub(crate) enum TransferJob {
     /// Stop receiving. What has arrived stays for another attempt.
     Leave {
         from: NodeId,
+    },
+    /// Save or remove the mark of a divergence.
+    Mark {
+        mark: Option<Index>,
+        reply: Option<MarkReply>,
     },
     /// Remove the copies of the state.
     RemoveCopies,
@@ -88,6 +94,7 @@ pub(crate) enum TransferReport {
     /// Everything up to this receipt is durable.
     Written(Receipt),
     CopiesRemoved,
+    MarkNotSaved,
     /// The disk has failed, or is full.
     NotWritten {
         from: NodeId,
@@ -209,6 +216,16 @@ impl TransferFiles {
             }
             TransferJob::Leave { from } => {
                 self.incoming.remove(&from);
+            }
+            TransferJob::Mark { mark, reply } => {
+                let written = self.folder.write_mark(mark).inspect_err(|error| {
+                    tracing::error!(%error, "cannot save whether this member has diverged. Check the disk");
+                    self.done.report(TransferReport::MarkNotSaved);
+                });
+                if let Some(reply) = reply {
+                    // Fails if the caller has dropped the future.
+                    let _ = reply.send(written);
+                }
             }
             TransferJob::RemoveCopies => {
                 self.noted(self.folder.remove_copies());

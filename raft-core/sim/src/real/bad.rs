@@ -39,11 +39,15 @@ impl<P: Program> Lab<P> {
         let reach = [used, used.min(60)][self.random.index(2)];
         let (at, bit) = (used - 1 - self.random.index(reach), self.random.index(8));
         let block = at - at % BLOCK_BYTES..bytes.len().min((at + 1).next_multiple_of(BLOCK_BYTES));
-        let kind = self.random.index(4);
+        let kind = match self.random.index(4) {
+            1 if bit < 4 => 4,
+            kind => kind,
+        };
         match kind {
             0 => disk.damage(&path, |bytes| bytes[at] ^= 1 << bit),
             1 => disk.damage(&path, |bytes| bytes[block].fill(0)),
             2 => disk.damage(&path, |bytes| bytes.truncate(at)),
+            4 => disk.spoil(&path, block),
             _ => {
                 let files = disk.start(|_, _| Fate::Succeeds);
                 files.remove(&path).ok()?;
@@ -56,6 +60,7 @@ impl<P: Program> Lab<P> {
             "a block is zeroed",
             "a file is cut",
             "a file vanishes",
+            "a block is unreadable",
         ][kind];
         let mut shared = lock(&self.shared);
         shared.count(what);

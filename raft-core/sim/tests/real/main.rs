@@ -259,6 +259,7 @@ fn operations_lose_no_command() {
         "a cluster has the first encoding",
         "a different response is found",
         "a different state is found",
+        "a mark outlasts a restart",
         "a member saves a backup",
         "a number outlives a restore",
         "a restore meets faults",
@@ -346,6 +347,7 @@ fn bad_machines_cost_no_command() {
     let paths = [
         "a bit flips",
         "a block is zeroed",
+        "a block is unreadable",
         "a file is cut",
         "a file vanishes",
         "a lost member is replaced",
@@ -400,7 +402,7 @@ fn damage_reaches_the_limits_of_repair_and_recovery() {
     for (seed, path) in [
         (2_100_574, "no survivor knows a damaged member"),
         (9_101_039, "the only log ends before its seat"),
-        (4_000_517, "a recovery reports dropped commands"),
+        (5, "a recovery reports dropped commands"),
         (8_308_469, "the only voter is damaged"),
     ] {
         let report = damage(seed, &plan_of(seed), None).unwrap();

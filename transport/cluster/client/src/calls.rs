@@ -12,7 +12,7 @@ use crate::answer::Answer;
 use crate::api::{
     AcquireLease, Add, AddMember, CounterValue, Deleted, Faults, Join, KeyEntry, LeaseGranted,
     LeaseReleased, LeaseState, List, Members, PromoteMember, RecoverWithout, ReleaseLease,
-    RenewLease, Status, Written, header as names,
+    RenewLease, Status, Transfer, Written, header as names,
 };
 use crate::client::{Client, Route};
 use crate::env::Body;
@@ -259,6 +259,21 @@ impl Client {
     pub async fn remove_member(&mut self, id: u64) -> Outcome<Members> {
         let path = format!("/v1/members/{id}");
         let call = Call::harmless(Method::DELETE, &path, None);
+        self.call(call, json).await
+    }
+
+    #[doc(hidden)]
+    pub async fn transfer(&mut self, request: &Transfer) -> Outcome<Members> {
+        let call = Call::harmless(Method::POST, "/v1/leader", None).json(request);
+        self.call(call, json).await
+    }
+
+    /// The first node must be the member `id`.
+    #[doc(hidden)]
+    pub async fn clear_diverged(&mut self, id: u64) -> Outcome<Members> {
+        let path = format!("/v1/diverged/{id}");
+        let mut call = Call::harmless(Method::DELETE, &path, None);
+        call.route = Route::Only(0);
         self.call(call, json).await
     }
 

@@ -237,7 +237,8 @@ impl Client {
     /// Reads the authorities of the system now, so that no request waits for a disk.
     pub fn load_authorities(&self) {
         if self.nodes.iter().any(|node| is_https(node)) {
-            self.pools.https();
+            // The request reports an error.
+            let _ = self.pools.https();
         }
     }
 

@@ -1,6 +1,7 @@
 //! Conditions and guarantees for a write.
 
 use hyper::http::request::Builder;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::api::header as names;
 
@@ -105,15 +106,12 @@ fn quoted(text: &str) -> String {
 
 /// Encodes a name as one segment of a path: all but the unreserved characters of RFC 3986.
 pub(crate) fn percent_encoded(name: &str) -> String {
-    let mut encoded = String::with_capacity(name.len());
-    for byte in name.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            encoded.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    encoded
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'-')
+        .remove(b'.')
+        .remove(b'_')
+        .remove(b'~');
+    utf8_percent_encode(name, RESERVED).collect()
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use quorate_tcp::loader::{advice, provider};
 use tokio::time::Instant;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
-use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
+use tokio_rustls::rustls::{self, ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
 
 use crate::address::is_https;
 use crate::env::{Body, Env, Pending};
@@ -73,17 +73,23 @@ impl Pools {
         Ok(())
     }
 
-    pub(crate) fn https(&self) -> &HttpsPool {
-        self.https.get_or_init(|| self.https_pool())
+    /// Fails while rustls has no provider.
+    pub(crate) fn https(&self) -> Result<&HttpsPool, String> {
+        if let Some(pool) = self.https.get() {
+            return Ok(pool);
+        }
+        let provider = provider().map_err(|error| error.to_string())?;
+        let builder = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .map_err(|error| format!("cannot use the provider of rustls: {error}"))?;
+        Ok(self.https.get_or_init(|| self.https_pool(builder)))
     }
 
-    fn https_pool(&self) -> HttpsPool {
+    fn https_pool(&self, builder: ConfigBuilder<ClientConfig, WantsVerifier>) -> HttpsPool {
         let mut authorities = RootCertStore::clone(&self.private_authorities);
         // A system without authorities can still use the private ones.
         authorities.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        let config = ClientConfig::builder_with_provider(provider().expect("ring is enabled"))
-            .with_safe_default_protocol_versions()
-            .expect("the provider supports TLS 1.3")
+        let config = builder
             .with_root_certificates(authorities)
             .with_no_client_auth();
         let names = self.names.clone();
@@ -127,7 +133,10 @@ impl Env for Pools {
             request.headers_mut().insert(HOST, host);
         }
         let response = if is_https(&node) {
-            self.https().request(request.map(Full::new))
+            match self.https() {
+                Ok(pool) => pool.request(request.map(Full::new)),
+                Err(detail) => return Box::pin(async { Err(Failure::Tls { node, detail }) }),
+            }
         } else {
             self.http.request(request.map(Full::new))
         };

@@ -7,18 +7,19 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quorate_raft::Error;
 use serde_json::{Value, json};
+use tokio::time::sleep;
 
 use super::args::StatusArgs;
 use super::connect::answer;
 use super::limits::{self, Limit};
 use super::{CommandError, Embedded, indented};
-use crate::api::{Member, Members};
+use crate::api::{Member, MemberRole, Members};
 use crate::client::seam::normalize;
 use crate::client::{Client, Outcome, Route};
 use crate::numbers::grouped;
 use crate::terminal::{Table, print, visible};
 
-/// The exit code if the cluster works, but a member stalls, heals or has a slow disk.
+/// The exit code if the cluster works, but needs attention.
 const AILING: u8 = 4;
 /// How long each member has to answer.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -56,7 +57,71 @@ struct Asked {
     answer: Answer,
 }
 
+/// The answers of all members.
+struct Survey {
+    members: Members,
+    strangers: Strangers,
+    asked: Vec<Asked>,
+    is_raft: bool,
+}
+
 pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
+    let mut found = survey(&args).await?;
+    // The leader notices a change only after an election timeout.
+    if found.is_in_doubt() {
+        sleep(PATIENCE).await;
+        found = survey(&args).await?;
+    }
+    print(if args.connect.json {
+        as_json(&found)
+    } else {
+        as_text(&found)
+    })?;
+    let serves = found.members.leader.is_some() && found.members.paused_by.is_none();
+    if serves && found.needs_attention() {
+        return Ok(ExitCode::from(AILING));
+    }
+    Ok(ExitCode::from(u8::from(!serves)))
+}
+
+impl Survey {
+    fn voters(&self) -> impl Iterator<Item = &Asked> {
+        (self.asked.iter()).filter(|it| it.member.role == MemberRole::Voter)
+    }
+
+    /// Whether the leader hears from a member. `None` if the leader has not answered.
+    fn is_heard_by_leader(&self, id: u64) -> Option<bool> {
+        let seats = &answer_of(self.members.leader, &self.asked)?.view.members;
+        Some(seats.iter().find(|seat| seat.id == id)?.progress?.active)
+    }
+
+    /// The leader decides, because this command may have no way to a member that works.
+    fn silent_voters(&self) -> Vec<u64> {
+        let silent = self.voters().filter(|it| {
+            let is_heard = self.is_heard_by_leader(it.member.id);
+            !is_heard.unwrap_or_else(|| it.answer.status.is_ok())
+        });
+        silent.map(|it| it.member.id).collect()
+    }
+
+    /// Whether this command and the leader disagree about a voter.
+    fn is_in_doubt(&self) -> bool {
+        let is_disputed =
+            |it: &Asked| self.is_heard_by_leader(it.member.id) != Some(it.answer.status.is_ok());
+        self.members.leader.is_some() && self.voters().any(is_disputed)
+    }
+
+    fn needs_attention(&self) -> bool {
+        let mut views = self.asked.iter().map(|it| &it.answer.view);
+        let mut seats = views.clone().flat_map(|view| &view.members);
+        seats.any(|seat| seat.progress.is_some_and(|it| it.diverged_at.is_some()))
+            || views.any(|view| view.ailment().is_some())
+            || !self.strangers.is_empty()
+            || !self.silent_voters().is_empty()
+    }
+}
+
+async fn survey(args: &StatusArgs) -> Result<Survey, CommandError> {
     let embedded =
         Embedded::connect(&args.raft, args.connect.timeout, &args.connect.client).await?;
     let address = |member: &Member| match embedded {
@@ -117,19 +182,12 @@ pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
         members.paused_by = view.paused_by;
         members.open_seats.clone_from(&view.open_seats);
     }
-    print(if args.connect.json {
-        as_json(&members, &strangers, &asked)
-    } else {
-        as_text(&members, &strangers, &asked, embedded.is_some())
-    })?;
-    let serves = members.leader.is_some() && members.paused_by.is_none();
-    let seats = asked.iter().flat_map(|it| &it.answer.view.members);
-    let mut differences = seats.filter_map(|member| member.progress?.diverged_at);
-    let differs = embedded.is_some() && differences.next().is_some() || !strangers.is_empty();
-    if serves && (differs || asked.iter().any(|it| it.answer.view.ailment().is_some())) {
-        return Ok(ExitCode::from(AILING));
-    }
-    Ok(ExitCode::from(u8::from(!serves)))
+    Ok(Survey {
+        members,
+        strangers,
+        asked,
+        is_raft: embedded.is_some(),
+    })
 }
 
 fn answer_of(id: Option<u64>, asked: &[Asked]) -> Option<&Answer> {
@@ -198,7 +256,14 @@ async fn ask_embedded(cluster: &Embedded, address: &str) -> Answer {
     }
 }
 
-fn as_text(members: &Members, strangers: &Strangers, asked: &[Asked], is_raft: bool) -> String {
+fn as_text(survey: &Survey) -> String {
+    let Survey {
+        members,
+        strangers,
+        asked,
+        is_raft,
+    } = survey;
+    let is_raft = *is_raft;
     let cluster = visible(&members.cluster);
     let ours = members.cluster_id.as_deref().unwrap_or_default();
     let mut text = String::new();
@@ -225,6 +290,17 @@ fn as_text(members: &Members, strangers: &Strangers, asked: &[Asked], is_raft: b
         } else if let Some(ailment) = answer.view.ailment() {
             text += &visible_line(&format!("Warning: node {} {ailment}.", member.id));
         }
+        if answer.status.is_ok() && answer.view.repaired {
+            let id = member.id;
+            text += &format!(
+                "Node {id} has replaced damaged files since it was started. Check its disk.\n"
+            );
+        }
+    }
+    for id in survey.silent_voters() {
+        text += &format!(
+            "Warning: node {id} is silent, so the cluster survives one failure less. Start it, or replace it.\n"
+        );
     }
     for id in &members.open_seats {
         text += &format!(
@@ -294,8 +370,9 @@ fn row(Asked { member, answer }: &Asked, is_raft: bool) -> [String; 6] {
     ]
 }
 
-fn as_json(view: &Members, strangers: &Strangers, asked: &[Asked]) -> String {
-    let members: Vec<_> = asked
+fn as_json(survey: &Survey) -> String {
+    let view = &survey.members;
+    let members: Vec<_> = (survey.asked)
         .iter()
         .map(|asked| {
             json!({
@@ -305,6 +382,8 @@ fn as_json(view: &Members, strangers: &Strangers, asked: &[Asked]) -> String {
                 "stall": asked.answer.view.stall,
                 "slow_disk": asked.answer.view.slow_disk,
                 "healing": asked.answer.view.healing,
+                "repaired": asked.answer.view.repaired,
+                "diverged": asked.answer.view.diverged,
                 "explanation": asked.answer.explanation,
                 "limits_reached": asked.answer.limits,
             })
@@ -316,7 +395,8 @@ fn as_json(view: &Members, strangers: &Strangers, asked: &[Asked]) -> String {
         "leader": view.leader,
         "paused_by": view.paused_by,
         "open_seats": view.open_seats,
-        "other_clusters": strangers,
+        "silent_voters": survey.silent_voters(),
+        "other_clusters": survey.strangers,
         "members": members,
     }))
 }

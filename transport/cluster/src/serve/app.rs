@@ -22,6 +22,7 @@ use super::faults::FaultSwitch;
 use super::latencies::Latencies;
 use super::options::WantedLimits;
 use super::permits::{Permit, Permits, RunningKeys};
+use super::unsent::Unsent;
 use super::{Failure, Replica};
 use crate::api::{Faults, Problem, ProblemKind, header as names};
 use crate::client::Client;
@@ -74,8 +75,7 @@ pub(super) struct App {
     /// Limits the bytes of bodies that are still arriving. A slow client takes only room for what
     /// it has sent.
     pub(super) bodies: Permits,
-    /// Limits the bytes of lists that clients have not accepted yet.
-    pub(super) sent: Arc<Semaphore>,
+    pub(super) unsent: Unsent,
     pub(super) changes: Archive,
     /// The revision that this node had applied at the last check for watchers. It can be beyond the
     /// last change of a key. Watchers are notified only if the state is too old.
@@ -175,7 +175,7 @@ impl App {
         Failure::new(
             ProblemKind::Overloaded,
             format!(
-                "this node already holds {max} bytes of incomplete request bodies, the limit. Retry later"
+                "this node already holds {max} bytes of incomplete request bodies, the limit. Retry later, or raise --max-uploads"
             ),
         )
     }

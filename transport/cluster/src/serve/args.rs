@@ -155,6 +155,15 @@ pub struct MemberArgs {
     /// --max-data.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=8_000_000))]
     pub max_idempotency_keys: Option<u32>,
+    /// The maximum size of all request bodies that are still arriving at this node, in MiB. They
+    /// take up to twice as much memory. Further uploads get status 503. Default: 1,024.
+    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(1..=65_536))]
+    pub max_uploads: Option<u32>,
+    /// The maximum number of clients that are connected to this node. A quarter of them can watch
+    /// keys. Default: 16,384, or 256 fewer than the limit of open files. With this option, the head
+    /// of a request has at most 64 KiB.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(16..=16_384))]
+    pub max_connections: Option<u32>,
     /// The format of the log lines on stderr, and of the line "ready" on stdout. Default: text.
     #[arg(long, value_enum, value_name = "FORMAT")]
     pub log_format: Option<LogFormat>,

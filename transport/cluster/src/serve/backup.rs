@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, Uri};
 use futures_util::stream;
 use quorate_consistency::Level;
 use quorate_raft_node::ReadLevel;
@@ -32,7 +32,10 @@ pub(super) async fn get_backup(
             "this node is sending another backup. Retry when it is complete",
         )
     })?;
-    let level = head.level()?;
+    let (level, is_forced) = head.backup()?;
+    if !is_forced {
+        check_unmarked(&app, level, &head.uri)?;
+    }
     let is_confirmed = level == Level::Linearizable && catch_up_as_follower(&app).await;
     let level = if is_confirmed { Level::Eventual } else { level };
     let (contents, mut freshness) = read(&app, head, level, Service::contents).await?;
@@ -54,6 +57,24 @@ pub(super) async fn get_backup(
     let mut response = typed("application/jsonl", Body::from_stream(stream::iter(pieces)));
     freshness.set(response.headers_mut());
     Ok(response)
+}
+
+/// A node that has diverged sends the client to the leader, unless that wants this node's state.
+fn check_unmarked(app: &App, level: Level, uri: &Uri) -> Result<(), Failure> {
+    let node = app.node.status();
+    let Some(index) = node.mark() else {
+        return Ok(());
+    };
+    let leader = node.raft.leader.filter(|leader| *leader != app.id);
+    if leader.is_some() && level == Level::Linearizable {
+        return Err(app.redirect(leader, uri));
+    }
+    let detail = format!(
+        "the state of node {} has differed from that of the others since index {index} or earlier. \
+         Take the backup from another node, or use `quorate backup --force`",
+        app.id.0
+    );
+    Err(Failure::new(ProblemKind::NotReady, detail))
 }
 
 /// Returns true when this follower has applied every write that was acknowledged before the call.

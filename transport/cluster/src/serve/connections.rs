@@ -43,17 +43,27 @@ const PAUSE: Duration = Duration::from_millis(20);
 const RESERVED_DESCRIPTORS: usize = 256;
 /// Each connection takes some KiB of memory.
 const MAX_CONNECTIONS: usize = 16_384;
+const MIN_CONNECTIONS: usize = 16;
+/// The buffer of a connection, and so the longest head of a request. This is hyper's default.
+const BUFFER_BYTES: usize = 408 << 10;
+/// Each unfinished upload keeps its buffer, so a node that limits its clients has smaller ones.
+const SMALL_BUFFER_BYTES: usize = 64 << 10;
 
 /// Answers the requests of clients.
 pub(crate) type Routes = Arc<dyn Fn(Request) -> BoxFuture<'static, Response> + Send + Sync>;
 
 /// How many clients may be connected at the same time. The limit of file descriptors may allow
 /// fewer than usual.
-pub(super) fn max_connections() -> usize {
+pub(super) fn max_connections(wanted: Option<u32>) -> usize {
     let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let descriptors = usize::try_from(descriptors).unwrap_or(usize::MAX);
     let reserved = RESERVED_DESCRIPTORS.min(descriptors / 2);
-    (descriptors - reserved).min(MAX_CONNECTIONS)
+    let wanted = wanted.map_or(MAX_CONNECTIONS, |wanted| wanted as usize);
+    (descriptors - reserved).min(wanted.clamp(MIN_CONNECTIONS, MAX_CONNECTIONS))
+}
+
+pub(super) fn buffer_bytes(max_connections: Option<u32>) -> usize {
+    max_connections.map_or(BUFFER_BYTES, |_| SMALL_BUFFER_BYTES)
 }
 
 /// Serves clients until `stopping` is true and their running requests are answered.
@@ -66,6 +76,7 @@ pub(super) async fn serve(
     tls: impl Fn() -> Option<TlsAcceptor>,
     router: Routes,
     free: Arc<Semaphore>,
+    buffer_bytes: usize,
     stopping: watch::Receiver<bool>,
 ) {
     let max = free.available_permits();
@@ -84,7 +95,7 @@ pub(super) async fn serve(
         let client = Arc::new(Client::new(waiting.clone()));
         let (tls, router, stopping) = (tls(), router.clone(), stopping.clone());
         tokio::spawn(async move {
-            serve_connection(stream, tls, router, client, stopping).await;
+            serve_connection(stream, tls, router, buffer_bytes, client, stopping).await;
             drop(permit);
         });
     }
@@ -129,12 +140,13 @@ async fn serve_connection(
     mut socket: TcpStream,
     tls: Option<TlsAcceptor>,
     router: Routes,
+    buffer_bytes: usize,
     client: Arc<Client>,
     mut stopping: watch::Receiver<bool>,
 ) {
     let opening = socket::open(&mut socket, tls);
     let was_closed = match client.unless_closed(opening, &mut stopping).await {
-        Ok(Ok(stream)) => answer(stream, router, &client, &mut stopping)
+        Ok(Ok(stream)) => answer(stream, router, buffer_bytes, &client, &mut stopping)
             .await
             .is_err(),
         Ok(Err(error)) => {
@@ -161,6 +173,7 @@ enum CloseReason {
 async fn answer(
     stream: Box<dyn Stream + '_>,
     router: Routes,
+    buffer_bytes: usize,
     client: &Arc<Client>,
     stopping: &mut watch::Receiver<bool>,
 ) -> Result<(), CloseReason> {
@@ -187,6 +200,7 @@ async fn answer(
         http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(MAX_WAIT)
+            .max_buf_size(buffer_bytes)
             // Some clients close their half of the connection after the request.
             .half_close(true)
             .serve_connection(TokioIo::new(stream), service)
@@ -356,7 +370,7 @@ mod tests {
             .route("/large", get(|| async { vec![0; LARGE] }));
         let (stop, stopping) = watch::channel(false);
         let free = Arc::new(Semaphore::new(max));
-        let served = tokio::spawn(serve(listener, || None, routes_of(router), free, stopping));
+        let served = tokio::spawn(serve(listener, || None, routes_of(router), free, BUFFER_BYTES, stopping));
         (address, stop, served)
     }
 

@@ -178,7 +178,7 @@ impl Identity {
         let path = dir.join(FILE);
         let bytes = files.open(&path, Mode::Read).and_then(|file| {
             let mut bytes = vec![0; file.size()?.min(MAX_BYTES) as usize];
-            file.read_exact_at(&mut bytes, 0).map(|()| bytes)
+            file.read_to_check(&mut bytes, 0).map(|()| bytes)
         });
         let text = match bytes.map(String::from_utf8) {
             Ok(Ok(text)) => text,

@@ -6,18 +6,13 @@ use axum::extract::State;
 use bytes::Bytes;
 use quorate_clocks::Instant;
 use serde::Serialize;
-use tokio::sync::OwnedSemaphorePermit;
 
-use super::Failure;
 use super::answer::{Answered, typed};
 use super::app::App;
 use super::read::{lease_state, log_time_now, read};
 use super::request::{Head, ListQuery};
-use crate::api::{CounterEntry, KeyEntry, List, MAX_PAGE_BYTES, ProblemKind};
+use crate::api::{CounterEntry, KeyEntry, List, MAX_PAGE_BYTES};
 use crate::service::Service;
-
-/// Maximum size of all pages that clients have not accepted yet, in bytes.
-pub(super) const MAX_SENT_BYTES: usize = 256 << 20;
 
 /// The entries of a page, and the last name if there are more.
 type Page<T> = (Vec<T>, Option<String>);
@@ -98,35 +93,7 @@ async fn list<T: Serialize + Send + 'static>(
     };
     // Cannot fail: the entries have only text and numbers.
     let json = serde_json::to_vec(&list).unwrap_or_default();
-    let mut response = typed("application/json", app.sent(json)?);
+    let mut response = typed("application/json", app.unsent.count(json)?);
     freshness.set(response.headers_mut());
     Ok(response)
-}
-
-/// An answer that counts towards [`MAX_SENT_BYTES`] until the client has accepted it.
-struct Sent {
-    bytes: Vec<u8>,
-    _room: OwnedSemaphorePermit,
-}
-
-impl AsRef<[u8]> for Sent {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
-impl App {
-    /// Counts an answer until the client has accepted it.
-    pub(super) fn sent(&self, bytes: Vec<u8>) -> Result<Bytes, Failure> {
-        let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-        match self.sent.clone().try_acquire_many_owned(size) {
-            Ok(room) => Ok(Bytes::from_owner(Sent { bytes, _room: room })),
-            Err(_) => Err(Failure::new(
-                ProblemKind::Overloaded,
-                format!(
-                    "clients of this node have not accepted {MAX_SENT_BYTES} bytes of lists yet, the limit. Retry later"
-                ),
-            )),
-        }
-    }
 }

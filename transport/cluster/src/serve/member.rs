@@ -23,10 +23,10 @@ use super::app::App;
 use super::changes::Archive;
 use super::connections::Routes;
 use super::directory::Prepared;
-use super::list::MAX_SENT_BYTES;
 use super::permits::Permits;
 use super::router::router;
 use super::start::{Decided, Follower};
+use super::unsent::Unsent;
 use super::watch::check_age;
 use super::write::tick;
 use super::{FaultSwitch, Replica, ServeError};
@@ -139,7 +139,7 @@ impl Member {
             tcp: links.tcp,
             requests: Permits::new(options.max_requests),
             bodies: Permits::new(options.max_bodies.saturating_mul(MAX_VALUE_BYTES)),
-            sent: Arc::new(Semaphore::new(MAX_SENT_BYTES)),
+            unsent: Unsent::new(),
             changes,
             checked: Default::default(),
             wanted_limits: settings.wanted_limits,

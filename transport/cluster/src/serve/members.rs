@@ -1,4 +1,5 @@
-//! The members of the cluster: listing, adding, promoting, replacing and removing them.
+//! The members of the cluster: listing, adding, promoting, replacing and removing them, and
+//! choosing their leader.
 
 use std::sync::Arc;
 
@@ -11,12 +12,12 @@ use quorate_raft::Report;
 use quorate_raft::seam::host_and_port;
 use quorate_raft::seam::steps::{self, Next, Obstacle};
 use quorate_raft_core::{ChangeError, Membership, Role, Status};
-use quorate_raft_node::{ChangeFailed, NodeStatus};
+use quorate_raft_node::{ChangeFailed, NodeStatus, TransferError, TransferFailed};
 
 use super::answer::{Answered, json};
 use super::app::App;
 use super::{Failure, addresses, request};
-use crate::api::{Join, Members, ProblemKind, PromoteMember};
+use crate::api::{Join, Members, ProblemKind, PromoteMember, Transfer};
 use crate::serve::report::members_of;
 
 type IdInPath = Result<Path<u64>, PathRejection>;
@@ -111,6 +112,51 @@ pub(super) async fn promote(
 pub(super) async fn remove(State(app): State<Arc<App>>, id: IdInPath, uri: Uri) -> Answered {
     let id = id_in(id)?;
     change(app, &uri, |raft| steps::remove(raft, id)).await
+}
+
+pub(super) async fn transfer(State(app): State<Arc<App>>, uri: Uri, body: Body) -> Answered {
+    let body: Option<Transfer> = request::optional_json(&app, body).await?;
+    let Transfer { from, to } = body.unwrap_or_default();
+    let raft = app.fresh_status().await?.raft;
+    if raft.role != Role::Leader {
+        return Err(app.redirect(raft.leader, &uri));
+    }
+    let from = from.map_or(app.id, NodeId);
+    let fits = |leader| to.map_or(leader != from, |to| leader == NodeId(to));
+    if fits(app.id) {
+        return list(State(app)).await;
+    }
+    let transferred = match to {
+        Some(to) => app.node.transfer_leadership(NodeId(to)).await,
+        None => app.node.hand_over().await,
+    };
+    let retry = |why: String| Failure::new(ProblemKind::NotApplied, format!("{why}. Retry"));
+    match transferred {
+        Ok(leader) if fits(leader) => list(State(app)).await,
+        Ok(leader) => Err(retry(format!("node {} has won the election", leader.0))),
+        // After `GivenUp`, each retry would stop the writes for another election timeout.
+        Err(
+            why @ (TransferFailed::Refused(TransferError::CanNotLead { .. })
+            | TransferFailed::NoSuccessor
+            | TransferFailed::GivenUp { .. }),
+        ) => Err(conflict(why.to_string())),
+        Err(why) => Err(retry(why.to_string())),
+    }
+}
+
+pub(super) async fn clear_diverged(State(app): State<Arc<App>>, id: IdInPath) -> Answered {
+    let NodeId(id) = id_in(id)?;
+    if id != app.id.0 {
+        return Err(conflict(format!(
+            "this is node {}. Send the request to node {id} itself",
+            app.id.0
+        )));
+    }
+    app.node.mark_diverged(None).await.map_err(|error| {
+        let detail = format!("cannot remove the mark of node {id}: {error}");
+        Failure::new(ProblemKind::NotReady, detail)
+    })?;
+    list(State(app)).await
 }
 
 fn id_in(path: IdInPath) -> Result<NodeId, Failure> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use axum::extract::State;
-use quorate_raft_node::metrics::{COUNTERS, GAUGES, HISTOGRAMS};
+use quorate_raft_node::metrics::{COUNTERS, GAUGES, GAUGES_OF_ONE_GROUP, HISTOGRAMS};
 use quorate_tcp::TcpStats;
 
 use super::admin::{inspect, status_of};
@@ -26,7 +26,7 @@ pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
     text.head(name, "gauge", help);
     let (version, build) = (env!("CARGO_PKG_VERSION"), env!("QUORATE_BUILD"));
     text.sample(name, &format!("version=\"{version}\",build=\"{build}\""), 1);
-    for (name, help, value) in GAUGES {
+    for (name, help, value) in GAUGES.into_iter().chain(GAUGES_OF_ONE_GROUP) {
         text.single(name, "gauge", help, value(&node));
     }
     for (name, help, value) in COUNTERS {
@@ -92,6 +92,13 @@ pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
     text.head(name, "gauge", help);
     for peer in &status.peers {
         text.sample(name, &format!("peer=\"{}\"", peer.id), peer.matched);
+    }
+    let name = "quorate_peer_lag_entries";
+    let help = "On the leader, the entries of its log that the peer has not acknowledged.";
+    text.head(name, "gauge", help);
+    for peer in &status.peers {
+        let lag = status.last.saturating_sub(peer.matched);
+        text.sample(name, &format!("peer=\"{}\"", peer.id), lag);
     }
     limits::render(&mut text, &app, &usage);
     app.latencies.render(&mut text);

@@ -82,6 +82,7 @@ mod settings;
 mod socket;
 mod start;
 pub(crate) mod survey;
+mod unsent;
 mod watch;
 mod write;
 

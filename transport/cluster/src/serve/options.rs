@@ -13,6 +13,7 @@ use quorate_tcp::secrets::without_credentials;
 
 use super::ServeError;
 use super::args::{MemberArgs, Peer, SNAPSHOT_EVERY, ServeArgs};
+use crate::api::MAX_VALUE_BYTES;
 use crate::client::seam::normalize;
 use crate::service::Limits;
 
@@ -129,6 +130,9 @@ pub struct MemberOptions {
     /// Like [`max_data`](Self::max_data), the maximum number of idempotency keys that are kept,
     /// from 1 to 8,000,000. 1,000,000 in a new cluster.
     pub max_idempotency_keys: Option<u32>,
+    /// The maximum number of connected clients, from 16 to 16,384. A quarter of them can watch
+    /// keys. The limit of open files can lower it. Default: 16,384.
+    pub max_connections: Option<u32>,
     /// The PEM file with the certificate for clients, followed by intermediate ones. With it, the
     /// node speaks only HTTPS to clients. Default: none.
     pub http_cert: Option<PathBuf>,
@@ -165,6 +169,7 @@ impl From<ServeOptions> for MemberOptions {
             max_data: None,
             max_leases: None,
             max_idempotency_keys: None,
+            max_connections: None,
             http_cert: None,
             http_key: None,
             http_ca: None,
@@ -189,12 +194,16 @@ impl MemberOptions {
             max_data: member.max_data.map(|mib| mib << 20),
             max_leases: member.max_leases,
             max_idempotency_keys: member.max_idempotency_keys,
+            max_connections: member.max_connections,
             http_cert: member.http_cert,
             http_key: member.http_key,
             http_ca: member.http_ca,
             data_token_file: member.data_token_file,
             admin_token_file: member.admin_token_file,
         };
+        if let Some(mib) = member.max_uploads {
+            options.serve.max_bodies = (mib as usize).saturating_mul(1 << 20) / MAX_VALUE_BYTES;
+        }
         if options.init == InitMode::Manual && !member.founders.is_empty() {
             return Err(ServeError::usage(EXCLUDES_LISTS));
         }

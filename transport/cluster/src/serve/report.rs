@@ -31,6 +31,8 @@ pub(crate) fn members_of(cluster: &str, report: &Report) -> Members {
     body.stall = report.stall.clone();
     body.slow_disk = report.has_slow_disk;
     body.healing = report.is_healing;
+    body.repaired = report.has_repaired;
+    body.diverged = report.has_diverged;
     let survivor = report.survivor.as_ref();
     body.survivor = survivor.and_then(|details| serde_json::to_value(details).ok());
     body

@@ -10,6 +10,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Uri};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
+use percent_encoding::percent_decode_str;
 use quorate_consistency::Level;
 use quorate_consistency::session::Session;
 use quorate_idempotency::Key;
@@ -108,6 +109,14 @@ impl Default for ListQuery {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
+struct BackupQuery {
+    consistency: Option<String>,
+    #[serde(default)]
+    force: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
 struct ReleaseQuery {
     token: Option<u64>,
 }
@@ -140,6 +149,12 @@ impl Head {
             "consistency=<level>, with the level linearizable, lease, session, bounded-<milliseconds> or eventual",
         )?;
         parse_level(query.consistency.as_deref())
+    }
+
+    /// The consistency level of a backup, and whether a node that has diverged must send it.
+    pub(super) fn backup(&self) -> Result<(Level, bool), Failure> {
+        let query: BackupQuery = self.query("consistency=<level> and force=true")?;
+        Ok((parse_level(query.consistency.as_deref())?, query.force))
     }
 
     /// The query of a list, and its consistency level.
@@ -274,19 +289,11 @@ fn single_header<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a st
     }
 }
 
+/// Unlike the library alone, this refuses a `%` without two hex digits.
 fn percent_decoded(text: &str) -> Option<String> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut left = text.bytes();
-    while let Some(byte) = left.next() {
-        if byte == b'%' {
-            let mut digit = || char::from(left.next()?).to_digit(16);
-            let (high, low) = (digit()?, digit()?);
-            bytes.push(u8::try_from(high * 16 + low).ok()?);
-        } else {
-            bytes.push(byte);
-        }
-    }
-    String::from_utf8(bytes).ok()
+    let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    let decoded = percent_decode_str(text).decode_utf8().ok()?;
+    (text.split('%').skip(1).all(is_escape)).then(|| decoded.into_owned())
 }
 
 fn checked_name(name: String, what: &str) -> Result<String, Failure> {

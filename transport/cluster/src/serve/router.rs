@@ -50,6 +50,8 @@ fn routes() -> Vec<Route> {
         route(Method::POST,   "/v1/members",          Admin,   Refused, members::add),
         route(Method::POST,   "/v1/members/{id}",     Admin,   Refused, members::promote),
         route(Method::DELETE, "/v1/members/{id}",     Admin,   Refused, members::remove),
+        route(Method::POST,   "/v1/leader",           Admin,   Refused, members::transfer),
+        route(Method::DELETE, "/v1/diverged/{id}",    Admin,   Refused, members::clear_diverged),
         route(Method::GET,    "/v1/direct",           Admin,   Ignored, direct::candidates),
         route(Method::GET,    "/v1/backup",           Admin,   Parsed,  backup::get_backup),
         route(Method::POST,   "/v1/init",             Admin,   Refused, admin::init),

@@ -13,6 +13,7 @@ use quorate_raft_node::Node;
 use quorate_raft_node::env::{Env, System};
 use quorate_tcp::loader::Loader;
 use quorate_tcp::{Certificates, TcpOptions, TcpTransport};
+use quorate_transport::Transport as _;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
 
@@ -88,7 +89,7 @@ impl Server {
         }
         let env = current_env()?;
         let front = Front::new(&settings, &env);
-        let max_connections = max_connections();
+        let max_connections = max_connections(settings.max_connections);
         let connections = Arc::new(Semaphore::new(max_connections));
         let (stop, stopping) = watch::channel(false);
         let tls = {
@@ -96,7 +97,9 @@ impl Server {
             move || credentials.acceptor()
         };
         // Probes and other nodes get an answer while this one loads its data, or waits.
-        let clients = connections::serve(http, tls, front.routes(), connections.clone(), stopping);
+        let buffer_bytes = connections::buffer_bytes(settings.max_connections);
+        let free = connections.clone();
+        let clients = connections::serve(http, tls, front.routes(), free, buffer_bytes, stopping);
         let http = tokio::spawn(clients);
         let member = match start_member(settings, env, &front, raft, connections, stop).await {
             Ok(member) => member,
@@ -261,9 +264,15 @@ async fn start_member(
     let mut decided = decide(settings, env.clone(), front, client, &find_twin).await?;
     let tcp_options = tcp_options(&mut decided, raft)?;
     let thread = RaftThread::start().map_err(|source| ServeError::Start { source })?;
+    let bind = async {
+        let mut transport = TcpTransport::<Message>::bind(tcp_options).await?;
+        // Members connect while this one loads its state. A refusal would log wrong advice.
+        transport.accept_strangers();
+        Ok(transport)
+    };
     let transport = thread
         .runtime()
-        .spawn(TcpTransport::<Message>::bind(tcp_options))
+        .spawn(bind)
         .await
         .expect("the thread waits for the node, and nothing here panics")
         .map_err(|source| ServeError::Transport { source })?;
@@ -280,7 +289,7 @@ async fn start_member(
                     None => AnyTransport::new(transport),
                 },
                 faults,
-                max_connections: max_connections(),
+                max_connections: max_connections(decided.prepared.settings.max_connections),
                 connections,
                 stop,
             };

@@ -30,6 +30,7 @@ pub(crate) struct Settings {
     pub(super) http_ca: Option<PathBuf>,
     pub(super) credentials: Arc<Credentials>,
     pub(super) wanted_limits: WantedLimits,
+    pub(super) max_connections: Option<u32>,
     /// The start sets its seed, and how it takes part in a bootstrap.
     pub(crate) node: NodeOptions,
     pub(crate) log: LogOptions,
@@ -64,6 +65,7 @@ impl Settings {
                 port: http.port(),
             },
             wanted_limits: WantedLimits::of(&member),
+            max_connections: member.max_connections,
             node: node_options(&member, &own),
             log: LogOptions::default(),
             changes: ChangeLimits::default(),
@@ -128,6 +130,7 @@ fn node_options(member: &MemberOptions, own: &Advertised) -> NodeOptions {
     node.snapshot_every = options.snapshot_every;
     node.keep_entries = options.snapshot_every / 4;
     node.state_version = COMMAND_VERSION.into();
+    node.marks_diverged = true;
     node.flight_recorder = (options.flight_recorder_bytes > 0).then(|| FlightRecorder {
         path: options.data.join("raft.flight"),
         max_bytes: options.flight_recorder_bytes,

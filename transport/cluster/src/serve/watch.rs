@@ -61,7 +61,10 @@ async fn open(app: Arc<App>, head: &Head, headers: HeaderMap) -> Answered {
     let place = app.watchers.clone().try_acquire_owned().map_err(|_| {
         Failure::new(
             ProblemKind::Overloaded,
-            "this node has as many watchers as it may have, a quarter of its connections. Use another node",
+            format!(
+                "this node has {} watchers, the limit: a quarter of --max-connections. Use another node",
+                app.max_watchers
+            ),
         )
     })?;
     let position = begin(&app, since).await?;
@@ -283,7 +286,8 @@ impl Watcher {
                 self.quiet = changes.quiet(self.position, &self.prefix);
             }
             if let (Some(first), Some(last)) = (piece.changes.first(), piece.changes.last()) {
-                let Ok(events) = self.app.sent(events(&piece.changes)) else {
+                let cluster = self.app.statuses.borrow().raft.cluster;
+                let Ok(events) = self.app.unsent.share(cluster, &piece.changes, events) else {
                     self.position = first.revision - 1;
                     break;
                 };

@@ -33,6 +33,17 @@ fn has_kept(data: &Path, content: &[u8]) -> bool {
         .any(|(path, bytes)| is_kept(path) && bytes == content)
 }
 
+/// Lets the process use the disk of `bad_disk.c`. Its library is built in `directory`.
+pub(super) fn with_bad_disk(command: &mut Command, directory: &Path) {
+    let library = directory.join("bad_disk.so");
+    if !library.exists() {
+        let mut cc = Command::new("cc");
+        cc.args(["-shared", "-fPIC", "tests/serve/bad_disk.c", "-o"]);
+        assert!(cc.arg(&library).status().unwrap().success());
+    }
+    command.env("LD_PRELOAD", library);
+}
+
 async fn holds(node: &Node, value: &str) {
     node.http.ready().await;
     let read = node.http.get("/v1/kv/a?consistency=eventual").await;
@@ -64,6 +75,46 @@ async fn a_sole_founder_that_loses_its_whole_log_waits_for_the_others_and_heals(
     assert!(has_kept(&cluster.data(1), b"rubbish"));
 }
 
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn unreadable_sectors_are_repaired_and_reported_and_only_the_newest_copy_stays() {
+    let cluster = Cluster::new();
+    let mut nodes = cluster.grow_to_three(&[]).await;
+    put(&Vec::from_iter(&nodes), "precious").await;
+    holds(&nodes[2], "precious").await;
+    let log = cluster.data(3).join("log");
+    for number in 1..=3 {
+        nodes.pop();
+        let mut command = cluster.command(3, &["--join", &cluster.http(1)]);
+        with_bad_disk(&mut command, cluster.dir.path());
+        command.env("UNREADABLE", log.join(format!("segment-{number:020}.log")));
+        nodes.push(Node::start(command));
+        holds(&nodes[2], "precious").await;
+    }
+    let is_kept = |number| log.join(format!("damaged-{number}")).exists();
+    until("the removal of the older copies", || {
+        !is_kept(1) && !is_kept(2)
+    })
+    .await;
+    assert!(is_kept(3));
+
+    let metrics = nodes[2].http.get("/metrics").await;
+    assert!(metrics.text().contains("\nquorate_repaired 1\n"));
+    let status = quorate(&["status", "--server", &cluster.http(1)]).output();
+    let status = String::from_utf8(status.unwrap().stdout).unwrap();
+    assert!(
+        status.contains("Node 3 has replaced damaged files"),
+        "{status}"
+    );
+    nodes.iter().for_each(assert_no_wrong_advice);
+}
+
+fn assert_no_wrong_advice(node: &Node) {
+    for advice in ["add it to the peers", "higher incarnation"] {
+        assert!(!node.log().contains(advice), "{advice}");
+    }
+}
+
 #[tokio::test]
 async fn a_node_writes_its_identity_again_and_replaces_itself_only_on_request() {
     let cluster = Cluster::new();
@@ -86,7 +137,9 @@ async fn a_node_writes_its_identity_again_and_replaces_itself_only_on_request() 
     fs::remove_file(data.join("log/disk")).unwrap();
     holds(&replaced(), "precious").await;
     fs::remove_dir_all(data.join("log")).unwrap();
-    holds(&replaced(), "precious").await;
+    nodes.push(replaced());
+    holds(&nodes[2], "precious").await;
+    nodes.iter().for_each(assert_no_wrong_advice);
 }
 
 #[tokio::test]

@@ -28,7 +28,7 @@ fn quorate(servers: &str, arguments: &[&str]) -> Command {
     command
 }
 
-async fn run(node: &Running, arguments: &[&str]) -> Output {
+pub(super) async fn run(node: &Running, arguments: &[&str]) -> Output {
     quorate(node.http.address(), arguments)
         .output()
         .await
@@ -44,7 +44,7 @@ pub(super) async fn done(node: &Running, arguments: &[&str]) -> String {
 }
 
 /// The error of a command that must fail with this exit code.
-async fn fails(node: &Running, arguments: &[&str], code: i32) -> String {
+pub(super) async fn fails(node: &Running, arguments: &[&str], code: i32) -> String {
     let output = run(node, arguments).await;
     assert_eq!(
         output.status.code(),
@@ -206,13 +206,19 @@ async fn a_cluster_without_one_node_is_shown_and_written() {
     let dir = directory();
     let mut nodes = three(dir.path(), |_| {}).await;
     let stopped = nodes.remove(0);
+    let id = stopped.id();
     let address = stopped.http.address().to_owned();
     stopped.server.shutdown().await.unwrap();
     settled(&mut nodes).await;
     let servers = format!("{address},{}", nodes[0].http.address());
     let written = quorate(&servers, &["kv", "put", "a", "1"]).output().await;
     assert!(written.as_ref().unwrap().status.success(), "{written:?}");
-    let status = done(&nodes[0], &["status"]).await;
+    let status = run(&nodes[0], &["status"]).await;
+    assert_eq!(status.status.code(), Some(4), "{status:?}");
+    let status = String::from_utf8(status.stdout).unwrap();
+    assert!(status.contains(&format!("node {id} is silent")), "{status}");
+    let metrics = nodes[0].http.get("/metrics").await;
+    assert!(metrics.text().contains("\nquorate_silent_voters 1\n"));
     let leader = nodes[0].http.status().await.leader.unwrap();
     assert!(
         status.starts_with(&format!("Node {leader} leads")),
@@ -221,6 +227,23 @@ async fn a_cluster_without_one_node_is_shown_and_written() {
     let row = status.lines().find(|line| line.contains(&address)).unwrap();
     assert!(row.ends_with("does not answer"), "{status}");
     assert!(status.contains("all entries are committed"), "{status}");
+}
+
+#[tokio::test]
+async fn the_leadership_moves_on_request() {
+    let dir = directory();
+    let mut nodes = three(dir.path(), |_| {}).await;
+    let wanted = nodes[2].id();
+    for _ in 0..2 {
+        done(&nodes[1], &["members", "transfer", &wanted.to_string()]).await;
+        settled(&mut nodes).await;
+        assert_eq!(nodes[0].id(), wanted);
+    }
+    done(&nodes[1], &["members", "transfer"]).await;
+    settled(&mut nodes).await;
+    assert_ne!(nodes[0].id(), wanted);
+    let refused = fails(&nodes[1], &["members", "transfer", "9"], 1).await;
+    assert!(refused.contains("n9"), "{refused}");
 }
 
 #[tokio::test]

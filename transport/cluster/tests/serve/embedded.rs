@@ -106,6 +106,7 @@ async fn an_operator_changes_the_members_and_finds_a_difference() {
 
     members[2].shutdown().await.unwrap();
     shows(run("members --raft @"), 0, "does not answer").await;
+    shows(run("status --raft @"), 4, "node 3 is silent").await;
     shows(
         run("members replace 3 4 --raft @"),
         1,
@@ -125,6 +126,10 @@ async fn an_operator_changes_the_members_and_finds_a_difference() {
     members[0].write(None).await.unwrap();
     shows(run("members verify --raft @"), 1, "different state: n").await;
     shows(run("status --raft @"), 4, "differs from the leader's").await;
+    let marked = members.iter().find(|it| it.status().mark().is_some());
+    let clear = format!("members clear-diverged {} --raft @", marked.unwrap().id().0);
+    shows(quorate(&clear, &address), 0, "leads").await;
+    until("no mark", || marked.unwrap().status().mark().is_none()).await;
 }
 
 #[tokio::test]

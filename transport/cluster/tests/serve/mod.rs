@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 mod admin;
+mod alerts;
 mod api_page;
 mod backup;
 mod bad_machine;
@@ -22,6 +23,8 @@ mod levels;
 mod limits;
 mod list;
 mod members;
+#[cfg(target_os = "linux")]
+mod memory;
 mod metrics;
 mod pods;
 mod process;

@@ -1,4 +1,4 @@
-//! The variables of the guide's `StatefulSet` serve every pod, for good.
+//! The variables of the `StatefulSet` in `deploy` serve every pod, for good.
 
 use std::ops::Range;
 use std::process::{Command, Output};
@@ -6,37 +6,53 @@ use std::{fs, thread};
 
 use axum::http::Method;
 use quorate::api::{LeaseGranted, ProblemKind};
-use quorate_test_kit::{Process, eventually, until};
+use quorate_test_kit::{Process, eventually, until, variables_in};
 
 use super::backup::backup;
 use super::processes::{Cluster, Node, leader, put, quorate};
 use super::support::{Answer, Http, fresh_key};
+use super::tls::Authority;
 
 const GUIDE: &str = include_str!("../../OPERATIONS.md");
 
-/// The variables of the guide, with this cluster's addresses and directories. The addresses of
+const MANIFESTS: [&str; 2] = [
+    include_str!("../../deploy/kubernetes/base/statefulset.yaml"),
+    include_str!("../../deploy/kubernetes/pod.yaml"),
+];
+
+/// The variables of the manifests, with this cluster's addresses and directories. The addresses of
 /// `replicas` pods stand for the name of the headless Service.
-fn variables(cluster: &Cluster, id: u64, replicas: u64) -> Vec<(&'static str, String)> {
+fn all_variables(cluster: &Cluster, id: u64, replicas: u64) -> Vec<(&'static str, String)> {
     let seeds = Vec::from_iter((0..replicas).map(|id| cluster.http(id))).join(",");
-    let variable = |line: &'static str| {
-        let (name, value) = line
-            .trim()
-            .strip_prefix("- { name: ")?
-            .split_once(", value: ")?;
-        let value = match value.trim_matches(['"', ' ', '}']) {
+    let local = |(name, value): (&'static str, &str)| {
+        let value = match value {
             "$(POD)" => format!("quorate-{id}"),
             "/data" => cluster.data(id).display().to_string(),
             "0.0.0.0:7101" | "$(POD).quorate.$(NAMESPACE).svc:7101" => cluster.raft(id),
             "0.0.0.0:8101" => cluster.http(id),
-            "quorate:8101" => seeds.clone(),
+            "https://$(POD).quorate.$(NAMESPACE).svc:8101" => {
+                format!("https://{}", cluster.http(id))
+            }
+            "quorate.$(NAMESPACE).svc:8101" => seeds.clone(),
+            path if path.starts_with('/') => format!("{}{path}", cluster.dir.path().display()),
             plain => {
-                assert!(!plain.contains([':', '$', '/']), "{plain}");
+                assert!(!plain.contains([':', '$']), "{plain}");
                 plain.to_owned()
             }
         };
-        Some((name, value))
+        (name, value)
     };
-    GUIDE.lines().filter_map(variable).collect()
+    Vec::from_iter(MANIFESTS.into_iter().flat_map(variables_in).map(local))
+}
+
+/// Without TLS, HTTPS and tokens, so that the tests can use their plain client.
+fn variables(cluster: &Cluster, id: u64, replicas: u64) -> Vec<(&'static str, String)> {
+    let mut variables = all_variables(cluster, id, replicas);
+    variables.retain(|(name, value)| {
+        let is_secret = value.starts_with('/') && *name != "QUORATE_DATA";
+        !is_secret && *name != "QUORATE_CLUSTER"
+    });
+    variables
 }
 
 fn pod(cluster: &Cluster, id: u64, replicas: u64) -> Command {
@@ -50,13 +66,16 @@ fn deploy(cluster: &Cluster, ids: Range<u64>, replicas: u64) -> Vec<Node> {
     ids.map(start).collect()
 }
 
+fn init_of_the_guide() -> &'static str {
+    let (_, rest) = GUIDE
+        .split_once("$ kubectl exec quorate-0 -- quorate ")
+        .unwrap();
+    rest.lines().next().unwrap()
+}
+
 /// Runs the guide's `quorate init` in the first pod.
 fn init(cluster: &Cluster, more: &[&str]) -> Output {
-    let (_, rest) = GUIDE
-        .split_once("`kubectl exec quorate-0 -- quorate ")
-        .unwrap();
-    let (arguments, _) = rest.split_once('`').unwrap();
-    let mut command = quorate(&Vec::from_iter(arguments.split(' ')));
+    let mut command = quorate(&Vec::from_iter(init_of_the_guide().split(' ')));
     command.args(more).envs(variables(cluster, 0, 3));
     command.env("QUORATE_SERVER", cluster.http(0));
     command.output().unwrap()
@@ -106,6 +125,56 @@ async fn all_vote_and_have_the_data(pods: &[Node]) {
         pod.http.ready().await;
         pod.sees_voters(&Vec::from_iter(0..pods.len() as u64)).await;
         pod.has_applied("kept").await;
+    }
+}
+
+/// Runs the guide's commands that make the secrets, with files in place of the mounted ones.
+fn create_secrets(cluster: &Cluster) {
+    let mut blocks = GUIDE
+        .split("```")
+        .filter_map(|it| it.strip_prefix("console\n"));
+    let script = blocks.find(|it| it.contains("create secret")).unwrap();
+    let kubectl = r#"kubectl() {
+        case $3 in tls) to=tls ;; generic) to=tokens ;; *) to=ca ;; esac
+        mkdir $to
+        for word; do case $word in
+            --cert=*) cp "${word#*=}" tls/tls.crt ;;
+            --key=*) cp "${word#*=}" tls/tls.key ;;
+            --from-file=*) pair=${word#*=}; cp "${pair#*=}" "$to/${pair%=*}" ;;
+        esac; done
+    }"#;
+    let script = script
+        .replace("$ ", "")
+        .replace("DNS:", "IP:127.0.0.1,DNS:");
+    let authority = Authority::new().0;
+    let directory = cluster.dir.path();
+    fs::write(directory.join("ca.pem"), authority.pem()).unwrap();
+    fs::write(directory.join("ca.key"), authority.key().serialize_pem()).unwrap();
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", &format!("{kubectl}\n{script}")]);
+    printed(shell.current_dir(directory).output().unwrap());
+}
+
+#[tokio::test]
+async fn pods_with_the_secrets_of_the_guide_serve_its_commands() {
+    let cluster = Cluster::steady();
+    create_secrets(&cluster);
+    let in_pod = |id, line: &str| {
+        let mut command = quorate(&Vec::from_iter(line.split(' ')));
+        command.envs(all_variables(&cluster, id, 3));
+        command
+    };
+    let pods = [0, 1, 2].map(|id| Node::listening(in_pod(id, "serve"), &cluster.http(id)));
+    let exec = |id, line| printed(in_pod(id, line).output().unwrap());
+    assert!(exec(0, init_of_the_guide()).starts_with("Created"));
+    exec(1, "kv put a kept");
+    exec(1, "members transfer");
+    assert_eq!(exec(2, "kv get a").trim(), "kept");
+    assert!(exec(2, "status").contains("leads the cluster quorate.internal"));
+    for pod in &pods {
+        let plain = pod.http.get("/readyz").await;
+        plain.problem(ProblemKind::HttpsRequired);
+        assert!(!pod.log().contains("unknown environment"), "{}", pod.log());
     }
 }
 

@@ -24,7 +24,7 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
 fn certify(pods: &Pods) {
     let authority = Authority::new().0;
     let write = |name: &str, text| fs::write(pods.path(name), text).unwrap();
-    write("tls/ca.crt", authority.pem());
+    write("ca/ca.crt", authority.pem());
     for (file, name) in [
         ("tls/tls", "*.bank.internal"),
         ("client", "client.bank.internal"),
@@ -45,7 +45,7 @@ fn client(pods: &Pods) -> Client<Bank<1, false>> {
         domain: "bank.internal".to_owned(),
         certificate: pods.path("client.crt"),
         key: pods.path("client.key"),
-        authorities: pods.path("tls/ca.crt"),
+        authorities: pods.path("ca/ca.crt"),
     });
     Client::new(settings).unwrap()
 }
@@ -84,7 +84,7 @@ fn lose_volumes(pods: &mut Pods, lost: &[usize]) {
 }
 
 async fn is_not_ready(pods: &Pods, pod: usize) -> bool {
-    let probe = between(GUIDE, "{path: ", ", port: 8000}");
+    let probe = between(pods::BASE, "{path: ", ", port: http}");
     pods.probe(pod).await.get(probe).await.status == 503
 }
 
@@ -97,6 +97,7 @@ fn the_guide_shows_the_program_that_runs() {
 #[tokio::test]
 async fn every_command_of_the_guide_has_its_effect() {
     let [
+        install,
         init,
         watch,
         resize,
@@ -111,11 +112,19 @@ async fn every_command_of_the_guide_has_its_effect() {
     ] = Vec::from_iter(blocks()).try_into().unwrap();
     let mut pods = Pods::new();
     certify(&pods);
-    pods.scale(3);
+    pods.run(install).await;
     pods.run(init).await;
     all_vote(&mut pods).await;
     assert_eq!(add(&pods, 1).await, 1);
     pods.run(watch).await;
+    eventually("the metrics", async || {
+        let metrics = pods.probe(0).await.get("/metrics").await;
+        metrics
+            .text()
+            .contains("quorate_has_leader{node=\"0\"} 1")
+            .then_some(())
+    })
+    .await;
     pods.run(resize).await;
     all_vote(&mut pods).await;
 
@@ -123,7 +132,7 @@ async fn every_command_of_the_guide_has_its_effect() {
     certify(&pods);
     pods.run(roll).await;
     assert_eq!(add(&pods, 1).await, 2);
-    pods.run("$ kubectl set image statefulset/bank bank=registry.example/bank:1")
+    pods.run("$ kubectl set image statefulset/bank member=registry.example/bank:1")
         .await;
     pods.roll_out().await;
     pods.run(roll).await;

@@ -1,13 +1,55 @@
 //! A node under a service manager: reloads, restarts and collected logs.
 
 use std::fs;
+use std::io::ErrorKind;
+use std::process::Command;
 
 use quorate::serve::{MemberOptions, Server};
-use quorate_test_kit::{Process, Signal, until};
+use quorate_test_kit::{Process, Signal, not_tested, until};
 use serde_json::Value;
 
 use super::processes::{Cluster, serve};
 use super::support::{directory, nowhere, options};
+
+const UNIT: &str = include_str!("../../deploy/systemd/quorate.service");
+
+#[test]
+fn systemd_accepts_the_unit_of_the_service_and_that_of_a_program() {
+    let program = include_str!("../../../../raft-core/member/deploy/systemd/program.conf");
+    let dir = directory();
+    fs::create_dir(dir.path().join("bank.service.d")).unwrap();
+    let verify = |unit: &str| {
+        // systemd checks that the programs exist.
+        let installed = |text: &str| {
+            let paths = ["/usr/local/bin/quorate", "/usr/local/bin/bank"];
+            let own = env!("CARGO_BIN_EXE_quorate");
+            (paths.iter()).fold(text.to_owned(), |text, path| text.replace(path, own))
+        };
+        let units = ["quorate.service", "bank.service"].map(|name| dir.path().join(name));
+        for path in &units {
+            fs::write(path, installed(unit)).unwrap();
+        }
+        fs::write(
+            dir.path().join("bank.service.d/program.conf"),
+            installed(program),
+        )
+        .unwrap();
+        let output = Command::new("systemd-analyze")
+            .arg("verify")
+            .args(units)
+            .output();
+        // An unknown setting is only a warning.
+        output.map(|it| (it.status.success(), String::from_utf8(it.stderr).unwrap()))
+    };
+    match verify(UNIT) {
+        Err(error) if error.kind() == ErrorKind::NotFound => not_tested("systemd is missing"),
+        verdict => {
+            assert_eq!(verdict.unwrap(), (true, String::new()));
+            let (_, said) = verify(&UNIT.replace("RestartSec", "RestartIn")).unwrap();
+            assert!(said.contains("RestartIn"), "{said}");
+        }
+    }
+}
 
 #[tokio::test]
 async fn a_reload_during_the_start_does_not_end_the_node() {
@@ -28,7 +70,7 @@ async fn a_reload_during_the_start_does_not_end_the_node() {
 /// The time runs ahead whenever all tasks wait.
 #[tokio::test(start_paused = true)]
 async fn the_unit_restarts_a_node_whose_cluster_or_files_are_not_there_yet() {
-    let mut lines = include_str!("../../OPERATIONS.md").lines();
+    let mut lines = UNIT.lines();
     let is_final = lines.find_map(|line| line.strip_prefix("RestartPreventExitStatus="));
     let dir = directory();
     let mut joining = MemberOptions::from(options(2, dir.path()));

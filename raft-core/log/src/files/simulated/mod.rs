@@ -10,6 +10,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{self, ErrorKind};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -100,6 +101,8 @@ struct Inode {
     has_name: bool,
     /// The process that has locked the file, or `NOBODY`. The lock of a dead process is free.
     locked_by: u64,
+    /// Reads of these bytes fail, until a write replaces some of them.
+    unreadable: Range<usize>,
 }
 
 /// How many quarters of the unsynced changes survive a power failure.
@@ -249,6 +252,13 @@ impl Simulated {
         state.edit(&file, |content| content.damage(change));
     }
 
+    /// Loses these bytes of a file like a bad sector: their reads fail. Panics if there is no such
+    /// file.
+    pub fn spoil(&self, path: &Path, bytes: Range<usize>) {
+        self.damage(path, |content| content[bytes.clone()].fill(0));
+        lock(&self.state().existing(path)).unreadable = bytes;
+    }
+
     fn living(&self) -> u64 {
         self.0.living.load(Ordering::Relaxed)
     }
@@ -310,6 +320,10 @@ impl State {
 }
 
 impl Inode {
+    fn has_bad_sector_in(&self, at: usize, count: usize) -> bool {
+        at.max(self.unreadable.start) < at.saturating_add(count).min(self.unreadable.end)
+    }
+
     fn size(&self) -> u64 {
         self.content.bytes().len() as u64
     }

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 
 use super::names::Node;
 use super::{Fate, File, Inode, NOBODY, Operation, Simulated, State, lock};
+use crate::files::sectors::BAD_SECTOR;
 use crate::files::{FileSystem, Kind, Mode, OpenFile};
 
 type Judge = Box<dyn FnMut(Operation, &Path) -> Fate + Send>;
@@ -322,6 +323,9 @@ impl OpenFile for Handle {
         self.process
             .run_atomic(Operation::Read, &self.path, |state| {
                 let inode = lock(&self.file);
+                if inode.has_bad_sector_in(in_memory(offset), bytes.len()) {
+                    return Err(io::Error::from_raw_os_error(BAD_SECTOR));
+                }
                 let rest = inode.content.bytes().get(in_memory(offset)..);
                 let found = rest.unwrap_or_default().get(..bytes.len());
                 bytes.copy_from_slice(found.ok_or(ErrorKind::UnexpectedEof)?);
@@ -336,6 +340,10 @@ impl OpenFile for Handle {
             let room = in_memory(state.max_size(&self.file).saturating_sub(offset));
             let part = &bytes[..state.steps(fate, bytes.len()).min(room)];
             state.edit(&self.file, |content| content.write(in_memory(offset), part));
+            let mut inode = lock(&self.file);
+            if inode.has_bad_sector_in(in_memory(offset), part.len()) {
+                inode.unreadable = 0..0;
+            }
             if bytes.len() > room {
                 return Err(ErrorKind::StorageFull.into());
             }

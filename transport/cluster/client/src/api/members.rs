@@ -36,6 +36,12 @@ pub struct Members {
     /// Whether the answering node has lost entries of its log, and has not got them again yet.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub healing: bool,
+    /// Whether the answering node has replaced damaged files, at or since its start.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub repaired: bool,
+    /// Whether the answering node is marked because its state differs from that of the others.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub diverged: bool,
     /// Only in the answer to a recovery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<Recovery>,
@@ -50,7 +56,9 @@ impl Members {
     #[doc(hidden)]
     pub fn ailment(&self) -> Option<String> {
         let slow = "has a slow disk: check whether its volume is throttled or failing";
+        let diverged = "has different data, and sends no snapshot or backup: replace it";
         self.hindrance()
+            .or_else(|| self.diverged.then(|| diverged.to_owned()))
             .or_else(|| self.slow_disk.then(|| slow.to_owned()))
     }
 
@@ -172,6 +180,18 @@ pub struct PromoteMember {
     /// The id of a member to remove in the same step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<u64>,
+}
+
+/// A request to hand over the leadership.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+#[doc(hidden)]
+pub struct Transfer {
+    /// The old leader, so that a retry does not hand the leadership back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to: Option<u64>,
 }
 
 /// A request to continue with the members that answer, when a majority is lost for good.

@@ -58,7 +58,7 @@ pub use members::{
     Recovery,
 };
 #[doc(hidden)]
-pub use members::{Join, RecoverWithout};
+pub use members::{Join, RecoverWithout, Transfer};
 pub use problem::{Problem, ProblemKind};
 pub use status::{PeerProgress, Status};
 

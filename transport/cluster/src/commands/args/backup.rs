@@ -54,6 +54,10 @@ pub struct BackupArgs {
     /// does the file if the node's version knows this option.
     #[arg(long)]
     pub allow_stale: bool,
+    /// Take the backup from the first node that answers, even if its state was found to differ from
+    /// that of the others.
+    #[arg(long)]
+    pub force: bool,
     #[command(flatten)]
     pub(crate) raft: RaftArgs,
 }

@@ -117,8 +117,8 @@ pub enum MembersCommand {
         #[arg(long)]
         accept_data_loss: bool,
     },
-    /// Hand over the leadership. Needs --raft.
-    #[command(after_help = "EXAMPLE:\n  quorate members transfer 2 --raft 127.0.0.1:7001")]
+    /// Hand over the leadership.
+    #[command(after_help = "EXAMPLE:\n  quorate members transfer 2")]
     Transfer {
         /// The next leader. Default: the voter that can lead soonest.
         id: Option<u64>,
@@ -131,4 +131,13 @@ pub enum MembersCommand {
     /// Upgrade all members first. Afterwards, none can go back to 0.1.0.
     #[command(after_help = "EXAMPLE:\n  quorate members upgrade-encoding --raft 127.0.0.1:7001")]
     UpgradeEncoding,
+    /// Remove the mark of a member whose state was found to differ, if you know that it is right.
+    ///
+    /// A marked member hands over the leadership, and sends no snapshot or backup. Usually, you
+    /// replace it instead. The next comparison that finds a difference marks it again.
+    #[command(after_help = "EXAMPLE:\n  quorate members clear-diverged 2")]
+    ClearDiverged {
+        /// The --id of the member. It must answer.
+        id: u64,
+    },
 }

@@ -13,8 +13,13 @@ pub(super) async fn run(args: &BackupArgs, cluster: Embedded) -> Result<(), Back
     let unwritable = |error| BackupError::write(&args.file, error);
     let target = Target::of(&args.file).map_err(unwritable)?;
     let mut sink = target.open().await.map_err(unwritable)?;
-    let download = match cluster.admin.download().await {
-        Err(Error::NotDone(_)) if args.allow_stale => cluster.admin.download_stale().await,
+    let begin = async |is_current| match (args.force, is_current) {
+        (true, _) => cluster.admin.download_forced(is_current).await,
+        (false, true) => cluster.admin.download().await,
+        (false, false) => cluster.admin.download_stale().await,
+    };
+    let download = match begin(true).await {
+        Err(Error::NotDone(_)) if args.allow_stale => begin(false).await,
         Err(error @ Error::NotDone(_)) => Err(BackupError::NotCurrent(error.into()))?,
         Err(Error::Refused(why)) => Err(CommandError::Input(why))?,
         download => download,

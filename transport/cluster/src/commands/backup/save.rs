@@ -49,7 +49,7 @@ async fn run(args: &BackupArgs) -> Result<(), BackupError> {
             body,
             stale,
             unapplied,
-        } = source::open(&mut client, args.allow_stale).await?;
+        } = source::open(&mut client, args).await?;
         let downloading = download(body, Duration::from_secs(args.timeout), sink);
         let downloaded;
         (sink, downloaded) = downloading.await.map_err(unwritable)?;

@@ -10,6 +10,7 @@ use crate::api::{ProblemKind, header as names};
 use crate::client::seam::Body;
 use crate::client::{Client, Route};
 use crate::commands::CommandError;
+use crate::commands::args::BackupArgs;
 use crate::commands::connect::answer;
 use crate::service::backup_file::Stale;
 
@@ -25,16 +26,25 @@ pub(super) struct Source {
 }
 
 /// Asks for a current backup for as long as the client retries, and only then for a stale one.
-pub(super) async fn open(client: &mut Client, allow_stale: bool) -> Result<Source, BackupError> {
-    match answer(client.open("/v1/backup", Route::Leader).await) {
+pub(super) async fn open(client: &mut Client, args: &BackupArgs) -> Result<Source, BackupError> {
+    // Nodes of 0.1.1 refuse the parameter.
+    let (current, stale) = if args.force {
+        (
+            "/v1/backup?force=true",
+            "/v1/backup?consistency=eventual&force=true",
+        )
+    } else {
+        ("/v1/backup", "/v1/backup?consistency=eventual")
+    };
+    match answer(client.open(current, Route::Leader).await) {
         Ok((node, answer)) => Ok(Source {
             node,
             body: answer.into_body(),
             stale: None,
             unapplied: 0,
         }),
-        Err(error @ CommandError::NoAnswer { .. }) if allow_stale => {
-            newest(client).await.unwrap_or(Err(error.into()))
+        Err(error @ CommandError::NoAnswer { .. }) if args.allow_stale => {
+            newest(client, stale).await.unwrap_or(Err(error.into()))
         }
         Err(error) if lacks_a_leader(&error) => Err(BackupError::NotCurrent(error)),
         Err(error) => Err(error.into()),
@@ -47,7 +57,7 @@ fn lacks_a_leader(error: &CommandError) -> bool {
 }
 
 /// Asks the node that has applied the most entries. `None` if no node answers.
-async fn newest(client: &mut Client) -> Option<Result<Source, BackupError>> {
+async fn newest(client: &mut Client, path: &str) -> Option<Result<Source, BackupError>> {
     let asked = (0..client.nodes()).map(|position| {
         let mut client = client.clone();
         async move { Some((position, client.status(position).await.ok()?)) }
@@ -63,7 +73,6 @@ async fn newest(client: &mut Client) -> Option<Result<Source, BackupError>> {
                     .to_owned(),
             }));
         }
-        let path = "/v1/backup?consistency=eventual";
         let opened = client.open(path, Route::Only(position)).await;
         if let Some((node, answer)) = opened.ok() {
             return Some(Ok(Source {

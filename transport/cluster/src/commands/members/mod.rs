@@ -10,9 +10,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
-use crate::api::{AddMember, Member, MemberRole, Members, Recovery};
+use crate::api::{AddMember, Member, MemberRole, Members, Recovery, Transfer};
 use crate::client::seam::{PAUSE, normalize};
-use crate::client::{Outcome, Route};
+use crate::client::{Client, Outcome, Route};
 use crate::commands::args::{MembersArgs, MembersCommand};
 use crate::commands::connect::{answer, connect};
 use crate::commands::{CommandError, Embedded, indented, say};
@@ -99,9 +99,7 @@ async fn ask_service(
     let client = connect(&servers, args.timeout, &args.client)?;
     let mut asking = client.clone();
     match command {
-        MembersCommand::Transfer { .. }
-        | MembersCommand::Verify
-        | MembersCommand::UpgradeEncoding => {
+        MembersCommand::Verify | MembersCommand::UpgradeEncoding => {
             let why = "this command is for a program on quorate-raft. Add --raft HOST:PORT";
             return Err(CommandError::Input(why.to_owned()));
         }
@@ -123,6 +121,14 @@ async fn ask_service(
         MembersCommand::Promote { id } => asking.promote_member(id, None).await,
         MembersCommand::Remove { id } => asking.remove_member(id).await,
         MembersCommand::Replace { old, new } => asking.promote_member(new, Some(old)).await,
+        MembersCommand::Transfer { id } => {
+            let from = listed.leader;
+            asking.transfer(&Transfer { from, to: id }).await
+        }
+        MembersCommand::ClearDiverged { id } => {
+            let mut member = client_of(id, &client, &servers, &listed).await?;
+            member.clear_diverged(id).await
+        }
         MembersCommand::Recover { .. } => recover::run(args, &mut asking).await?,
         _ => Outcome::Ok(listed),
     })?;
@@ -133,6 +139,28 @@ async fn ask_service(
         Some(answer.filter(|answer| answer.cluster == members.cluster))
     };
     Ok(await_leader(ask, |it| &it.http, &servers, &members, deadline).await)
+}
+
+/// A client for one member. Behind a proxy, only `servers` have the member's own address.
+async fn client_of(
+    id: u64,
+    client: &Client,
+    servers: &[String],
+    listed: &Members,
+) -> Result<Client, CommandError> {
+    let Some(member) = listed.members.iter().find(|member| member.id == id) else {
+        return Err(CommandError::Refused(format!("node {id} is not a member")));
+    };
+    for address in member.http.iter().chain(servers) {
+        if let Some(mut only) = client.only_for(address)
+            && only.status(0).await.ok().is_some_and(|it| it.id == id)
+        {
+            return Ok(only);
+        }
+    }
+    Err(CommandError::Refused(format!(
+        "node {id} has not answered at a known address. Start it, or add its own address to --server"
+    )))
 }
 
 /// Returns the members as the leader knows them, with their progress. Waits for the end of an
@@ -271,9 +299,9 @@ fn losses(recovery: &Recovery) -> String {
 
 fn state(member: &Member, leader: Option<u64>) -> String {
     match member.progress {
+        Some(progress) if progress.diverged_at.is_some() => "has different data".to_owned(),
         _ if leader == Some(member.id) => "leads".to_owned(),
         None => "-".to_owned(),
-        Some(progress) if progress.diverged_at.is_some() => "has different data".to_owned(),
         Some(progress) if !progress.active => "does not answer".to_owned(),
         Some(progress) if progress.behind == 0 => "has all entries".to_owned(),
         Some(progress) if progress.behind == 1 => "1 entry behind".to_owned(),

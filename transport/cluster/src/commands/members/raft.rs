@@ -34,6 +34,7 @@ pub(super) async fn run(
         MembersCommand::Remove { id } => admin.change(None, Some(NodeId(id))).await?,
         MembersCommand::Transfer { id } => _ = admin.transfer(id.map(NodeId)).await?,
         MembersCommand::UpgradeEncoding => admin.upgrade_encoding().await?,
+        MembersCommand::ClearDiverged { id } => admin.clear_diverged(NodeId(id)).await?,
         MembersCommand::Verify => {
             let differing = Vec::from_iter(admin.verify().await?.iter().map(NodeId::to_string));
             if !differing.is_empty() {

@@ -1,8 +1,8 @@
 //! Each limit beside its use, and when certificates expire.
 
 use crate::serve::app::{App, Usage};
-use crate::serve::list::MAX_SENT_BYTES;
 use crate::serve::prometheus::Text;
+use crate::serve::unsent::MAX_UNSENT_BYTES;
 use crate::service::MAX_WAITERS;
 
 pub(super) fn render(text: &mut Text, app: &App, usage: &Usage) {
@@ -52,9 +52,9 @@ pub(super) fn render(text: &mut Text, app: &App, usage: &Usage) {
         ),
         (
             "list_bytes",
-            "Bytes of lists that clients have not accepted yet.",
-            app.sent.available_permits(),
-            MAX_SENT_BYTES,
+            "Bytes of lists and events that clients have not accepted yet.",
+            app.unsent.free_bytes(),
+            MAX_UNSENT_BYTES,
         ),
     ] {
         pair(name, help, (max - free) as u64, max as u64);

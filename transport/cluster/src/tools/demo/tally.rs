@@ -1,15 +1,13 @@
 //! Counts requests and measures latencies, by phase and level.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use hdrhistogram::Histogram;
 use quorate_consistency::Level;
+use quorate_consistency::choose::Percentiles;
 
 use super::plan::Phase;
 use super::span::Span;
-
-/// The longest latency that is measured, in microseconds: a minute.
-const MAX_LATENCY_MICROS: u64 = 60_000_000;
 
 /// A row of the table: all writes, or the reads at one level.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
@@ -55,8 +53,7 @@ pub(super) struct Cell {
     /// Requests to the node under attack.
     pub(super) sent_to_victim: u64,
     pub(super) answered_by_victim: u64,
-    /// `None` until the first answer.
-    latency_micros: Option<Histogram<u64>>,
+    latency: Percentiles,
     staleness: Staleness,
 }
 
@@ -80,8 +77,7 @@ impl Cell {
     }
 
     pub(super) fn latency_ms(&self, percentile: f64) -> Option<f64> {
-        let latency = self.latency_micros.as_ref()?;
-        Some(latency.value_at_percentile(percentile) as f64 / 1e3)
+        Some(self.latency.at(percentile)?.as_secs_f64() * 1e3)
     }
 
     /// Mean and maximum.
@@ -121,10 +117,7 @@ impl Tally {
         cell.sent += 1;
         if answered {
             cell.answered += 1;
-            let latency = cell.latency_micros.get_or_insert_with(|| {
-                Histogram::new_with_bounds(1, MAX_LATENCY_MICROS, 3).expect("the bounds are valid")
-            });
-            latency.saturating_record((span.nanos() / 1_000).max(1));
+            cell.latency.record(Duration::from_nanos(span.nanos()));
         }
     }
 

@@ -256,10 +256,8 @@ fn with_addresses(cluster: &Cluster, text: &str) -> String {
 #[tokio::test]
 async fn the_guide_for_systemd_restores_a_file_in_the_data_directory() {
     let cluster = Cluster::steady();
-    let (_, unit) = include_str!("../../../OPERATIONS.md")
-        .split_once("```sh\n")
-        .unwrap();
-    let variables = with_addresses(&cluster, unit.split_once("```").unwrap().0);
+    let variables = include_str!("../../../deploy/systemd/quorate.env");
+    let variables = with_addresses(&cluster, variables);
     let nodes = [1, 2, 3].map(|id| {
         // Its options override the id and the addresses of the first machine.
         let mut command = cluster.command(id, &[]);

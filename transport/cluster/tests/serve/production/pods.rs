@@ -7,9 +7,9 @@ use std::path::PathBuf;
 use std::process::{Output, Stdio};
 use std::{fs, thread};
 
-use quorate_test_kit::{Process, Signal, nowhere, this_test, until};
+use quorate_test_kit::{Process, Signal, nowhere, this_test, until, variables_in};
 
-use super::{GUIDE, between};
+use super::between;
 use crate::serve::processes::quorate;
 use crate::serve::support::{Http, directory};
 
@@ -28,14 +28,10 @@ pub(super) struct Pods {
     directory: tempfile::TempDir,
 }
 
-/// The variables in the guide's manifest of this kind, and `IMAGE`.
-fn variables_in(kind: &str) -> BTreeMap<&'static str, &'static str> {
-    let manifest = between(GUIDE, &format!("kind: {kind}\n"), "```");
-    let variables = manifest.lines().filter(|line| line.contains(", value: "));
-    let variables = variables.map(|line| (between(line, "name: ", ","), between(line, "\"", "\"")));
-    let image = ("IMAGE", between(manifest, "image: ", "\n"));
-    variables.chain([image]).collect()
-}
+pub(super) const BASE: &str = include_str!("../../../deploy/kubernetes/base/statefulset.yaml");
+const OVERLAY: &str = include_str!("../../../../../raft-core/member/deploy/kubernetes/pod.yaml");
+const TRIAL_POD: &str =
+    include_str!("../../../../../raft-core/member/deploy/kubernetes/trial.yaml");
 
 /// Unlike [`Http`], this accepts a process that ends meanwhile.
 fn passes_probe(address: &str) -> bool {
@@ -63,13 +59,16 @@ impl Pods {
             running: BTreeMap::new(),
             raft: [(); TRIAL + 1].map(|()| nowhere()),
             http: [(); TRIAL + 1].map(|()| nowhere()),
-            template: variables_in("StatefulSet"),
+            template: BTreeMap::from_iter(
+                (variables_in(BASE).chain(variables_in(OVERLAY)))
+                    .chain([("IMAGE", "registry.example/bank:1")]),
+            ),
             trial: None,
             is_template_new: false,
             replicas: 0,
             directory: directory(),
         };
-        for volume in ["tls", "backups"] {
+        for volume in ["tls", "ca", "backups"] {
             fs::create_dir(pods.path(volume)).unwrap();
         }
         pods
@@ -102,12 +101,12 @@ impl Pods {
             "0.0.0.0:7000" | "127.0.0.1:7000" => self.raft[pod].clone(),
             "0.0.0.0:8000" => self.http[pod].clone(),
             // The headless Service, as it resolves at the start of the pod.
-            "bank:7000" => self.raft[..self.replicas].join(","),
+            "bank.$(NAMESPACE).svc:7000" => self.raft[..self.replicas].join(","),
             "/data" => path(&format!("data-bank-{pod}")),
             _ if text.starts_with('/') => path(&text[1..]),
             _ => {
                 let mut text = text
-                    .replace("$(POD_NAME)", &format!("bank-{pod}"))
+                    .replace("$(POD)", &format!("bank-{pod}"))
                     .replace(".$(NAMESPACE).svc", "");
                 for (other, address) in self.raft.iter().enumerate() {
                     text = text.replace(&format!("bank-{other}.bank:7000"), address);
@@ -189,7 +188,8 @@ impl Pods {
 
     fn start_trial(&mut self) {
         let mut command = this_test("serve::production::program::main");
-        for (name, value) in variables_in("Pod") {
+        command.env("IMAGE", between(TRIAL_POD, "image: ", "\n"));
+        for (name, value) in variables_in(TRIAL_POD) {
             command.env(name, self.local(TRIAL, value));
         }
         self.trial = Some(Process::start(command.stdout(Stdio::piped())));
@@ -229,13 +229,25 @@ impl Pods {
                 ["rollout", "status", "statefulset/bank"] => self.roll_out().await,
                 ["set", what, "statefulset/bank", change] => {
                     match (what, change.split_once('=')) {
-                        ("image", Some(("bank", image))) => self.template.insert("IMAGE", image),
+                        ("image", Some(("member", image))) => self.template.insert("IMAGE", image),
                         ("env", Some((name, value))) => self.template.insert(name, value),
                         _ => self.template.remove(change.strip_suffix('-').unwrap()),
                     };
                     self.is_template_new = true;
                 }
-                ["create", "-f", "trial.yaml"] => self.start_trial(),
+                ["apply", "-k", "raft-core/member/deploy/kubernetes"] => self.scale(3),
+                ["wait", "pod", "-l", "app=bank", "--for=condition=Ready", _] => {
+                    for pod in 0..self.running.len() {
+                        self.probe(pod).await.ready().await;
+                    }
+                }
+                [
+                    "create",
+                    "-f",
+                    "raft-core/member/deploy/kubernetes/trial.yaml",
+                ] => {
+                    self.start_trial();
+                }
                 ["wait", "pod/bank-trial", "--for=condition=Ready", _] => {
                     if !self.is_trial_ready().await {
                         return false;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::get;
+use metrics_exporter_prometheus::PrometheusBuilder;
 use quorate_raft::{App, Member, Settings, StoreError, Stored};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
@@ -67,7 +68,19 @@ async fn run<A: Stored>() -> Result<(), Box<dyn std::error::Error>> {
         };
         ready.map_err(|why| (StatusCode::SERVICE_UNAVAILABLE, why))
     };
-    let routes = Router::new().route("/readyz", get(ready));
+    let recorder = PrometheusBuilder::new().install_recorder()?;
+    let drained = recorder.clone();
+    // Otherwise the samples of histograms pile up while nothing scrapes them.
+    tokio::spawn(async move {
+        loop {
+            tokio::time::sleep(Duration::from_secs(5)).await;
+            drained.run_upkeep();
+        }
+    });
+    let metrics = move || async move { recorder.render() };
+    let routes = Router::new()
+        .route("/readyz", get(ready))
+        .route("/metrics", get(metrics));
     let listener = TcpListener::bind(std::env::var("HTTP_LISTEN")?).await?;
     tokio::spawn(axum::serve(listener, routes).into_future());
 

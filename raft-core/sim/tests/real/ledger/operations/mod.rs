@@ -290,6 +290,19 @@ impl Script<'_, '_> {
             assert_eq!(self.call(async move { own.verify().await })?, [flawed]);
             self.hands.count("a different state is found");
         }
+        self.hands.lab.pass(1_500)?;
+        // With fewer members, the restart would cause an election.
+        if life.ids.len() > 2 && member(flawed).status().mark().is_some() {
+            self.hands.boot(flawed, Some(life.site.volumes(flawed) - 1));
+            let is_marked = |it: Member<A>| it.status().mark().is_some();
+            let marked = || {
+                life.member::<A>(flawed)
+                    .is_some_and(is_marked)
+                    .then_some(())
+            };
+            self.wait_for(&|| marked().ok_or_else(|| format!("{flawed} has lost its mark")))?;
+            self.hands.count("a mark outlasts a restart");
+        }
         let own = admin();
         if life.has_right_calendars() && self.hands.pick(&[true, false]) {
             for &id in &life.ids[1..] {

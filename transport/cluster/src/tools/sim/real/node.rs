@@ -20,7 +20,7 @@ use crate::serve::{AnyTransport, Directory, Front, Links, Member, Replica, Serve
 /// How often the state of a node is examined.
 const LOOK_EVERY: Duration = Duration::from_millis(300);
 
-/// After these exit codes, the systemd unit in `OPERATIONS.md` does not restart the node.
+/// After these exit codes, the systemd unit in `deploy` does not restart the node.
 const FINAL_EXIT_CODES: [u8; 2] = [4, 7];
 
 pub(super) struct Nodes(pub(super) Arc<Cluster>);

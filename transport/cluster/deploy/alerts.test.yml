@@ -1,0 +1,233 @@
+# promtool test rules alerts.test.yml
+#
+# Each alert has a cluster in which it fires, and a similar one in which no alert ever does.
+rule_files: [alerts.yml]
+tests:
+  - name: QuorateMemberDown
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate-bad",instance="a"}', values: '1 1 0x10'}
+      - {series: 'up{job="quorate-good",instance="a"}', values: '1 0 0 1x10'}
+      - {series: 'up{job="quorate-bad",instance="b"}', values: '1x12'}
+      - {series: 'up{job="quorate-good",instance="b"}', values: '1x12'}
+    promql_expr_test:
+      - expr: &fired group by (alertname, job) (max_over_time(ALERTS{alertstate="firing"}[1h]))
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateMemberDown",job="quorate-bad"}', value: 1}]
+  - name: QuorateVoterSilent
+    interval: 1m
+    input_series:
+      - {series: 'quorate_silent_voters{job="quorate-bad",instance="a"}', values: '1 1 0x10'}
+      - {series: 'quorate_silent_voters{job="quorate-bad",instance="b"}', values: '0 0 1x10'}
+      - {series: 'quorate_silent_voters{job="quorate-good",instance="a"}', values: '0 1 1 0x10'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateVoterSilent",job="quorate-bad"}', value: 1}]
+  - name: QuorateNoLeader
+    interval: 1m
+    input_series:
+      - {series: 'quorate_has_leader{job="quorate-bad",instance="a"}', values: '0x12'}
+      - {series: 'quorate_has_leader{job="quorate-good",instance="a"}', values: '0x12'}
+      - {series: 'quorate_has_leader{job="quorate-good",instance="b"}', values: '1x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateNoLeader",job="quorate-bad"}', value: 1}]
+  - name: QuorateClusterGone
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate-bad",instance="a"}', values: '1 1 stale'}
+      - {series: 'up{job="quorate-good",instance="a"}', values: '1 1 stale'}
+      - {series: 'up{job="quorate-good",instance="b"}', values: '_ _ _ 1x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateClusterGone",job="quorate-bad"}', value: 1}]
+  - name: QuorateGroupWithoutLeader
+    interval: 1m
+    input_series:
+      - {series: 'quorate_groups_without_leader{job="quorate-bad",instance="a"}', values: '1x12'}
+      - {series: 'quorate_groups_without_leader{job="quorate-good",instance="a"}', values: '0 1 0x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateGroupWithoutLeader",job="quorate-bad"}', value: 1}]
+  - name: QuorateLeaderChangesOften
+    interval: 1m
+    input_series:
+      - {series: 'quorate_elections_won_total{job="quorate-bad",instance="a"}', values: '0+3x12'}
+      - {series: 'quorate_elections_won_total{job="quorate-good",instance="a"}', values: '0+3x12'}
+      - {series: 'quorate_groups{job="quorate-good",instance="a"}', values: '9x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateLeaderChangesOften",job="quorate-bad"}', value: 1}]
+  - name: QuorateSecondCluster
+    interval: 1m
+    input_series:
+      - {series: 'quorate_other_cluster_nodes{job="quorate-bad",instance="a"}', values: '0x12'}
+      - {series: 'quorate_paused{job="quorate-bad",instance="a"}', values: '1x12'}
+      - {series: 'quorate_other_cluster_nodes{job="quorate-good",instance="a"}', values: '0x12'}
+      - {series: 'quorate_paused{job="quorate-good",instance="a"}', values: '0x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateSecondCluster",job="quorate-bad"}', value: 1}]
+  - name: QuorateMemberDiverged
+    interval: 1m
+    input_series:
+      - {series: 'quorate_diverged_members{job="quorate-bad",instance="a"}', values: '0 1x12'}
+      - {series: 'quorate_diverged_members{job="quorate-good",instance="a"}', values: '0x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateMemberDiverged",job="quorate-bad"}', value: 1}]
+  - name: QuorateMemberStalls
+    interval: 1m
+    input_series:
+      - {series: 'quorate_disk_stalled{job="quorate-bad",instance="a"}', values: '0x12'}
+      - {series: 'quorate_state_machine_stalled{job="quorate-bad",instance="a"}', values: '1x12'}
+      - {series: 'quorate_disk_stalled{job="quorate-good",instance="a"}', values: '0 1 0x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateMemberStalls",job="quorate-bad"}', value: 1}]
+  - name: QuorateDiskSlow
+    interval: 1m
+    input_series:
+      - {series: 'quorate_disk_slow{job="quorate-bad",instance="a"}', values: '1x12'}
+      - {series: 'quorate_disk_slow{job="quorate-good",instance="a"}', values: '0 1 1 0x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateDiskSlow",job="quorate-bad"}', value: 1}]
+  - name: QuorateMemberHealing
+    interval: 1m
+    input_series:
+      - {series: 'quorate_healing{job="quorate-bad",instance="a"}', values: '1x12'}
+      - {series: 'quorate_healing{job="quorate-good",instance="a"}', values: '1 1 0x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateMemberHealing",job="quorate-bad"}', value: 1}]
+  - name: QuorateFilesRepaired
+    interval: 1m
+    input_series:
+      - {series: 'quorate_repaired{job="quorate-bad",instance="a"}', values: '0 1x12'}
+      - {series: 'quorate_repaired{job="quorate-good",instance="a"}', values: '0x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateFilesRepaired",job="quorate-bad"}', value: 1}]
+  - name: QuorateMemberLags
+    interval: 1m
+    input_series:
+      - {series: 'quorate_peer_lag_entries{job="quorate-bad",instance="a"}', values: '20000x12'}
+      - {series: 'quorate_apply_lag_entries{job="quorate-good",instance="a"}', values: '20000 20000 10x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateMemberLags",job="quorate-bad"}', value: 1}]
+  - name: QuorateSnapshotsFail
+    interval: 1m
+    input_series:
+      - {series: 'quorate_snapshots_failed_total{job="quorate-bad",instance="a"}', values: '0 0 1x12'}
+      - {series: 'quorate_snapshots_failed_total{job="quorate-good",instance="a"}', values: '1x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateSnapshotsFail",job="quorate-bad"}', value: 1}]
+  - name: QuorateCertificateUnusable
+    interval: 1m
+    input_series:
+      - {series: 'quorate_certificate_reloads_failed_total{job="quorate-bad",instance="a"}', values: '0+60x12'}
+      - {series: 'quorate_certificate_reloads_failed_total{job="quorate-good",instance="a"}', values: '0 1x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateCertificateUnusable",job="quorate-bad"}', value: 1}]
+  - name: QuorateCertificateExpires
+    interval: 1m
+    input_series:
+      - {series: 'quorate_certificate_expiry_timestamp_seconds{job="quorate-bad",instance="a"}', values: '86400x12'}
+      - {series: 'quorate_certificate_expiry_timestamp_seconds{job="quorate-good",instance="a"}', values: '864000x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateCertificateExpires",job="quorate-bad"}', value: 1}]
+  - name: QuorateDataNearLimit
+    interval: 1m
+    input_series:
+      - {series: 'quorate_state_bytes{job="quorate-bad",instance="a"}', values: '90x12'}
+      - {series: 'quorate_max_state_bytes{job="quorate-bad",instance="a"}', values: '100x12'}
+      - {series: 'quorate_state_bytes{job="quorate-good",instance="a"}', values: '70x12'}
+      - {series: 'quorate_max_state_bytes{job="quorate-good",instance="a"}', values: '100x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateDataNearLimit",job="quorate-bad"}', value: 1}]
+  - name: QuorateLeasesNearLimit
+    interval: 1m
+    input_series:
+      - {series: 'quorate_leases{job="quorate-bad",instance="a"}', values: '90x12'}
+      - {series: 'quorate_max_leases{job="quorate-bad",instance="a"}', values: '100x12'}
+      - {series: 'quorate_leases{job="quorate-good",instance="a"}', values: '70x12'}
+      - {series: 'quorate_max_leases{job="quorate-good",instance="a"}', values: '100x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateLeasesNearLimit",job="quorate-bad"}', value: 1}]
+  - name: QuorateIdempotencyKeysNearLimit
+    interval: 1m
+    input_series:
+      - {series: 'quorate_idempotency_keys{job="quorate-bad",instance="a"}', values: '90x12'}
+      - {series: 'quorate_max_idempotency_keys{job="quorate-bad",instance="a"}', values: '100x12'}
+      - {series: 'quorate_idempotency_keys{job="quorate-good",instance="a"}', values: '70x12'}
+      - {series: 'quorate_max_idempotency_keys{job="quorate-good",instance="a"}', values: '100x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateIdempotencyKeysNearLimit",job="quorate-bad"}', value: 1}]
+  - name: QuorateLeaseWaitersNearLimit
+    interval: 1m
+    input_series:
+      - {series: 'quorate_lease_waiters{job="quorate-bad",instance="a"}', values: '90x12'}
+      - {series: 'quorate_max_lease_waiters{job="quorate-bad",instance="a"}', values: '100x12'}
+      - {series: 'quorate_lease_waiters{job="quorate-good",instance="a"}', values: '70x12'}
+      - {series: 'quorate_max_lease_waiters{job="quorate-good",instance="a"}', values: '100x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateLeaseWaitersNearLimit",job="quorate-bad"}', value: 1}]
+  - name: QuorateConnectionsNearLimit
+    interval: 1m
+    input_series:
+      - {series: 'quorate_http_connections{job="quorate-bad",instance="a"}', values: '90x12'}
+      - {series: 'quorate_max_http_connections{job="quorate-bad",instance="a"}', values: '100x12'}
+      - {series: 'quorate_http_connections{job="quorate-good",instance="a"}', values: '70x12'}
+      - {series: 'quorate_max_http_connections{job="quorate-good",instance="a"}', values: '100x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateConnectionsNearLimit",job="quorate-bad"}', value: 1}]
+  - name: QuorateWatchersNearLimit
+    interval: 1m
+    input_series:
+      - {series: 'quorate_watchers{job="quorate-bad",instance="a"}', values: '90x12'}
+      - {series: 'quorate_max_watchers{job="quorate-bad",instance="a"}', values: '100x12'}
+      - {series: 'quorate_watchers{job="quorate-good",instance="a"}', values: '70x12'}
+      - {series: 'quorate_max_watchers{job="quorate-good",instance="a"}', values: '100x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateWatchersNearLimit",job="quorate-bad"}', value: 1}]
+  - name: QuorateLogLinesDropped
+    interval: 1m
+    input_series:
+      - {series: 'quorate_dropped_log_lines_total{job="quorate-bad",instance="a"}', values: '0 0 0 0 5x12'}
+      - {series: 'quorate_dropped_log_lines_total{job="quorate-good",instance="a"}', values: '5x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="QuorateLogLinesDropped",job="quorate-bad"}', value: 1}]
