@@ -8,6 +8,7 @@ pure        with the category `no-std`
 portable    published, and without `portable = false` in `[package.metadata.ci]`
 loom        with models for loom
 slow        with tests that are ignored as "slow"
+tests       not packages, but the integration tests of all that `.ci/test` builds
 """
 
 import json
@@ -36,6 +37,8 @@ def names(kind: str) -> list[str]:
         }
         if kinds.get(kind):
             found.append(package["name"])
+        if kind == "tests" and not package["name"].startswith("quorate-compare"):
+            found.extend(it["name"] for it in package["targets"] if it["kind"] == ["test"])
     return found
 
 

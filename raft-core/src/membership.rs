@@ -316,6 +316,11 @@ impl Membership {
         self.learners().binary_search(&id).is_ok() && !self.is_voter(id)
     }
 
+    /// Whether a node is a learner that [should stay one](crate::MembershipChange::read_replica).
+    pub fn is_read_replica(&self, id: NodeId) -> bool {
+        self.contact(id).is_some_and(|it| it.is_read_replica)
+    }
+
     /// Whether a node is a witness.
     pub fn is_witness(&self, id: NodeId) -> bool {
         self.witnesses().binary_search(&id).is_ok()

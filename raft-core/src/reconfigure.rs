@@ -1,6 +1,5 @@
 //! Membership changes (Raft §6; thesis §4).
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use quorate_clocks::{Instant, NodeId};
@@ -77,7 +76,11 @@ impl Raft {
         let (base, newest) = (change.base(), self.membership_index());
         // Refuse a change that was built from outdated members. A later entry that only records
         // disks or addresses does not count as a change.
-        if base != newest && self.membership_at(base) != Some(self.membership()) {
+        let is_current = |then: &Membership| {
+            let now = self.membership();
+            then == now && (then.records().read_replicas()).eq(now.records().read_replicas())
+        };
+        if base != newest && !self.membership_at(base).is_some_and(is_current) {
             return Err(ChangeError::Stale { base, newest });
         }
         if self.membership().is_joint() {
@@ -102,7 +105,7 @@ impl Raft {
             // A joint membership contains the old and the new members.
             return Err(ChangeError::Invalid(MembershipError::TooMany));
         }
-        let next = self.with_records(&membership, change.addresses());
+        let next = self.with_records(&membership, Some(change));
         // The caller vouches for these. A witness cannot be seated as a learner first.
         let is_expected =
             |id| !current.is_voter(id) && (next.is_witness(id) || !change.needs_caught_up_voters());
@@ -135,7 +138,7 @@ impl Raft {
         // `may_change` has checked that the joint entry is committed. From then on the old voters
         // cannot decide alone, so the new ones may (§6).
         let left = self.membership().left();
-        Ok(self.append_membership(self.with_records(&left, &BTreeMap::new())))
+        Ok(self.append_membership(self.with_records(&left, None)))
     }
 
     /// Replaces the members **without a quorum**, and without any check. Prefer
@@ -238,7 +241,8 @@ impl Raft {
         if target.voters().is_empty() {
             return Err(ChangeError::NoVoters);
         }
-        if target == current && change.addresses().is_empty() {
+        let keeps_replicas = change.read_replicas().all(|id| current.is_read_replica(id));
+        if target == current && change.addresses().is_empty() && keeps_replicas {
             return Err(ChangeError::NothingChanges);
         }
         let (members, limit) = (target.members().len(), self.config.max_outbox);
@@ -363,7 +367,7 @@ impl Raft {
             // voters could each elect a leader. If this leader fails first, the next one gets here
             // through `advance_commit`.
             if membership.leaves_alone() && self.log.has_room() && !self.awaits_binding() {
-                let left = self.with_records(&membership.left(), &BTreeMap::new());
+                let left = self.with_records(&membership.left(), None);
                 self.append_own(Payload::Membership(left));
             }
         } else if !membership.is_voter(self.config.id) {

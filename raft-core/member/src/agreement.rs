@@ -168,7 +168,10 @@ impl Local {
         };
         let (marks, at, hashes) = Retries::within(&self.link, timeout).repeat(attempt).await?;
         let is_marked = |id| marks.get(&id).is_some_and(|mark| *mark > 0);
-        let usual = usual_hash(&hashes, is_marked, self.roster.status().raft.leader);
+        let raft = self.roster.status().raft;
+        let mut of_voters = hashes.clone();
+        of_voters.retain(|id, _| raft.membership.is_voter(*id));
+        let usual = usual_hash(&of_voters, is_marked, raft.leader);
         let differs = |id: &NodeId| Some(hashes[id]) != usual;
         let different = Vec::from_iter(hashes.keys().copied().filter(differs));
         if different.is_empty() {

@@ -18,7 +18,7 @@ use crate::control::ControlState;
 use crate::entry::{Command, Purpose};
 use crate::notes::NoteLog;
 use crate::snapshot::ReadBack;
-use crate::{Context, Member, Stored, codec};
+use crate::{Context, Handles, Member, Stored, codec};
 
 /// The time of a command is this many seconds after 1970, plus one for each entry.
 const FIRST_SECOND: u64 = 1_800_000_000;
@@ -29,24 +29,31 @@ pub struct Alone<A> {
     /// The state.
     pub app: A,
     notes: NoteLog,
+    handles: Handles,
 }
 
 impl<A: Stored> Alone<A> {
     /// The first state in memory, after all migrations.
-    pub fn first() -> Result<Self, StoreError> {
+    pub fn first(handles: &Handles) -> Result<Self, StoreError> {
         let mut first = Self {
             app: (A::IN_MEMORY.ok_or("the state is on disk")?.create)(),
             notes: NoteLog::default(),
+            handles: handles.clone(),
         };
+        first.app.attach(handles)?;
         first.migrate().map(|()| first)
     }
 
     /// Opens a state on disk.
-    pub fn open(directory: &Path) -> Result<Self, StoreError> {
-        let app = A::open(directory)?;
+    pub fn open(directory: &Path, handles: &Handles) -> Result<Self, StoreError> {
+        let app = crate::replica::open::<A>(directory, handles)?;
         let (mut notes, _) = NoteLog::read(app.notes()?)?;
         notes.replaces_early = true;
-        Ok(Self { app, notes })
+        Ok(Self {
+            app,
+            notes,
+            handles: handles.clone(),
+        })
     }
 
     /// Fails for a command that a member refuses.
@@ -141,7 +148,8 @@ impl<A: Stored> StateMachine for Alone<A> {
     fn restore(&mut self, data: &Bytes) -> Result<(), RestoreError> {
         let memory = A::IN_MEMORY.ok_or_else(|| RestoreError::new("the state is on disk"))?;
         self.app = (memory.read)(data, Unknown::Refuse).map_err(RestoreError::new)?;
-        Ok(())
+        let attached = self.app.attach(&self.handles);
+        attached.map_err(|error| RestoreError::new(error.to_string()))
     }
 }
 

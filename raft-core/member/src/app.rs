@@ -3,14 +3,15 @@
 use std::any::TypeId;
 use std::cell::Cell;
 use std::path::Path;
+use std::time::SystemTime;
 
 use quorate_raft_node::{Frozen, Rest, StoreError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::Context;
 use crate::codec::{self, Encoding};
 use crate::snapshot::{self, ReadBack};
+use crate::{Context, Handles};
 
 /// Every member must be able to read a snapshot on the stack of its apply thread.
 pub(crate) const MAX_STATE_DEPTH: usize = 256;
@@ -99,9 +100,15 @@ thread_local! {
 /// # Encoding
 ///
 /// Commands, responses and a state in memory are saved as MessagePack, extended so that
-/// `Some(None)` and a JSON `null` in an `Option` come back as they were. A command that would come
-/// back changed is refused. In a response or a state, an `untagged` enum comes back as its first
+/// `Some(None)` and a JSON `null` in an `Option` come back as they were. A command is refused if
+/// it would encode differently after it was read back. That check cannot see what serde never
+/// writes: a field with `skip` or `skip_serializing`, or the fraction that `ts_seconds` drops, is
+/// lost on all members alike. In a response or a state, an `untagged` enum comes back as its first
 /// variant that fits, as in JSON. A `Vec<u8>` is a list of numbers, and `bytes::Bytes` is faster.
+///
+/// `serde_json::value::RawValue` works only with JSON, so use a `String` or a `Value` instead. In a
+/// command, it is refused. In a response or a state, it cannot be read back, so snapshots and
+/// backups fail.
 ///
 /// Serde cannot read an integer of 128 bits under `tag`, `flatten` or `untagged`. A
 /// `deserialize_with` that adds an outer `Some` fails beside a plain `Some(None)` in the same
@@ -117,7 +124,8 @@ thread_local! {
 /// snapshot. The check needs memory for a second state: see
 /// [`Settings::max_read_back_bytes`](crate::Settings::max_read_back_bytes).
 pub trait App: Sized + Send + 'static {
-    /// A change of the state. At most 1 MiB when encoded, and nested at most 64 levels deep.
+    /// A change of the state, nested at most 64 levels deep. It has at most 1 MiB when encoded,
+    /// unless [`Settings::tune`](crate::Settings::tune) raises `raft.max_command_bytes`.
     type Command: Serialize + DeserializeOwned + Send + 'static;
     /// The result of a command, for its caller.
     type Response: Serialize + DeserializeOwned + Send + 'static;
@@ -209,8 +217,8 @@ pub trait App: Sized + Send + 'static {
     /// members at the entry at which the cluster reaches it. The rules of [`apply`](Self::apply)
     /// hold, and streams of [changes](crate::Changes) end here.
     ///
-    /// A new cluster runs it for each version from 2. One with a given first state begins at the
-    /// version that its founder announces. Never change a migration that a cluster has run.
+    /// A new cluster runs it for each version from 2. One with a [given first
+    /// state](crate::Member::found) begins at the version that its founder announces. Never change a migration that a cluster has run.
     fn upgrade(&mut self, to: u32) -> Result<(), StoreError> {
         let _ = to;
         WITHOUT_MIGRATION.set(Some(TypeId::of::<Self>()));
@@ -222,6 +230,66 @@ pub trait App: Sized + Send + 'static {
     fn query(&self, command: &Self::Command) -> Result<Option<Self::Response>, StoreError> {
         let _ = command;
         Ok(None)
+    }
+
+    /// [`query`](Self::query) with the [time](Context::time) of the newest command. A member calls
+    /// only this method, whose default calls `query`.
+    ///
+    /// A query that hides what has expired at this time agrees with every command and every other
+    /// member, which one with the local clock would not. The time advances only with commands. So
+    /// let [the leader](crate::Member::while_leading) write one now and then, which also deletes:
+    ///
+    /// ```
+    /// # use std::collections::BTreeMap;
+    /// # use std::time::{Duration, SystemTime};
+    /// # use quorate_raft::{App, Context, StoreError};
+    /// /// The end of each session, by its name.
+    /// struct Sessions(BTreeMap<String, SystemTime>);
+    ///
+    /// #[derive(serde::Deserialize, serde::Serialize)]
+    /// enum Command {
+    ///     Renew(String, Duration),
+    ///     IsAlive(String),
+    ///     Sweep,
+    /// }
+    ///
+    /// impl App for Sessions {
+    ///     type Command = Command;
+    ///     type Response = bool;
+    ///
+    ///     fn apply_in(&mut self, command: Command, context: &Context) -> Result<bool, StoreError> {
+    ///         match command {
+    ///             Command::Renew(name, ttl) => {
+    ///                 let end = context.time().checked_add(ttl);
+    ///                 return Ok(end.map(|end| self.0.insert(name, end)).is_some());
+    ///             }
+    ///             Command::Sweep => self.0.retain(|_, end| *end > context.time()),
+    ///             Command::IsAlive(_) => {}
+    ///         }
+    ///         Ok(false)
+    ///     }
+    ///
+    ///     fn query_in(&self, query: &Command, time: SystemTime) -> Result<Option<bool>, StoreError> {
+    ///         let Command::IsAlive(name) = query else { return Ok(None) };
+    ///         Ok(Some(self.0.get(name).is_some_and(|end| *end > time)))
+    ///     }
+    /// }
+    /// ```
+    fn query_in(
+        &self,
+        command: &Self::Command,
+        time: SystemTime,
+    ) -> Result<Option<Self::Response>, StoreError> {
+        let _ = time;
+        self.query(command)
+    }
+
+    /// Takes values of the program from the [`Handles`], which have an example. A member calls it
+    /// on each state before it uses that state: after a start, and after each snapshot from another
+    /// member. It must change nothing that is replicated. An error stops the member.
+    fn attach(&mut self, handles: &Handles) -> Result<(), StoreError> {
+        let _ = handles;
+        Ok(())
     }
 
     /// A copy of a state in memory that later commands do not change. Another thread encodes it for
@@ -270,13 +338,45 @@ pub trait App: Sized + Send + 'static {
 ///
 /// An error is a fault of the disk, and stops this member. `raft-core/recipes` in the
 /// repository has complete programs on redb and SQLite.
+///
+/// # Async engines and long queries
+///
+/// The member calls these methods and `apply` on threads of its own. So they can wait for an async
+/// engine with `Handle::block_on`. Pass the `tokio::runtime::Handle` in the [`Handles`], and let no
+/// view of [`read_inline`](crate::Member::read_inline) wait that way.
+///
+/// Commands wait while the view of a [read](crate::Member::read) runs. So let the view only return a
+/// read transaction or a snapshot of the engine, and query that afterwards, on any thread. The
+/// result is as current as the level of the read. A member that receives a snapshot closes its old
+/// state, so such a query can fail: repeat the read then.
+///
+/// `raft-core/recipes/metadata` has a whole service that reads this way.
 pub trait Stored: App {
     #[doc(hidden)]
     const IN_MEMORY: Option<InMemory<Self>> = None;
 
     /// Opens the state in a directory, and creates it if the directory is empty. The member chooses
-    /// the directory.
-    fn open(directory: &Path) -> Result<Self, StoreError>;
+    /// the directory. **Implement this or [`open_with`](Self::open_with).** With neither, a program
+    /// that starts a member fails in `cargo build`.
+    fn open(directory: &Path) -> Result<Self, StoreError> {
+        let _ = directory;
+        // As in `App::apply`.
+        #[cfg(not(links_dead_code))]
+        const {
+            panic!(
+                "this type has no `Stored::open`: implement `open`, or implement and call `open_with`"
+            )
+        }
+        #[cfg(links_dead_code)]
+        Err("the program implements neither `Stored::open` nor `Stored::open_with`".into())
+    }
+
+    /// [`open`](Self::open) with the values of the program. A member calls only this method, whose
+    /// default calls `open`. All replicated data must be in `directory`.
+    fn open_with(directory: &Path, handles: &Handles) -> Result<Self, StoreError> {
+        let _ = handles;
+        Self::open(directory)
+    }
 
     /// The bytes of all saved notes, ordered by their numbers.
     fn notes(&self) -> Result<Vec<Vec<u8>>, StoreError>;

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use quorate_clocks::codec::{Reader, Truncated};
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{GroupId, NodeId};
-use quorate_tcp::{CallError, Origin, TcpCalls};
+use quorate_tcp::{CallError, Connections, Origin, TcpCalls};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -42,6 +42,23 @@ pub trait Calls: Send + Sync {
 
 /// Answers the calls that arrive at a port.
 pub type Answerer = Arc<dyn Fn(Origin, Bytes) -> Boxed<'static, Bytes> + Send + Sync>;
+
+/// `own` are the streams of the program, if `calls` use them.
+pub(crate) fn shared(calls: TcpCalls, own: Option<&Connections>) -> Arc<dyn Calls> {
+    match own {
+        Some(_) => Arc::new(WithoutDns(calls)),
+        None => Arc::new(calls),
+    }
+}
+
+/// With streams of the program, only the program knows what a name means.
+struct WithoutDns(TcpCalls);
+
+impl Calls for WithoutDns {
+    fn call<'a>(&'a self, address: &'a str, request: Bytes) -> Boxed<'a, Result<Bytes, CallError>> {
+        Calls::call(&self.0, address, request)
+    }
+}
 
 impl Calls for TcpCalls {
     fn call<'a>(&'a self, address: &'a str, request: Bytes) -> Boxed<'a, Result<Bytes, CallError>> {
@@ -155,7 +172,7 @@ impl Request {
         };
         if matches!(topic, Topic::Members | Topic::Groups) && origin != Origin::Node {
             return Err(CallError::Refused(
-                "changes of members and groups need the certificate of a node".to_owned(),
+                "changes of members and groups need the certificate of a node, or a stream of `Origin::Node`".to_owned(),
             ));
         }
         let group = (has_group != 0).then(|| reader.u64()).transpose();

@@ -66,6 +66,9 @@ impl<A: App> Changes<A> {
     /// [migration](App::upgrade) has run, the member has caught up from a snapshot or has stopped,
     /// or the client has reached no member until its timeout. Then call `changes` again, and
     /// continue from the state that it shows.
+    ///
+    /// The stream also ends, with a warning in the log, at a command or a response that this
+    /// program cannot read. If a newer program has written it, upgrade this one.
     pub async fn next(&mut self) -> Option<Change<A>> {
         let next = match &mut self.source {
             Source::Member(waiting) => waiting
@@ -76,17 +79,35 @@ impl<A: App> Changes<A> {
             Source::Ended => None,
         };
         let change = next.and_then(|(index, command, outcome)| {
-            Some(Change {
-                index,
-                command: Command::read::<A>(&command).ok()?,
-                response: codec::read(&outcome.open().ok()?.ok()?).ok()?,
-            })
+            let warn = |error: &String| {
+                tracing::warn!(
+                    index = index.0,
+                    error,
+                    "a stream of changes ends at one that this program cannot read"
+                );
+            };
+            Change::read(index, &command, &outcome)
+                .inspect_err(warn)
+                .ok()
         });
         if change.is_none() {
             // A change that cannot be decoded would be a gap in the stream, too.
             self.source = Source::Ended;
         }
         change
+    }
+}
+
+impl<A: App> Change<A> {
+    fn read(index: Index, command: &[u8], outcome: &Outcome) -> Result<Self, String> {
+        let command = Command::read::<A>(command)?;
+        let response = outcome.open().ok().and_then(Result::ok);
+        let response = response.ok_or("the member could not encode the response")?;
+        Ok(Self {
+            index,
+            command,
+            response: codec::read(&response)?,
+        })
     }
 }
 

@@ -18,12 +18,12 @@ use quorate_tcp::{CallError, TcpCalls};
 pub(crate) use self::feed::Feed;
 use crate::address::{cluster_number, host_and_port};
 use crate::answer::{Effect, Outcome};
-use crate::calls::{Boxed, Link, Topic, is_too_new};
+use crate::calls::{self, Boxed, Link, Topic, is_too_new};
 use crate::entry::{Command, Entry, Purpose};
 use crate::serve::{Ask, Reply};
 use crate::settings::{CLUSTER, TIMEOUT};
 use crate::writer::{Missed, Retries, Route, Writer, error_of, read_response};
-use crate::{App, Changes, Error, lock};
+use crate::{App, Changes, Connections, Error, lock};
 
 /// How often a client that is in use asks for the addresses of the members.
 const REFRESH: Duration = Duration::from_secs(10);
@@ -77,6 +77,9 @@ pub struct ClientSettings {
     /// commands and [`Client::changes`], but no changes of the members.
     #[cfg(feature = "tls-no-provider")]
     pub tls: Option<crate::TlsOptions>,
+    /// Streams of your program, for members with [`Settings::connections`](crate::Settings::connections).
+    /// They exclude `tls`. The default is `None`.
+    pub connections: Option<Connections>,
     /// How long a call retries. The default is 30 s.
     pub timeout: Duration,
 }
@@ -90,6 +93,7 @@ impl ClientSettings {
             cluster_id: None,
             #[cfg(feature = "tls-no-provider")]
             tls: None,
+            connections: None,
             timeout: TIMEOUT,
         }
     }
@@ -104,9 +108,17 @@ impl ClientSettings {
             host_and_port(address).map_err(refused)?;
         }
         let cluster = cluster_number(&self.cluster);
-        let calls = TcpCalls::new(cluster);
+        let calls = match self.connections.clone() {
+            Some(connections) => TcpCalls::with_connections(cluster, connections),
+            None => TcpCalls::new(cluster),
+        };
         #[cfg(feature = "tls-no-provider")]
         let calls = match self.tls.clone() {
+            Some(_) if self.connections.is_some() => {
+                let why =
+                    "`tls` has no effect on the program's own `connections`; unset one of them";
+                return Err(refused(why.to_owned()));
+            }
             Some(tls) => {
                 TcpCalls::with_tls(cluster, tls).map_err(|why| refused(why.to_string()))?
             }
@@ -114,7 +126,7 @@ impl ClientSettings {
         };
         Ok(Link {
             env: System::without_runtime(),
-            calls: Arc::new(calls),
+            calls: calls::shared(calls, self.connections.as_ref()),
             group: None,
             timeout: self.timeout,
         })

@@ -10,7 +10,7 @@ mod restore;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use quorate_idempotency::{
@@ -80,6 +80,12 @@ impl ControlState {
     pub(crate) fn found(&mut self, version: u32) {
         self.version = version;
         self.format_2.get_or_insert_default().encoding = Encoding::Second;
+    }
+
+    /// The time of the newest command.
+    pub(crate) fn time(&self) -> SystemTime {
+        let micros = self.format_2.map_or(0, |format| format.time.now);
+        SystemTime::UNIX_EPOCH + Duration::from_micros(micros)
     }
 
     pub(crate) const fn found_in_format_1(&mut self, version: u32) {

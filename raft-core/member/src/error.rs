@@ -61,6 +61,10 @@ impl fmt::Debug for Error {
 }
 
 impl Error {
+    pub(crate) fn of_handles(error: crate::StoreError) -> Self {
+        Self::Start(error.to_string())
+    }
+
     /// The error of a call that gives up. `is_in_doubt` says that an attempt may have had an
     /// effect.
     pub(crate) const fn unfinished(is_in_doubt: bool, why: String) -> Self {

@@ -69,7 +69,8 @@ pub struct Init {
 }
 
 impl Init {
-    /// An empty cluster. `nodes` is the exact number of all nodes, each of which becomes a voter.
+    /// An empty cluster. `nodes` is the exact number of all nodes that become voters.
+    /// [Read replicas](crate::Settings::read_replica) do not count.
     ///
     /// **Never name fewer than exist.** Nodes with data that are missing from the seeds could then
     /// not prevent a second cluster.
@@ -81,7 +82,7 @@ impl Init {
         }
     }
 
-    /// Restores a [backup](crate::Member::backup). The node with the lowest id reads the file on
+    /// Restores a [backup](crate::Member::backup). The voter with the lowest id reads the file on
     /// its own machine, so the call must name that node.
     ///
     /// The cluster gets a new id, so old members and running clients cannot take part. The writers
@@ -117,6 +118,7 @@ struct Chosen {
     id: NodeId,
     address: String,
     nonce: u64,
+    is_read_replica: bool,
 }
 
 /// What has become of the attempts at one process.
@@ -174,14 +176,16 @@ pub async fn initialize(
 }
 
 impl Caller<'_> {
-    /// The named node with the lowest id. `None` if a named node has a cluster.
+    /// The named voter with the lowest id, or else a read replica. `None` if a named node has a
+    /// cluster.
     async fn choose(&self) -> Result<Option<Chosen>, Error> {
         loop {
             let answers = self.survey().await;
             if answers.iter().any(|answer| cluster_of(answer).is_some()) {
                 return Ok(None);
             }
-            if let Some(lowest) = answers.iter().filter_map(process_of).min_by_key(|it| it.id) {
+            let processes = answers.iter().filter_map(process_of);
+            if let Some(lowest) = processes.min_by_key(|it| (it.is_read_replica, it.id)) {
                 return Ok(Some(lowest));
             }
             let failures = answers.iter().map(|answer| match &answer.card {
@@ -216,7 +220,12 @@ impl Caller<'_> {
                 Ok(InitAnswer::Done) => return Ok(Progress::Created),
                 Ok(InitAnswer::Exists) => return Ok(Progress::Exists),
                 Ok(InitAnswer::Lower { id, address, nonce }) => {
-                    return Ok(Progress::Lower(Chosen { id, address, nonce }));
+                    return Ok(Progress::Lower(Chosen {
+                        id,
+                        address,
+                        nonce,
+                        is_read_replica: false,
+                    }));
                 }
                 Ok(InitAnswer::Restarted) if is_open || self.has_lost_request => {
                     return Err(Error::Unknown(format!(
@@ -334,6 +343,7 @@ fn process_of(answer: &Answer) -> Option<Chosen> {
         id: card.id?,
         address: answer.address.clone(),
         nonce: card.process?.nonce,
+        is_read_replica: card.process?.is_read_replica,
     })
 }
 

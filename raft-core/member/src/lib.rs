@@ -16,6 +16,11 @@
 //! | repeat a command safely after its caller has restarted | [`App::number`] |
 //! | read the state | [`Member::read`], [`Member::read_inline`], or [`Client::read`] |
 //! | keep the state in a storage engine | [`Stored`] |
+//! | await an async engine, or query without delaying writes | [`Stored`](Stored#async-engines-and-long-queries) |
+//! | pass a configuration, a cache or a runtime to the state | [`Handles`] |
+//! | share the port, the TLS and the discovery of your program | [`Settings::connections`] |
+//! | add a member that serves reads and never votes | [`Settings::read_replica`] |
+//! | let keys expire | [`App::query_in`] |
 //! | run a task on the leader | [`Member::while_leading`] |
 //! | follow the applied commands | [`Member::changes`], or [`Client::changes`] |
 //! | use the time or random numbers in a command | [`App::apply_in`] |
@@ -40,7 +45,7 @@
 //!
 //! | what | limit | at the limit |
 //! |---|---|---|
-//! | a command | 1 MiB | [`Error::Refused`] |
+//! | a command | 1 MiB, or `raft.max_command_bytes` in [`Settings::tune`] | [`Error::Refused`] |
 //! | a response for a client | 32 MiB; 16 MiB with 0.1.0 | `Refused` for a read, [`Error::ResponseLost`] for a write |
 //! | open writes of a member or a client | 4,096 | [`Error::NotDone`] at once |
 //! | open reads of a member | 65,536 | `NotDone` at once |
@@ -114,6 +119,7 @@ mod format;
 #[cfg(feature = "metrics")]
 mod gauges;
 mod groups;
+mod handles;
 mod history;
 mod init;
 mod leading;
@@ -145,6 +151,7 @@ pub use client::{Client, ClientSettings};
 pub use context::Context;
 pub use error::Error;
 pub use groups::Groups;
+pub use handles::Handles;
 pub use init::{Init, InitMode, Initialized};
 pub use member::Member;
 /// Types of the node, so that you need not depend on `quorate-raft-node`.
@@ -155,6 +162,7 @@ pub use quorate_raft_node::{
 };
 #[cfg(feature = "tls-no-provider")]
 pub use quorate_tcp::TlsOptions;
+pub use quorate_tcp::{Connections, Origin};
 pub use recovery::RecoveryPlan;
 pub use roster::Roster;
 pub use settings::Settings;
@@ -174,7 +182,7 @@ pub mod seam {
     pub use crate::groups::simulated::open_groups;
     pub use crate::member::answerer;
     pub use crate::raft_thread::RaftThread;
-    pub use crate::roster::{handle, steps};
+    pub use crate::roster::{handle, replicas, steps};
     pub use crate::start::World;
 
     /// The machine that decides a start, and what its drivers share.

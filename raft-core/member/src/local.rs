@@ -274,6 +274,10 @@ impl Local {
             let (me, own) = (self.roster.id(), self.announced_version());
             match (older.iter().any(|(id, _)| *id == me), own < since) {
                 (true, false) => older.clear(),
+                (false, true) if older.is_empty() => {
+                    let members = self.roster.status().raft.membership;
+                    older.extend(members.members().iter().map(|id| (*id, own)));
+                }
                 (false, true) => older.push((me, own)),
                 _ => {}
             }

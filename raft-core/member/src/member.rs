@@ -239,7 +239,7 @@ impl<A: Stored> Member<A> {
     }
 
     /// Compares the whole states of all members at one entry, and returns the members that differ
-    /// from most others. Commands wait while each member hashes its state.
+    /// from most voters. Commands wait while each member hashes its state.
     ///
     /// It needs a state in memory, an answer from every member, and no open upgrade of
     /// [`App::VERSION`](crate::App::VERSION). [`Settings::verify_every`] calls it periodically.

@@ -13,6 +13,7 @@
 use std::any::Any;
 use std::cell::RefCell;
 use std::path::Path;
+use std::time::SystemTime;
 
 use bytes::Bytes;
 use quorate_clocks::codec::Reader;
@@ -32,7 +33,7 @@ use crate::format::Format;
 use crate::history::History;
 use crate::notes::NoteLog;
 use crate::snapshot::ReadBack;
-use crate::{Context, Note, Settings, Stored, codec};
+use crate::{Context, Handles, Note, Settings, Stored, codec};
 
 const REPAIR_ADVICE: &str = "If the disk is sound, every member stops at this entry. Start them with a mended program; no entry can be skipped";
 
@@ -44,11 +45,15 @@ pub(crate) enum State {
 }
 
 impl State {
-    pub(crate) fn of<A: Stored>() -> Self {
-        match A::IN_MEMORY {
-            Some(memory) => Self::InMemory(Replica::first((memory.create)())),
-            None => Self::OnDisk(Durable::new(Replica::open::<A>)),
-        }
+    pub(crate) fn of<A: Stored>(handles: &Handles) -> Result<Self, StoreError> {
+        let Some(memory) = A::IN_MEMORY else {
+            let handles = handles.clone();
+            let open = move |directory: &Path| Replica::open::<A>(directory, &handles);
+            return Ok(Self::OnDisk(Durable::new(open)));
+        };
+        let mut replica = Replica::first((memory.create)());
+        replica.attach(handles)?;
+        Ok(Self::InMemory(replica))
     }
 
     pub(crate) const fn with(mut self, settings: &Settings) -> Self {
@@ -59,8 +64,17 @@ impl State {
     }
 }
 
+/// Opens a state, and gives it the handles.
+pub(crate) fn open<A: Stored>(directory: &Path, handles: &Handles) -> Result<A, StoreError> {
+    let mut app = A::open_with(directory, handles)?;
+    AnyApp::attach(&mut app, handles)?;
+    Ok(app)
+}
+
 pub(crate) struct Replica {
     app: Box<dyn AnyApp>,
+    /// For each state that replaces `app`.
+    handles: Handles,
     pub(crate) control: ControlState,
     /// Only used on disk.
     pub(crate) notes: NoteLog,
@@ -75,6 +89,7 @@ impl Replica {
     pub(crate) fn first<A: Stored>(app: A) -> Self {
         Self {
             app: Box::new(app),
+            handles: Handles::default(),
             control: ControlState::new(),
             notes: NoteLog::default(),
             subscribers: Subscribers::default(),
@@ -84,8 +99,8 @@ impl Replica {
         }
     }
 
-    pub(crate) fn open<A: Stored>(directory: &Path) -> Result<Self, StoreError> {
-        let app = A::open(directory)?;
+    pub(crate) fn open<A: Stored>(directory: &Path, handles: &Handles) -> Result<Self, StoreError> {
+        let app = open::<A>(directory, handles)?;
         let (notes, control) = NoteLog::read(app.notes()?)?;
         check_version(&control, A::VERSION)?;
         let mut hashes = Hashes::default();
@@ -94,8 +109,35 @@ impl Replica {
             hashes,
             control,
             notes,
+            handles: handles.clone(),
             ..Self::first(app)
         })
+    }
+
+    fn attach(&mut self, handles: &Handles) -> Result<(), StoreError> {
+        self.handles = handles.clone();
+        self.app.attach(handles)
+    }
+
+    /// Prepares a value of the program as the first state of a cluster at `version`. Its `Default`
+    /// is a state of version 1, as in a cluster without a first state.
+    pub(crate) fn become_first(
+        &mut self,
+        version: u32,
+        handles: &Handles,
+    ) -> Result<(), StoreError> {
+        if version > 1
+            && let Some(mut fresh) = self.app.equal_default()
+        {
+            // After a failure, the unchanged value serves the next attempt.
+            fresh.attach(handles)?;
+            for to in 2..=version {
+                let failed = |error| format!("`App::upgrade` to version {to} has failed: {error}");
+                fresh.upgrade(to).map_err(failed)?;
+            }
+            self.app = fresh;
+        }
+        self.attach(handles)
     }
 
     pub(crate) fn app<A: Stored>(&self) -> &A {
@@ -108,7 +150,7 @@ impl Replica {
         command: &[u8],
         encoding: Encoding,
     ) -> Result<Option<Outcome>, StoreError> {
-        self.app.query(command, encoding)
+        self.app.query(command, self.control.time(), encoding)
     }
 
     /// Fails unless a difference from the whole state of another member would be a fault.
@@ -265,7 +307,7 @@ impl Replica {
         self.app.read(state, unknown).map_err(|error| {
             format!("{error}. The type of the state has changed: see the section Upgrades of `App`")
         })?;
-        Ok(())
+        self.app.attach(&self.handles)
     }
 }
 
@@ -359,7 +401,15 @@ trait AnyApp: Any + Send {
     ) -> Result<(Outcome, u64), StoreError>;
     fn upgrade(&mut self, to: u32) -> Result<(), StoreError>;
     fn hash(&self) -> Result<u64, String>;
-    fn query(&self, command: &[u8], encoding: Encoding) -> Result<Option<Outcome>, StoreError>;
+    /// A new `Default`, if this state is in memory and equals it.
+    fn equal_default(&self) -> Option<Box<dyn AnyApp>>;
+    fn attach(&mut self, handles: &Handles) -> Result<(), StoreError>;
+    fn query(
+        &self,
+        command: &[u8],
+        time: SystemTime,
+        encoding: Encoding,
+    ) -> Result<Option<Outcome>, StoreError>;
     fn commit(&mut self, note: Note<'_>) -> Result<(), StoreError>;
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError>;
     /// Appends the state, and reads it back at once.
@@ -405,8 +455,23 @@ impl<A: Stored> AnyApp for A {
         (A::IN_MEMORY.ok_or(IS_ON_DISK)?.hash)(self)
     }
 
-    fn query(&self, command: &[u8], encoding: Encoding) -> Result<Option<Outcome>, StoreError> {
-        let response = crate::App::query(self, &Command::read::<A>(command)?)?;
+    fn equal_default(&self) -> Option<Box<dyn AnyApp>> {
+        let default = (A::IN_MEMORY?.create)();
+        (AnyApp::hash(&default).ok()? == AnyApp::hash(self).ok()?).then(|| Box::new(default) as _)
+    }
+
+    fn attach(&mut self, handles: &Handles) -> Result<(), StoreError> {
+        let attached = crate::App::attach(self, handles);
+        attached.map_err(|error| format!("`App::attach` has failed: {error}").into())
+    }
+
+    fn query(
+        &self,
+        command: &[u8],
+        time: SystemTime,
+        encoding: Encoding,
+    ) -> Result<Option<Outcome>, StoreError> {
+        let response = self.query_in(&Command::read::<A>(command)?, time)?;
         Ok(response.map(|response| Outcome::of(&response, encoding)))
     }
 

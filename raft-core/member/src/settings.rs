@@ -19,7 +19,7 @@ use crate::agreement::digest_every;
 use crate::entry::MAX_HEAD_BYTES;
 use crate::start::machine::{Bootstrap, Kind, Plan};
 use crate::variables::{Unsupported, Variables};
-use crate::{App, Error, InitMode};
+use crate::{App, Connections, Error, Handles, InitMode};
 
 pub(crate) const CLUSTER: &str = "quorate-raft";
 /// The advice for a member that announces a lower version than its cluster has.
@@ -28,7 +28,7 @@ pub(crate) const RAISE_VERSION: &str =
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The variables that [`Settings::from_env`] reads.
-const VARIABLES: [&str; 22] = [
+const VARIABLES: [&str; 23] = [
     "QUORATE_ID",
     "QUORATE_INIT",
     "QUORATE_FOUNDERS",
@@ -36,6 +36,7 @@ const VARIABLES: [&str; 22] = [
     "QUORATE_JOIN",
     "QUORATE_REPLACES",
     "QUORATE_REPLACES_ITSELF",
+    "QUORATE_READ_REPLICA",
     "QUORATE_FOUND",
     "QUORATE_DATA",
     "QUORATE_LISTEN",
@@ -150,6 +151,33 @@ pub struct Settings {
     /// member starts empty, unless it is the only founder. With a manual `init`, the log moves only
     /// when the seeds show a leader. No cluster is bootstrapped beside that folder.
     pub replaces_itself: bool,
+    /// Whether a member with an empty directory joins as a read replica, a learner that stays one.
+    /// It serves every read level and forwards writes, but never votes, and no commit waits for it.
+    /// The default is false.
+    ///
+    /// The cluster records the role, and only [`promote`](crate::Roster::promote) and
+    /// [`demote`](crate::Roster::demote) change it, also if the member replaces itself. This setting
+    /// decides only for an id that is no member, as after a crash in the middle of a replacement. A
+    /// [recovery](crate::Roster::recover) makes the member on which it runs a voter.
+    ///
+    /// The first read replica needs an answer from all members, and is refused while one runs 0.1.1
+    /// or earlier. A read replica never bootstraps a cluster, and replaces no other id.
+    pub read_replica: bool,
+    /// Streams that your program makes and accepts, so that Raft shares its port, its TLS and its
+    /// service discovery. The member then opens no socket: `listen` only names its address, and
+    /// `tls` must be `None`. Each seed in `join` stands for one member. The default is `None`.
+    ///
+    /// | [`Origin`](crate::Origin) of a stream | may |
+    /// |---|---|
+    /// | `Client`, the default | write, read, follow changes, and ask for the status |
+    /// | `Admin` | also make every call of [`Admin`](crate::Admin), with backups and recoveries |
+    /// | `Node` | also take part in Raft, under any id |
+    ///
+    /// Clients need [the same kind of streams](crate::ClientSettings::connections). The command
+    /// `quorate` cannot make them, so let your program offer the calls of `Admin`.
+    pub connections: Option<Connections>,
+    /// Values of your program for its state. The default is none.
+    pub handles: Handles,
     /// Certificates for members and clients. Changed files are read again, so a renewal needs no
     /// restart. Without TLS, every process that reaches the port can read and change the state.
     #[cfg(feature = "tls-no-provider")]
@@ -229,6 +257,9 @@ impl Settings {
             join: Vec::new(),
             replaces: None,
             replaces_itself: false,
+            read_replica: false,
+            connections: None,
+            handles: Handles::default(),
             #[cfg(feature = "tls-no-provider")]
             tls: None,
             insecure_admin: false,
@@ -264,6 +295,7 @@ impl Settings {
     /// | `QUORATE_JOIN` | `n1:7000,n3:7000` | none |
     /// | `QUORATE_REPLACES` | `2` | none |
     /// | `QUORATE_REPLACES_ITSELF` | `true` | `false` |
+    /// | `QUORATE_READ_REPLICA` | `true` | `false` |
     /// | `QUORATE_FOUND` | `auto`, `all` or `never` | `auto` |
     /// | `QUORATE_DATA` | `/var/lib/bank` | `quorate-data/n2` |
     /// | `QUORATE_LISTEN` | `0.0.0.0:7000` | the address at which others reach this member |
@@ -377,6 +409,7 @@ impl Settings {
             join,
             replaces,
             replaces_itself: flag("QUORATE_REPLACES_ITSELF")?,
+            read_replica: flag("QUORATE_READ_REPLICA")?,
             restore: path("QUORATE_RESTORE"),
             restore_after: parse(text, "QUORATE_RESTORE_AFTER", "a number")?,
             max_read_back_bytes: parse(text, "QUORATE_MAX_READ_BACK_BYTES", "a number")?,
@@ -394,14 +427,36 @@ impl Settings {
         })
     }
 
-    /// Whether this member is one of the initial members, and replaces nobody.
+    /// Whether this member is one of the initial members, and may bootstrap.
     fn is_founder(&self) -> bool {
-        self.founders.contains_key(&self.id) && self.replaces.is_none()
+        self.founders.contains_key(&self.id) && self.replaces.is_none() && !self.read_replica
+    }
+
+    /// Whether an [`Origin`](crate::Origin) is proved.
+    pub(crate) const fn authenticates(&self) -> bool {
+        #[cfg(feature = "tls-no-provider")]
+        if self.tls.is_some() {
+            return true;
+        }
+        self.connections.is_some()
+    }
+
+    /// Fails for settings of a single member that exclude each other.
+    pub(crate) fn check(&self) -> Result<(), Error> {
+        if let Some(old) = self
+            .replaces
+            .filter(|old| self.read_replica && *old != self.id)
+        {
+            return Err(Error::Start(format!(
+                "a read replica cannot take the place of {old}. Unset `replaces` (QUORATE_REPLACES), and remove that member"
+            )));
+        }
+        self.check_init()
     }
 
     /// With `init`, no single mistake in the other settings may bootstrap a cluster, not even after
     /// a rollback to a release that ignores it.
-    pub(crate) fn check_init(&self) -> Result<(), Error> {
+    fn check_init(&self) -> Result<(), Error> {
         let advice = if self.init == InitMode::Auto {
             return Ok(());
         } else if !self.founders.is_empty() {
@@ -434,6 +489,7 @@ impl Settings {
             list: list.map(|(id, at)| (*id, Some(at.clone()))).collect(),
             seeds: self.join.clone(),
             replaces_itself: self.replaces_itself,
+            is_read_replica: self.read_replica,
             name: cluster_number(&self.cluster) as u64,
             version: self.held(version),
         }

@@ -13,7 +13,7 @@ mod tests;
 use std::sync::Arc;
 
 use quorate_raft_node::env::Env;
-use quorate_raft_node::{Durable, LogOptions, Message, Transport};
+use quorate_raft_node::{Durable, LogOptions, Message, StoreError, Transport};
 
 pub use self::desk::Desk;
 use self::directory::Directory;
@@ -29,8 +29,8 @@ use crate::entry::SessionLimits;
 use crate::local::Local;
 use crate::member::answerer;
 use crate::replica::{Replica, State};
-use crate::roster::Gate;
-use crate::{Error, Member, Settings, Stored, tcp};
+use crate::roster::{Applicant, Gate};
+use crate::{Error, Handles, Member, Settings, Stored, tcp};
 
 /// A Raft node that has just started.
 struct Started {
@@ -91,10 +91,10 @@ type OnTcp = (Started, Arc<Front>, Link);
 fn on_tcp(
     mut settings: Settings,
     first: First,
-    state: fn() -> State,
+    state: fn(&Handles) -> Result<State, StoreError>,
 ) -> Boxed<'static, Result<OnTcp, Error>> {
     Box::pin(async move {
-        settings.check_init()?;
+        settings.check()?;
         let port = tcp::bind(&mut settings).await?;
         let directory = Directory::new(settings, first, port.node_env, LogOptions::default());
         let front = Front::new(&directory, &port.link);
@@ -107,7 +107,8 @@ fn on_tcp(
         let started = blocking(&port.link.env, move || {
             let started = {
                 let _inside = port.thread.runtime().enter();
-                directory.start_node(role, port.transport, state())?
+                let state = state(&directory.settings.handles).map_err(Error::of_handles)?;
+                directory.start_node(role, port.transport, state)?
             };
             on_node!(&started.node, |node| port.thread.end_with(node.failed()));
             Ok(started)
@@ -157,9 +158,13 @@ fn follow(local: Arc<Local>, desk: Arc<Desk>, gate: Gate) -> Boxed<'static, ()> 
             match action {
                 Action::Join { through, .. } => {
                     roster.ask_through(through);
-                    let version = local.announced_version();
-                    let joined = roster.try_to_join(&address, version, replaces, &gate);
-                    let joined = joined.await;
+                    let applicant = Applicant {
+                        address: &address,
+                        version: local.announced_version(),
+                        replaces,
+                        is_read_replica: settings.read_replica,
+                    };
+                    let joined = roster.try_to_join(applicant, &gate).await;
                     // By the next request for a vote, the replaced id may be a member again.
                     if joined == machine::Joined::Done {
                         replaces = itself;
@@ -217,7 +222,7 @@ impl World {
         first: Option<A>,
         serve: impl FnOnce(Answerer),
     ) -> Result<Member<A>, Error> {
-        settings.check_init()?;
+        settings.check()?;
         let link = Link {
             env: Arc::clone(&self.env),
             calls: self.calls,
@@ -228,10 +233,11 @@ impl World {
         let front = Front::new(&directory, &link);
         serve(front.answerer());
         let (directory, role) = decide(directory, &front.desk, &link).await?;
-        let state = match State::of::<A>() {
+        let handles = directory.settings.handles.clone();
+        let state = match State::of::<A>(&handles).map_err(Error::of_handles)? {
             State::OnDisk(_) => {
-                let state = Durable::new(|directory| {
-                    let mut replica = Replica::open::<A>(directory)?;
+                let state = Durable::new(move |directory| {
+                    let mut replica = Replica::open::<A>(directory, &handles)?;
                     replica.notes.replaces_early = true;
                     Ok(replica)
                 });

@@ -1,6 +1,7 @@
 //! The port of a member or a host.
 
 use std::io::{self, ErrorKind};
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use quorate_transport::Wire;
 use tokio::net::TcpListener;
 
 use crate::address::cluster_number;
-use crate::calls::Link;
+use crate::calls::{self, Link};
 use crate::raft_thread::RaftThread;
 use crate::{Error, Settings};
 
@@ -27,41 +28,23 @@ pub(crate) struct Port<M> {
     pub(crate) link: Link,
 }
 
-/// Replaces the port 0 in the own addresses. Changes nothing on disk.
+/// Changes nothing on disk.
 pub(crate) async fn bind<M: Wire + Send + 'static>(
     settings: &mut Settings,
 ) -> Result<Port<M>, Error> {
     let env = System::current().map_err(Error::of_start)?;
-    if !settings.listen.ends_with(":0") {
-        settings.address()?;
-    }
-    let listen = &settings.listen.clone();
-    let failed = |error| Error::Start(format!("cannot listen on {listen}: {error}"));
-    let listener = listen_on(listen, &env).await.map_err(failed)?;
-    let local = listener.local_addr().map_err(failed)?;
-    let own = settings.founders.get_mut(&settings.id);
-    for address in [Some(&mut settings.listen), settings.advertise.as_mut(), own]
-        .into_iter()
-        .flatten()
-    {
-        if let Some(host) = address.strip_suffix(":0") {
-            *address = format!("{host}:{}", local.port());
-        }
-    }
+    let listener = match settings.connections {
+        Some(_) => None,
+        None => Some(open_port(settings, &env).await?),
+    };
     settings.address()?;
     let cluster = cluster_number(&settings.cluster);
-    let mut options = TcpOptions::new(settings.id, cluster, local, settings.founders.clone());
+    let unused = (Ipv4Addr::UNSPECIFIED, 0).into();
+    let mut options = TcpOptions::new(settings.id, cluster, unused, settings.founders.clone());
+    options.listener = listener;
+    options.connections.clone_from(&settings.connections);
     #[cfg(feature = "tls-no-provider")]
-    let has_tls = {
-        options.tls.clone_from(&settings.tls);
-        options.tls.is_some()
-    };
-    #[cfg(not(feature = "tls-no-provider"))]
-    let has_tls = false;
-    if !has_tls && !local.ip().is_loopback() {
-        tracing::warn!(%local, "connections are not encrypted or authenticated. Set `Settings::tls`, or protect this port");
-    }
-    options.listener = Some(listener.into_std().map_err(failed)?);
+    options.tls.clone_from(&settings.tls);
     // The incarnation grows with each start, so that the peers drop the connections of the previous
     // one at once.
     options.incarnation = Incarnation(env.wall().as_nanos());
@@ -81,7 +64,7 @@ pub(crate) async fn bind<M: Wire + Send + 'static>(
     let calls = transport.calls();
     let link = Link {
         env,
-        calls: Arc::new(calls.clone()),
+        calls: calls::shared(calls.clone(), settings.connections.as_ref()),
         group: None,
         timeout: settings.timeout,
     };
@@ -92,6 +75,34 @@ pub(crate) async fn bind<M: Wire + Send + 'static>(
         calls,
         link,
     })
+}
+
+/// Replaces the port 0 in the own addresses.
+#[allow(clippy::disallowed_types, reason = "the port moves to the Raft thread")]
+async fn open_port(
+    settings: &mut Settings,
+    env: &Arc<dyn Env>,
+) -> Result<std::net::TcpListener, Error> {
+    if !settings.listen.ends_with(":0") {
+        settings.address()?;
+    }
+    let listen = &settings.listen.clone();
+    let failed = |error| Error::Start(format!("cannot listen on {listen}: {error}"));
+    let listener = listen_on(listen, env).await.map_err(failed)?;
+    let local = listener.local_addr().map_err(failed)?;
+    let own = settings.founders.get_mut(&settings.id);
+    for address in [Some(&mut settings.listen), settings.advertise.as_mut(), own]
+        .into_iter()
+        .flatten()
+    {
+        if let Some(host) = address.strip_suffix(":0") {
+            *address = format!("{host}:{}", local.port());
+        }
+    }
+    if !settings.authenticates() && !local.ip().is_loopback() {
+        tracing::warn!(%local, "connections are not encrypted or authenticated. Set `Settings::tls`, or protect this port");
+    }
+    listener.into_std().map_err(failed)
 }
 
 /// Retries for a second. After a start has failed, its thread closes the port a moment later.

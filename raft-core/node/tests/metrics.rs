@@ -65,5 +65,6 @@ async fn the_metrics_of_the_docs_go_on_after_a_restart() {
     documented.retain(|name| *name != "quorate_peer_lag_entries");
     documented.retain(|name| !name.starts_with("quorate_groups"));
     documented.sort_unstable();
+    documented.dedup();
     assert_eq!(values.keys().collect::<Vec<_>>(), documented);
 }

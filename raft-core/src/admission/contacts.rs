@@ -1,28 +1,30 @@
 //! The disks and addresses that the leader records in the membership.
 
-use alloc::collections::BTreeMap;
 use alloc::string::String;
-use alloc::vec::Vec;
 
 use quorate_clocks::{Instant, NodeId};
 
 use crate::membership::{Lineage, Records};
-use crate::{Contact, DiskId, Index, Membership, Payload, Raft};
+use crate::{Contact, DiskId, Index, Membership, MembershipChange, Payload, Raft};
 
 /// How long a member keeps running after it has seen its removal committed, in election timeouts.
 const SPARED_FOR: u32 = 5;
 
-/// The addresses for members and for clients, by id.
-type Addresses = BTreeMap<NodeId, (String, String)>;
-
 impl Raft {
-    /// Adds to a new membership what is known of its members, with these addresses in place of
-    /// known ones.
+    /// Adds to a new membership what is known of its members, and the addresses and read replicas
+    /// of its `change`.
     #[inline(never)]
-    pub(crate) fn with_records(&self, next: &Membership, addresses: &Addresses) -> Membership {
+    pub(crate) fn with_records(
+        &self,
+        next: &Membership,
+        change: Option<&MembershipChange>,
+    ) -> Membership {
         let has_records = !self.seats().records().is_empty();
-        if has_records || self.may_begin_records(next, !addresses.is_empty()) {
-            next.with_records(self.records(next, addresses, |id| self.next_seat(id)))
+        let needs_records = change.is_some_and(|change| {
+            !change.addresses().is_empty() || change.read_replicas().next().is_some()
+        });
+        if has_records || self.may_begin_records(next, needs_records) {
+            next.with_records(self.records(next, change, |id| self.next_seat(id)))
         } else {
             next.clone()
         }
@@ -41,7 +43,7 @@ impl Raft {
         let is_welcome = |id| self.peer(id).is_none_or(|it| self.conflict(it).is_none());
         let running = |id| self.disk_of(id).filter(|_| is_welcome(id));
         let seat = |id| running(id).or_else(|| self.known_disk(id));
-        let mut records = self.records(next, &Addresses::new(), seat);
+        let mut records = self.records(next, None, seat);
         records.lineage = lineage.or_else(|| self.claim()).or(records.lineage);
         next.with_records(records)
     }
@@ -49,7 +51,7 @@ impl Raft {
     fn records(
         &self,
         next: &Membership,
-        addresses: &Addresses,
+        change: Option<&MembershipChange>,
         seat: impl Fn(NodeId) -> Option<DiskId>,
     ) -> Records {
         let current = self.membership();
@@ -58,23 +60,29 @@ impl Raft {
             let mut contact = self.with_told_addresses(id, known);
             contact.has_joined |= !current.contains(id);
             contact.disk = seat(id);
-            if let Some((address, client_address)) = addresses.get(&id) {
-                set_addresses(&mut contact, address, client_address);
+            if let Some(change) = change {
+                if let Some((address, client_address)) = change.addresses().get(&id) {
+                    set_addresses(&mut contact, address, client_address);
+                }
+                contact.is_read_replica |= change.read_replicas().any(|replica| replica == id);
             }
+            contact.is_read_replica &= next.learners().contains(&id);
             (id, contact)
         });
         let gone = current.members().iter().copied();
         let removed = current.removed().iter().copied().chain(gone);
-        let mut removed: Vec<NodeId> = removed.filter(|id| !next.contains(*id)).collect();
-        let excess = removed.len().saturating_sub(Records::MAX_REMOVED);
-        removed.drain(..excess);
-        Records {
+        let mut records = Records {
             contacts: contacts
                 .filter(|(_, it)| *it != Contact::default())
                 .collect(),
-            removed,
+            removed: removed.filter(|id| !next.contains(*id)).collect(),
             lineage: self.seats().records().lineage,
-        }
+        };
+        // As bytes, the read replicas share the list of the removed members.
+        let listed = records.removed.len() + records.read_replicas().count();
+        let excess = listed.saturating_sub(Records::MAX_REMOVED);
+        records.removed.drain(..excess.min(records.removed.len()));
+        records
     }
 
     /// Updates a contact with the addresses that the member itself has told.
@@ -118,7 +126,7 @@ impl Raft {
         }
         let (current, first_id) = (self.membership(), self.first_id());
         if !self.seats().records().is_empty() || first_id.is_some() {
-            let mut records = self.records(current, &Addresses::new(), |id| self.next_seat(id));
+            let mut records = self.records(current, None, |id| self.next_seat(id));
             records.lineage = records.lineage.or(first_id);
             let next = current.with_records(records);
             // A lone seat can lead, but a few more seats may be no quorum. Wait for enough of them.

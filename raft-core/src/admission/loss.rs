@@ -7,8 +7,7 @@ use quorate_clocks::NodeId;
 use crate::membership::Records;
 use crate::{Index, Position, Raft, SurveyReply, Term};
 
-/// Begins a [`Loss`] in a list of removed members. A real list has no id twice.
-const MARK: [NodeId; 2] = [NodeId(0); 2];
+const MARK: [NodeId; 2] = Records::NO_MEMBERS;
 
 /// The part of a log that damage has destroyed.
 ///

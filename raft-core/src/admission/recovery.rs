@@ -300,6 +300,10 @@ impl Raft {
                 members: self.remembered_members(),
             };
             records.removed = loss.into_list();
+            // The loss needs the whole list, which read replicas would share.
+            for (_, contact) in &mut records.contacts {
+                contact.is_read_replica = false;
+            }
         }
         SurveyReply {
             to,

@@ -37,7 +37,9 @@ pub struct MembershipChange {
     base: Index,
     voters: Result<QuorumSet, MembershipError>,
     learners: Vec<NodeId>,
-    witnesses: Vec<NodeId>,
+    /// The witnesses, and those learners that become read replicas. One list keeps the format of
+    /// recordings.
+    special: Vec<NodeId>,
     transition: Transition,
     even_if_behind: bool,
     /// The address for members and the one for clients.
@@ -68,7 +70,7 @@ crate::saved::saved!(enum Transition {
 });
 
 crate::saved::saved!(struct MembershipChange {
-    base, voters, learners, witnesses, transition, even_if_behind, addresses
+    base, voters, learners, special, transition, even_if_behind, addresses
 });
 
 impl MembershipChange {
@@ -78,7 +80,7 @@ impl MembershipChange {
             base,
             voters: Ok(membership.voters().clone()),
             learners: membership.learners().to_vec(),
-            witnesses: membership.witnesses().to_vec(),
+            special: membership.witnesses().to_vec(),
             transition: Transition::default(),
             even_if_behind: false,
             addresses: BTreeMap::new(),
@@ -103,7 +105,7 @@ impl MembershipChange {
     #[must_use]
     pub fn witness(self, id: NodeId) -> Self {
         let mut change = self.voter(id);
-        change.witnesses.push(id);
+        change.special.push(id);
         change
     }
 
@@ -112,6 +114,16 @@ impl MembershipChange {
     pub fn learner(self, id: NodeId) -> Self {
         let mut change = self.remove(id);
         change.learners.push(id);
+        change
+    }
+
+    /// Like [`learner`](Self::learner), and records that the member should stay a learner, until a
+    /// change makes it a voter or removes it. Raft promotes nobody by itself, so the record is for
+    /// the code that does: see [`Membership::is_read_replica`]. A leader of 0.1.1 drops it.
+    #[must_use]
+    pub fn read_replica(self, id: NodeId) -> Self {
+        let mut change = self.learner(id);
+        change.special.push(id);
         change
     }
 
@@ -138,7 +150,7 @@ impl MembershipChange {
     #[must_use]
     pub fn remove(self, id: NodeId) -> Self {
         let mut change = self.without_learner(id);
-        change.witnesses.retain(|&witness| witness != id);
+        change.special.retain(|&special| special != id);
         change.voters = change.voters.and_then(|voters| voters.without(id));
         change
     }
@@ -146,8 +158,10 @@ impl MembershipChange {
     /// Replaces all voters. Learners among the new voters become voters.
     #[must_use]
     pub fn voters(mut self, voters: QuorumSet) -> Self {
+        // A read replica must not become a voter, and a witness must stay one.
+        let learners = &self.learners;
+        (self.special).retain(|id| learners.contains(id) != voters.contains(*id));
         self.learners.retain(|&learner| !voters.contains(learner));
-        self.witnesses.retain(|&witness| voters.contains(witness));
         self.voters = Ok(voters);
         self
     }
@@ -181,12 +195,14 @@ impl MembershipChange {
         if let Some((&id, _)) = addresses.find(|(_, (one, two))| is_long(one) || is_long(two)) {
             return Err(MembershipError::LongAddress { id });
         }
+        let mut witnesses = self.special.clone();
+        witnesses.retain(|id| !self.learners.contains(id));
         Membership::from_parts(
             self.voters.clone()?,
             None,
             false,
             sorted(self.learners.clone()),
-            sorted(self.witnesses.clone()),
+            sorted(witnesses),
         )
     }
 
@@ -209,7 +225,16 @@ impl MembershipChange {
         !self.even_if_behind
     }
 
+    /// The learners that this change makes read replicas.
+    pub(crate) fn read_replicas(&self) -> impl Iterator<Item = NodeId> {
+        let special = self.special.iter().copied();
+        special.filter(|id| self.learners.contains(id))
+    }
+
     fn without_learner(mut self, id: NodeId) -> Self {
+        if self.learners.contains(&id) {
+            self.special.retain(|&special| special != id);
+        }
         self.learners.retain(|&learner| learner != id);
         self
     }
@@ -220,6 +245,25 @@ mod tests {
     use alloc::string::ToString;
 
     use super::*;
+
+    #[test]
+    fn the_last_role_of_a_member_counts() {
+        let [one, nine] = [1, 9].map(NodeId);
+        let change = MembershipChange::of(Index(1), &members()).read_replica(one);
+        let change = change.read_replica(nine);
+        let all_vote = QuorumSet::majority([one, nine]).unwrap();
+        for (change, replicas) in [
+            (change.clone(), &[one, nine][..]),
+            (change.clone().voter(one), &[nine]),
+            (change.clone().remove(nine), &[one]),
+            (change.voters(all_vote), &[]),
+        ] {
+            assert_eq!(Vec::from_iter(change.read_replicas()), replicas);
+            let target = change.target().unwrap();
+            assert!(replicas.iter().all(|id| target.is_learner(*id)));
+            assert!(!target.is_witness(one) && !target.is_witness(nine));
+        }
+    }
 
     fn members() -> Membership {
         let voters = [1, 2, 3].map(NodeId);

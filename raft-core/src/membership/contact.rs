@@ -51,6 +51,8 @@ pub struct Contact {
     pub address: String,
     /// The address for clients. Raft does not use it. Empty if unknown.
     pub client_address: String,
+    /// Whether the member is a [read replica](crate::MembershipChange::read_replica).
+    pub is_read_replica: bool,
 }
 
 impl Contact {
@@ -78,6 +80,15 @@ impl Records {
 
     /// Maximum number of removed members to remember.
     pub(crate) const MAX_REMOVED: usize = 256;
+
+    /// Begins a list of removed members that has a report of lost entries instead. A real list has
+    /// no id twice.
+    pub(crate) const NO_MEMBERS: [NodeId; 2] = [NodeId(0); 2];
+
+    pub(crate) fn read_replicas(&self) -> impl Iterator<Item = NodeId> {
+        let replicas = self.contacts.iter().filter(|(_, it)| it.is_read_replica);
+        replicas.map(|(id, _)| *id)
+    }
 
     pub(crate) const fn is_empty(&self) -> bool {
         self.contacts.is_empty() && self.removed.is_empty() && self.lineage.is_none()

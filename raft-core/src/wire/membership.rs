@@ -6,11 +6,14 @@
 //! | the voters, and the outgoing voters of a joint membership | one set each |
 //! | the learners, and the witnesses | one list each: count 4, then 8 for each member |
 //! | with flag 4, the disks and addresses | count 4, then for each member: id 8, flags 1 (1 has a disk, 2 joined after the founding), disk 16, two addresses with length 1 and text each |
-//! | with flag 4, the removed members, the last one at the end | count 4, then 8 for each |
+//! | with flag 4, the removed members, the last one at the end, and then the read replicas in ascending order | count 4, then 8 for each |
 //! | with flag 8, the cluster | its id 16, the number of recoveries 4, a flag 1, and with that flag the id before the last recovery 16 |
 //!
 //! Version 1 of the messages has no records, and version 2 no cluster. A leader writes them only if
 //! all members can read them.
+//!
+//! A learner is never a removed member, so the two kinds can share a list. That lets 0.1.1 read a
+//! log with read replicas, after a rollback.
 //!
 //! A set is the number of its parts (4), then each part: its weight (4), and either 0 and a member
 //! (1, 8) or 1 and a set (1, …).
@@ -56,7 +59,8 @@ pub fn membership_len(membership: &Membership) -> usize {
             lineage,
         } => {
             let contacts = contacts.iter().map(|(_, contact)| {
-                25 + text_len(&contact.address) + text_len(&contact.client_address)
+                let as_replica = usize::from(contact.is_read_replica) * 8;
+                25 + text_len(&contact.address) + text_len(&contact.client_address) + as_replica
             });
             8 + contacts.sum::<usize>() + removed.len() * 8 + lineage.map_or(0, lineage_len)
         }
@@ -106,8 +110,9 @@ pub fn encode_membership(membership: &Membership, out: &mut BytesMut) {
             put_text(&contact.address, out);
             put_text(&contact.client_address, out);
         }
-        put_count(removed.len(), out);
-        for id in removed {
+        let replicas = || membership.records().read_replicas();
+        put_count(removed.len() + replicas().count(), out);
+        for id in removed.iter().copied().chain(replicas()) {
             out.put_u64_le(id.0);
         }
     }
@@ -186,11 +191,23 @@ pub(crate) fn take_membership(from: &mut Reader<'_>) -> Result<Membership, WireE
     if flags & RECORDS == 0 {
         return Ok(members);
     }
-    let records = take_records(from, flags & CLUSTER != 0)?;
+    let mut records = take_records(from, flags & CLUSTER != 0)?;
+    find_read_replicas(&mut records, members.learners());
     if records.is_empty() {
         return Err(invalid("a membership has empty records".into()));
     }
     Ok(members.with_records(records))
+}
+
+/// Takes the read replicas off the end of the removed members.
+fn find_read_replicas(records: &mut Records, learners: &[NodeId]) {
+    if records.removed.starts_with(&Records::NO_MEMBERS) {
+        return;
+    }
+    for (id, contact) in records.contacts.iter_mut().rev() {
+        let is_replica = |last: &mut NodeId| last == id && learners.contains(id);
+        contact.is_read_replica = records.removed.pop_if(is_replica).is_some();
+    }
 }
 
 fn take_records(from: &mut Reader<'_>, has_cluster: bool) -> Result<Records, WireError> {
@@ -211,6 +228,7 @@ fn take_records(from: &mut Reader<'_>, has_cluster: bool) -> Result<Records, Wir
             has_joined,
             address: take_text(from)?,
             client_address: take_text(from)?,
+            is_read_replica: false,
         };
         contacts.push((id, contact));
     }
@@ -274,5 +292,51 @@ fn take_list(from: &mut Reader<'_>) -> Result<Vec<NodeId>, WireError> {
         Ok(list)
     } else {
         Err(invalid("a list of members is not sorted".into()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The voter 1, and the learners 2 to 4.
+    fn members(replicas: &[u64], removed: &[u64]) -> Membership {
+        let contact = |id| Contact {
+            is_read_replica: replicas.contains(&id),
+            ..Contact::on(DiskId(9))
+        };
+        let records = Records {
+            contacts: (1..=4).map(|id| (NodeId(id), contact(id))).collect(),
+            removed: removed.iter().copied().map(NodeId).collect(),
+            lineage: None,
+        };
+        let members = Membership::of_voters([NodeId(1)]).unwrap();
+        let members = members.with_learners([2, 3, 4].map(NodeId)).unwrap();
+        members.with_records(records)
+    }
+
+    fn encoded(members: &Membership) -> Bytes {
+        let mut bytes = BytesMut::new();
+        encode_membership(members, &mut bytes);
+        assert_eq!(bytes.len(), membership_len(members));
+        bytes.freeze()
+    }
+
+    #[test]
+    fn read_replicas_have_the_bytes_of_removed_members_and_come_back() {
+        let with_replicas = members(&[2, 4], &[7, 5]);
+        assert_eq!(
+            encoded(&with_replicas),
+            encoded(&members(&[], &[7, 5, 2, 4]))
+        );
+        // The last one reports lost entries, and names the members 3 and 4.
+        for written in [
+            with_replicas,
+            members(&[3], &[]),
+            members(&[], &[0, 0, 1, 9, 3, 4]),
+        ] {
+            let read = decode_membership(&mut encoded(&written)).unwrap();
+            assert!(read.is_identical(&written), "{read:?}");
+        }
     }
 }

@@ -514,3 +514,23 @@ fn a_joint_membership_with_too_many_members_is_refused() {
         Err(ChangeError::Invalid(MembershipError::TooMany))
     );
 }
+
+#[test]
+fn a_promotion_from_before_a_learner_became_a_read_replica_is_stale() {
+    let mut cluster = Cluster::new(3);
+    cluster.elect(1);
+    let id = NodeId(3);
+    cluster.change(1, |change| change.learner(id)).unwrap();
+    cluster.settle();
+    let promotion = cluster.raft(1).change().voter(id);
+    cluster.change(1, |change| change.read_replica(id)).unwrap();
+    cluster.settle();
+    assert!(cluster.raft(3).membership().is_read_replica(id));
+    let now = cluster.now;
+    let stale = cluster.raft(1).change_membership(&promotion, now);
+    assert!(matches!(stale, Err(ChangeError::Stale { .. })), "{stale:?}");
+    let again = cluster.change(1, |change| change.read_replica(id));
+    assert_eq!(again, Err(ChangeError::NothingChanges));
+    cluster.change(1, |change| change.voter(id)).unwrap();
+    assert!(!cluster.raft(1).membership().is_read_replica(id));
+}

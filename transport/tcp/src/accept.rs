@@ -1,5 +1,7 @@
 //! Incoming connections: the handshake, then the messages.
 
+use std::fmt;
+use std::future::pending;
 use std::io;
 use std::mem;
 use std::net::SocketAddr;
@@ -11,7 +13,7 @@ use quorate_transport::{
 };
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
@@ -22,6 +24,7 @@ use crate::calls::CallHello;
 use crate::counters::count;
 use crate::handshake::{HandshakeError, read_hello};
 use crate::inbox::{Arrivals, Arrived};
+use crate::own::OwnStream;
 use crate::peer::Known;
 use crate::registry::{Admission, NotAdmitted};
 use crate::setup::{Setup, closed, has_one_thread};
@@ -39,9 +42,53 @@ const TURN_BYTES: usize = 32 << 10;
 
 /// Listens, and runs one task for each incoming connection.
 pub(crate) struct Acceptor<M> {
-    pub(crate) listener: TcpListener,
+    pub(crate) listener: Listener,
     pub(crate) handshakes: Arc<Semaphore>,
     pub(crate) inbound: Arc<Inbound<M>>,
+}
+
+/// Where connections come from.
+pub(crate) enum Listener {
+    Port(TcpListener),
+    Own(mpsc::Receiver<OwnStream>),
+}
+
+/// A connection before its handshake.
+enum Arrival {
+    Socket(TcpStream),
+    Own(OwnStream),
+}
+
+/// The other end of a connection, for log lines.
+#[derive(Clone, Copy)]
+enum Remote {
+    At(SocketAddr),
+    Own,
+}
+
+impl Listener {
+    async fn accept(&mut self) -> io::Result<(Arrival, Remote)> {
+        match self {
+            Self::Port(port) => {
+                let (socket, address) = port.accept().await?;
+                Ok((Arrival::Socket(socket), Remote::At(address)))
+            }
+            Self::Own(streams) => match streams.recv().await {
+                Some(stream) => Ok((Arrival::Own(stream), Remote::Own)),
+                // The transport's own clone of the connections keeps the sender.
+                None => pending().await,
+            },
+        }
+    }
+}
+
+impl fmt::Display for Remote {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::At(address) => address.fmt(f),
+            Self::Own => f.write_str("unknown"),
+        }
+    }
 }
 
 /// The state that all incoming connections share.
@@ -73,7 +120,7 @@ fn is_connection_error(error: &io::Error) -> bool {
 }
 
 impl<M: Wire + Send + 'static> Acceptor<M> {
-    pub(crate) async fn run(self) {
+    pub(crate) async fn run(mut self) {
         let mut closing = self.inbound.setup.closing.clone();
         // Dropping this ends all connections.
         let mut connections = JoinSet::new();
@@ -139,16 +186,21 @@ struct Greeted {
 
 impl<M: Wire> Inbound<M> {
     /// Returns `None` for a connection for calls, which runs elsewhere, and for a probe.
-    async fn greet(&self, stream: TcpStream) -> Result<Option<Greeted>, HandshakeError> {
-        // Health checks connect, and then close or reset the connection without a byte.
-        if stream.peek(&mut [0]).await.unwrap_or(0) == 0 {
-            return Ok(None);
-        }
+    async fn greet(&self, arrival: Arrival) -> Result<Option<Greeted>, HandshakeError> {
         let setup = &*self.setup;
-        // This side sends nothing after its hello, so only the kernel can notice that a silent peer
-        // is gone.
-        socket::prepare(&stream, setup.write_timeout).map_err(HandshakeError::Io)?;
-        let mut stream = setup.security.accept(stream).await?;
+        let mut stream = match arrival {
+            Arrival::Own(stream) => Stream::Own(stream),
+            Arrival::Socket(socket) => {
+                // Health checks connect, and then close or reset the connection without a byte.
+                if socket.peek(&mut [0]).await.unwrap_or(0) == 0 {
+                    return Ok(None);
+                }
+                // This side sends nothing after its hello, so only the kernel can notice that a
+                // silent peer is gone.
+                socket::prepare(&socket, setup.write_timeout).map_err(HandshakeError::Io)?;
+                setup.security.accept(socket).await?
+            }
+        };
         let bytes = read_hello(&mut stream).await?;
         if let Some(hello) = CallHello::decode(&bytes) {
             setup.call_listener.admit(setup, stream, hello).await?;
@@ -179,7 +231,7 @@ impl<M: Wire> Inbound<M> {
 
     async fn serve(
         &self,
-        address: SocketAddr,
+        address: Remote,
         Greeted {
             stream,
             hello,
@@ -232,12 +284,9 @@ impl<M: Wire> Inbound<M> {
             count(&self.setup.counters.bytes_received, read);
             loop {
                 let more = self.take(&mut decoder, group, inbox.together(), &mut arrived);
-                acks.after_read(
-                    stream.socket(),
-                    read,
-                    arrived.len(),
-                    tokio::time::Instant::now(),
-                );
+                if let Some(socket) = stream.socket() {
+                    acks.after_read(socket, read, arrived.len(), tokio::time::Instant::now());
+                }
                 if !arrived.is_empty() {
                     // The next read often brings as many messages.
                     let next = Vec::with_capacity(arrived.len());

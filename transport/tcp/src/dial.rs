@@ -127,9 +127,14 @@ impl Dialer {
         let attempt = async {
             // The host may have moved since the last attempt.
             let (address, attempts) = self.peer.address_for(self.backoff.attempts());
-            let addresses = look_up(address.to_owned()).await?;
-            let stream = open(addresses, attempts, setup.write_timeout).await?;
-            let mut stream = setup.security.dial(stream, peer).await?;
+            let mut stream = match setup.security.dial_own(address).await? {
+                Some(stream) => stream,
+                None => {
+                    let addresses = look_up(address.to_owned()).await?;
+                    let socket = open(addresses, attempts, setup.write_timeout).await?;
+                    setup.security.dial(socket, peer).await?
+                }
+            };
             let (version, incarnation) = setup
                 .identity
                 .introduce(&mut stream, peer, self.group)

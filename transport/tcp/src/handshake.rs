@@ -133,6 +133,10 @@ pub(crate) enum HandshakeError {
     #[cfg(feature = "tls-no-provider")]
     #[error("the peer claims to be {node}, but does not prove it: {reason}")]
     Impostor { node: NodeId, reason: String },
+    #[error(
+        "the peer claims to be {0}, but the program has not accepted its stream as `Origin::Node`; check its credentials"
+    )]
+    NoNode(NodeId),
     #[error("no handshake within {0:?}; check the network, and whether the peer is overloaded")]
     Timeout(Duration),
 }

@@ -3,6 +3,7 @@
 //! [`TcpTransport`]: TcpTransport
 //! [`Transport`]: quorate_transport::Transport
 //! [`TcpCalls`]: TcpCalls
+//! [`Connections`]: Connections
 //! [`TcpOptions`]: TcpOptions
 //! [`TcpOptions::peers_file`]: TcpOptions::peers_file
 //! [`TcpOptions::write_timeout`]: TcpOptions::write_timeout
@@ -36,6 +37,7 @@ mod metrics;
 mod names;
 mod options;
 mod outbox;
+mod own;
 mod peer;
 mod peers;
 mod peers_file;
@@ -57,6 +59,7 @@ mod twin;
 pub use calls::{CallError, Origin, TcpCalls};
 pub use counters::TcpCounts;
 pub use options::{BindError, TcpOptions};
+pub use own::Connections;
 pub use peers::{PeerError, TcpPeers};
 pub use peers_file::PeersFileError;
 pub use stats::TcpStats;

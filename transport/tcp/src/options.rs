@@ -108,6 +108,9 @@ pub struct TcpOptions {
     /// reaches the port can read all messages and can claim to be a peer.
     #[cfg(feature = "tls-no-provider")]
     pub tls: Option<crate::TlsOptions>,
+    /// Streams of the program in place of sockets. They exclude `listener` and `tls`, and `listen`
+    /// is not used. `None` by default.
+    pub connections: Option<crate::Connections>,
 }
 
 impl TcpOptions {
@@ -139,6 +142,7 @@ impl TcpOptions {
             seed: id.0,
             #[cfg(feature = "tls-no-provider")]
             tls: None,
+            connections: None,
         }
     }
 
@@ -159,6 +163,13 @@ impl TcpOptions {
             if !(1..=max).contains(&value) {
                 return Err(BindError::OutOfRange { option, value, max });
             }
+        }
+        if self.connections.is_some() && self.listener.is_some() {
+            return Err(BindError::BesideConnections { option: "listener" });
+        }
+        #[cfg(feature = "tls-no-provider")]
+        if self.connections.is_some() && self.tls.is_some() {
+            return Err(BindError::BesideConnections { option: "tls" });
         }
         for (peer, address) in &self.peers {
             peers::check(*peer, address)?;
@@ -202,6 +213,9 @@ pub enum BindError {
         value: usize,
         max: usize,
     },
+    /// An option for sockets is set beside [`TcpOptions::connections`].
+    #[error("`{option}` has no effect on the program's own `connections`; unset one of them")]
+    BesideConnections { option: &'static str },
 }
 
 fn listen_advice(error: &io::Error) -> &'static str {

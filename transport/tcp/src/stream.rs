@@ -1,4 +1,4 @@
-//! A connection with or without TLS.
+//! A socket with or without TLS, or a stream of the program.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -9,6 +9,8 @@ use rustix::fd::AsFd;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
+use crate::own::OwnStream;
+
 /// Maximum number of slices in one write. Enough for 64 KiB in the smallest payloads that are not
 /// copied.
 const SLICES: usize = 64;
@@ -18,32 +20,34 @@ pub(crate) enum Stream {
     Plain(TcpStream),
     #[cfg(feature = "tls-no-provider")]
     Tls(Box<tokio_rustls::TlsStream<TcpStream>>),
+    Own(OwnStream),
 }
 
 impl Stream {
-    pub(crate) fn socket(&mut self) -> &mut TcpStream {
+    pub(crate) fn socket(&mut self) -> Option<&mut TcpStream> {
         match self {
-            Self::Plain(socket) => socket,
+            Self::Plain(socket) => Some(socket),
             #[cfg(feature = "tls-no-provider")]
-            Self::Tls(stream) => stream.get_mut().0,
+            Self::Tls(stream) => Some(stream.get_mut().0),
+            Self::Own(_) => None,
         }
     }
 
     /// Makes the current runtime watch the socket, in place of the runtime that accepted it.
     pub(crate) fn move_to_this_runtime(&mut self) -> io::Result<()> {
-        let socket = self.socket();
-        // A TLS stream only lends its socket, so a duplicate replaces it.
-        *socket = TcpStream::from_std(duplicate(socket)?)?;
+        if let Some(socket) = self.socket() {
+            // A TLS stream only lends its socket, so a duplicate replaces it.
+            *socket = TcpStream::from_std(duplicate(socket)?)?;
+        }
         Ok(())
     }
 
-    /// Returns a second handle to the socket. `None` with TLS, or if the process has too many open
-    /// files.
+    /// Returns a second handle to the socket. `None` unless it is a plain one, or if the process
+    /// has too many open files.
     pub(crate) fn plain_socket(&self) -> Option<std::net::TcpStream> {
         match self {
             Self::Plain(socket) => duplicate(socket).ok(),
-            #[cfg(feature = "tls-no-provider")]
-            Self::Tls(_) => None,
+            _ => None,
         }
     }
 
@@ -84,6 +88,7 @@ macro_rules! either {
             Stream::Plain(stream) => Pin::new(stream).$method($($argument),*),
             #[cfg(feature = "tls-no-provider")]
             Stream::Tls(stream) => Pin::new(stream).$method($($argument),*),
+            Stream::Own(stream) => stream.bytes.as_mut().$method($($argument),*),
         }
     };
 }

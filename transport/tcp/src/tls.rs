@@ -302,7 +302,7 @@ impl Current {
 fn shown(stream: &Stream) -> Option<&CertificateDer<'static>> {
     match stream {
         Stream::Tls(stream) => stream.get_ref().1.peer_certificates()?.first(),
-        Stream::Plain(_) => None,
+        Stream::Plain(_) | Stream::Own(_) => None,
     }
 }
 

@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Sleep, sleep};
 use tracing::warn;
 
-use crate::accept::{Acceptor, Inbound};
+use crate::accept::{Acceptor, Inbound, Listener};
 use crate::calls::{CallListener, Limits};
 use crate::counters::count;
 use crate::handshake::Identity;
@@ -102,6 +102,7 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
             seed,
             #[cfg(feature = "tls-no-provider")]
             tls,
+            connections,
         } = options;
         let peers_file = peers_file.map(PeersFile::open).transpose()?;
         #[cfg(feature = "tls-no-provider")]
@@ -114,14 +115,18 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
             address: listen,
             source,
         };
-        let listener = match listener {
-            Some(listener) => {
+        let listener = match (&connections, listener) {
+            (Some(connections), _) => Listener::Own(connections.listen()),
+            (None, Some(listener)) => {
                 listener.set_nonblocking(true).map_err(refused)?;
-                TcpListener::from_std(listener).map_err(refused)?
+                Listener::Port(TcpListener::from_std(listener).map_err(refused)?)
             }
-            None => TcpListener::bind(listen).await.map_err(refused)?,
+            (None, None) => Listener::Port(TcpListener::bind(listen).await.map_err(refused)?),
         };
-        let local_addr = listener.local_addr().map_err(refused)?;
+        let local_addr = match &listener {
+            Listener::Port(port) => port.local_addr().map_err(refused)?,
+            Listener::Own(_) => listen,
+        };
 
         let (closing, watch_closing) = watch::channel(false);
         let setup = Arc::new(Setup {
@@ -134,6 +139,7 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
             security: Security {
                 #[cfg(feature = "tls-no-provider")]
                 tls,
+                own: connections,
             },
             closing: watch_closing,
             counters: Arc::default(),

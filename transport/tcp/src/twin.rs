@@ -33,6 +33,7 @@ impl TcpOptions {
         let security = Security {
             #[cfg(feature = "tls-no-provider")]
             tls: tls.transpose().ok()?,
+            own: None,
         };
         // A node refuses a hello with its own id, but answers it first.
         let ask = async {

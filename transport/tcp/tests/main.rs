@@ -10,6 +10,7 @@ mod common;
 mod exchange;
 mod machines;
 mod members;
+mod own;
 mod peers;
 mod peers_file;
 mod strangers;

@@ -42,8 +42,10 @@ const RECOVERY: Duration = Duration::from_secs(90);
 /// | call | with TLS | without TLS |
 /// |---|---|---|
 /// | `status`, `status_of`, `plan_recovery` | any certificate | allowed |
-/// | `init`, `change`, `transfer`, `verify`, `clear_diverged`, `upgrade_encoding` | a node's certificate | allowed |
+/// | `init`, `change`, `promote`, `demote`, `transfer`, `verify`, `clear_diverged`, `upgrade_encoding` | a node's certificate | allowed |
 /// | `backup`, `recover`, `init` from a backup | a node's certificate | only with [`insecure_admin`](crate::Settings::insecure_admin) |
+///
+/// With [streams of the program](crate::Settings::connections), the program grants the permissions.
 ///
 /// ```
 /// use quorate_raft::{Admin, ClientSettings, Error, NodeId};
@@ -83,9 +85,9 @@ impl Admin {
     /// and returns when all of them vote. **Call it once**, never from a job that repeats: after
     /// the loss of all disks, it would create an empty cluster in place of a restore.
     ///
-    /// Exactly [`Init::nodes`] members must answer at the seeds, and all must be empty. The call
-    /// retries until then. It waits beyond the timeout while a member reads a backup, and the
-    /// others have another timeout to join.
+    /// Exactly [`Init::nodes`] members must answer at the seeds, besides read replicas, and all
+    /// must be empty. The call retries until then. It waits beyond the timeout while a member reads
+    /// a backup, and the others have another timeout to join.
     ///
     /// If a cluster exists, the call changes nothing. It succeeds if that cluster takes writes,
     /// unless it was asked to restore a backup.
@@ -133,6 +135,21 @@ impl Admin {
         let add = add.map(|(id, address)| (id, address.to_owned()));
         let (_, ()) = self.retry(Ask::Change { add, remove }).await?;
         Ok(())
+    }
+
+    /// Makes a read replica a voter, like [`Roster::promote`](crate::Roster::promote).
+    pub async fn promote(&self, id: NodeId) -> Result<(), Error> {
+        let mut seats = self.status().await?.members.into_iter();
+        let address = seats
+            .find(|seat| seat.id == id)
+            .and_then(|seat| seat.address);
+        let address = address.ok_or_else(|| Error::Refused(format!("{id} is not a member")))?;
+        self.change(Some((id, &address)), None).await
+    }
+
+    /// Makes a member a read replica, like [`Roster::demote`](crate::Roster::demote).
+    pub async fn demote(&self, id: NodeId) -> Result<(), Error> {
+        self.retry(Ask::Demote(id)).await.map(|it| it.1)
     }
 
     /// Hands over the leadership, like [`Roster::transfer`](crate::Roster::transfer).
@@ -312,6 +329,10 @@ impl Admin {
         );
         let answer = self.link.ask(address, Topic::Admin, &envelope, patience);
         answer.await.map_err(|error| match error {
+            // Each other request follows one for the status.
+            error if is_too_new(&error) && !matches!(envelope.ask, Ask::Status) => Error::Refused(format!(
+                "{address} runs a release without this call. Upgrade all members first"
+            )),
             error if is_too_new(&error) => Error::Refused(format!(
                 "{address} runs quorate-raft 0.1.0, which has no calls for operators. Upgrade it, or name an upgraded member"
             )),

@@ -66,6 +66,9 @@ pub struct Seat {
     pub id: NodeId,
     pub address: Option<String>,
     pub is_learner: bool,
+    /// Whether it is a learner that [stays one](crate::Settings::read_replica).
+    #[serde(default)]
+    pub is_read_replica: bool,
     /// Whether the member has never taken part.
     pub is_open: bool,
     /// How many entries it lacks. Only the leader knows this, and the next two fields.
@@ -157,6 +160,7 @@ fn seat(node: &NodeStatus, id: NodeId) -> Seat {
         id,
         address: address.filter(|address| !address.is_empty()),
         is_learner: raft.membership.is_learner(id),
+        is_read_replica: raft.membership.is_read_replica(id),
         is_open: knows_disks && contact.is_none_or(|told| told.disk.is_none()),
         behind: behind.or_else(|| leads.then_some(0)),
         is_active: leads || peer.is_some_and(|peer| peer.active),

@@ -56,6 +56,7 @@ pub(super) enum Ask {
         is_current: bool,
     },
     ClearDiverged(NodeId),
+    Demote(NodeId),
 }
 
 impl Ask {
@@ -77,18 +78,20 @@ impl Ask {
     fn check_rights(&self, origin: Origin, settings: &Settings) -> Result<(), &'static str> {
         match self {
             Self::Status | Self::Leader | Self::Survey => Ok(()),
-            _ if origin != Origin::Node => Err(
+            _ if origin == Origin::Client && settings.connections.is_some() => Err(
+                "the stream of a client only permits the status. The program must accept it as `Origin::Admin`",
+            ),
+            _ if !matches!(origin, Origin::Node | Origin::Admin) => Err(
                 "the certificate of a client only permits the status. Use the certificate of a node",
             ),
             Self::Change { .. }
             | Self::Transfer { .. }
             | Self::Verify
             | Self::UpgradeEncoding
-            | Self::ClearDiverged(_) => Ok(()),
+            | Self::ClearDiverged(_)
+            | Self::Demote(_) => Ok(()),
             Self::Init(request) if request.from.is_none() => Ok(()),
-            #[cfg(feature = "tls-no-provider")]
-            _ if settings.tls.is_some() => Ok(()),
-            _ if settings.insecure_admin => Ok(()),
+            _ if settings.authenticates() || settings.insecure_admin => Ok(()),
             _ => Err(
                 "without TLS, remote backup, restore and recovery are disabled. Use TLS, or restart this member with `insecure_admin` \
                  (QUORATE_INSECURE_ADMIN=true)",
@@ -161,6 +164,7 @@ pub(crate) async fn answer(local: &Arc<Local>, request: &Request) -> Result<Byte
             let add = add.as_ref().map(|(id, address)| (*id, &address[..]));
             send(roster.change(add, remove).await)
         }
+        Ask::Demote(id) => send(roster.demote(id).await),
         Ask::Transfer { from, to } => send(roster.transfer_from(from, to).await),
         Ask::Verify => send(local.verify(wait).await),
         Ask::UpgradeEncoding => send(local.upgrade_encoding(wait).await),

@@ -4,10 +4,10 @@ use quorate_raft_node::{StateMachine, StoreError};
 
 use super::Scratch;
 pub(crate) use super::format::Saved;
-use crate::Stored;
 use crate::notes::NoteLog;
-use crate::replica::Replica;
+use crate::replica::{Replica, open};
 use crate::settings::RAISE_VERSION;
+use crate::{Handles, Stored};
 
 /// The number after which the fencing tokens of a restored cluster continue. It is an error if it
 /// is below `newest`, the largest number in the backup. `after` is the operator's minimum.
@@ -27,7 +27,11 @@ pub fn continue_after(newest: u64, micros: u64, after: Option<u64>) -> Result<u6
 
 impl Saved {
     /// Opens the state. A state on disk lives in `folder`.
-    pub(crate) fn load<A: Stored>(&self, folder: &Scratch) -> Result<Replica, StoreError> {
+    pub(crate) fn load<A: Stored>(
+        &self,
+        folder: &Scratch,
+        handles: &Handles,
+    ) -> Result<Replica, StoreError> {
         if !self.has_kind_of::<A>() {
             let kind = if self.head.is_in_memory {
                 "in memory"
@@ -39,12 +43,12 @@ impl Saved {
             ))?;
         }
         if self.head.is_in_memory {
-            let mut replica = Replica::open::<A>(&folder.path)?;
+            let mut replica = Replica::open::<A>(&folder.path, handles)?;
             replica.restore(&self.snapshot()?)?;
             return Ok(replica);
         }
         self.unpack(&*folder.files, &folder.path)?;
-        let replica = Replica::open::<A>(&folder.path)?;
+        let replica = Replica::open::<A>(&folder.path, handles)?;
         let (found, index) = (replica.notes.applied.index, self.head.backup.index);
         if found < index {
             Err(format!(
@@ -59,14 +63,18 @@ impl Saved {
     pub(crate) fn convert<Old: Stored, A: Stored>(
         &self,
         folder: &Scratch,
+        handles: &Handles,
         convert: impl FnOnce(&Old, &mut A) -> Result<(), StoreError>,
     ) -> Result<Replica, StoreError> {
         if self.has_kind_of::<A>() && !self.has_kind_of::<Old>() {
-            return self.load::<A>(folder);
+            return self.load::<A>(folder, handles);
         }
-        let (old, directory) = (self.load::<Old>(folder)?, folder.path.join("converted"));
+        let (old, directory) = (
+            self.load::<Old>(folder, handles)?,
+            folder.path.join("converted"),
+        );
         folder.files.create_directory(&directory)?;
-        let mut app = A::open(&directory)?;
+        let mut app = open::<A>(&directory, handles)?;
         convert(old.app(), &mut app)?;
         let mut new = Replica::first(app);
         new.control = old.control;

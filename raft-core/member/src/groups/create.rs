@@ -174,11 +174,14 @@ impl<A: Stored> Table<A> {
             joins_at: Vec::new(),
         };
         let (host, mut first, metadata) = (&self.host, Replica::first(first), record.encode());
-        match self.settings.version::<A>() {
-            version if is_format_2 => first.control.found(version),
-            version => first.control.found_in_format_1(version),
+        let version = self.settings.version::<A>();
+        (first.become_first(version, &self.settings.handles)).map_err(Error::of_handles)?;
+        if is_format_2 {
+            first.control.found(version);
+        } else {
+            first.control.found_in_format_1(version);
         }
-        let node = with_state::<A>(|state| match state.with(&self.settings) {
+        let node = with_state::<A>(&self.settings, |state| match state {
             State::InMemory(state) => host
                 .found_with(id, first, state, metadata)
                 .map(AnyNode::InMemory),

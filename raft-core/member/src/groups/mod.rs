@@ -61,6 +61,10 @@ impl<A: Stored> Groups<A> {
                 "a host of groups creates a group only in `create`. Unset `init` (QUORATE_INIT)";
             return Err(Error::Start(why.to_owned()));
         }
+        if settings.read_replica {
+            let why = "a host of groups has no read replicas. Unset `read_replica` (QUORATE_READ_REPLICA)";
+            return Err(Error::Start(why.to_owned()));
+        }
         if settings.restore.is_some() {
             return Err(Error::Start(
                 "a host of groups restores no backup. Unset `restore`; restore the file in a `Member`, and pass its state to `create`".to_owned(),
@@ -121,7 +125,8 @@ impl<A: Stored> Groups<A> {
     ///
     /// `first` can have any size. For a state on disk, open it in a directory of your own, and
     /// delete that directory after the call. The host ends its open transaction with
-    /// [`Stored::commit`], and takes a [`Stored::copy`].
+    /// [`Stored::commit`], and takes a [`Stored::copy`]. The `Default` of a state in memory gets
+    /// the [migrations](crate::App::upgrade). Any other state must be one of the announced version.
     ///
     /// A repeated call with the same `hosts` returns the existing group, and drops `first`. That
     /// works on every host that has the group, and adds the hosts that are still missing.

@@ -160,7 +160,7 @@ impl<A: Stored> Table<A> {
 
     /// Starts the node of a copy that exists, or of one that joins. Blocks.
     pub(super) fn start(&self, id: GroupId) -> Result<AnyNode, Error> {
-        with_state::<A>(|state| match state.with(&self.settings) {
+        with_state::<A>(&self.settings, |state| match state {
             State::InMemory(state) => self.host.group(id, [], state).map(AnyNode::InMemory),
             State::OnDisk(state) => self.host.group(id, [], state).map(AnyNode::OnDisk),
         })
@@ -283,10 +283,15 @@ impl<A: Stored> Table<A> {
 
 /// Lets `start` use an empty state. A panic of the application is the failure of one group.
 pub(super) fn with_state<A: Stored>(
+    settings: &Settings,
     start: impl FnOnce(State) -> Result<AnyNode, StartError>,
 ) -> Result<AnyNode, Error> {
-    match catch_unwind(AssertUnwindSafe(|| start(State::of::<A>()))) {
-        Ok(started) => started.map_err(of_host),
+    let start = || {
+        let state = State::of::<A>(&settings.handles).map_err(Error::of_handles)?;
+        start(state.with(settings)).map_err(of_host)
+    };
+    match catch_unwind(AssertUnwindSafe(start)) {
+        Ok(started) => started,
         Err(panic) => Err(Error::Fault(Fault::panicked("state", &*panic))),
     }
 }

@@ -63,6 +63,7 @@ impl Roster {
         let leader = raft.leader.and_then(|id| raft.membership.contact(id));
         let leads = |address: &str| leader.is_some_and(|leader| leader.address == address);
         let is_transfer = matches!(change, MemberChange::Transfer { .. });
+        let makes_replica = change.makes_replica();
         let mut asked = BTreeSet::new();
         let mut search = Search::default();
         let mut reply = None;
@@ -76,6 +77,12 @@ impl Roster {
                 Some(Reply::Unknown(why)) => return Err(Error::Unknown(why)),
                 Some(Reply::Later(why)) if search.is_unknown => return Err(Error::Unknown(why)),
                 Some(Reply::Later(why)) => return Err(Error::NotDone(why)),
+                Some(Reply::Role { is_read_replica }) => {
+                    *lock(&self.recorded_role) = Some(is_read_replica);
+                    let why =
+                        "it keeps its role in the cluster, although its settings have another";
+                    return Err(Error::NotDone(why.to_owned()));
+                }
                 Some(Reply::Elsewhere(others)) => {
                     search.may_succeed = true;
                     addresses = others.into_iter().chain(addresses).collect();
@@ -96,6 +103,11 @@ impl Roster {
                     Err(error) if is_too_new(&error) && leads(&address) && is_transfer => {
                         return Err(Error::Refused(format!(
                             "the leader at {address} runs quorate-raft 0.1.0. Restart it: it hands over when it stops"
+                        )));
+                    }
+                    Err(error) if is_too_new(&error) && makes_replica => {
+                        return Err(Error::Refused(format!(
+                            "{address} runs a release without read replicas. Upgrade all members first"
                         )));
                     }
                     Err(error) => search.note(error),

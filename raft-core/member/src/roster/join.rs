@@ -9,12 +9,12 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use quorate_clocks::Instant;
-use quorate_raft_node::{DiskState, Index, Message, NodeId, NodeStatus, Transport};
+use quorate_raft_node::{DiskState, Index, Message, NodeId, NodeStatus, Status, Transport};
 use quorate_transport::{Received, Refused, Transmit};
 
 use super::handle::catch_up;
 use super::requests::{MemberChange, TURN};
-use super::{PAUSE, Roster};
+use super::{PAUSE, Roster, lost_identity};
 use crate::discovery::reached_version;
 use crate::settings::RAISE_VERSION;
 use crate::start::Desk;
@@ -29,6 +29,15 @@ pub(super) struct Delay {
     warn_at: Instant,
 }
 
+/// What a member says about itself when it asks for a place.
+#[derive(Clone, Copy)]
+pub(crate) struct Applicant<'a> {
+    pub(crate) address: &'a str,
+    pub(crate) version: u32,
+    pub(crate) replaces: Option<NodeId>,
+    pub(crate) is_read_replica: bool,
+}
+
 impl Roster {
     /// Returns when this member votes, or has ended. A final refusal ends it.
     ///
@@ -40,8 +49,14 @@ impl Roster {
         replaces: Option<NodeId>,
         gate: &Gate,
     ) {
+        let applicant = Applicant {
+            address,
+            version,
+            replaces,
+            is_read_replica: false,
+        };
         while !self.status().stopped {
-            match self.try_to_join(address, version, replaces, gate).await {
+            match self.try_to_join(applicant, gate).await {
                 Joined::Done => return,
                 Joined::Unconfirmed => {}
                 Joined::Later(why) => self.note_delay(why),
@@ -54,27 +69,23 @@ impl Roster {
     }
 
     /// One round of [`join`](Self::join).
-    pub(crate) async fn try_to_join(
-        &self,
-        address: &str,
-        version: u32,
-        replaces: Option<NodeId>,
-        gate: &Gate,
-    ) -> Joined {
+    pub(crate) async fn try_to_join(&self, applicant: Applicant<'_>, gate: &Gate) -> Joined {
         let Ok(node) = self.node.fresh_status().await else {
             return Joined::Unconfirmed;
         };
         if !is_empty(&node) {
             gate.open();
         }
-        match self.round(&node, address, version, replaces, gate).await {
+        match self.round(&node, applicant, gate).await {
             Ok(Joined::Done) => {
                 self.wants_vote.store(false, Ordering::Relaxed);
                 Joined::Done
             }
             Ok(joined) => joined,
             Err(Error::Refused(why)) => Joined::Refused(why),
-            Err(Error::NotDone(why) | Error::Unknown(why)) => Joined::Later(why),
+            Err(Error::NotDone(why) | Error::Unknown(why)) => {
+                Joined::Later(lost_identity(&node).unwrap_or(why))
+            }
             Err(error) => Joined::Later(error.to_string()),
         }
     }
@@ -126,24 +137,28 @@ impl Roster {
     async fn round(
         &self,
         node: &NodeStatus,
-        address: &str,
-        version: u32,
-        replaces: Option<NodeId>,
+        applicant: Applicant<'_>,
         gate: &Gate,
     ) -> Result<Joined, Error> {
+        let Applicant {
+            address,
+            version,
+            replaces,
+            is_read_replica,
+        } = applicant;
         let (id, raft, members) = (self.id(), &node.raft, &node.raft.membership);
         let own = node.disk.map(|(disk, _)| disk);
         // While this member catches up, its log can name an earlier voter with the same id.
         let is_mine = members.contact(id).is_some_and(|told| told.disk == own);
-        if is_mine && members.is_voter(id) && !members.is_joint() {
+        if is_mine && has_role(raft) && !members.is_joint() {
             // Until the promotion is committed, another leader can undo it.
             let mut statuses = self.node.subscribe();
             let is_settled = |node: &NodeStatus| {
-                node.raft.membership_index <= node.raft.commit || !node.raft.membership.is_voter(id)
+                node.raft.membership_index <= node.raft.commit || !has_role(&node.raft)
             };
             let votes = async {
                 let settled = statuses.wait_for(is_settled).await;
-                settled.map_or(true, |node| node.raft.membership.is_voter(id))
+                settled.map_or(true, |node| has_role(&node.raft))
             };
             // Without a leader, the caller must look for members that have moved.
             match self.link.env.timeout(TURN / 4, votes).await {
@@ -167,11 +182,21 @@ impl Roster {
                 )));
             }
             let address = address.to_owned();
-            let add = MemberChange::Add {
-                id,
-                address,
-                disk,
-                replaces,
+            let is_read_replica = lock(&self.recorded_role).unwrap_or(is_read_replica);
+            let add = if is_read_replica {
+                MemberChange::AddReplica {
+                    id,
+                    address,
+                    disk,
+                    replaces,
+                }
+            } else {
+                MemberChange::Add {
+                    id,
+                    address,
+                    disk,
+                    replaces,
+                }
             };
             ask(add).await?;
             gate.open();
@@ -189,9 +214,21 @@ impl Roster {
         read.map_err(|why| Error::NotDone(why.to_string()))?;
         let promote = MemberChange::Promote { id, disk, replaces };
         ask(promote).await?;
-        tracing::info!(id = id.0, "this member has joined the cluster, and votes");
+        if self.status().raft.membership.is_read_replica(id) {
+            tracing::info!(
+                id = id.0,
+                "this member has joined the cluster as a read replica"
+            );
+        } else {
+            tracing::info!(id = id.0, "this member has joined the cluster, and votes");
+        }
         Ok(Joined::Done)
     }
+}
+
+/// Whether the member's log shows that it has nothing more to ask for.
+pub(super) fn has_role(raft: &Status) -> bool {
+    raft.membership.is_voter(raft.id) || raft.membership.is_read_replica(raft.id)
 }
 
 /// Whether the member has never taken part on this disk.

@@ -4,6 +4,7 @@ mod ask;
 pub mod handle;
 mod join;
 mod recover;
+pub mod replicas;
 mod requests;
 pub mod steps;
 #[cfg(test)]
@@ -20,9 +21,9 @@ use quorate_raft_node::{
 };
 
 use self::handle::{Handle, catch_up, hand_over, is_removed, removed};
-use self::join::Delay;
 pub use self::join::Gate;
-pub(crate) use self::join::is_empty;
+pub(crate) use self::join::{Applicant, is_empty};
+use self::join::{Delay, has_role};
 use self::recover::TokenReader;
 use self::requests::MemberChange;
 use self::steps::Obstacle;
@@ -47,6 +48,8 @@ pub struct Roster {
     /// Why the cluster has refused to add this member.
     refusal: Arc<OnceLock<String>>,
     delay: Arc<Mutex<Option<Delay>>>,
+    /// Whether the id of this empty member is that of a read replica, if a leader has said so.
+    recorded_role: Arc<Mutex<Option<bool>>>,
     /// Whether this member still joins by itself.
     wants_vote: Arc<AtomicBool>,
     /// The [`App::VERSION`](crate::App::VERSION) that the cluster has reached, while this member
@@ -70,6 +73,7 @@ impl Roster {
             desk: Arc::default(),
             refusal: Arc::default(),
             delay: Arc::default(),
+            recorded_role: Arc::default(),
             wants_vote: Arc::default(),
             needed_version: Arc::default(),
             needs_format_2: Arc::default(),
@@ -89,6 +93,7 @@ impl Roster {
             desk: Arc::clone(&self.desk),
             refusal: Arc::clone(&self.refusal),
             delay: Arc::clone(&self.delay),
+            recorded_role: Arc::clone(&self.recorded_role),
             wants_vote: Arc::clone(&self.wants_vote),
             needed_version: Arc::clone(&self.needed_version),
             needs_format_2: Arc::clone(&self.needs_format_2),
@@ -116,7 +121,7 @@ impl Roster {
     /// Waits until this member has applied all that was committed before the call. Fails with
     /// [`Error::NotDone`] at the timeout.
     ///
-    /// A member that joins by itself is ready only when it votes. One that
+    /// A member that joins by itself is ready only when it votes, or is a read replica. One that
     /// [stalls](NodeStatus::stall) is not ready.
     pub async fn ready(&self) -> Result<(), Error> {
         let (env, timeout) = (&*self.link.env, self.link.timeout);
@@ -157,8 +162,7 @@ impl Roster {
     }
 
     fn lacks_vote(&self) -> bool {
-        self.wants_vote.load(Ordering::Relaxed)
-            && !self.status().raft.membership.is_voter(self.id())
+        self.wants_vote.load(Ordering::Relaxed) && !has_role(&self.status().raft)
     }
 
     /// Adds, removes or replaces a member, and returns when the change is committed. Works on any
@@ -238,6 +242,36 @@ impl Roster {
         }
     }
 
+    /// Makes a [read replica](crate::Settings::read_replica) a voter, when it has caught up. This is
+    /// [`change`](Self::change) with the member's recorded address.
+    pub async fn promote(&self, id: NodeId) -> Result<(), Error> {
+        let address = |raft: Status| Some(raft.membership.contact(id)?.address.clone());
+        let mut recorded = address(self.status().raft);
+        if recorded.is_none() {
+            // This member may not have heard of it yet.
+            self.ready().await?;
+            recorded = self.current(self.link.timeout).await.and_then(address);
+        }
+        let address = recorded.ok_or_else(|| Error::Refused(Obstacle::NotAdded(id).to_string()))?;
+        self.change(Some((id, &address)), None).await
+    }
+
+    /// Makes a member a [read replica](crate::Settings::read_replica), and returns when that is
+    /// committed. Works on any member, and can be repeated. A leader hands over.
+    ///
+    /// The call waits while the remaining voters that answer are no majority. It is refused for the
+    /// only voter, and in a group of [`Groups`](crate::Groups).
+    pub async fn demote(&self, id: NodeId) -> Result<(), Error> {
+        if self.link.group.is_some() {
+            return Err(Error::Refused("a group has no read replicas".to_owned()));
+        }
+        if self.status().stopped {
+            return Err(self.end().await);
+        }
+        let deadline = self.link.env.now().saturating_add(self.link.timeout);
+        self.retry(&MemberChange::Demote(id), deadline).await
+    }
+
     /// Stops this member, and unlocks its directory. A leader first hands over to another voter.
     /// The member stays in the cluster.
     ///
@@ -297,14 +331,11 @@ impl Roster {
                 "the disk of {id} has lost entries up to {lost}. Start a member that has them, or if none has, call `recover`"
             ));
         }
+        if let Some(why) = lost_identity(&node) {
+            return Some(why);
+        }
         let delay = lock(&self.delay);
         let is_new = matches!(node.disk, Some((_, DiskState::New)));
-        let seat = node.raft.membership.contact(id).and_then(|it| it.disk);
-        if is_new && seat.is_some() && seat != node.disk.map(|(own, _)| own) {
-            return Some(format!(
-                "the directory of {id} has lost its file `disk`, or is a copy. If the cluster runs, empty it, and replace the member"
-            ));
-        }
         let why = &delay.as_ref().filter(|_| is_new)?.why;
         Some(format!("{id} has not joined: {why}"))
     }
@@ -338,6 +369,18 @@ impl Roster {
             (None, _) => Error::NotDone("the member was shut down".to_owned()),
         }
     }
+}
+
+/// Explains a log whose seat belongs to another disk. No leader answers such a member.
+fn lost_identity(node: &NodeStatus) -> Option<String> {
+    let id = node.raft.id;
+    let (own, state) = node.disk?;
+    let seat = node.raft.membership.contact(id)?.disk?;
+    (state == DiskState::New && seat != own).then(|| {
+        format!(
+            "the directory of {id} has lost its file `disk`, or is a copy. If the cluster runs, empty it, and replace the member"
+        )
+    })
 }
 
 impl fmt::Debug for Roster {

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Roster;
 use super::handle::catch_up;
+use super::replicas::{self, Releases};
 use super::steps::{self, Next, Obstacle, answers, still_member};
 use crate::address::host_and_port;
 use crate::calls::{Request, is_too_new, reply};
@@ -72,6 +73,20 @@ pub(super) enum MemberChange {
         from: NodeId,
         to: Option<NodeId>,
     },
+    /// Like `Add`, for a read replica. Members of 0.1.1 cannot read this and the next request.
+    AddReplica {
+        id: NodeId,
+        address: String,
+        disk: Option<u128>,
+        replaces: Option<NodeId>,
+    },
+    Demote(NodeId),
+}
+
+impl MemberChange {
+    pub(super) const fn makes_replica(&self) -> bool {
+        matches!(self, Self::AddReplica { .. } | Self::Demote(_))
+    }
 }
 
 #[derive(Deserialize, Serialize)]
@@ -84,6 +99,11 @@ pub(super) enum Reply {
     /// The members may have changed.
     Unknown(String),
     Refused(String),
+    /// Nothing has changed. The caller must ask for the role that its id has. So it also knows that
+    /// role if the leader changes between the two steps of a replacement.
+    Role {
+        is_read_replica: bool,
+    },
 }
 
 impl Roster {
@@ -134,8 +154,17 @@ impl Roster {
         if !is_confirmed {
             return Reply::Later("no majority has confirmed the leader".to_owned());
         }
+        if let Err(reply) = Box::pin(self.check_replicas(change)).await {
+            return reply;
+        }
         match *change {
             MemberChange::Add {
+                id,
+                ref address,
+                disk,
+                replaces,
+            }
+            | MemberChange::AddReplica {
                 id,
                 ref address,
                 disk,
@@ -157,7 +186,11 @@ impl Roster {
                 }
                 let plan = |raft: &Status| {
                     self.check_replacement(raft, id, replaces)?;
-                    add(raft, id, address, disk, replaces)
+                    match add(raft, id, address, disk, replaces)? {
+                        Next::Done if raft.membership.is_read_replica(id) => Ok(Next::Done),
+                        _ if change.makes_replica() => replicas::add(raft, id, address, ""),
+                        next => Ok(next),
+                    }
                 };
                 self.follow(deadline, plan).await
             }
@@ -192,7 +225,41 @@ impl Roster {
             }
             MemberChange::Remove(id) => self.follow(deadline, |raft| steps::remove(raft, id)).await,
             MemberChange::Transfer { from, to } => self.transfer_as_leader(from, to).await,
+            MemberChange::Demote(id) => {
+                let plan = |raft: &Status| replicas::demote(raft, id);
+                self.follow(deadline, plan).await
+            }
         }
+    }
+
+    /// Keeps the role of a member that replaces itself, and keeps read replicas apart from voters
+    /// that would promote them.
+    async fn check_replicas(&self, change: &MemberChange) -> Result<(), Reply> {
+        let raft = self.status().raft;
+        if let MemberChange::Add { id, disk, .. } | MemberChange::AddReplica { id, disk, .. } =
+            *change
+            && let Some(is_read_replica) = replicas::recorded_role(&raft, id)
+            && disk.is_some()
+            && is_read_replica != change.makes_replica()
+        {
+            return Err(Reply::Role { is_read_replica });
+        }
+        if change.makes_replica() {
+            // A read replica relays writes without asking whether the cluster has its second voter.
+            (self.check_second_voter()).map_err(|why| Reply::Later(why.to_owned()))?;
+        }
+        let releases = Releases {
+            env: &self.link.env,
+            peers: &self.link,
+            address: &|id| Some(raft.membership.contact(id)?.address.clone()),
+        };
+        let checked = match *change {
+            MemberChange::AddReplica { id, .. } => releases.allow_replica(&raft, Some(id)).await,
+            MemberChange::Demote(_) => releases.allow_replica(&raft, None).await,
+            MemberChange::Promote { id, .. } => releases.allow_voter(&raft, id).await,
+            _ => Ok(()),
+        };
+        checked.map_err(|obstacle| self.reply_to(obstacle))
     }
 
     async fn check_learner(&self, id: NodeId) -> Result<(), Reply> {
@@ -271,10 +338,11 @@ impl Roster {
         deadline: Instant,
         plan: impl Fn(&Status) -> Result<Next, Obstacle>,
     ) -> Reply {
-        let Err(obstacle) = steps::change(&*self.node, &*self.link.env, deadline, plan).await
-        else {
-            return Reply::Done;
-        };
+        let changed = steps::change(&*self.node, &*self.link.env, deadline, plan).await;
+        changed.map_or_else(|obstacle| self.reply_to(obstacle), |()| Reply::Done)
+    }
+
+    fn reply_to(&self, obstacle: Obstacle) -> Reply {
         let why = obstacle.to_string();
         match obstacle {
             // The leader may be paused.
@@ -288,6 +356,7 @@ impl Roster {
             | Obstacle::WouldStop { .. }
             | Obstacle::Behind { .. }
             | Obstacle::TooOld { .. }
+            | Obstacle::UnknownRelease { .. }
             | Obstacle::Busy
             | Obstacle::Failed(
                 ChangeFailed::Lost
@@ -301,6 +370,8 @@ impl Roster {
             | Obstacle::BothVote { .. }
             | Obstacle::OtherAddress { .. }
             | Obstacle::OnlyVoter(_)
+            | Obstacle::IsVoter(_)
+            | Obstacle::OldRelease(_)
             | Obstacle::Failed(_) => Reply::Refused(why),
         }
     }
@@ -357,6 +428,8 @@ fn promote(
         Some(disk) if is_taken(raft, id, disk) => Ok(Next::Wait(Obstacle::NotAdded(id))),
         // The replacement is complete. By now, `replaces` may name a new member.
         Some(_) if members.is_voter(id) => Ok(Next::Done),
+        // Only an operator promotes a read replica.
+        Some(_) if members.is_read_replica(id) => Ok(Next::Done),
         _ => steps::promote(raft, id, replaces.filter(|old| *old != id)),
     }
 }

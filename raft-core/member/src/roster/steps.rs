@@ -69,6 +69,21 @@ pub enum Obstacle {
         last: Index,
         answers: bool,
     },
+    #[error(
+        "node {} is a voter, so it cannot join as a read replica. Start it as a voter, and demote it",
+        .0.0
+    )]
+    IsVoter(NodeId),
+    #[error(
+        "node {} runs a release without read replicas, which would give them a vote. Upgrade it",
+        .0.0
+    )]
+    OldRelease(NodeId),
+    #[error(
+        "read replicas need the same support on all members, and node {} has not told its release: {why}",
+        id.0
+    )]
+    UnknownRelease { id: NodeId, why: String },
     #[error("another change of the members is not complete yet. Retry later")]
     Busy,
     #[error(transparent)]
@@ -239,8 +254,7 @@ pub fn promote_on_request(
 ) -> Result<Next, Obstacle> {
     let voters = raft.membership.voters().members();
     let is_working_voter = |old| voters.contains(&old) && answers(raft, old);
-    if raft.membership.is_learner(id) && voters.len() == 2 && replaced.is_some_and(is_working_voter)
-    {
+    if awaits_vote(raft, id) && voters.len() == 2 && replaced.is_some_and(is_working_voter) {
         return Ok(Next::Wait(behind(raft, id).unwrap_or(Obstacle::Busy)));
     }
     promote(raft, id, replaced)
@@ -297,7 +311,15 @@ pub fn answers(raft: &Status, id: NodeId) -> bool {
 /// Removes a member, unless the others could not continue without it.
 fn without(raft: &Status, change: MembershipChange, id: NodeId) -> Result<Next, Obstacle> {
     debug_assert!(raft.membership.contains(id));
-    let change = change.remove(id);
+    without_vote_of(raft, change.remove(id), id)
+}
+
+/// Makes a change after which `id` has no vote, unless the others could not continue then.
+pub(super) fn without_vote_of(
+    raft: &Status,
+    change: MembershipChange,
+    id: NodeId,
+) -> Result<Next, Obstacle> {
     let invalid = |error| Obstacle::Failed(ChangeError::Invalid(error).into());
     let target = change.target().map_err(invalid)?;
     if target.voters().is_empty() {
@@ -328,23 +350,40 @@ fn behind(raft: &Status, id: NodeId) -> Option<Obstacle> {
     })
 }
 
-/// While the node leads, lets all learners vote when they have caught up. Ends with the node.
+fn awaits_vote(raft: &Status, id: NodeId) -> bool {
+    raft.membership.is_learner(id) && !raft.membership.is_read_replica(id)
+}
+
+/// While the node leads, lets all learners but the read replicas vote when they have caught up, if
+/// `check` allows it. Ends with the node.
 ///
 /// A `Member` does not run this: a replacement would become a further voter before its predecessor
 /// leaves.
-pub async fn promote_learners(node: &dyn Handle) {
+pub async fn promote_learners<F: Future<Output = Result<(), Obstacle>>>(
+    node: &dyn Handle,
+    check: impl Fn(NodeId) -> F,
+) {
     let mut statuses = node.subscribe();
+    let mut has_warned_of = None;
     loop {
         let raft = statuses.borrow().raft.clone();
-        let mut learners = raft.membership.learners().iter();
-        if raft.role == Role::Leader
-            && let Some(&id) = learners.find(|id| behind(&raft, **id).is_none())
-        {
+        let is_due = |id: &NodeId| {
+            raft.role == Role::Leader && awaits_vote(&raft, *id) && behind(&raft, *id).is_none()
+        };
+        for id in raft.membership.learners().iter().copied().filter(is_due) {
+            if let Err(why) = check(id).await {
+                if has_warned_of.replace(id).is_none() {
+                    tracing::warn!(id = id.0, %why, "a new member gets no vote yet");
+                }
+                continue;
+            }
             match node.change(unchanged(&raft).voter(id)).await {
                 Ok(_) => tracing::info!(id = id.0, "a new member has caught up, and votes now"),
                 Err(error) => tracing::debug!(id = id.0, %error, "a new member cannot vote yet"),
             }
+            break;
         }
+        has_warned_of.take_if(|id| !awaits_vote(&raft, *id));
         if statuses.changed().await.is_err() {
             return;
         }

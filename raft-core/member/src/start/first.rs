@@ -17,7 +17,7 @@ use crate::backup::Scratch;
 use crate::backup::restore::Saved;
 use crate::local::Local;
 use crate::replica::Replica;
-use crate::{Error, InitMode, Member, Settings, Stored};
+use crate::{Error, Handles, InitMode, Member, Settings, Stored};
 
 impl<A: Stored> Member<A> {
     /// Like [`start`](Self::start), but a new cluster begins with the state `first`, for example
@@ -29,7 +29,9 @@ impl<A: Stored> Member<A> {
     /// list of initial members, the rules of [`Settings::restore`] apply.
     ///
     /// The cluster begins at the version that this lowest member announces. It refuses a member
-    /// with an older program or a lower [`hold_version`](Settings::hold_version).
+    /// with an older program or a lower [`hold_version`](Settings::hold_version). `first` must be a
+    /// state of that version. Only the `Default` of a state in memory gets the
+    /// [migrations](crate::App::upgrade), as it does in [`start`](Self::start).
     ///
     /// Open a state on disk outside of the member's directory. It gets a note, and is then copied.
     pub async fn found(settings: Settings, first: A) -> Result<Self, Error> {
@@ -49,8 +51,8 @@ impl<A: Stored> Member<A> {
     ) -> Result<Self, Error> {
         let mut convert = Some(convert);
         let mut first = First::of::<A>(None);
-        first.load = Box::new(move |saved, folder| {
-            saved.convert(folder, |old, new| {
+        first.load = Box::new(move |saved, folder, handles| {
+            saved.convert(folder, handles, |old, new| {
                 let used = "an earlier attempt has used the conversion. Restart this member";
                 convert.take().ok_or(used)?(old, new)
             })
@@ -60,6 +62,9 @@ impl<A: Stored> Member<A> {
 
     /// Starts the only member of a cluster with the state `first`, for a unit test. It listens on
     /// a free port of this machine. Its temporary directory ends with it, or with the runtime.
+    ///
+    /// As in [`found`](Self::found), the `Default` of a state in memory gets the migrations. On any
+    /// other state, call [`App::upgrade`](crate::App::upgrade) yourself if it needs that.
     ///
     /// ```
     /// # use quorate_raft::{App, Client, ClientSettings, Error, Member, StoreError};
@@ -83,10 +88,16 @@ impl<A: Stored> Member<A> {
     ///
     /// If the member cannot start.
     pub async fn for_test(first: A) -> Self {
+        Self::for_test_with(first, Handles::default()).await
+    }
+
+    /// Like [`for_test`](Self::for_test), for a state that needs [`Handles`].
+    pub async fn for_test_with(first: A, handles: Handles) -> Self {
         let prefix = std::env::temp_dir().join("quorate-test");
         let data = Scratch::new(&*System::without_runtime(), &prefix);
         let mut settings = Settings::new(NodeId(1), &data.path, "127.0.0.1:0");
         settings.founders = [(settings.id, settings.listen.clone())].into();
+        settings.handles = handles;
         let member = Self::found(settings, first).await;
         let member = member.expect("the member of a test starts");
         member.local().spawn(Box::pin(async move {
@@ -109,14 +120,18 @@ impl Local {
     pub(crate) fn check_founded(&self) -> Result<(), String> {
         self.roster.check_second_voter()?;
         let raft = self.roster.status().raft;
-        // A learner cannot know whether the only voter waits for it, and would relay its writes.
+        // A learner cannot know whether the only voter waits for it, and would relay its writes. A
+        // read replica is added only after that wait.
         let voters = raft.membership.voters().members();
-        if self.settings.init == InitMode::Manual && voters.len() < 2 && voters != [raft.id] {
+        let may_be_awaited = voters != [raft.id] && !raft.membership.is_read_replica(raft.id);
+        if self.settings.init == InitMode::Manual && voters.len() < 2 && may_be_awaited {
             return Err(AWAITS_SECOND_VOTER.to_owned());
         }
         let needed = self.settings.founders.len() / 2 + 1;
         // An operator may make the cluster smaller.
-        let count = raft.membership.voters().members().len() + raft.membership.removed().len();
+        let founders = self.settings.founders.keys();
+        let demoted = founders.filter(|id| raft.membership.is_read_replica(**id));
+        let count = voters.len() + raft.membership.removed().len() + demoted.count();
         if !self.settings.has_first_state || count >= needed || raft.previous_cluster.is_some() {
             return Ok(());
         }
@@ -144,7 +159,7 @@ pub(super) struct First {
     load: Box<Load>,
 }
 
-type Load = dyn FnMut(&Saved, &Scratch) -> Result<Replica, StoreError> + Send;
+type Load = dyn FnMut(&Saved, &Scratch, &Handles) -> Result<Replica, StoreError> + Send;
 
 impl First {
     pub(super) fn of<A: Stored>(value: Option<A>) -> Self {
@@ -177,7 +192,7 @@ impl First {
         let first = if let Some(path) = backup {
             let loaded = Saved::open(&**env.files(), path).and_then(|saved| {
                 saved.check_version(version)?;
-                let mut first = (self.load)(&saved, &folder)?;
+                let mut first = (self.load)(&saved, &folder, &settings.handles)?;
                 saved.renew(&mut first, env.wall().as_nanos() / 1_000, after)?;
                 checksum = saved.checksum;
                 Ok(first)
@@ -188,6 +203,7 @@ impl First {
             &mut restored
         } else {
             let first = self.value.as_mut().ok_or("there is no first state")?;
+            first.become_first(version, &settings.handles)?;
             first.control.found(version);
             first
         };

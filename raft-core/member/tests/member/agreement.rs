@@ -210,6 +210,22 @@ async fn a_mark_outlasts_restarts_and_elections_and_prevents_backups_until_it_is
 }
 
 #[tokio::test]
+async fn read_replicas_do_not_outvote_a_voter() {
+    let cluster = Cluster::of(1);
+    let voter: Even = cluster.start(1).await;
+    let mut replicas = Vec::new();
+    for id in [2, 3] {
+        let mut settings = cluster.settings(id);
+        settings.join = vec![cluster.address(1)];
+        settings.read_replica = true;
+        let replica = Odd::start(settings).await.unwrap();
+        replica.write(Do::SetBonus).await.unwrap();
+        replicas.push(replica);
+    }
+    assert_eq!(voter.verify().await.unwrap(), [2, 3].map(NodeId));
+}
+
+#[tokio::test]
 async fn a_mark_that_could_not_be_saved_is_saved_later() {
     let cluster = Cluster::of(3);
     let _even: [Even; 2] = [cluster.start(1).await, cluster.start(2).await];

@@ -104,7 +104,9 @@ async fn a_held_version_leaves_a_way_back_and_then_each_migration_runs_once() {
     until("a snapshot", || old[0].status().snapshot > Index::ZERO).await;
 
     let held: Vec<Member<New>> = roll(&cluster, old, Some(1)).await;
-    assert!(matches!(held[0].write(0).await, Err(Error::NeedsUpgrade(ids)) if ids == [NodeId(1)]));
+    assert!(
+        matches!(held[0].write(0).await, Err(Error::NeedsUpgrade(ids)) if ids == [1, 2].map(NodeId))
+    );
     assert_refused(held[0].verify().await, "after the upgrade");
     for _ in 0..7 {
         held[1].write(1).await.unwrap();
@@ -221,4 +223,23 @@ async fn no_command_runs_with_the_time_from_before_an_outage() {
     );
     let _second = cluster.start::<Clock>(2).await;
     assert!(client.write(()).await.unwrap() > before);
+}
+
+#[tokio::test]
+async fn a_default_as_the_first_state_gets_the_migrations_and_another_state_gets_none() {
+    let cluster = Cluster::of(1);
+    let host = quorate_raft::Groups::open(cluster.settings(1))
+        .await
+        .unwrap();
+    for (sum, expected) in [(0, &[(2, 0), (3, 0)][..]), (5, &[])] {
+        let first = New {
+            sum,
+            ..New::default()
+        };
+        let group = host.create(quorate_raft::GroupId(sum), &[NodeId(1)], first.clone());
+        for member in [group.await.unwrap(), Member::for_test(first).await] {
+            let read = member.read(ReadLevel::Linearizable, |new, _| new.migrations.clone());
+            assert_eq!(read.await.unwrap(), expected);
+        }
+    }
 }

@@ -77,6 +77,7 @@ pub(super) struct Application {
     pub(super) serve_old: Option<Serve>,
     /// `None` if the trial has no reads.
     pub(super) look: Option<Rc<Look>>,
+    pub(super) handles: quorate_raft::Handles,
 }
 
 /// The process of a member, given the number of members.

@@ -38,7 +38,7 @@ use quorate_test_kit::{bound, is_thorough, seeds};
 use book::Book;
 use damage::damage;
 use groups::groups;
-use inits::{init_with_too_few, inits};
+use inits::{init_with_too_few, inits, read_replicas};
 use ledger::{ledgers, operations};
 use script::Script;
 use settings::Settings;
@@ -319,6 +319,20 @@ fn inits_lose_no_command() {
 }
 
 #[test]
+fn read_replicas_keep_their_role_and_lose_no_command() {
+    let paths = [
+        "a cluster is recovered",
+        "a member is demoted",
+        "a read replica forwards a write",
+        "a read replica is damaged",
+        "a read replica is promoted",
+        "an init creates a cluster",
+        "the power fails",
+    ];
+    sweep(read_replicas, 0..bound(2, 16), &paths);
+}
+
+#[test]
 fn inits_meet_a_missing_second_voter_and_a_slow_wall_clock() {
     for (seed, path) in [
         (2_000_132, "a sole node waits for a second voter"),
@@ -496,6 +510,7 @@ fn print_a_trace() {
         Ok("operations") => operations,
         Ok("slips") => slips,
         Ok("inits") => inits,
+        Ok("replicas") => read_replicas,
         Ok("bad") => bad_machines,
         Ok("damage") => damage,
         Ok("groups") => groups,

@@ -255,6 +255,13 @@ impl Client {
         self.call(call, json).await
     }
 
+    /// Makes a member a read replica. [`promote_member`](Self::promote_member) undoes that.
+    pub async fn demote_member(&mut self, id: u64) -> Outcome<Members> {
+        let path = format!("/v1/voters/{id}");
+        let call = Call::harmless(Method::DELETE, &path, None);
+        self.call(call, json).await
+    }
+
     /// Removes a member.
     pub async fn remove_member(&mut self, id: u64) -> Outcome<Members> {
         let path = format!("/v1/members/{id}");

@@ -351,6 +351,9 @@ fn visible_line(line: &str) -> String {
 
 fn row(Asked { member, answer }: &Asked, is_raft: bool) -> [String; 6] {
     let (positions, state) = match &answer.status {
+        Ok(status) if member.read_replica => {
+            (status.positions.map(|it| it.to_string()), "read replica")
+        }
         Ok(status) => (status.positions.map(|it| it.to_string()), &status.role[..]),
         Err(_) if answer.view.cluster_id.is_some() => {
             (["-"; 3].map(str::to_owned), "other cluster")

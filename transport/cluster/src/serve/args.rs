@@ -101,6 +101,11 @@ pub struct MemberArgs {
     /// others, so it needs their HTTP addresses.
     #[arg(long)]
     pub replaces_itself: bool,
+    /// With an empty data directory, join as a read replica: a member that serves reads and never
+    /// votes. It needs --join. `quorate members promote` and `demote` change the role later. The
+    /// cluster keeps it, also for a node that replaces itself.
+    #[arg(long)]
+    pub read_replica: bool,
     /// The address at which the other nodes reach this one. Required if --listen is 0.0.0.0 and the
     /// others do not name this node with --peer. Default: the address of --listen.
     #[arg(long, value_name = "HOST:PORT")]

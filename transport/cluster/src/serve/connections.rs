@@ -370,7 +370,14 @@ mod tests {
             .route("/large", get(|| async { vec![0; LARGE] }));
         let (stop, stopping) = watch::channel(false);
         let free = Arc::new(Semaphore::new(max));
-        let served = tokio::spawn(serve(listener, || None, routes_of(router), free, BUFFER_BYTES, stopping));
+        let served = tokio::spawn(serve(
+            listener,
+            || None,
+            routes_of(router),
+            free,
+            BUFFER_BYTES,
+            stopping,
+        ));
         (address, stop, served)
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_clocks::NodeId;
@@ -9,7 +10,7 @@ use quorate_clocks::NodeId;
 use super::access::Needs;
 use super::direct::find_leader;
 use super::{ServeError, Settings};
-use crate::api::{Join, Members, Problem, ProblemKind};
+use crate::api::{MemberRole, Members, Problem, ProblemKind};
 use crate::client::seam::{Repeat, Retries};
 use crate::client::{Client, Failure, Outcome, Route};
 
@@ -33,14 +34,13 @@ pub(super) async fn join(
     let anonymous = anonymous.for_nodes(through);
     let mut client = with_token(settings, anonymous.clone(), Needs::Admin);
     client.timeout = FIRST_ATTEMPT;
-    let request = &settings.as_member();
     let server = through.join(",");
     let cluster = &settings.options.cluster;
     let mut retries = Retries::new(&client, patience, Repeat::Harmless);
     let mut logged = BTreeSet::new();
     let outcome = loop {
         client.timeout = retries.timeout();
-        let outcome = match ask(&mut client, &anonymous, cluster, request).await {
+        let outcome = match ask(&mut client, &anonymous, settings).await {
             Outcome::Unknown(failure) | Outcome::Failed(failure) => {
                 if let Some(failure) =
                     Some(explain(&failure)).filter(|it| logged.insert(it.clone()))
@@ -69,7 +69,7 @@ pub(super) async fn join(
     };
     tracing::info!(server, "joined the cluster");
     let others = members.members.into_iter();
-    let others = others.filter(|member| member.id != request.id);
+    let others = others.filter(|member| member.id != settings.options.id.0);
     Ok(others
         .filter_map(|member| Some((NodeId(member.id), member.address?)))
         .collect())
@@ -95,16 +95,18 @@ pub(super) fn with_token(settings: &Settings, client: Client, needs: Needs) -> C
 }
 
 /// Changes nothing in a cluster with another name.
-async fn ask(
-    client: &mut Client,
-    anonymous: &Client,
-    cluster: &str,
-    request: &Join,
-) -> Outcome<Members> {
+async fn ask(client: &mut Client, anonymous: &Client, settings: &Settings) -> Outcome<Members> {
     let members = match client.members(Route::Leader).await {
-        Outcome::Ok(members) if members.cluster == cluster => members,
+        Outcome::Ok(members) if members.cluster == settings.options.cluster => members,
         other => return other,
     };
+    let id = settings.options.id.0;
+    if let Some(own) = members.members.iter().find(|member| member.id == id)
+        && (own.read_replica || own.role == MemberRole::Voter && !members.open_seats.contains(&id))
+    {
+        (settings.is_read_replica).store(own.read_replica, Ordering::Relaxed);
+    }
+    let request = &settings.as_member();
     let member = client.clone();
     let redirected = match client.join(request).await {
         redirected @ Outcome::Failed(Failure::Redirect { .. }) => redirected,
@@ -126,6 +128,11 @@ async fn ask(
 fn refusal(server: String, problem: Problem) -> ServeError {
     let what = problem.detail;
     let advice = match problem.status {
+        400 if what.contains("read_replica") => {
+            let what = "its leader runs a release without read replicas. Upgrade all members first";
+            let what = what.to_owned();
+            return ServeError::Join { server, what };
+        }
         400 => "",
         401 | 403 => ". Give this node the --admin-token-file and --data-token-file of the members",
         _ => return ServeError::Join { server, what },

@@ -1,5 +1,5 @@
-//! The members of the cluster: listing, adding, promoting, replacing and removing them, and
-//! choosing their leader.
+//! The members of the cluster: listing, adding, promoting, demoting, replacing and removing them,
+//! and choosing their leader.
 
 use std::sync::Arc;
 
@@ -10,12 +10,15 @@ use axum::http::Uri;
 use quorate_clocks::NodeId;
 use quorate_raft::Report;
 use quorate_raft::seam::host_and_port;
+use quorate_raft::seam::replicas::{self, Releases};
 use quorate_raft::seam::steps::{self, Next, Obstacle};
 use quorate_raft_core::{ChangeError, Membership, Role, Status};
 use quorate_raft_node::{ChangeFailed, NodeStatus, TransferError, TransferFailed};
 
 use super::answer::{Answered, json};
 use super::app::App;
+use super::cards::HttpPeers;
+use super::join::explain;
 use super::{Failure, addresses, request};
 use crate::api::{Join, Members, ProblemKind, PromoteMember, Transfer};
 use crate::serve::report::members_of;
@@ -47,6 +50,7 @@ pub(super) async fn add(State(app): State<Arc<App>>, uri: Uri, body: Body) -> An
         address,
         http,
         replaces_itself,
+        read_replica,
     } = request::json(&app, body).await?;
     let malformed = |field: &'static str| move |what| Failure::malformed(format!("{field} {what}"));
     let address = host_and_port(&address).map_err(malformed("address"))?;
@@ -69,11 +73,60 @@ pub(super) async fn add(State(app): State<Arc<App>>, uri: Uri, body: Body) -> An
             ),
         ));
     }
+    // The node asks again, with the role that it finds in the list of the members.
+    let recorded = replicas::recorded_role(&app.fresh_status().await?.raft, NodeId(id));
+    if replaces_itself && recorded.is_some_and(|recorded| recorded != read_replica) {
+        let detail = format!(
+            "node {id} keeps its role, so `read_replica` must be {}",
+            !read_replica
+        );
+        return Err(Failure::new(ProblemKind::NotApplied, detail));
+    }
+    if read_replica {
+        allow_replica(&app, &uri, Some(NodeId(id))).await?;
+    }
     if replaces_itself {
         change(app.clone(), &uri, |raft| evict(raft, NodeId(id))).await?;
     }
-    let plan = |raft: &Status| steps::add(raft, NodeId(id), &address, &http);
-    change(app, &uri, plan).await
+    let add = if read_replica {
+        replicas::add
+    } else {
+        steps::add
+    };
+    change(app, &uri, |raft| add(raft, NodeId(id), &address, &http)).await
+}
+
+pub(super) async fn demote(State(app): State<Arc<App>>, id: IdInPath, uri: Uri) -> Answered {
+    let id = id_in(id)?;
+    allow_replica(&app, &uri, None).await?;
+    change(app, &uri, |raft| replicas::demote(raft, id)).await
+}
+
+async fn allow_replica(app: &App, uri: &Uri, newcomer: Option<NodeId>) -> Result<(), Failure> {
+    let raft = app.fresh_status().await?.raft;
+    if raft.role != Role::Leader {
+        return Err(app.redirect(raft.leader, uri));
+    }
+    let has_second_voter = app.desk.check_second_voter();
+    has_second_voter.map_err(|why| Failure::new(ProblemKind::NotApplied, why))?;
+    let releases = Releases {
+        env: &app.env,
+        peers: &HttpPeers::new(app.client.clone(), explain),
+        address: &|id| app.addresses.http(&raft.membership, id),
+    };
+    let allowed = releases.allow_replica(&raft, newcomer).await;
+    allowed.map_err(|obstacle| failure(app, uri, obstacle))
+}
+
+/// Fails if the learner could become a leader that promotes the read replicas.
+pub(super) async fn allow_voter(app: &App, id: NodeId) -> Result<(), Obstacle> {
+    let raft = app.node.status().raft;
+    let releases = Releases {
+        env: &app.env,
+        peers: &HttpPeers::new(app.client.clone(), explain),
+        address: &|id| app.addresses.http(&raft.membership, id),
+    };
+    releases.allow_voter(&raft, id).await
 }
 
 /// The plan that frees an id for a node without data, unless the member still answers.
@@ -103,6 +156,8 @@ pub(super) async fn promote(
             id.0
         )));
     }
+    let allowed = allow_voter(&app, id).await;
+    allowed.map_err(|obstacle| failure(&app, &uri, obstacle))?;
     change(app, &uri, |raft| {
         steps::promote_on_request(raft, id, replaced)
     })
@@ -201,7 +256,9 @@ fn failure(app: &App, uri: &Uri, obstacle: Obstacle) -> Failure {
              remove {id}. Or start it with --replaces-itself"
         )),
         Obstacle::Behind { .. } => Failure::new(ProblemKind::MemberBehind, text),
-        Obstacle::Busy | Obstacle::Answers(_) => Failure::new(ProblemKind::NotApplied, text),
+        Obstacle::Busy | Obstacle::Answers(_) | Obstacle::UnknownRelease { .. } => {
+            Failure::new(ProblemKind::NotApplied, text)
+        }
         Obstacle::Failed(failed @ ChangeFailed::Refused(ChangeError::NotLeader { .. })) => {
             app.pause().unwrap_or_else(|| change_failed(failed))
         }

@@ -114,6 +114,9 @@ pub struct MemberOptions {
     /// with its id. The first start of a founder then waits until its peers tell whether the
     /// cluster exists. Default: false.
     pub replaces_itself: bool,
+    /// Whether a node without data joins as a member that serves reads and never votes. It needs
+    /// [`join`](Self::join). Default: false.
+    pub read_replica: bool,
     /// By how many percent the clock rate of each node may be wrong, at most 50. If one is further
     /// off, lease reads may be stale; the [`api`](crate::api) says when else. Default: 10, as NTP
     /// clients may change the rate by up to 8 %.
@@ -165,6 +168,7 @@ impl From<ServeOptions> for MemberOptions {
             join: None,
             founding: Founding::Auto,
             replaces_itself: false,
+            read_replica: false,
             clock_drift: CLOCK_DRIFT,
             max_data: None,
             max_leases: None,
@@ -190,6 +194,7 @@ impl MemberOptions {
             join: member.join,
             founding: member.found.unwrap_or_default(),
             replaces_itself: member.replaces_itself,
+            read_replica: member.read_replica,
             clock_drift: member.clock_drift.unwrap_or(CLOCK_DRIFT),
             max_data: member.max_data.map(|mib| mib << 20),
             max_leases: member.max_leases,
@@ -292,6 +297,11 @@ impl MemberOptions {
             )));
         }
         self.join_addresses()?;
+        if self.read_replica && self.join.is_none() {
+            return Err(ServeError::usage(
+                "--read-replica needs --join, because a read replica never bootstraps a cluster",
+            ));
+        }
         // So no single mistake bootstraps a cluster, not even after a rollback that ignores --init.
         if self.init == InitMode::Manual && !self.serve.peers.is_empty() {
             return Err(ServeError::usage(EXCLUDES_LISTS));

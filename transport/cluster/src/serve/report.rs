@@ -20,6 +20,7 @@ pub(crate) fn members_of(cluster: &str, report: &Report) -> Members {
         if seat.is_learner {
             member.role = MemberRole::Learner;
         }
+        member.read_replica = seat.is_read_replica;
         body.open_seats.extend(seat.is_open.then_some(member.id));
         body.members.push(member);
     }

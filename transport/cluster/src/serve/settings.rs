@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use quorate_raft::InitMode;
 use quorate_raft::seam::cluster_number;
@@ -26,6 +27,9 @@ pub(crate) struct Settings {
     pub(super) own: Advertised,
     pub(super) replaces_itself: bool,
     pub(super) plan: Plan,
+    /// Whether the node asks to be a read replica. It takes the role that its id has, and keeps it
+    /// while the leader removes and adds that id.
+    pub(super) is_read_replica: Arc<AtomicBool>,
     pub(super) hints: Hints,
     pub(super) http_ca: Option<PathBuf>,
     pub(super) credentials: Arc<Credentials>,
@@ -71,6 +75,7 @@ impl Settings {
             changes: ChangeLimits::default(),
             options: member.serve,
             replaces_itself: member.replaces_itself,
+            is_read_replica: Arc::new(member.read_replica.into()),
             http_ca: member.http_ca,
             own,
         })
@@ -83,6 +88,7 @@ impl Settings {
             address: own.raft.clone(),
             http: (!own.http.is_empty()).then(|| own.http.clone()),
             replaces_itself: self.replaces_itself,
+            read_replica: self.is_read_replica.load(Ordering::Relaxed),
         }
     }
 }
@@ -98,6 +104,7 @@ fn plan(member: &MemberOptions, addresses: &[String]) -> Plan {
         list: [].into(),
         seeds: Vec::new(),
         replaces_itself: member.replaces_itself,
+        is_read_replica: member.read_replica,
         name: cluster_number(&options.cluster) as u64,
         version: COMMAND_VERSION.into(),
     };

@@ -195,3 +195,60 @@ async fn a_node_is_healthy_while_it_loads_or_joins() {
     joins.is_not_ready_because("is starting").await;
     assert_eq!(joins.process.status(), None);
 }
+
+#[tokio::test]
+async fn a_read_replica_gets_a_vote_only_from_an_operator() {
+    let cluster = Cluster::new();
+    let start = async |id| {
+        let more: &[_] = if id == 1 { &["--read-replica"] } else { &[] };
+        cluster.start_manual(id, 3, more).await
+    };
+    let mut nodes = vec![start(1).await, start(2).await, start(3).await];
+    cluster.init(1, &["--nodes", "2"], 0, "");
+    let members = |arguments: &[&str]| {
+        let mut command = quorate(&["members", "--server", &cluster.servers()[..3].join(",")]);
+        let output = command.args(arguments).output().unwrap();
+        let lines = String::from_utf8(output.stdout).unwrap();
+        let replicas = lines.lines().filter(|line| line.contains("read replica"));
+        let replicas = String::from_iter(replicas.map(|line| &line[..1]));
+        (replicas, lines.matches("voter").count())
+    };
+
+    for is_wiped in [false, true] {
+        nodes[0].process.kill();
+        if is_wiped {
+            fs::remove_dir_all(cluster.data(1)).unwrap();
+        }
+        nodes[0] = start(1).await;
+        nodes[0].http.ready().await;
+        // The leader looks for learners to promote after each of these changes.
+        members(&["transfer"]);
+        members(&["transfer"]);
+        assert_eq!(members(&[]), ("1".to_owned(), 2));
+    }
+    let server = format!("--server={}", cluster.http(1));
+    let put = quorate(&["kv", "put", "a", "1", &server]).output().unwrap();
+    assert!(put.status.success(), "{put:?}");
+    for level in ["linearizable", "lease", "eventual"] {
+        let get = ["kv", "get", "a", &server, "--consistency", level];
+        until(level, || {
+            quorate(&get).output().unwrap().stdout.starts_with(b"1")
+        })
+        .await;
+    }
+    let status = quorate(&["status", &server]).output().unwrap();
+    assert!(String::from_utf8_lossy(&status.stdout).contains("read replica"));
+
+    assert_eq!(members(&["promote", "1"]), (String::new(), 3));
+    members(&["transfer", "2"]);
+    assert_eq!(members(&["demote", "2"]), ("2".to_owned(), 2));
+    nodes[1].process.kill();
+    fs::remove_dir_all(cluster.data(2)).unwrap();
+    nodes[1] = start(2).await;
+    nodes[1].http.ready().await;
+    members(&["transfer"]);
+    assert_eq!(members(&["transfer"]), ("2".to_owned(), 2));
+
+    let (code, said) = failure(cluster.command(4, &["--read-replica"]));
+    assert!(code == Some(2) && said.contains("needs --join"), "{said}");
+}

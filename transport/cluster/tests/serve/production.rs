@@ -91,7 +91,7 @@ async fn is_not_ready(pods: &Pods, pod: usize) -> bool {
 #[test]
 fn the_guide_shows_the_program_that_runs() {
     let code = between(GUIDE, "```rust\n", "```");
-    assert!(include_str!("production/program.rs").contains(code));
+    assert_eq!(include_str!("production/guide.rs"), code);
 }
 
 #[tokio::test]

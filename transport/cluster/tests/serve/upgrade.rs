@@ -13,7 +13,8 @@ use self::load::Load;
 use self::nodes::Nodes;
 use self::nodes::Program::{New, Old};
 use super::init::Waiting;
-use super::processes::{Cluster, Node, put};
+use super::process::failure;
+use super::processes::{Cluster, Node, get, put};
 use super::support::{Http, fresh_key};
 
 /// Whether the old program is 0.1.0 or later. That of commit 30c7e66 has no cluster ids, no queues
@@ -207,6 +208,54 @@ async fn a_cluster_switches_to_init_and_a_rollback_bootstraps_nothing() {
     for mut node in ends {
         assert_eq!(node.wait().code(), Some(6), "it gets no answer to --join");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/long upgrade`"]
+async fn read_replicas_and_old_voters_exclude_each_other_and_a_rollback_keeps_the_data() {
+    if !old_has_todays_formats() {
+        return println!("this old program gets no vote in a new cluster, as another test shows");
+    }
+    let cluster = Cluster::steady();
+    let join = ["--join", &cluster.http(1)];
+    let old = |id, more: &[&str]| {
+        let mut command = Old.command(&[]);
+        command.args(cluster.command(id, more).get_args());
+        Node::start(command)
+    };
+    let replica = || cluster.command(3, &[&join[..], &["--read-replica"]].concat());
+    let mut one = cluster.start(1, &[]);
+    let mut two = old(2, &join);
+    one.sees_voters(&[1, 2]).await;
+    for leader in ["2", "1"] {
+        if leader == "1" {
+            two.stop();
+            two = old(2, &join);
+        } else {
+            New.done(&["members", "transfer", leader, "--server", &cluster.http(1)]);
+        }
+        put(&[&one, &two], "1").await;
+        let (_, said) = failure(replica());
+        assert!(said.contains("release without read replicas"), "{said}");
+    }
+
+    two.stop();
+    two = cluster.start(2, &join);
+    let mut three = Node::start(replica());
+    three.http.ready().await;
+    New.done(&["members", "transfer", "1", "--server", &cluster.http(1)]);
+    let mut four = old(4, &join);
+    one.logs("node 4 runs a release without read replicas")
+        .await;
+    one.sees_voters(&[1, 2]).await;
+    put(&[&one, &two], "2").await;
+
+    for node in [&mut four, &mut three, &mut two, &mut one] {
+        node.stop();
+    }
+    let back = [old(1, &[]), old(2, &join)];
+    assert_eq!(get(&[&back[0], &back[1]], "/v1/kv/a").await.text(), "2");
+    assert!(back.iter().all(|node| !node.log().contains("damaged")));
 }
 
 async fn cluster_id(node: &Http) -> Option<String> {

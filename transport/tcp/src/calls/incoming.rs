@@ -98,7 +98,7 @@ impl CallListener {
             .filter(|server| !server.admitted.is_closed());
         let server = server.ok_or(Verdict::NotServing)?;
         let quota = match kind {
-            Origin::Node => &server.nodes,
+            Origin::Node | Origin::Admin => &server.nodes,
             Origin::Client => &server.clients,
         };
         let permit = Arc::clone(&quota.connections).try_acquire_owned();

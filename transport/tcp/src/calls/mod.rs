@@ -67,7 +67,18 @@ impl TcpCalls {
     #[cfg(feature = "tls-no-provider")]
     pub fn with_tls(cluster: u128, tls: crate::TlsOptions) -> Result<Self, crate::TlsError> {
         let tls = Some(Arc::new(crate::tls::Current::read(None, tls)?));
-        Ok(Self::client(cluster, Security { tls }, Limits::DEFAULT))
+        let security = Security { tls, own: None };
+        Ok(Self::client(cluster, security, Limits::DEFAULT))
+    }
+
+    /// Like [`new`](Self::new), over streams that the program makes.
+    pub fn with_connections(cluster: u128, connections: crate::Connections) -> Self {
+        let security = Security {
+            #[cfg(feature = "tls-no-provider")]
+            tls: None,
+            own: Some(connections),
+        };
+        Self::client(cluster, security, Limits::DEFAULT)
     }
 
     fn client(cluster: u128, security: Security, limits: Limits) -> Self {
@@ -141,7 +152,7 @@ impl fmt::Debug for TcpCalls {
     }
 }
 
-/// Who sent a request.
+/// Who sent a request. With [`Connections`](crate::Connections), the program says so.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Origin {
@@ -149,6 +160,8 @@ pub enum Origin {
     Node,
     /// The caller has the certificate `client.<domain>`.
     Client,
+    /// An operator. It may call, but cannot send the messages of a node. No certificate means this.
+    Admin,
 }
 
 /// Why a call has no answer. Each variant holds the text of the error.

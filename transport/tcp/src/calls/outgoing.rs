@@ -193,9 +193,14 @@ impl Dialer {
         address: &str,
         attempts: u32,
     ) -> Result<(Stream, Verdict), HandshakeError> {
-        let addresses = dial::look_up(address.to_owned()).await?;
-        let stream = dial::open(addresses, attempts, self.limits.write_timeout).await?;
-        let mut stream = self.security.dial_any(stream).await?;
+        let mut stream = match self.security.dial_own(address).await? {
+            Some(stream) => stream,
+            None => {
+                let addresses = dial::look_up(address.to_owned()).await?;
+                let socket = dial::open(addresses, attempts, self.limits.write_timeout).await?;
+                self.security.dial_any(socket).await?
+            }
+        };
         write_hello(&mut stream, &self.hello.encode()).await?;
         let bytes = read_hello(&mut stream).await?;
         let Some(answer) = CallHello::decode(&bytes) else {

@@ -25,6 +25,9 @@ pub struct Process {
     pub version: u32,
     /// Whether it never bootstraps by itself.
     pub is_manual: bool,
+    /// Whether it would join without a vote, and so does not count.
+    #[serde(default)]
+    pub is_read_replica: bool,
 }
 
 /// How far the start of a node has come.
@@ -56,8 +59,8 @@ pub struct Cluster {
     pub previous: Option<u32>,
     /// Also true if the release of the member does not tell.
     pub has_leader: bool,
-    /// Whether the member votes under a leader, which is neither paused nor the only voter of a new
-    /// cluster.
+    /// Whether the member is a voter or a read replica under a leader, which is neither paused nor
+    /// the only voter of a new cluster.
     pub takes_writes: bool,
     /// The number of voters. 0 while a change of the members is not committed.
     pub voters: u32,
@@ -99,6 +102,7 @@ pub struct Standing {
     /// Whether its disk was admitted after the bootstrap.
     pub(super) was_added: bool,
     pub(super) is_only_member: bool,
+    /// Whether it is a learner that should get a vote.
     pub(super) is_learner: bool,
 }
 
@@ -117,7 +121,7 @@ impl Standing {
                 has_leader: raft.leader.is_some() || raft.paused_by.is_some(),
                 takes_writes: raft.leader.is_some()
                     && raft.paused_by.is_none()
-                    && members.is_voter(raft.id),
+                    && (members.is_voter(raft.id) || members.is_read_replica(raft.id)),
                 voters: if is_settled { voters } else { 0 },
                 disk: node.disk.map(|(disk, _)| disk.0),
             },
@@ -125,7 +129,7 @@ impl Standing {
             has_entries: raft.last.index > Index::ZERO,
             was_added: matches!(state, Some(DiskState::Admitted { since }) if since > Index::ZERO),
             is_only_member: members.members() == [raft.id],
-            is_learner: members.is_learner(raft.id),
+            is_learner: members.is_learner(raft.id) && !members.is_read_replica(raft.id),
         }
     }
 

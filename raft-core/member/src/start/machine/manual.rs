@@ -4,8 +4,9 @@
 //!
 //! 1. The request names the nonce of this process. So a late copy of it cannot reach a later disk.
 //! 2. The node surveys all addresses of its seeds. Each must answer as empty, and there must be
-//!    exactly as many nodes as the request names. A node that is missing from DNS thus blocks the
-//!    bootstrap. This node must have the lowest id, so that two requests meet on one disk.
+//!    exactly as many nodes as the request names, besides read replicas. A voter that is missing
+//!    from DNS thus blocks the bootstrap. This node must be the voter with the lowest id, so that
+//!    two requests meet on one disk.
 //! 3. It writes the file `bootstrap` and the first state. A later start discards both.
 //! 4. It surveys again, and needs the same processes empty. A process that has had data never
 //!    becomes empty, so all nodes were empty at one instant between the two surveys.
@@ -19,7 +20,9 @@ use quorate_raft_node::{Founding, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::card::failures;
-use super::{Action, Answer, Card, Cluster, PAUSE, Phase, Role, Standing, Start, State, Target};
+use super::{
+    Action, Answer, Card, Cluster, PAUSE, Phase, Process, Role, Standing, Start, State, Target,
+};
 
 /// How long the service asks one cluster for a place, before it surveys again.
 pub(super) const JOIN_PATIENCE: Duration = Duration::from_secs(10);
@@ -33,7 +36,7 @@ pub struct InitRequest {
     pub nonce: u64,
     /// A random number for this attempt.
     pub attempt: u64,
-    /// The exact number of nodes.
+    /// The exact number of nodes, without read replicas.
     pub nodes: u32,
     /// The backup with which the cluster begins, on the machine of the node.
     pub from: Option<PathBuf>,
@@ -224,21 +227,24 @@ impl Start {
         if self.empty_phase() == Phase::Damaged {
             return Err(InitAnswer::Refused(has_damage(me)));
         }
-        // The nonce and an address of each node. Several addresses can lead to one process.
-        let mut nodes = BTreeMap::from([(me, (self.nonce, ""))]);
+        // The process and an address of each node. Several addresses can lead to one process.
+        let mut nodes = BTreeMap::from([(me, (self.process(), ""))]);
         for answer in answers {
             let Ok(card) = &answer.card else { continue };
-            let (id, nonce) = self.check_candidate(answer.name(), card)?;
-            if nodes.entry(id).or_insert((nonce, &answer.address)).0 != nonce {
+            let (id, process) = self.check_candidate(answer.name(), card)?;
+            let (known, _) = nodes.entry(id).or_insert((process, &answer.address));
+            if known.nonce != process.nonce {
                 let why = format!("two nodes have the id {}. Give each its own", id.0);
                 return Err(InitAnswer::Refused(why));
             }
         }
+        let nonces = nodes.values().map(|(process, _)| process.nonce).collect();
+        nodes.retain(|_, (process, _)| !process.is_read_replica);
         let names = Vec::from_iter(nodes.keys().map(NodeId::to_string)).join(", ");
         let (found, wanted) = (nodes.len(), request.nodes as usize);
         if found > wanted {
             return Err(InitAnswer::Refused(format!(
-                "there are {found} nodes, not {wanted}: {names}. Name the number of all nodes"
+                "there are {found} nodes, not {wanted}: {names}. Name the number of all nodes, without read replicas"
             )));
         }
         if found < wanted || answers.iter().any(|answer| answer.card.is_err()) {
@@ -249,24 +255,25 @@ impl Start {
             )));
         }
         match nodes.first_key_value() {
-            Some((&id, &(nonce, address))) if id != me => Err(InitAnswer::Lower {
+            Some((&id, &(process, address))) if id != me => Err(InitAnswer::Lower {
                 id,
                 address: address.to_owned(),
-                nonce,
+                nonce: process.nonce,
             }),
-            _ => Ok(nodes.values().map(|(nonce, _)| *nonce).collect()),
+            Some(_) => Ok(nonces),
+            None => Err(InitAnswer::Refused("a cluster needs a voter".to_owned())),
         }
     }
 
-    /// Returns the id and the nonce of a node that may belong to the new cluster.
-    fn check_candidate(&self, name: String, card: &Card) -> Result<(NodeId, u64), InitAnswer> {
+    /// Returns the id and the process of a node that may belong to the new cluster.
+    fn check_candidate(&self, name: String, card: &Card) -> Result<(NodeId, Process), InitAnswer> {
         let own = self.process();
         let refuse = |why| Err(InitAnswer::Refused(why));
         let (Some(id), Some(process)) = (card.id, card.process) else {
             return refuse(format!("{name} runs a release without `init`. Upgrade it"));
         };
         match card.phase {
-            _ if process.nonce == own.nonce => Ok((id, process.nonce)),
+            _ if process.nonce == own.nonce => Ok((id, process)),
             Phase::Loading | Phase::Undecided | Phase::Initializing | Phase::Member(_) => {
                 Err(InitAnswer::Later(is_starting(id)))
             }
@@ -280,7 +287,7 @@ impl Start {
                 "{id} announces version {}, and {} version {}. Run the same program on all nodes",
                 process.version, self.plan.id, own.version
             )),
-            Phase::Empty { .. } => Ok((id, process.nonce)),
+            Phase::Empty { .. } => Ok((id, process)),
         }
     }
 

@@ -214,6 +214,7 @@ impl Start {
             name: self.plan.name,
             version: self.plan.version,
             is_manual: self.plan.is_manual(),
+            is_read_replica: self.plan.is_read_replica,
         }
     }
 

@@ -21,6 +21,8 @@ pub struct Plan {
     pub seeds: Vec<String>,
     /// Whether this node takes the place of its id after its data was lost.
     pub replaces_itself: bool,
+    /// Whether this node joins without a vote.
+    pub is_read_replica: bool,
     /// The hash of the cluster's name.
     pub name: u64,
     /// The version of the commands that this node announces.

@@ -15,6 +15,7 @@ pub(super) fn manual(kind: Kind, id: u64) -> Plan {
         list: [].into(),
         seeds: vec!["seeds".to_owned()],
         replaces_itself: true,
+        is_read_replica: false,
         name: 1,
         version: 1,
     }

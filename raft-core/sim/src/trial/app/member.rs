@@ -77,6 +77,8 @@ fn prepare(computer: &Computer, ports: &Ports, members: u64) -> (Settings, World
     settings.founders = founders.map(|id| (id, Ports::address(id))).collect();
     settings.timeout = TIMEOUTS[computer.below(2) as usize];
     settings.tune(tune);
+    let handles = with(|board| board.app.as_ref().map(|app| app.handles.clone()));
+    settings.handles = handles.unwrap_or_default();
     let link = ports.link(computer, settings.timeout);
     let world = World {
         env: link.env,

@@ -6,12 +6,12 @@ mod member;
 mod on_files;
 
 use core::fmt::Debug;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use quorate_consistency::Model;
-use quorate_raft::Stored;
 use quorate_raft::seam::Alone;
+use quorate_raft::{Handles, Stored};
 
 use super::board::Application;
 use super::instance::{InMemory, Machine};
@@ -49,20 +49,28 @@ where
     /// The model sees each input as a new command. So if you use
     /// [`App::number`](quorate_raft::App::number), draw a new writer for each.
     pub fn app<A: Stored>(model: M) -> AppTrial<A, M> {
+        Self::app_with(model, Handles::default())
+    }
+
+    /// Like [`app`](Self::app), for a state that needs [`Handles`]. All members get these.
+    pub fn app_with<A: Stored>(model: M, handles: Handles) -> AppTrial<A, M> {
+        let own = handles.clone();
         let mut trial = if A::IN_MEMORY.is_some() {
-            let create = || -> Result<Machine, String> {
-                let first = Alone::<A>::first()
-                    .map_err(|error| format!("stops: `App::upgrade`: {error}"))?;
+            let create = move || -> Result<Machine, String> {
+                let first = Alone::<A>::first(&own)
+                    .map_err(|error| format!("stops: `App::attach` or `App::upgrade`: {error}"))?;
                 Ok(Box::new(InMemory(first)))
             };
             Trial::of(Rc::new(create), model)
         } else {
-            Trial::on_disk(Rc::new(Alone::<A>::open), model)
+            let open = move |directory: &Path| Alone::<A>::open(directory, &own);
+            Trial::on_disk(Rc::new(open), model)
         };
         trial.app = Some(Application {
             serve: member::process::<A, A>(),
             serve_old: None,
             look: None,
+            handles,
         });
         AppTrial {
             trial,

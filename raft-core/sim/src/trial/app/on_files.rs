@@ -5,7 +5,7 @@ use core::borrow::Borrow;
 use std::path::{Path, PathBuf};
 
 use quorate_clocks::NodeId;
-use quorate_raft::{App, Context, Note, Rest, StoreError, Stored};
+use quorate_raft::{App, Context, Handles, Note, Rest, StoreError, Stored};
 use quorate_raft_node::Pace;
 use tempfile::TempDir;
 
@@ -15,7 +15,7 @@ use crate::trial::files::Files;
 use crate::trial::on_disk::new_directory;
 use crate::trial::proxy::{read_copy, write_copy};
 
-/// The data directory of a member. Its name tells [`OnFiles::open`] the computer.
+/// The data directory of a member. Its name tells [`Place::open`] the computer.
 pub(super) fn directory(id: NodeId) -> PathBuf {
     format!("/data/{id}").into()
 }
@@ -59,6 +59,10 @@ impl<A: Stored> App for OnFiles<A> {
         self.app.upgrade(to)
     }
 
+    fn attach(&mut self, handles: &Handles) -> Result<(), StoreError> {
+        self.app.attach(handles)
+    }
+
     fn check(command: &A::Command) -> Result<(), String> {
         A::check(command)
     }
@@ -73,9 +77,9 @@ impl<A: Stored> App for OnFiles<A> {
 }
 
 impl<A: Stored> Stored for OnFiles<A> {
-    fn open(directory: &Path) -> Result<Self, StoreError> {
+    fn open_with(directory: &Path, handles: &Handles) -> Result<Self, StoreError> {
         let place = Place::open(directory)?;
-        let app = A::open(place.real.path())?;
+        let app = A::open_with(place.real.path(), handles)?;
         Ok(Self { app, place })
     }
 

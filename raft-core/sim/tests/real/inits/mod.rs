@@ -3,10 +3,12 @@
 //!
 //! The operator knows its own actions and the answers of running members, and nothing else. The
 //! [`record`] checks one history for all clusters. After the [`remedy`], every node must write.
+//! With [`replicas`], some nodes are read replicas.
 
 mod program;
 mod record;
 mod remedy;
+mod replicas;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -19,6 +21,7 @@ use quorate_sim::Failure;
 
 use self::program::Dns;
 use self::record::Record;
+use self::replicas::Replicas;
 use crate::site::Hands;
 use crate::wall_clock::Lead;
 
@@ -28,6 +31,7 @@ struct Setup {
     seed: u64,
     dns: Arc<Dns>,
     record: Mutex<Record>,
+    replicas: Mutex<Replicas>,
     /// By computer, from n1 on.
     clocks: [Lead; COMPUTERS as usize],
 }
@@ -52,6 +56,18 @@ pub(super) fn inits(
     trace: Option<&mut Vec<String>>,
 ) -> Result<Report, Failure> {
     operate(seed, plan, trace, &|operator| operator.run(plan.nodes))
+}
+
+pub(super) fn read_replicas(
+    seed: u64,
+    plan: &Plan,
+    trace: Option<&mut Vec<String>>,
+) -> Result<Report, Failure> {
+    operate(seed, plan, trace, &|operator| {
+        *lock(&operator.setup.replicas) = Replicas::of(seed);
+        operator.has_replicas = true;
+        operator.run(COMPUTERS.min(plan.nodes + 1))
+    })
 }
 
 /// The limit of `init`: the operator names three nodes, while two hidden ones have the data.
@@ -85,6 +101,7 @@ fn operate(
         seed,
         dns: Arc::default(),
         record: Mutex::default(),
+        replicas: Mutex::default(),
         clocks: Default::default(),
     });
     let script = |hands: Hands<'_>| {
@@ -94,6 +111,7 @@ fn operate(
             nodes: Vec::new(),
             wiped: BTreeSet::new(),
             dismissed: BTreeSet::new(),
+            has_replicas: false,
         })
     };
     let own = Arc::clone(&setup);
@@ -116,6 +134,7 @@ struct Operator<'a, 'b> {
     wiped: BTreeSet<NodeId>,
     /// The nodes whose removal the operator has requested, or that have met a recovery.
     dismissed: BTreeSet<NodeId>,
+    has_replicas: bool,
 }
 
 impl Operator<'_, '_> {
@@ -132,6 +151,9 @@ impl Operator<'_, '_> {
                 self.tend_for(3)?;
             }
             self.hands.pass_up_to(1_500)?;
+            if self.has_replicas {
+                self.act_on_replicas()?;
+            }
             self.act()?;
         }
         self.hands.lab.calm();
@@ -192,7 +214,7 @@ impl Operator<'_, '_> {
 
     /// Runs `init`, while a node is killed, wiped or hidden.
     fn disturb_init(&mut self) -> Result<(), Failure> {
-        let call = self.begin_init(self.nodes.len());
+        let call = self.begin_init(self.voters().len());
         let anybody = self.hands.pick(&self.nodes);
         let id = self.hands.pick(&[NodeId(1), NodeId(1), anybody]);
         let longest = self.hands.pick(&[400, 1_200]);
@@ -271,7 +293,8 @@ impl Operator<'_, '_> {
     fn hide(&mut self, id: NodeId) {
         self.hands.count("a node is hidden");
         let how = self.hands.random.below(4);
-        if how > 0 {
+        // `init` cannot count read replicas, so the guides demand that the seeds lead to them.
+        if how > 0 && !self.is_replica(id) {
             self.hands.outside.note(|| format!("{id} leaves DNS"));
             lock(&self.setup.dns.listed).remove(&id);
         }

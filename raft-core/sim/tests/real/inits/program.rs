@@ -106,6 +106,7 @@ async fn start(
     settings.init = InitMode::Manual;
     settings.join = vec![NAME.to_owned()];
     settings.replaces_itself = true;
+    settings.read_replica = lock(&setup.replicas).configured.contains(&computer.id());
     settings.insecure_admin = true;
     settings.timeout = TIMEOUT;
     let seed = setup.seed;
@@ -131,6 +132,7 @@ async fn watch(computer: Computer, member: Member<History>, setup: Arc<Setup>) {
         computer.sleep(Duration::from_millis(150)).await;
         setup.check(&computer, |record| {
             record.observe()?;
+            lock(&setup.replicas).check(&member.status().raft.membership)?;
             if let Ok((commands, applied)) = read
                 && member.status().raft.durable >= applied
             {
@@ -148,6 +150,9 @@ async fn write(computer: Computer, member: Member<History>, setup: Arc<Setup>) {
         if let Ok(state) = member.write(write.command).await {
             computer.note(|| format!("command {} is acknowledged", write.command));
             computer.count("a command is acknowledged");
+            if (member.status().raft.membership).is_read_replica(computer.id()) {
+                computer.count("a read replica forwards a write");
+            }
             setup.check(&computer, |record| {
                 record.acknowledge(&write, &state, &member.status())
             });

@@ -87,6 +87,13 @@ impl Record {
         self.exits.remove(&id);
     }
 
+    /// Damage may have destroyed any command on the volume.
+    pub(super) fn forget_commands(&mut self, id: NodeId) {
+        if let Some(volume) = self.volumes.get_mut(&id) {
+            volume.commands.clear();
+        }
+    }
+
     pub(super) fn attach(&mut self, computer: &Computer, member: &Member<History>) {
         if let Some(volume) = self.volumes.get_mut(&computer.id()) {
             volume.process = Some((computer.clone(), member.clone()));

@@ -23,9 +23,12 @@ impl Operator<'_, '_> {
     pub(super) fn settle(&mut self) -> Result<(), Failure> {
         let mut votes = self.tend_for(40)?;
         // The operator may have removed all other nodes of a new cluster before they voted.
-        if self.nodes.len() == 1 && self.awaits_second_voter()? {
+        if self.voters().len() == 1 && self.awaits_second_voter()? {
             self.hands.count("a sole node waits for a second voter");
             self.scale_to(2);
+            if self.is_replica(NodeId(2)) {
+                self.switch_setting(NodeId(2));
+            }
             votes = self.tend_for(40)?;
         }
         lock(&self.setup.record).writers.clear();
@@ -45,7 +48,7 @@ impl Operator<'_, '_> {
     }
 
     fn awaits_second_voter(&mut self) -> Result<bool, Failure> {
-        let call = self.begin_init(self.nodes.len());
+        let call = self.begin_init(self.voters().len());
         let refusal = self.wait(&call)?.err();
         Ok(refusal.is_some_and(|why| why.to_string().contains("waits for a second voter")))
     }
@@ -60,6 +63,7 @@ impl Operator<'_, '_> {
             }
             if let Some(leader) = reports.iter().find(|it| it.leader == Some(it.id)) {
                 self.clean_up(leader, &reports)?;
+                self.correct_roles(leader)?;
             } else if reports.iter().all(|it| it.cluster_id.is_none()) {
                 self.init()?;
             }
@@ -77,7 +81,8 @@ impl Operator<'_, '_> {
                 && report.cluster_id == reports[0].cluster_id
                 && report.commit == report.last.index
                 && report.members.len() == self.nodes.len()
-                && voters(report) == self.nodes
+                && voters(report) == self.voters()
+                && (report.members.iter()).all(|it| it.is_read_replica == self.is_replica(it.id))
         };
         reports.len() == self.nodes.len() && reports.iter().all(is_complete)
     }
@@ -137,6 +142,10 @@ impl Operator<'_, '_> {
             }
         }
         self.dismissed.extend(&self.nodes);
+        // A recovery gives its member a vote.
+        if self.is_replica(survivor) {
+            lock(&self.setup.replicas).changed.insert(survivor);
+        }
         let admin = self.admin(vec![address]);
         let recover = async move { admin.recover(Some(&plan.lost)).await };
         let call = self.begin_creating(Cause::Recovery, recover);
@@ -154,7 +163,7 @@ impl Operator<'_, '_> {
     }
 
     pub(super) fn init(&mut self) -> Result<(), Failure> {
-        let call = self.begin_init(self.nodes.len());
+        let call = self.begin_init(self.voters().len());
         self.end_init(&call)
     }
 
@@ -207,13 +216,13 @@ impl Operator<'_, '_> {
         Ok(reports)
     }
 
-    fn addresses(&self) -> Vec<String> {
+    pub(super) fn addresses(&self) -> Vec<String> {
         let addresses = &self.hands.site.addresses;
         self.nodes.iter().map(|id| addresses.of(*id)).collect()
     }
 
     /// Each call has a new `Admin`, as each run of a command has.
-    fn admin(&self, addresses: Vec<String>) -> Admin {
+    pub(super) fn admin(&self, addresses: Vec<String>) -> Admin {
         let link = Link {
             calls: self.setup.dns.clone(),
             ..self.hands.site.ports.link(&self.hands.outside, TIMEOUT)
@@ -243,7 +252,7 @@ impl Operator<'_, '_> {
         })
     }
 
-    fn begin<R: Debug + Send + 'static>(
+    pub(super) fn begin<R: Debug + Send + 'static>(
         &self,
         name: &'static str,
         call: impl Future<Output = Result<R, Error>> + Send + 'static,

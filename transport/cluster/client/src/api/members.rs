@@ -101,6 +101,9 @@ pub struct LogEntry {
 pub struct Member {
     pub id: u64,
     pub role: MemberRole,
+    /// Whether the member is a learner that gets no vote unless an operator promotes it.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub read_replica: bool,
     /// The address for other members, if known.
     pub address: Option<String>,
     /// The address for clients, if known: `host:port`, or a URL.
@@ -115,6 +118,7 @@ impl Member {
         Self {
             id,
             role: MemberRole::Voter,
+            read_replica: false,
             address,
             http: None,
             progress,
@@ -130,7 +134,7 @@ pub enum MemberRole {
     /// Votes, and can lead.
     Voter,
     /// A new member that still receives the data. The leader makes it a voter when it has caught
-    /// up.
+    /// up, unless it is a [read replica](Member::read_replica).
     Learner,
 }
 
@@ -171,6 +175,8 @@ pub struct Join {
     pub http: Option<String>,
     #[serde(default, skip_serializing_if = "Not::not")]
     pub replaces_itself: bool,
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub read_replica: bool,
 }
 
 /// A request to make a learner a voter.

@@ -72,7 +72,7 @@ pub enum MembersCommand {
         #[arg(long, value_name = "HOST:PORT|URL")]
         http: Option<String>,
     },
-    /// Wait until a new member has caught up and votes.
+    /// Make a read replica a voter, or wait until a new member has caught up and votes.
     #[command(after_help = "EXAMPLE:\n  quorate members promote 4")]
     Promote {
         /// The --id of the member.
@@ -123,7 +123,9 @@ pub enum MembersCommand {
         /// The next leader. Default: the voter that can lead soonest.
         id: Option<u64>,
     },
-    /// Compare the states of all members, and exit with code 1 if they differ. Needs --raft.
+    /// Compare the states of all members. Needs --raft.
+    ///
+    /// The exit code is 1 if they differ, and 3 if they cannot be compared.
     #[command(after_help = "EXAMPLE:\n  quorate members verify --raft 127.0.0.1:7001")]
     Verify,
     /// Switch a cluster that quorate-raft 0.1.0 has founded to the newest encoding. Needs --raft.
@@ -138,6 +140,12 @@ pub enum MembersCommand {
     #[command(after_help = "EXAMPLE:\n  quorate members clear-diverged 2")]
     ClearDiverged {
         /// The --id of the member. It must answer.
+        id: u64,
+    },
+    /// Make a member a read replica, which serves reads and never votes.
+    #[command(after_help = "EXAMPLE:\n  quorate members demote 4")]
+    Demote {
+        /// The --id of the member.
         id: u64,
     },
 }

@@ -29,20 +29,23 @@ const SILENCE: Duration = Duration::from_secs(2);
 
 /// Runs the command, and prints the members after it.
 pub async fn run(args: MembersArgs) -> ExitCode {
+    // For a comparison, 1 means that the states differ.
+    let is_comparison = matches!(args.command, Some(MembersCommand::Verify));
+    let failure = if is_comparison { 3 } else { 1 };
     match ask_and_print(args).await {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(code) => code,
         // The change is done, also if nobody reads the output any more.
         Err(CommandError::Output(error)) if error.kind() == ErrorKind::BrokenPipe => {
             ExitCode::SUCCESS
         }
         Err(error) => {
             say("members", &error);
-            ExitCode::from(if error.exit_code() == 2 { 2 } else { 1 })
+            ExitCode::from(if error.exit_code() == 2 { 2 } else { failure })
         }
     }
 }
 
-async fn ask_and_print(args: MembersArgs) -> Result<(), CommandError> {
+async fn ask_and_print(args: MembersArgs) -> Result<ExitCode, CommandError> {
     let deadline = Instant::now() + Duration::from_secs(args.timeout);
     let command = args.command.clone().unwrap_or(MembersCommand::List);
     let is_list = matches!(command, MembersCommand::List);
@@ -53,7 +56,13 @@ async fn ask_and_print(args: MembersArgs) -> Result<(), CommandError> {
     }
     let embedded = Embedded::connect(&args.raft, args.timeout, &args.client).await?;
     if matches!(command, MembersCommand::Recover { accept_data_loss } if !accept_data_loss) {
-        return recover::print_plan(&args, embedded.as_ref()).await;
+        recover::print_plan(&args, embedded.as_ref()).await?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    if let (MembersCommand::Verify, Some(cluster)) = (&command, &embedded)
+        && !raft::have_same_state(cluster).await?
+    {
+        return Ok(ExitCode::FAILURE);
     }
     let (mut members, silent) = if let Some(cluster) = &embedded {
         let members = raft::run(cluster, command, recover::named_as_lost(&args)).await?;
@@ -72,11 +81,12 @@ async fn ask_and_print(args: MembersArgs) -> Result<(), CommandError> {
     members.survivor = None;
     // A change has just been confirmed by a majority.
     let silent = if is_list { &silent[..] } else { &[] };
-    Ok(print(if args.json {
+    print(if args.json {
         indented(&members)
     } else {
         table(&members, silent)
-    })?)
+    })?;
+    Ok(ExitCode::SUCCESS)
 }
 
 fn servers(args: &MembersArgs) -> Result<Vec<String>, CommandError> {
@@ -119,6 +129,7 @@ async fn ask_service(
             asking.add_member(&AddMember { id, address, http }).await
         }
         MembersCommand::Promote { id } => asking.promote_member(id, None).await,
+        MembersCommand::Demote { id } => asking.demote_member(id).await,
         MembersCommand::Remove { id } => asking.remove_member(id).await,
         MembersCommand::Replace { old, new } => asking.promote_member(new, Some(old)).await,
         MembersCommand::Transfer { id } => {
@@ -245,6 +256,7 @@ fn table(members: &Members, silent: &[u64]) -> String {
     for member in &members.members {
         let role = match member.role {
             MemberRole::Voter => "voter",
+            _ if member.read_replica => "read replica",
             _ => "learner",
         };
         let or_unknown = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());

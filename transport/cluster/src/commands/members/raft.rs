@@ -22,6 +22,7 @@ pub(super) async fn run(
         Ok(admin.change(Some((NodeId(id), address)), old).await?)
     };
     match command {
+        MembersCommand::Verify => {}
         MembersCommand::List => return Ok(cluster.first.clone()),
         MembersCommand::Add { http: Some(_), .. } => {
             return Err(CommandError::Input("--raft takes no --http".to_owned()));
@@ -32,19 +33,10 @@ pub(super) async fn run(
         MembersCommand::Promote { id } => promote(id, None).await?,
         MembersCommand::Replace { old, new } => promote(new, Some(NodeId(old))).await?,
         MembersCommand::Remove { id } => admin.change(None, Some(NodeId(id))).await?,
+        MembersCommand::Demote { id } => admin.demote(NodeId(id)).await?,
         MembersCommand::Transfer { id } => _ = admin.transfer(id.map(NodeId)).await?,
         MembersCommand::UpgradeEncoding => admin.upgrade_encoding().await?,
         MembersCommand::ClearDiverged { id } => admin.clear_diverged(NodeId(id)).await?,
-        MembersCommand::Verify => {
-            let differing = Vec::from_iter(admin.verify().await?.iter().map(NodeId::to_string));
-            if !differing.is_empty() {
-                return Err(CommandError::Refused(format!(
-                    "these members have a different state: {}. Correct the program, and then replace them",
-                    differing.join(", ")
-                )));
-            }
-            say("members", "all members have the same state");
-        }
         MembersCommand::Recover { .. } => {
             recovery = Some(recovery_of(&admin.recover(lost.as_deref()).await?));
         }
@@ -55,4 +47,20 @@ pub(super) async fn run(
     let mut members = report.map_or_else(|_| cluster.first.clone(), |it| cluster.view(&it));
     members.recovery = recovery;
     Ok(members)
+}
+
+/// Compares the states, and says the result.
+pub(super) async fn have_same_state(cluster: &Embedded) -> Result<bool, CommandError> {
+    let differing = cluster.admin.verify().await?;
+    if differing.is_empty() {
+        say("members", "all members have the same state");
+    } else {
+        let names = Vec::from_iter(differing.iter().map(NodeId::to_string)).join(", ");
+        let advice = "Correct the program, and then replace them";
+        say(
+            "members",
+            format!("these members have a different state: {names}. {advice}"),
+        );
+    }
+    Ok(differing.is_empty())
 }

@@ -155,14 +155,14 @@ function memberRow() {
   return [part("span", "name"), part("span", "role"), part("span", "state"), button];
 }
 
-function showMember(row, { id, role, http, progress }, status, leader, cut, faults) {
+function showMember(row, { id, role, read_replica: isReplica, http, progress }, status, leader, cut, faults) {
   const [name, kind, state, button] = row.children;
   const isHere = id === status.id;
   row.className = isHere ? "here" : "";
   if (name.textContent !== nodeName(id) || Boolean(name.querySelector("a")) !== Boolean(http && !isHere)) {
     name.replaceChildren(http && !isHere ? link(id, http) : nodeName(id));
   }
-  kind.textContent = id === leader ? "leader" : role;
+  kind.textContent = id === leader ? "leader" : isReplica ? "read replica" : role;
   state.textContent = cut.has(id) ? "this node has cut the link" : memberState(isHere, progress, leader, status.last);
   state.classList.toggle("cut", cut.has(id) || progress?.active === false);
   button.hidden = isHere || !faults;

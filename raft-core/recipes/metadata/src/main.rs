@@ -1,0 +1,86 @@
+//! A metadata service. `README.md` says how to run it.
+
+mod api;
+mod port;
+mod store;
+
+use std::env;
+use std::time::Duration;
+
+use quorate_raft::{Admin, ClientSettings, Handles, Init, Member, NodeId, Origin, ReadLevel};
+use quorate_raft::{Settings, StoreError};
+use tokio::net::TcpListener;
+
+use crate::api::{Api, metadata_server::MetadataServer};
+use crate::port::Port;
+use crate::store::{CacheBytes, Command, Store};
+
+#[tokio::main]
+async fn main() -> Result<(), StoreError> {
+    tracing_subscriber::fmt()
+        .with_writer(std::io::stderr)
+        .init();
+    let arguments = Vec::from_iter(env::args().skip(1));
+    match Vec::from_iter(arguments.iter().map(String::as_str))[..] {
+        [] => serve().await?,
+        ["init", voters] => _ = admin()?.init(Init::nodes(voters.parse()?)).await?,
+        ["promote", id] => admin()?.promote(NodeId(id.parse()?)).await?,
+        ["demote", id] => admin()?.demote(NodeId(id.parse()?)).await?,
+        ["members"] => {
+            for seat in admin()?.status().await?.members {
+                let role = match (seat.is_read_replica, seat.is_learner) {
+                    (true, _) => "read replica",
+                    (_, true) => "learner",
+                    _ => "voter",
+                };
+                println!("{} {role}", seat.id);
+            }
+        }
+        _ => Err("usage: metadata [init VOTERS | promote ID | demote ID | members]")?,
+    }
+    Ok(())
+}
+
+async fn serve() -> Result<(), StoreError> {
+    let mut settings = Settings::from_env()?;
+    settings.handles = Handles::default().with(CacheBytes(256 << 20));
+    if let Ok(entries) = env::var("METADATA_SNAPSHOT_EVERY") {
+        let entries = entries.parse()?;
+        settings.tune(move |node| (node.snapshot_every, node.keep_entries) = (entries, entries));
+    }
+    let peer_token = variable("METADATA_PEER_TOKEN")?;
+    let raft = port::connections(&peer_token);
+    settings.connections = Some(raft.clone());
+    let admin_token = variable("METADATA_ADMIN_TOKEN")?;
+    let tokens = [(peer_token, Origin::Node), (admin_token, Origin::Admin)];
+    // The port must be open first: an empty member waits in `start` for `init`.
+    let incoming = Port { raft, tokens }.serve(TcpListener::bind(&settings.listen).await?);
+
+    let member = Member::<Store>::start(settings).await?;
+    member.while_leading(|member, _| sweep(member));
+    let api = MetadataServer::new(Api(member.clone()));
+    tokio::spawn(tonic::transport::Server::builder().serve_with_incoming(api, incoming));
+    Ok(member.run_until(tokio::signal::ctrl_c()).await?)
+}
+
+/// The replicated time advances only with commands, so the leader writes one when a key is due.
+async fn sweep(member: Member<Store>) {
+    loop {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        let is_due = member.read(ReadLevel::Local, |store, _| store.view()?.needs_sweep());
+        if let Ok(Ok(true)) = is_due.await {
+            let _ = member.write(Command::Sweep).await;
+        }
+    }
+}
+
+fn admin() -> Result<Admin, StoreError> {
+    let mut settings = ClientSettings::new(variable("QUORATE_JOIN")?.split(','));
+    settings.connections = Some(port::connections(&variable("METADATA_ADMIN_TOKEN")?));
+    Ok(Admin::new(settings)?)
+}
+
+fn variable(name: &str) -> Result<String, String> {
+    let value = env::var(name).ok().filter(|value| !value.is_empty());
+    value.ok_or_else(|| format!("set {name}"))
+}

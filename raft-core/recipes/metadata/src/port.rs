@@ -1,0 +1,82 @@
+//! One port for gRPC and Raft. A connection for Raft begins with a line that has a token.
+//!
+//! The token travels unencrypted. With TLS, wrap the sockets here, and take the origin from the
+//! certificate.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_raft::{Connections, Origin};
+use subtle::ConstantTimeEq;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
+use tokio_stream::wrappers::ReceiverStream;
+
+/// Connections that present `token`. This is the place for service discovery.
+pub fn connections(token: &str) -> Connections {
+    let line = first_line(token);
+    Connections::new(move |address| {
+        let line = line.clone();
+        async move {
+            let mut socket = TcpStream::connect(address).await?;
+            socket.set_nodelay(true)?;
+            socket.write_all(line.as_bytes()).await?;
+            Ok(socket)
+        }
+    })
+}
+
+fn first_line(token: &str) -> String {
+    format!("RAFT {token}\n")
+}
+
+pub struct Port {
+    pub raft: Connections,
+    pub tokens: [(String, Origin); 2],
+}
+
+impl Port {
+    /// Passes the connections for Raft to the member, and returns those for gRPC.
+    pub fn serve(self, listener: TcpListener) -> ReceiverStream<io::Result<TcpStream>> {
+        let (grpc, incoming) = mpsc::channel(64);
+        let port = Arc::new(self);
+        tokio::spawn(async move {
+            loop {
+                let Ok((socket, _)) = listener.accept().await else {
+                    sleep(Duration::from_millis(100)).await;
+                    continue;
+                };
+                let (port, grpc) = (Arc::clone(&port), grpc.clone());
+                tokio::spawn(timeout(Duration::from_secs(5), async move {
+                    if let Ok(Some(socket)) = port.sort(socket).await {
+                        let _ = grpc.send(Ok(socket)).await;
+                    }
+                }));
+            }
+        });
+        incoming.into()
+    }
+
+    /// Returns the socket if it is for gRPC.
+    async fn sort(&self, socket: TcpStream) -> io::Result<Option<TcpStream>> {
+        socket.set_nodelay(true)?;
+        let mut first = [0];
+        socket.peek(&mut first).await?;
+        // HTTP/2 begins with "PRI".
+        if first != *b"R" {
+            return Ok(Some(socket));
+        }
+        let mut stream = BufReader::new(socket);
+        let mut line = Vec::new();
+        (&mut stream).take(256).read_until(b'\n', &mut line).await?;
+        let fits = |token: &str| bool::from(first_line(token).as_bytes().ct_eq(&line));
+        match self.tokens.iter().find(|(token, _)| fits(token)) {
+            Some((_, origin)) => self.raft.accept_as(stream, *origin),
+            None => self.raft.accept(stream),
+        }
+        Ok(None)
+    }
+}
