@@ -71,7 +71,7 @@
 //! 0.1.0. That release cannot read format 2, but its clients work with all formats.
 //!
 //! The member that creates a cluster has a file `bootstrap` until a second member votes. Its line
-//! is `nodes=` and their number. A member or group that is [marked](Member::verify#the-mark) has a
+//! is `nodes=` and their number. A member or group that is [marked](Member::verify) has a
 //! file `diverged`, whose line is `index=` and an index. Earlier releases ignore both.
 //!
 //! The directory of [`Groups`] is that of a `Host`, with version 2 of the shared log. It also has a

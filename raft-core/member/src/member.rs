@@ -268,7 +268,7 @@ impl<A: Stored> Member<A> {
         self.local.verify(self.timeout()).await
     }
 
-    /// Removes this member's [mark](Self::verify#the-mark), if you know that its state is right.
+    /// Removes this member's [mark](Self::verify), if you know that its state is right.
     /// The next comparison that finds a difference marks it again.
     pub async fn clear_diverged(&self) -> Result<(), Error> {
         self.local.set_mark(None).await.map_err(Error::NotDone)

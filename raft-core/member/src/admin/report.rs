@@ -39,7 +39,7 @@ pub struct Report {
     /// See [`NodeStatus::has_repaired`](crate::NodeStatus::has_repaired).
     #[serde(default)]
     pub has_repaired: bool,
-    /// Whether the member is [marked as diverged](crate::Member::verify#the-mark).
+    /// Whether the member is [marked as diverged](crate::Member::verify).
     #[serde(default)]
     pub has_diverged: bool,
     /// For people: why there is no leader, what the next commit waits for, who lags, and whose

@@ -38,7 +38,7 @@ pub struct Backup {
 impl<A: Stored> Member<A> {
     /// Saves the state and the writers' [numbers](crate::App::number) in one file, for
     /// [`Init::from`](crate::Init::from). Works on every member that is not [marked as
-    /// diverged](Self::verify#the-mark), and needs a majority.
+    /// diverged](Self::verify), and needs a majority.
     ///
     /// The file has every write that has returned before the call, and a checksum. Only its owner
     /// can read it. It replaces `path` when it is complete and durable, so a failure keeps an older

@@ -165,8 +165,8 @@ pub struct MemberArgs {
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(1..=65_536))]
     pub max_uploads: Option<u32>,
     /// The maximum number of clients that are connected to this node. A quarter of them can watch
-    /// keys. Default: 16,384, or 256 fewer than the limit of open files. With this option, the head
-    /// of a request has at most 64 KiB.
+    /// keys. Default: 16,384, or 256 fewer than the limit of open files. With this option or
+    /// --max-uploads, the head of a request has at most 64 KiB.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(16..=16_384))]
     pub max_connections: Option<u32>,
     /// The format of the log lines on stderr, and of the line "ready" on stdout. Default: text.

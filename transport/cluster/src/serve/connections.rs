@@ -42,7 +42,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// File descriptors for the log, the other nodes and everything else.
 const RESERVED_DESCRIPTORS: usize = 256;
 /// Each connection takes some KiB of memory.
-const MAX_CONNECTIONS: usize = 16_384;
+pub(super) const MAX_CONNECTIONS: usize = 16_384;
 const MIN_CONNECTIONS: usize = 16;
 /// The buffer of a connection, and so the longest head of a request. This is hyper's default.
 const BUFFER_BYTES: usize = 408 << 10;

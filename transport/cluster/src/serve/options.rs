@@ -208,6 +208,10 @@ impl MemberOptions {
         };
         if let Some(mib) = member.max_uploads {
             options.serve.max_bodies = (mib as usize).saturating_mul(1 << 20) / MAX_VALUE_BYTES;
+            // That gives the connections small buffers.
+            options
+                .max_connections
+                .get_or_insert(super::connections::MAX_CONNECTIONS as u32);
         }
         if options.init == InitMode::Manual && !member.founders.is_empty() {
             return Err(ServeError::usage(EXCLUDES_LISTS));

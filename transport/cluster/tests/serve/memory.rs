@@ -31,8 +31,7 @@ async fn metric(http: &Http, name: &str) -> usize {
 #[tokio::test]
 async fn unfinished_uploads_beyond_the_limit_are_refused_and_the_node_goes_on() {
     let dir = directory();
-    let limits = ["--max-uploads", "64", "--max-connections", "2048"];
-    let mut node = capped(&serve(dir.path(), &limits));
+    let mut node = capped(&serve(dir.path(), &["--max-uploads", "64"]));
     put(&[&node], "1").await;
     let head =
         format!("PUT /v1/kv/a HTTP/1.1\r\nhost: x\r\ncontent-length: {MAX_VALUE_BYTES}\r\n\r\n");
