@@ -329,7 +329,7 @@ fn read_replicas_keep_their_role_and_lose_no_command() {
         "an init creates a cluster",
         "the power fails",
     ];
-    sweep(read_replicas, 0..bound(2, 16), &paths);
+    sweep(read_replicas, 0..bound(2, 20), &paths);
 }
 
 #[test]

@@ -209,7 +209,7 @@ fn assert_was_tried(outcome: &Outcome) {
 
 #[test]
 fn a_correct_app_passes() {
-    assert_was_tried(&in_memory(Mistake::None, seeds(0..bound(2, 24))));
+    assert_was_tried(&in_memory(Mistake::None, seeds(0..bound(2, 48))));
 }
 
 #[test]

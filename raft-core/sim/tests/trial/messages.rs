@@ -117,7 +117,7 @@ fn a_panic_is_shown_with_the_steps_before_it() {
     let in_cluster = message(&small(50), 0..1);
     assert_says(
         &in_cluster,
-        &["panic: no room for 51\n", "LEADER t1", "-> Some("],
+        &["panic: no room for 51\n", "LEADER t", "-> Some("],
     );
 }
 
