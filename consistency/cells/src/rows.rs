@@ -64,6 +64,17 @@ fn time(micros: i64) -> Option<WallTime> {
     Some(WallTime::from_nanos(micros.saturating_mul(1_000)))
 }
 
+/// This and a prefix are the name of a *floor*: a row of `quorate_fence` with the largest token
+/// among the deleted fences whose names had that prefix. A raise must exceed all its floors.
+pub const FLOOR: &str = "\u{1}floor ";
+/// Sorts after the names of all floors.
+pub const AFTER_FLOORS: &str = "\u{1}floor!";
+
+/// An age in microseconds, as tokens count them.
+pub fn age_micros(age: Duration) -> i64 {
+    age.min(MAX_KEEP).as_micros() as i64
+}
+
 /// The columns `newest` and `grant_id` of a fence.
 pub type FenceRow = (i64, Vec<u8>);
 
@@ -161,6 +172,6 @@ fn cause(token: u64, newest: u64) -> &'static str {
     } else if newest == token {
         "Another grant has the same token, because the store of the leases has lost writes"
     } else {
-        "The fence went back, because its database has lost writes or its row was changed"
+        "The fence went back, because its database has lost writes or its row was changed or deleted"
     }
 }

@@ -109,19 +109,14 @@ impl IdempotencyLayer {
     /// reads the body first, so its [limit](Self::body_limit) also applies without a key.
     ///
     /// Check the sender's signature outside of this layer, or a forged request can take the key of
-    /// a real one. If a redelivery has other bytes, also set [`fingerprint`](Self::fingerprint).
+    /// a real one.
+    ///
+    /// This layer accepts the redeliveries of a webhook, also after an error of the handler. The
+    /// handler can so run again after a crash or a failure, and must allow that: see
+    /// [`repeatable`](Self::repeatable).
     ///
     /// ```
-    /// use quorate_cells::MemoryCells;
-    /// use quorate_idempotency_http::IdempotencyLayer;
-    ///
-    /// let layer = IdempotencyLayer::new(MemoryCells::new(), |_| Some("the bank".to_owned()))
-    ///     .key_from(|_, body| {
-    ///         let event: serde_json::Value = serde_json::from_slice(body).ok()?;
-    ///         Some(event["id"].as_str()?.to_owned())
-    ///     })
-    ///     .required();
-    /// # let _ = layer;
+    #[doc = include_str!("../docs/webhook.rs")]
     /// ```
     #[must_use]
     pub fn key_from(
@@ -221,6 +216,14 @@ impl IdempotencyLayer {
     #[must_use]
     pub fn body_limit(mut self, bytes: usize) -> Self {
         self.room = Room::new(bytes);
+        self
+    }
+
+    /// Sets how long successful answers and keys in doubt are kept. Default: 24 hours. Choose more
+    /// than the time for which senders retry. A later [`policy`](Self::policy) replaces this.
+    #[must_use]
+    pub fn keep_for(mut self, time: Duration) -> Self {
+        self.once = self.once.keep_for(time);
         self
     }
 

@@ -3,6 +3,7 @@
 
 mod cron;
 mod forms;
+mod jobs;
 mod once;
 mod payments;
 #[path = "../../../consistency/recipes/tests/wait.rs"]

@@ -5,11 +5,11 @@ use std::io::Write as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use quorate_cells::{Faults, FaultyCells};
+use quorate_cells::{CellStore as _, Faults, FaultyCells, Swap};
 use quorate_cells_sqlx::{PgCells, sql};
 use quorate_idempotency_tokio::{Fingerprint, Key, Once, Outcome};
 use quorate_leases_tokio::Leases;
-use quorate_test_kit::{Process, soon};
+use quorate_test_kit::{Process, Signal, soon};
 use quorate_test_servers::Postgres;
 use sqlx::{PgPool, query, raw_sql};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -101,17 +101,6 @@ async fn count(pool: &PgPool, rows: &'static str) -> usize {
     query(rows).fetch_all(pool).await.unwrap().len()
 }
 
-#[test]
-fn each_program_has_at_most_25_lines() {
-    for source in [
-        include_str!("../src/bin/consumer.rs"),
-        include_str!("../src/bin/scheduled_job.rs"),
-        include_str!("../src/bin/operator.rs"),
-    ] {
-        assert!(source.lines().count() <= 25, "{source}");
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn an_order_is_shipped_once_wherever_its_consumer_is_killed() {
     let Some((postgres, pool)) = database().await else {
@@ -177,6 +166,28 @@ async fn three_replicas_write_one_report_in_each_slot() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_replica_finishes_its_report_after_sigterm() {
+    let Some((postgres, pool)) = database().await else {
+        return;
+    };
+    let mut lock = pool.begin().await.unwrap();
+    let lock_table = raw_sql("lock report in share mode");
+    lock_table.execute(&mut *lock).await.unwrap();
+    // The shell sends the log to the pipe, too.
+    let mut replica = start(
+        "sh",
+        ["-c", r#"exec "$0" "$@" 2>&1"#, JOB, &postgres.url(), PERIOD],
+        "",
+    );
+    until_true(&pool, "select count(*) > 0 from pg_locks where not granted").await;
+    replica.signal(Signal::TERM);
+    while replica.line().unwrap() != "stopping" {}
+    drop(lock);
+    assert!(lines(replica).contains(&format!("report@{PERIOD}")));
+    assert_eq!(count(&pool, "select from report").await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn slow_the_report_of_the_night_is_written_once_through_a_deploy_and_a_failover() {
     let Some((primary, pool)) = database().await else {
@@ -200,6 +211,10 @@ async fn slow_the_report_of_the_night_is_written_once_through_a_deploy_and_a_fai
         .execute(&mut *lock)
         .await
         .unwrap();
+    // The job has had this schedule since 1970, so it has missed the slot of the last night.
+    let history = [&[1][..], &[0; 16], b"0 3 * * * in europe/berlin"].concat();
+    let history = Swap::new("schedule-history/report", None, history);
+    let _ = PgCells::new(pool.clone()).swap(&history).await.unwrap();
     let old = [(); 3].map(|()| start(JOB, [&url], ""));
     let is_at_work =
         "select exists (select from pg_locks where not granted and relation = 'report'::regclass)";

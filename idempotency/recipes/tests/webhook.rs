@@ -3,7 +3,7 @@
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use quorate_test_kit::{Process, eventually, soon};
+use quorate_test_kit::{Process, Signal, eventually, soon};
 use quorate_test_servers::Postgres;
 use sqlx::{PgPool, PgTransaction, query_scalar, raw_sql};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -25,7 +25,7 @@ const IN_COMMIT: &str = "select pg_advisory_xact_lock(2)";
 /// Dropping the server kills it.
 struct Server {
     address: String,
-    _process: Process,
+    process: Process,
 }
 
 impl Server {
@@ -35,7 +35,7 @@ impl Server {
         let process = Process::start(command.stdout(Stdio::piped()));
         Self {
             address: process.line().unwrap(),
-            _process: process,
+            process,
         }
     }
 
@@ -138,6 +138,23 @@ async fn a_payment_is_booked_once_through_a_hang_up_a_kill_and_a_failover() {
     for (id, cents) in [("plain", 1), ("hung up", 2), ("killed", 3), ("lost", 4)] {
         third.books_once(&next, id, cents).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_payment_whose_sender_has_hung_up_is_booked_after_sigterm() {
+    let Some((postgres, pool)) = database().await else {
+        return;
+    };
+    let mut server = Server::start(&postgres);
+    let (mut sender, lock) = server.stop_at(&pool, BEFORE_INSERT, "late", 1).await;
+    sender.shutdown().await.unwrap();
+    assert_eq!(rest_of(sender).await, "");
+    server.process.signal(Signal::TERM);
+    let connect = async || TcpStream::connect(&server.address).await.err();
+    eventually("a closed port", connect).await;
+    lock.rollback().await.unwrap();
+    assert!(server.process.wait().success());
+    assert_eq!(Server::start(&postgres).post("late", 1).await, Ok(1));
 }
 
 #[tokio::test(flavor = "multi_thread")]

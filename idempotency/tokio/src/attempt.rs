@@ -1,11 +1,9 @@
 //! One attempt at a key: it renews its lease, and reports its outcome.
 
 use std::fmt;
-use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,7 +19,7 @@ use tokio::time::{self, sleep, timeout, timeout_at};
 use crate::events::note;
 use crate::heartbeat::Heartbeat;
 use crate::keys::{KeyCell, Keys};
-use crate::{Once, OnceError};
+use crate::{Once, OnceError, watchdog};
 
 /// Work of this age causes a warning. It is also the default limit of [`Once::run`].
 pub(crate) const LONG_RUN: Duration = Duration::from_secs(10 * 60);
@@ -210,18 +208,15 @@ pub async fn renewing<T>(run: &Run, work: impl Future<Output = T>) -> T {
     }
     let end = deadline_after(run.0.longest_run.saturating_sub(since.elapsed()));
     let _listed = keys.local_attempts.list(&cell.name, *token, end);
-    let mut renewals = pin!(async {
-        sleep((keys.policy.lease / 3).saturating_sub(since.elapsed())).await;
+    let state = Arc::clone(&run.0);
+    let renewals = async move {
+        sleep((state.keys.policy.lease / 3).saturating_sub(state.since.elapsed())).await;
         // In a box, since few attempts come this far.
-        Box::pin(run.0.renew_until(end)).await;
-        std::future::pending().await
-    });
-    let mut work = pin!(work);
-    poll_fn(|context| match work.as_mut().poll(context) {
-        Poll::Pending => renewals.as_mut().poll(context),
-        done => done,
-    })
-    .await
+        Box::pin(state.renew_until(end)).await;
+    };
+    // A slow claim has used up a part of the time until the first renewal.
+    let period = (keys.policy.lease / 6).saturating_sub(since.elapsed());
+    watchdog::run_beside(pin!(work), renewals, period.max(keys.policy.lease / 30)).await
 }
 
 /// Writes the outcome in a transaction.

@@ -48,8 +48,8 @@ impl Once {
 
     /// Like [`call`](Self::call), in a task that starts at once and passes `input` to the work.
     ///
-    /// The task goes on if the returned future is dropped, as when a client hangs up. If the
-    /// program ends before the work, the key is in doubt.
+    /// The task goes on if the returned future is dropped, as when a client hangs up. So call
+    /// [`drain`](Self::drain) before the program exits, or the key is left in doubt.
     ///
     /// ```
     /// use http::StatusCode;
@@ -85,7 +85,11 @@ impl Once {
         let (once, fingerprint) = (self.clone(), fingerprint(&input));
         let work = move |run| work(run, input);
         let span = span(&key).or_current();
-        let call = async move { once.call_with(&key, fingerprint, work).await };
+        let tracked = self.tasks.track();
+        let call = async move {
+            let _tracked = tracked;
+            once.call_with(&key, fingerprint, work).await
+        };
         let task = tokio::spawn(call.instrument(span));
         async {
             match task.await {

@@ -1,6 +1,11 @@
 //! The events of `tracing` and the counts of `metrics`. The README lists them.
 
+use quorate_clocks::Instant;
 use quorate_idempotency::Claim;
+
+// The label is `name`, because Prometheus sets `job` itself.
+#[cfg(feature = "metrics")]
+const JOB_FAILURES: &str = "quorate_job_failures_total";
 
 /// Emits an event about a key, and counts it under `outcome`.
 macro_rules! note {
@@ -41,6 +46,32 @@ pub(crate) fn count(outcome: &'static str) {
 /// Counts a call that gives up because it cannot claim its key.
 pub fn count_store_error() {
     count("store_error");
+}
+
+/// Creates the series of a job, and sets its last success. Without one, the gauge is 0.
+#[cfg_attr(not(feature = "metrics"), allow(unused_variables))]
+pub(crate) fn show_job(name: &str, last_success: Option<Instant>) {
+    #[cfg(feature = "metrics")]
+    {
+        const LAST_SUCCESS: &str = "quorate_job_last_success_timestamp_seconds";
+        metrics::describe_gauge!(
+            LAST_SUCCESS,
+            "When the last successful attempt of a job began"
+        );
+        metrics::describe_counter!(
+            JOB_FAILURES,
+            "Attempts of a job that failed in this process"
+        );
+        let seconds = last_success.map_or(0.0, |at| at.since(Instant::ORIGIN).as_secs_f64());
+        metrics::gauge!(LAST_SUCCESS, "name" => name.to_owned()).set(seconds);
+        metrics::counter!(JOB_FAILURES, "name" => name.to_owned()).increment(0);
+    }
+}
+
+#[cfg_attr(not(feature = "metrics"), allow(unused_variables))]
+pub(crate) fn count_job_failure(name: &str) {
+    #[cfg(feature = "metrics")]
+    metrics::counter!(JOB_FAILURES, "name" => name.to_owned()).increment(1);
 }
 
 /// Notes the answer to a call whose work does not run.

@@ -10,6 +10,7 @@ mod attempt;
 mod call;
 mod canonical;
 mod doubts;
+mod drain;
 mod error;
 mod events;
 mod heartbeat;
@@ -18,6 +19,7 @@ mod once;
 mod schedule;
 mod slot;
 mod waiting;
+mod watchdog;
 
 pub use attempt::Run;
 #[doc(no_inline)]

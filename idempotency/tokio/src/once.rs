@@ -13,6 +13,7 @@ use quorate_idempotency::{
 };
 
 use crate::attempt::{Ending, LONG_RUN, Reported, renewing, report};
+use crate::drain::Tasks;
 use crate::events::{count_store_error, note, register};
 use crate::keys::{Keys, cell_name};
 use crate::waiting::Waiting;
@@ -33,6 +34,7 @@ pub struct Once {
     /// Whether this clone serves [`call`](Self::call), whose work has no limit by default.
     pub(crate) is_typed: bool,
     pub(crate) waiting: Arc<Waiting>,
+    pub(crate) tasks: Tasks,
 }
 
 /// The result of [`Once::run`]. The work was called only for [`Ran`](Self::Ran).
@@ -85,6 +87,7 @@ impl Once {
             longest_run: None,
             is_typed: false,
             waiting: Arc::default(),
+            tasks: Tasks::default(),
         }
     }
 

@@ -3,13 +3,14 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
+use metrics_util::debugging::{DebugValue, DebuggingRecorder};
 use quorate_cells::{
     BoxFuture, CellError, CellStore, Faults, FaultyCells, MemoryCells, Seen, Swap, Swapped,
 };
 use quorate_clocks::SplitMix64;
-use quorate_idempotency_tokio::{BoxError, Once, OnceError, Run, next_slot};
+use quorate_idempotency_tokio::{BoxError, Once, OnceError, Run, Schedule, next_slot};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::world::{ANY, Database, SECOND};
 
@@ -190,7 +191,7 @@ async fn a_slot_that_was_committed_right_before_a_crash_is_not_repeated_weeks_la
             database.work(run, "").await?;
             std::future::pending::<Result<(), BoxError>>().await
         });
-        tokio::time::timeout(SECOND, job).await.unwrap_err();
+        timeout(SECOND, job).await.unwrap_err();
         assert_eq!(database.effects(), 1);
         sleep(downtime).await;
         let replica = runs.replica(database, month, SECOND);
@@ -336,7 +337,7 @@ async fn a_try_that_could_not_be_counted_leaves_no_doubt() {
         doubts.lock().unwrap().push(run.in_doubt());
         anyhow::Ok(())
     });
-    tokio::time::timeout(2 * MINUTE, job).await.unwrap_err();
+    timeout(2 * MINUTE, job).await.unwrap_err();
     assert!(!doubts.lock().unwrap()[0]);
 }
 
@@ -368,4 +369,82 @@ async fn no_error_ends_a_call_that_has_waited_for_its_turn() {
     let late = replica();
     sleep(2 * MINUTE).await;
     assert!(!standby.is_finished() && late.is_finished());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_limit_counts_the_failures_and_crashes_of_all_replicas() {
+    for (limit, crashes) in [(1, false), (1, true), (3, false), (3, true)] {
+        let cells = MemoryCells::new();
+        let runs = Runs::default();
+        let slot = start_of_a_slot(&cells, HOUR).await;
+        let replica = async || {
+            let schedule = Schedule::from(HOUR).max_attempts(limit);
+            let once = Once::new(cells.clone());
+            let job = once.every("job", schedule, async |run| {
+                runs.work(&run, if crashes { HOUR } else { SECOND }).await;
+                Err("one bad address")
+            });
+            timeout(5 * MINUTE, job).await.unwrap_err();
+        };
+        for _ in 0..20 {
+            tokio::join!(replica(), replica());
+        }
+        let expected = [slot, slot + 3_600].map(|slot| vec![slot; limit as usize]);
+        assert_eq!(runs.log().begun, expected.concat());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_period_can_wait_for_its_next_slot_and_the_history_has_a_fixed_format() {
+    let cells = MemoryCells::new();
+    let runs = Runs::default();
+    let slot = start_of_a_slot(&cells, HOUR).await;
+    let once = Once::new(cells.clone());
+    let schedule = Schedule::from(HOUR).catch_up(false);
+    let job = once.every("job", schedule, async |run| runs.work(&run, SECOND).await);
+    timeout(HOUR + MINUTE, job).await.unwrap_err();
+    assert_eq!(runs.log().begun, [slot + 3_600]);
+
+    let history = cells.load(b"schedule-history/job").await.unwrap();
+    let history = history.entry.unwrap().value;
+    let seconds = |at: usize| {
+        let nanos = u64::from_le_bytes(history[at..at + 8].try_into().unwrap());
+        nanos / 1_000_000_000
+    };
+    assert_eq!(history[0], 1);
+    assert!((slot..slot + 2).contains(&seconds(1)));
+    assert!((slot + 3_600..slot + 3_602).contains(&seconds(9)));
+    assert_eq!(&history[17..], b"every 3600000000000 ns");
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_replica_reports_the_last_success_and_its_own_failures() {
+    let cells = MemoryCells::new();
+    let slot = start_of_a_slot(&cells, HOUR).await;
+    for expected_failures in [1, 0] {
+        let recorder = DebuggingRecorder::new();
+        let _default = metrics::set_default_local_recorder(&recorder);
+        let once = Once::new(cells.clone());
+        let work = async |run: Run| run.in_doubt().then_some(()).ok_or("no luck");
+        let job = once.every("report", HOUR, work);
+        timeout(MINUTE, job).await.unwrap_err();
+        let mut found = Vec::new();
+        for (key, _, _, value) in recorder.snapshotter().snapshot().into_vec() {
+            if key.key().labels().any(|label| label.value() == "report") {
+                found.push(match value {
+                    DebugValue::Gauge(at) => {
+                        (key.key().name().to_owned(), (at.0 as u64 - slot) / 5)
+                    }
+                    DebugValue::Counter(count) => (key.key().name().to_owned(), count),
+                    DebugValue::Histogram(_) => unreachable!(),
+                });
+            }
+        }
+        found.sort();
+        let expected = [
+            ("quorate_job_failures_total".to_owned(), expected_failures),
+            ("quorate_job_last_success_timestamp_seconds".to_owned(), 0),
+        ];
+        assert_eq!(found, expected);
+    }
 }

@@ -3,6 +3,7 @@
 mod calls;
 mod crashes;
 mod doubts;
+mod drain;
 mod events;
 mod formats;
 mod jobs;

@@ -3,5 +3,6 @@
 
 mod forms;
 mod leader;
+mod short_locks;
 #[path = "../../../consistency/recipes/tests/wait.rs"]
 mod wait;

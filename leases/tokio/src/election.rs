@@ -12,7 +12,8 @@ impl Leases {
     /// Runs `work` on one process at a time, of all those that use this name, until `stop` ends.
     ///
     /// Each time this process becomes the leader, a clone of `work` is called with the new
-    /// [`Term`]. The work returns `()` or a `Result`.
+    /// [`Term`]. So a variable that an `async move` closure changes starts over in each term. The
+    /// work returns `()` or a `Result`.
     ///
     /// | when | then |
     /// |---|---|
@@ -66,7 +67,7 @@ impl Leases {
         &self,
         name: &str,
         stop: impl Future,
-        work: impl FnOnce(Term) -> F + Clone,
+        work: impl FnOnce(Term) -> F + Reusable,
     ) -> Result<Option<R::Value>, LeaseError> {
         let mut candidate = Candidate::new(self, name);
         let keepers = candidate.keepers.clone();
@@ -123,6 +124,12 @@ impl Leases {
 }
 
 /// What the work of [`Leases::lead_until`] returns: `()` or a `Result`.
+#[diagnostic::on_unimplemented(
+    message = "the work of a leader must return `()` or a `Result`, but this returns `{Self}`",
+    note = "for work that ends in an endless `loop`, name its type: `async |term| -> () {{ .. }}`, or \
+            `async |term| -> anyhow::Result<()> {{ .. }}` if it uses `?`",
+    note = "the error of a `Result` must implement `Display`"
+)]
 pub trait WorkResult {
     /// The value of work that succeeded.
     type Value;
@@ -150,6 +157,17 @@ impl<T, E: Display> WorkResult for Result<T, E> {
         self.map_err(|error| format!("{error:#}"))
     }
 }
+
+/// A closure that can be cloned for each term. The trait exists for the message of the compiler.
+#[diagnostic::on_unimplemented(
+    message = "each term calls a clone of the work, but this closure cannot be cloned",
+    note = "put what it owns into an `Arc`, and what it changes, such as the receiver of a channel, \
+            into a `tokio::sync::Mutex`"
+)]
+pub trait Reusable: Clone {}
+
+#[diagnostic::do_not_recommend]
+impl<W: Clone> Reusable for W {}
 
 /// Acquires one lease again and again.
 pub(crate) struct Candidate<'a> {

@@ -97,6 +97,8 @@ impl Keeper {
         }
         let mut now = self.await_turn(Duration::ZERO).await;
         self.silent_since = Some(now);
+        // A request that waits for one holder of this process all the time may be nested in it.
+        let mut suspect = self.place.holder().map(|number| (number, now));
         self.holder.acquire(now);
         loop {
             // Only a closed guard shows that the work has stopped, which the holder requires before
@@ -120,6 +122,17 @@ impl Keeper {
                     if !self.waits {
                         self.outcome.take().map(|outcome| outcome.send(Ok(None)));
                         return Ok(());
+                    }
+                    let is_overdue = |(number, since): &mut (u64, Instant)| {
+                        now.since(*since) >= self.holder.config().ttl
+                            && self.place.holder() == Some(*number)
+                    };
+                    if suspect.take_if(is_overdue).is_some() {
+                        warn!(
+                            lease = %self.name,
+                            "still waiting for a lease that this process holds. If the holder \
+                             itself asks for it again, it waits for ever: leases are not reentrant"
+                        );
                     }
                     // The line says when to ask again. The holder would insist on its own pause,
                     // so it forgets this attempt, which has granted nothing.

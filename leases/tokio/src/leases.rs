@@ -122,6 +122,18 @@ impl Leases {
         Self { ttl, ..self }
     }
 
+    /// Settings for locks that are held for milliseconds and have many names, such as one for each
+    /// account: [polls](Self::with_poll) every 5 ms, and [forgets](Self::forget_after) a name after
+    /// an hour.
+    ///
+    /// Each waiting request then loads its lease up to 200 times a second, so use another clone for
+    /// elections. If you raise fences in an SQL database, also call its `delete_fences` regularly.
+    #[must_use]
+    pub fn for_short_locks(self) -> Self {
+        self.with_poll(Duration::from_millis(5))
+            .forget_after(Duration::from_secs(3_600))
+    }
+
     /// Sets how often a waiting request asks the store: after one to two times `every`. That is how
     /// it notices a release by another process. The default is a tenth of the time to live. The
     /// time is rounded into the range from 1 ms to the time to live.
@@ -207,6 +219,9 @@ impl Leases {
     /// A release wakes the request of this process that has waited longest, also one of another
     /// `Leases`. Other processes [poll](Self::with_poll), and have no queue. To let them in, a
     /// process that has handed a lease on for ten poll times leaves it free for two.
+    ///
+    /// A lease is not reentrant: a task that acquires a name twice waits for itself. After one
+    /// time to live of waiting for a lease that this process holds, the call logs a warning.
     ///
     /// The wait is a `tracing` span `acquire` at the level `debug`, with the name.
     ///

@@ -44,6 +44,7 @@ struct Line {
 struct Request {
     /// Whether it gets turns. After missing one, it gets none until its store answers.
     waits: bool,
+    holds: bool,
     wake: Arc<Notify>,
     /// Closed when nobody wants or uses the lease any more.
     guard: watch::Sender<()>,
@@ -85,6 +86,7 @@ impl Lines {
         let wake = Arc::new(Notify::new());
         let request = Request {
             waits,
+            holds: false,
             wake: Arc::clone(&wake),
             guard,
             present: watch::Sender::new(()),
@@ -164,7 +166,14 @@ impl Place {
         self.in_line(|line| {
             line.turn = None;
             line.set_waits(self.number, false);
+            let request = line.requests.entry(self.number);
+            request.and_modify(|request| request.holds = true);
         });
+    }
+
+    /// The number of a request of this process that has got the lease.
+    pub(crate) fn holder(&self) -> Option<u64> {
+        self.in_line(|line| Some(*line.requests.iter().find(|(_, it)| it.holds)?.0))
     }
 
     /// Passes the turn on, unless it came after the store was asked: that refusal is outdated.

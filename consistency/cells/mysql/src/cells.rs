@@ -17,15 +17,15 @@ use crate::connection::{
 
 /// When the statement began, in microseconds since 1970. It ignores the time zone. A write may wait
 /// for a lock, so the time of its answer comes from a statement after it.
-const NOW: &str = "timestampdiff(microsecond, '1970-01-01', utc_timestamp(6))";
+pub(crate) const NOW: &str = "timestampdiff(microsecond, '1970-01-01', utc_timestamp(6))";
 
 /// Larger values are compared with `max_allowed_packet` first, because the server closes a
 /// connection that exceeds it.
 const SMALL_VALUE_BYTES: usize = 16 << 10;
 /// The most bytes that a write sends beside its value.
 const STATEMENT_BYTES: usize = 8 << 10;
-/// How many expired cells one transaction deletes.
-const BATCH: usize = 500;
+/// How many expired cells or old fences one transaction deletes.
+pub(crate) const BATCH: usize = 500;
 
 /// How often a write finds its cell locked before it gives up.
 const TRIES_TO_REPLACE: usize = 4;

@@ -1,16 +1,18 @@
 //! Fences as rows of the table `quorate_fence`, and the transactions that they protect.
 
 use std::ops::{Deref, DerefMut};
+use std::time::Duration;
 
 use quorate_cells::Fencing;
-use quorate_cells::rows::{self, FenceRow, Holder};
+use quorate_cells::rows::{self, AFTER_FLOORS, FLOOR, FenceRow, Holder};
 use sqlx::mysql::MySqlTransactionManager;
 use sqlx::{MySqlConnection, MySqlPool, SqlStr, raw_sql};
 use sqlx_core::transaction::TransactionManager;
 
 use crate::MySqlCells;
+use crate::cells::{BATCH, NOW};
 use crate::cluster::{is_conflict, witness};
-use crate::connection::{Lent, NO_SUCH_SAVEPOINT, fetch, literal, number, transact};
+use crate::connection::{Lent, NO_SUCH_SAVEPOINT, fetch, literal, number, only, transact};
 
 /// After a deadlock, the server ends the transaction and frees the fence. Without `autocommit = 0`,
 /// it would then commit each further statement. The savepoint exists for as long as the transaction
@@ -70,6 +72,58 @@ impl MySqlCells {
             }
         }
     }
+
+    /// Deletes the fences whose names begin with `prefix`, and whose newest token was granted
+    /// longer than `age` ago. Returns their number. Call it regularly if each order or account has
+    /// a lock.
+    ///
+    /// One row stays for the prefix, with the largest deleted token. Under that prefix, no raise up
+    /// to this token succeeds, so old holders are still refused. The holder of a deleted fence is
+    /// refused too, so choose an `age` that no lease under the prefix reaches.
+    ///
+    /// The age of a token is that of `Leases`, whose tokens count microseconds since 1970. Do not
+    /// include fences with other tokens. Version 0.1.1 ignores the remaining row, so upgrade all
+    /// holders first.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the database does not answer.
+    pub async fn delete_fences(&self, prefix: &str, age: Duration) -> sqlx::Result<u64> {
+        let floor = literal(format!("{FLOOR}{prefix}"));
+        let end = literal([prefix.as_bytes(), b"\xff"].concat());
+        let mut from = prefix.as_bytes().to_vec();
+        let mut deleted = 0;
+        loop {
+            let find = format!(
+                "select resource, newest from quorate_fence where resource >= {} and resource < {end} \
+                 and instr(resource, {}) != 1 and newest < {NOW} - {} order by resource limit {BATCH}",
+                literal(&from),
+                literal(FLOOR),
+                rows::age_micros(age)
+            );
+            let old: Vec<(Vec<u8>, i64)> = transact(&self.pool, &find).await?;
+            let Some(largest) = old.iter().map(|(_, token)| token).max() else {
+                return Ok(deleted);
+            };
+            // The floor is committed first, so a raise that finds no row sees it.
+            let raise_floor = format!(
+                "insert into quorate_fence (resource, newest, grant_id) values ({floor}, {largest}, x'00') \
+                 on duplicate key update newest = greatest(newest, {largest})"
+            );
+            transact::<()>(&self.pool, &raise_floor).await?;
+            // One transaction for each fence, so that a locked one keeps no other locked.
+            for (resource, token) in &old {
+                let delete = format!(
+                    "delete from quorate_fence where resource = {} and newest = {token}; \
+                     select row_count()",
+                    literal(resource)
+                );
+                let (count,): (i64,) = only(transact(&self.pool, &delete).await?)?;
+                deleted += count.unsigned_abs();
+                from = [resource, &b"\0"[..]].concat();
+            }
+        }
+    }
 }
 
 /// The right of one lease holder to begin transactions, until a successor raises the fence.
@@ -112,7 +166,8 @@ impl MySqlFence {
             // The second assignment changes `newest`, so the one that compares it must come first.
             let raise = format!(
                 "insert into quorate_fence (resource, newest, grant_id) values ({resource}, {token}, {grant}) on duplicate key update \
-                 grant_id = if(newest < {token}, {grant}, grant_id), newest = greatest(newest, {token}); {select}"
+                 grant_id = if(newest < {token}, {grant}, grant_id), newest = greatest(newest, {token}); {}; {select}",
+                lift_above_floors(&resource)
             );
             fence = transact(pool, &raise).await?.pop();
         }
@@ -123,6 +178,18 @@ impl MySqlFence {
         }
         Ok(())
     }
+}
+
+/// Moves a fence past the tokens of deleted fences, in the transaction of its raise. The snapshot
+/// begins here, after the insert, so it has the floor of each deletion that made room for it.
+fn lift_above_floors(resource: &str) -> String {
+    let (first, end) = (literal(FLOOR), literal(AFTER_FLOORS));
+    format!(
+        "select max(newest) into @quorate_floor from quorate_fence \
+         where resource >= {first} and resource < {end} and instr(concat({first}, {resource}), resource) = 1 limit 1; \
+         update quorate_fence set newest = @quorate_floor + 1, grant_id = x'00' \
+         where resource = {resource} and newest <= @quorate_floor"
+    )
 }
 
 fn select(holder: &Holder) -> String {

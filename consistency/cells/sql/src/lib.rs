@@ -7,6 +7,8 @@
 pub mod call;
 mod schema;
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use quorate_cells::{CellError, Entry, Page, Seen, Swap, Swapped, Version};
 use quorate_clocks::WallTime;
@@ -20,6 +22,8 @@ pub use crate::schema::{Schema, SchemaError};
 ///
 /// If the role owns `quorate_cell` or is a member of its owner, it also creates the function
 /// `quorate_cell_1` for that owner. The function makes `quorate-cells-sqlx` faster.
+///
+/// The file `schema.sql` of this package has the same text, for migration tools.
 pub const CREATE_TABLES: &str = call::CREATE_TABLES;
 
 /// Adds the columns that [`raise_fence_for`] needs to a table that lacks them. Clients that raise
@@ -38,6 +42,13 @@ delete from quorate_cell where key in (
 )";
 
 const CHECK_LOGIN: &str = "Check the user, the password and the name of the database";
+
+/// Deletes up to 1,000 fences whose names begin with `prefix`, and whose tokens were granted longer
+/// than `age` ago. Raises still refuse those tokens afterwards. The answer has one row, with the
+/// number of deleted fences as text. Repeat the statement until that is 0.
+pub fn delete_fences(prefix: &str, age: Duration) -> String {
+    Schema::default().delete_fences(prefix, age)
+}
 
 /// Reads a cell. The answer has one row.
 pub fn load(key: &[u8]) -> String {
@@ -239,6 +250,11 @@ pub(crate) fn uuid(number: u128) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_file_for_migration_tools_has_the_same_schema() {
+        assert_eq!(include_str!("../schema.sql").trim_end(), CREATE_TABLES);
+    }
 
     #[test]
     fn answers_of_another_form_are_refused() {

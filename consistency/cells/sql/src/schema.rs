@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_cells::rows::{FLOOR, age_micros};
 use quorate_cells::{Page, Swap};
 use thiserror::Error;
 
@@ -75,6 +76,25 @@ impl Schema {
     /// See [`DELETE_EXPIRED`](crate::DELETE_EXPIRED).
     pub fn delete_expired(&self) -> String {
         crate::DELETE_EXPIRED.replace("quorate_cell", &format!("{}quorate_cell", self.prefix))
+    }
+
+    /// See [`delete_fences`](crate::delete_fences).
+    pub fn delete_fences(&self, prefix: &str, age: Duration) -> String {
+        let table = self.fences();
+        let floor = text(&format!("{FLOOR}{prefix}"));
+        let any_floor = text(FLOOR);
+        let prefix = text(prefix);
+        let before = format!("({})::bigint - {}", call::CLOCK, age_micros(age));
+        format!(
+            "with deleted as (delete from {table} where resource in (\
+                 select resource from {table} where newest < (select {before}) \
+                 and starts_with(resource, {prefix}) and not starts_with(resource, {any_floor}) \
+                 limit 1000 for update skip locked) returning newest), \
+             raised as (insert into {table} as floor (resource, newest) \
+                 select {floor}, max(newest) from deleted having count(*) > 0 \
+                 on conflict (resource) do update set newest = greatest(floor.newest, excluded.newest)) \
+             select count(*)::text from deleted"
+        )
     }
 
     /// See [`load`](crate::load).
@@ -169,8 +189,23 @@ impl Schema {
         format!(
             "insert into {table} as fence (resource, {columns}) select {}, {values} \
              from (select pg_advisory_xact_lock({lock}) where not exists ({select} and not ({changes}))) as turn \
-             on conflict (resource) do update set ({columns}) = row({values}) where {changes}",
-            text(resource)
+             on conflict (resource) do update set ({columns}) = row({values}) where {changes}; {}",
+            text(resource),
+            self.lift_above_floors(resource)
+        )
+    }
+
+    /// Moves a fence past the tokens of deleted fences, in the transaction of its raise. It comes
+    /// after the insert, so that it sees the floor of each deletion that made room for that insert.
+    fn lift_above_floors(&self, resource: &str) -> String {
+        let (table, floor) = (self.fences(), text(FLOOR));
+        let length = resource.chars().count();
+        let resource = text(resource);
+        format!(
+            "update {table} as fence set newest = floor.newest + 1 from (\
+                 select max(newest) as newest from {table} where resource = any(array(\
+                     select {floor} || left({resource}, n) from generate_series(0, {length}) as n\
+             ))) as floor where resource = {resource} and fence.newest <= floor.newest"
         )
     }
 

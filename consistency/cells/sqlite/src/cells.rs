@@ -21,6 +21,7 @@ macro_rules! now_between {
         )
     };
 }
+pub(crate) use now_between;
 
 const LOAD: &str = now_between!(
     "select",

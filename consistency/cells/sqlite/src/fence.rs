@@ -1,18 +1,31 @@
 //! Fences as rows of the table `quorate_fence`, and the transactions that they protect.
 
 use std::ops::{Deref, DerefMut};
+use std::time::Duration;
 
 use quorate_cells::Fencing;
-use quorate_cells::rows::{self, FenceRow, Holder};
-use sqlx::{Transaction, query, query_as};
+use quorate_cells::rows::{self, AFTER_FLOORS, FLOOR, FenceRow, Holder};
+use sqlx::{Connection as _, Transaction, query, query_as, query_scalar};
 use sqlx_sqlite::{Sqlite, SqliteConnection, SqlitePool};
 
 use crate::SqliteCells;
+use crate::cells::now_between;
 use crate::notice::Notice;
 
 const SELECT: &str = "select newest, grant_id from quorate_fence where resource = ?1";
-const RAISE: &str = "insert into quorate_fence (resource, newest, grant_id) values (?1, ?2, ?3) \
+/// Writes nothing unless the token exceeds its floors. `?4` and `?5` enclose the names of all
+/// floors.
+const RAISE: &str = "insert into quorate_fence (resource, newest, grant_id) select ?1, ?2, ?3 \
+    where not exists (select 1 from quorate_fence where resource >= ?4 and resource < ?5 \
+        and instr(?4 || ?1, resource) = 1 and newest >= ?2) \
     on conflict do update set newest = ?2, grant_id = ?3 where newest < ?2";
+const RAISE_FLOOR: &str = "insert into quorate_fence (resource, newest, grant_id) values (?1, ?2, x'') \
+    on conflict do update set newest = max(newest, ?2)";
+const DELETE_OLD: &str = now_between!(
+    "delete from quorate_fence where resource in (select resource from quorate_fence \
+     where resource >= ?1 and instr(resource, ?1) = 1 and instr(resource, ?2) != 1 and newest + ?3 <",
+    "limit 1000) returning newest"
+);
 
 /// Why a fence was not raised, or a transaction not begun.
 pub type FenceError = rows::FenceError<sqlx::Error>;
@@ -54,7 +67,9 @@ impl SqliteCells {
             let raise = query(RAISE)
                 .bind(resource)
                 .bind(holder.token)
-                .bind(&holder.grant[..]);
+                .bind(&holder.grant[..])
+                .bind(FLOOR)
+                .bind(AFTER_FLOORS);
             notice.show_during(raise.execute(&mut *connection)).await?;
             fence = select(&mut connection, &holder).await?;
         }
@@ -65,6 +80,39 @@ impl SqliteCells {
             holder,
             notice,
         })
+    }
+
+    /// Deletes the fences whose names begin with `prefix`, and whose newest token was granted
+    /// longer than `age` ago. Returns their number. Call it regularly if each order or account has
+    /// a lock.
+    ///
+    /// One row stays for the prefix, with the largest deleted token. Under that prefix, no raise up
+    /// to this token succeeds, so old holders are still refused. The holder of a deleted fence is
+    /// refused too, so choose an `age` that no lease under the prefix reaches.
+    ///
+    /// The age of a token is that of `Leases`, whose tokens count microseconds since 1970. Do not
+    /// include fences with other tokens. Version 0.1.1 ignores the remaining row, so upgrade all
+    /// holders first.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the database does not answer.
+    pub async fn delete_fences(&self, prefix: &str, age: Duration) -> sqlx::Result<u64> {
+        let mut deleted = 0;
+        loop {
+            let mut connection = self.acquire().await?;
+            let mut transaction = connection.begin_with("begin immediate").await?;
+            let delete = query_scalar(DELETE_OLD).bind(prefix).bind(FLOOR);
+            let delete = delete.bind(rows::age_micros(age));
+            let tokens: Vec<i64> = delete.fetch_all(&mut *transaction).await?;
+            let Some(largest) = tokens.iter().max() else {
+                return transaction.rollback().await.map(|()| deleted);
+            };
+            let floor = query(RAISE_FLOOR).bind(format!("{FLOOR}{prefix}"));
+            floor.bind(largest).execute(&mut *transaction).await?;
+            transaction.commit().await?;
+            deleted += tokens.len() as u64;
+        }
     }
 }
 

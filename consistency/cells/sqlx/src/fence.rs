@@ -76,6 +76,33 @@ impl PgCells {
         self.unraised(resource, token, None).raise().await
     }
 
+    /// Deletes the fences whose names begin with `prefix`, and whose newest token was granted
+    /// longer than `age` ago. Returns their number. Call it regularly if each order or account has
+    /// a lock.
+    ///
+    /// One row stays for the prefix, with the largest deleted token. Under that prefix, no raise up
+    /// to this token succeeds, so old holders are still refused. The holder of a deleted fence is
+    /// refused too, so choose an `age` that no lease under the prefix reaches.
+    ///
+    /// The age of a token is that of `Leases`, whose tokens count microseconds since 1970. Do not
+    /// include fences with other tokens. Version 0.1.1 ignores the remaining row, so upgrade all
+    /// holders first.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the database does not answer.
+    pub async fn delete_fences(&self, prefix: &str, age: Duration) -> sqlx::Result<u64> {
+        let mut deleted = 0;
+        loop {
+            let mut connection = self.connections.acquire().await?;
+            let answer = connection.first_text(self.schema.delete_fences(prefix, age));
+            match answer.await?.and_then(|count| count.parse::<u64>().ok()) {
+                Some(0) | None => return Ok(deleted),
+                Some(count) => deleted += count,
+            }
+        }
+    }
+
     fn unraised(&self, resource: &str, token: u64, grant: Option<u128>) -> PgFence {
         PgFence {
             connections: self.connections.clone(),

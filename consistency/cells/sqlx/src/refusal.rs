@@ -39,6 +39,6 @@ pub(crate) fn explain(token: u64, step: Step, fence: &str) -> String {
         Some(newest) if newest == token && granted == Some(token) => {
             "another grant has raised it with the same token, because the store of the leases has lost writes".into()
         }
-        _ => "the fence went back, because its database has lost writes or its row was changed".into(),
+        _ => "the fence went back, because its database has lost writes or its row was changed or deleted".into(),
     }
 }

@@ -1,7 +1,7 @@
 //! Users read from a standby of PostgreSQL, and still see their own changes.
 //!
-//! Each answer has a token, which the next request sends back. If the standby lacks the user's
-//! changes, the primary answers. A user whose change was lost in a failover gets 409, once.
+//! The answer to a write has a token, which later requests send back. If the standby lacks the
+//! user's changes, the primary answers. A user whose change was lost in a failover gets 409, once.
 //!
 //! ```console
 //! $ psql postgres://db1/shop -c "create table person as select 'nobody' as name"
@@ -13,6 +13,7 @@
 use axum::{Router, routing::get};
 use quorate_session_sqlx::{PgReplicas, Reader, SessionError, Writer};
 use sqlx::postgres::PgPoolOptions;
+use tokio::signal::unix::{SignalKind, signal};
 
 async fn read(mut db: Reader) -> Result<String, SessionError> {
     let query = sqlx::query_scalar("select name from person");
@@ -32,9 +33,13 @@ async fn main() -> anyhow::Result<()> {
     };
     let options = PgPoolOptions::new().acquire_timeout(std::time::Duration::from_secs(1));
     let pool = |url| options.clone().connect_lazy(url);
-    let replicas = PgReplicas::new(pool(primary)?, [pool(standby)?]);
+    let replicas = PgReplicas::new(pool(primary)?, [pool(standby)?]).with_read_only_readers();
+    replicas.check().await?;
     let app = Router::new().route("/name", get(read).put(write));
     let listener = tokio::net::TcpListener::bind(address).await?;
+    let mut sigterm = signal(SignalKind::terminate())?;
     println!("{}", listener.local_addr()?);
-    Ok(axum::serve(listener, app.layer(replicas.layer())).await?)
+    let server = axum::serve(listener, app.layer(replicas.layer().only_new_tokens()));
+    let stopped = async move { sigterm.recv().await.unwrap_or(()) };
+    Ok(server.with_graceful_shutdown(stopped).await?)
 }

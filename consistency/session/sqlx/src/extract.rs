@@ -5,6 +5,7 @@ use axum_core::response::{IntoResponse, Response};
 use http::StatusCode;
 use http::request::Parts;
 
+use crate::error::is_outage;
 use crate::{PgSession, Reader, SessionError, Writer};
 
 impl<S: Sync> FromRequestParts<S> for PgSession {
@@ -37,13 +38,16 @@ fn session(parts: &Parts) -> Result<&PgSession, SessionError> {
 
 impl IntoResponse for SessionError {
     fn into_response(self) -> Response {
-        if let Self::Database(error) = &self {
+        if let Self::Database(error) | Self::Unsupported(error) = &self {
             tracing::warn!(%error, "{self}");
         }
-        let status = match self {
+        let status = match &self {
             Self::Lost | Self::PossiblyLost => StatusCode::CONFLICT,
-            Self::NoPrimary | Self::Database(_) => StatusCode::SERVICE_UNAVAILABLE,
-            Self::NoLayer => StatusCode::INTERNAL_SERVER_ERROR,
+            Self::NoPrimary => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Database(error) if is_outage(error) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Database(_) | Self::NoLayer | Self::Unsupported(_) => {
+                StatusCode::INTERNAL_SERVER_ERROR
+            }
         };
         (status, self.to_string()).into_response()
     }

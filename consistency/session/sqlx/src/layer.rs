@@ -5,7 +5,6 @@ use std::task::{Context, Poll};
 
 use http::header::{COOKIE, SET_COOKIE};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
-use quorate_session::session::Token;
 use tower_layer::Layer;
 use tower_service::Service;
 
@@ -20,11 +19,13 @@ const OF_WRITES: &str = ".write";
 ///
 /// After a request that can write (`POST`, `PUT`, `PATCH`, `DELETE`) or has taken a
 /// [`Writer`](crate::Writer), the layer records the primary's position. So the token also covers
-/// writes on your own pool. The layer [keeps tokens out of caches](crate#caches).
+/// writes on your own pool, unless the handler says that it
+/// [wrote nothing](crate::PgSession::wrote_nothing). The layer [keeps tokens out of caches](crate#caches).
 #[derive(Clone, Debug)]
 pub struct SessionLayer {
     replicas: PgReplicas,
     carrier: Carrier,
+    repeats_token: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -39,6 +40,7 @@ impl PgReplicas {
         SessionLayer {
             replicas: self.clone(),
             carrier: Carrier::Header(HeaderName::from_static("session-token")),
+            repeats_token: true,
         }
     }
 }
@@ -49,6 +51,17 @@ impl SessionLayer {
     pub fn header(self, name: HeaderName) -> Self {
         let carrier = Carrier::Header(name);
         Self { carrier, ..self }
+    }
+
+    /// Leaves the header out of an answer whose token is unchanged, as a cookie is. A slow read
+    /// then does not replace the token of a later write in a client that stores each token. By
+    /// default an answer repeats the token of its request.
+    #[must_use]
+    pub fn only_new_tokens(self) -> Self {
+        Self {
+            repeats_token: false,
+            ..self
+        }
     }
 
     /// Carries the token in a cookie instead, with `Path=/; HttpOnly; SameSite=Lax`. A name that
@@ -81,10 +94,10 @@ impl Carrier {
         tokens.map(String::from).collect()
     }
 
-    fn write(self, headers: &mut HeaderMap, finished: &Finished, received: &Token) {
+    fn write(self, headers: &mut HeaderMap, finished: &Finished, repeats_token: bool) {
         let value = |text: String| text.try_into().expect("names and tokens are ASCII");
         let token = &finished.token;
-        let is_new = token != received;
+        let is_new = finished.is_new;
         if is_new {
             caches::forbid(headers);
         }
@@ -94,7 +107,10 @@ impl Carrier {
             Self::Header(_) if caches::is_shared(headers) => {}
             Self::Header(name) => {
                 caches::restrict_to_sender(headers, &name);
-                headers.insert(name, value(token.to_string()));
+                // Clients store the token of each `POST`, even if they have a later one.
+                if repeats_token && !finished.wrote_nothing {
+                    headers.insert(name, value(token.to_string()));
+                }
             }
             Self::Cookie(name) if is_new => {
                 // The first cookie always has the whole token. Version 0.1.1 reads only that one.
@@ -150,16 +166,15 @@ where
 
     fn call(&mut self, mut request: Request<In>) -> Self::Future {
         let carrier = self.layer.carrier.clone();
-        let session = self.layer.replicas.parse(&carrier.read(request.headers()));
-        let received = session.token().clone();
-        let session = self.layer.replicas.resume(session);
+        let repeats_token = self.layer.repeats_token;
+        let session = self.layer.replicas.resume(&carrier.read(request.headers()));
         request.extensions_mut().insert(session.clone());
         let can_write = !request.method().is_safe();
         let response = self.inner.call(request);
         Box::pin(async move {
             let mut response = response.await?;
             let finished = session.finish(can_write).await;
-            carrier.write(response.headers_mut(), &finished, &received);
+            carrier.write(response.headers_mut(), &finished, repeats_token);
             Ok(response)
         })
     }

@@ -1,52 +1,71 @@
-//! Chooses the server for a session.
+//! The settings of sessions, and what they share about the primary.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_session::session::{Op, Position};
 use sqlx::PgPool;
 
-use crate::epoch::Epoch;
-use crate::server::{Link, Server, within};
-use crate::status::Status;
-use crate::{Guarantees, SessionError};
-
-/// Each restart of a server adds confirmations. A forgotten one costs a query at the primary.
-const MAX_CONFIRMED: usize = 1_024;
+use crate::epoch::{Epoch, UNRECORDED};
+use crate::lag::Samples;
+use crate::lineage::Lineage;
+use crate::server::{Link, Role, Server, within};
+use crate::status::{Loss, Status, own_clock};
+use crate::{Guarantees, SessionError, events};
 
 /// A primary of PostgreSQL and its physical standbys. Create one for the process, and clone it.
 #[derive(Clone, Debug)]
 pub struct PgReplicas {
-    primary: Arc<Server>,
-    standbys: Arc<[Arc<Server>]>,
-    known: Arc<Known>,
+    pub(crate) primary: Arc<Server>,
+    pub(crate) standbys: Arc<[Arc<Server>]>,
+    pub(crate) shared: Arc<Shared>,
     pub(crate) guarantees: Guarantees,
     pub(crate) timeout: Duration,
+    pub(crate) max_lag: Option<Duration>,
+    pub(crate) token_lifetime: Duration,
+    pub(crate) has_read_only_readers: bool,
 }
 
-/// What all sessions share. Nothing here comes from a token.
+/// What all sessions share.
 #[derive(Debug, Default)]
-struct Known {
-    turn: AtomicUsize,
-    /// The epoch in the primary's last answer.
-    epoch: Mutex<Option<Epoch>>,
-    /// How far the standby with this start time has replayed the log of this epoch.
-    confirmed: Mutex<BTreeMap<(u64, Epoch), u64>>,
+pub(crate) struct Shared {
+    /// Which standby the next read tries first.
+    pub(crate) turn: AtomicUsize,
+    pub(crate) lineage: Mutex<Lineage>,
+    pub(crate) samples: Mutex<Samples>,
 }
 
 impl PgReplicas {
     /// Opens no connection. After a failover, `primary` must lead to the new primary.
     pub fn new(primary: PgPool, standbys: impl IntoIterator<Item = PgPool>) -> Self {
+        events::register();
+        let standbys = standbys.into_iter();
         Self {
-            primary: Server::new(primary),
-            standbys: standbys.into_iter().map(Server::new).collect(),
-            known: Arc::default(),
+            primary: Server::new(primary, Role::Primary),
+            standbys: standbys
+                .map(|pool| Server::new(pool, Role::Standby))
+                .collect(),
+            shared: Arc::default(),
             guarantees: Guarantees::READ_YOUR_WRITES,
             timeout: Duration::from_secs(1),
+            max_lag: None,
+            token_lifetime: Duration::from_secs(5 * 60),
+            has_read_only_readers: false,
         }
+    }
+
+    /// Checks that the primary answers, and that it tells the position of its log. Call this when
+    /// the program starts.
+    ///
+    /// # Errors
+    ///
+    /// [`Unsupported`](SessionError::Unsupported) if the database refuses the status functions, as
+    /// Aurora does. [`NoPrimary`](SessionError::NoPrimary) and
+    /// [`Database`](SessionError::Database) as for [`writer`](crate::PgSession::writer).
+    pub async fn check(&self) -> Result<(), SessionError> {
+        self.connect_primary(Op::Write, &[]).await.map(drop)
     }
 
     /// Sets the guarantees of each session. The default is [`Guarantees::READ_YOUR_WRITES`].
@@ -62,93 +81,102 @@ impl PgReplicas {
         Self { timeout, ..self }
     }
 
-    /// Connects to the next standby that has all of `needed`.
-    pub(crate) async fn standby(&self, needed: &[Position]) -> Option<(Link, Epoch)> {
-        let (wanted, index) = match needed {
-            [] => (None, 0),
-            [seen] => (Some(Epoch(seen.epoch)), seen.index),
-            // Only the primary can compare epochs.
-            _ => return None,
-        };
-        let turn = self.known.turn.fetch_add(1, Relaxed);
-        let (last, first) = self
-            .standbys
-            .split_at(turn.checked_rem(self.standbys.len())?);
-        for standby in first.iter().chain(last) {
-            let connect = standby.connect(Op::Read, |old| self.confirmed(old, index).is_some());
-            if let Some((link, status)) = standby.attempt(self.timeout, connect).await
-                // If this is the primary's own pool, `confirm` could wait for our connection.
-                && status.standby
-                && let Some(epoch) = self.confirm(&status, wanted, index).await
-                && wanted.is_none_or(|wanted| wanted == epoch)
-            {
-                return Some((link, epoch));
-            }
-        }
-        None
-    }
-
-    /// Returns the epoch whose log a standby has up to `index`.
+    /// Lets a standby serve only while it has everything that the primary had written this long
+    /// ago. That also protects users without a token. By default the lag has no limit.
     ///
-    /// The standby alone cannot tell: after a failover, it can pass the position of a lost write
-    /// while it still names the old timeline. So we ask the primary *after* the standby. If the
-    /// primary is still in an epoch, the standby had replayed nothing of a later one.
-    async fn confirm(&self, standby: &Status, wanted: Option<Epoch>, index: u64) -> Option<Epoch> {
-        if standby.position < index || self.epoch().is_some_and(|epoch| !standby.is_in(epoch)) {
-            return None;
-        }
-        if let Some(epoch) = self.confirmed(standby, index) {
-            return Some(epoch);
-        }
-        let primary = self.primary.attempt(self.timeout, self.primary.ask()).await;
-        let Some(primary) = primary.filter(|status| !status.standby) else {
-            // A standby that receives a log may follow a new primary that we cannot reach.
-            let epoch = self.epoch().or(wanted).unwrap_or(standby.epoch);
-            return (standby.is_in(epoch) && (index == 0 || !standby.receiving)).then_some(epoch);
-        };
-        *self.known.epoch.lock() = Some(primary.epoch);
-        if !standby.is_in(primary.epoch) || standby.position > primary.position {
-            return None;
-        }
-        let mut confirmed = self.known.confirmed.lock();
-        if confirmed.len() >= MAX_CONFIRMED {
-            confirmed.clear();
-        }
-        confirmed.insert((standby.started, primary.epoch), standby.position);
-        Some(primary.epoch)
+    /// Reads then ask the primary for its position eight times in this period, and depend on no
+    /// server's clock. While the primary is down for longer, no standby serves.
+    #[must_use]
+    pub fn with_max_lag(self, max_lag: Duration) -> Self {
+        let max_lag = Some(max_lag);
+        Self { max_lag, ..self }
     }
 
-    /// Like `confirm`, from earlier answers of the primary.
-    fn confirmed(&self, standby: &Status, index: u64) -> Option<Epoch> {
-        let epoch = self.epoch().filter(|&epoch| standby.is_in(epoch))?;
-        (index <= self.replayed(standby, epoch)?.min(standby.position)).then_some(epoch)
+    /// Sets for how long after its last change a token can cause
+    /// [`PossiblyLost`](SessionError::PossiblyLost). The default is 5 minutes, by the primary's
+    /// clock.
+    ///
+    /// If nothing proves whether an older token has survived a failover, it is renewed without an
+    /// error. A proven loss is reported at any age, and an old token still keeps its user from a
+    /// standby that lags.
+    #[must_use]
+    pub fn with_token_lifetime(self, token_lifetime: Duration) -> Self {
+        Self {
+            token_lifetime,
+            ..self
+        }
     }
 
-    /// How far a server is confirmed to have replayed the log of `epoch`.
-    pub(crate) fn replayed(&self, server: &Status, epoch: Epoch) -> Option<u64> {
-        let confirmed = self.known.confirmed.lock();
-        confirmed.get(&(server.started, epoch)).copied()
+    /// Makes a write on a [`Reader`](crate::Reader) fail on the primary too, so that this mistake
+    /// shows in tests without a standby. Such a reader is then in a read-only transaction, which
+    /// costs one more round trip.
+    #[must_use]
+    pub fn with_read_only_readers(self) -> Self {
+        Self {
+            has_read_only_readers: true,
+            ..self
+        }
     }
 
     /// Connects to the primary. Its status is new, or has all of `seen`.
-    pub(crate) async fn primary(
+    pub(crate) async fn connect_primary(
         &self,
         op: Op,
         seen: &[Position],
     ) -> Result<(Link, Status), SessionError> {
         let enough = |old: &Status| !old.standby && seen.iter().all(|&seen| seen <= old.end());
+        let connect = async {
+            let (mut link, status) = self.primary.connect(op, enough).await?;
+            if op == Op::Read && self.has_read_only_readers {
+                link.pin().await?;
+            }
+            Ok((link, status))
+        };
         let limit = self.primary.pool.options().get_acquire_timeout();
-        let (mut link, status) = within(limit, self.primary.connect(op, enough)).await?;
+        let connected = within(limit, connect).await;
+        let (mut link, status) = connected.map_err(SessionError::of_status)?;
         if status.standby {
             // The next connection resolves the primary's name again.
             link.discard = true;
             return Err(SessionError::NoPrimary);
         }
-        *self.known.epoch.lock() = Some(status.epoch);
+        self.primary.probe.follow(&status);
+        self.shared.lineage.lock().see_primary(status);
         Ok((link, status))
     }
 
+    /// A new status of the primary that does not wait for its pool, or `None` while it is down.
+    pub(crate) async fn probe_primary(&self) -> Option<Status> {
+        let status = self.primary.attempt(self.timeout, self.primary.ask());
+        let status = status.await;
+        let status = status.filter(|status| !status.standby)?;
+        self.shared.lineage.lock().see_primary(status);
+        Some(status)
+    }
+
+    /// Returns the index at which `primary` has `seen`.
+    pub(crate) async fn place(&self, primary: &Status, seen: Position) -> Result<u64, Loss> {
+        let place = || self.shared.lineage.lock().place(primary, seen);
+        let is_before_failover = Epoch(seen.epoch).timeline() < primary.epoch.timeline();
+        if place() == Err(Loss::Possible) && is_before_failover && seen.index != UNRECORDED {
+            // The checkpoint of a standby may still show where the primary's timeline comes from.
+            for standby in self.standbys.iter() {
+                if let Some(status) = standby.attempt(self.timeout, standby.ask()).await {
+                    self.shared.lineage.lock().see_checkpoint(&status);
+                }
+            }
+        }
+        place()
+    }
+
+    /// The epoch in the primary's last answer.
     pub(crate) fn epoch(&self) -> Option<Epoch> {
-        *self.known.epoch.lock()
+        Some(self.shared.lineage.lock().latest()?.epoch)
+    }
+
+    /// The time of the primary in seconds since 1970, if it has ever answered.
+    pub(crate) fn now(&self) -> Option<u64> {
+        let latest = self.shared.lineage.lock().latest()?;
+        Some(own_clock().saturating_add_signed(latest.clock_lead))
     }
 }

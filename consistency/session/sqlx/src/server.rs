@@ -1,5 +1,6 @@
 //! One pool: whether its server answers, and what each of its connections has shown.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -11,8 +12,10 @@ use sqlx::pool::PoolConnection;
 use sqlx::postgres::{PgStatement, PgTransactionManager};
 use sqlx::{Connection, Executor, PgPool, Postgres, SqlStr, Statement};
 use sqlx_core::transaction::TransactionManager;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
+use crate::epoch::Epoch;
+use crate::probe::Probe;
 use crate::status::Status;
 
 /// sqlx gives a connection no identity, but each connection caches its prepared statements.
@@ -26,9 +29,35 @@ const PIN: SqlStr = SqlStr::from_static("begin isolation level read committed, r
 /// The pause between two checks of a server that is down.
 const RETRY: Duration = Duration::from_millis(500);
 
+/// The least time between two warnings about the same trouble of a standby.
+const WARNING_PERIOD: Duration = Duration::from_secs(5 * 60);
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Role {
+    Primary,
+    Standby,
+}
+
+/// Why a standby that answers is of no use, or soon will be.
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub(crate) enum Trouble {
+    Foreign,
+    Disconnected,
+    Lagging,
+}
+
 #[derive(Debug)]
 pub(crate) struct Server {
     pub(crate) pool: PgPool,
+    role: Role,
+    /// The host and the port, for events and metrics.
+    pub(crate) address: String,
+    /// Only the primary uses it.
+    pub(crate) probe: Probe,
+    warned_at: Mutex<BTreeMap<Trouble, Instant>>,
+    /// The epoch of a primary to which this pool has led, and how many connections to it were
+    /// closed.
+    left: Mutex<(Option<Epoch>, u32)>,
     down: AtomicBool,
     /// Whether any connection has led through a pooler.
     pooled: AtomicBool,
@@ -38,9 +67,15 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    pub(crate) fn new(pool: PgPool) -> Arc<Self> {
+    pub(crate) fn new(pool: PgPool, role: Role) -> Arc<Self> {
+        let options = pool.connect_options();
         Arc::new(Self {
+            address: format!("{}:{}", options.get_host(), options.get_port()),
             pool,
+            role,
+            probe: Probe::default(),
+            warned_at: Mutex::default(),
+            left: Mutex::default(),
             down: false.into(),
             pooled: false.into(),
             shown: Mutex::default(),
@@ -74,15 +109,50 @@ impl Server {
         }
         link.direct = Some(false);
         if op == Op::Read {
-            PgTransactionManager::begin(&mut link.connection, Some(PIN)).await?;
-            link.pinned = true;
+            link.pin().await?;
         }
         link.ask().await.map(|status| (link, status))
     }
 
-    /// Asks any connection for a new status.
+    /// Asks for a new status. For the primary, this does not wait for the pool.
     pub(crate) async fn ask(self: &Arc<Self>) -> sqlx::Result<Status> {
-        Ok(self.connect(Op::Write, |_| false).await?.1)
+        match self.role {
+            Role::Primary => self.probe.ask(&self.pool).await,
+            Role::Standby => Ok(self.connect(Op::Write, |_| false).await?.1),
+        }
+    }
+
+    /// Whether to close a connection to a standby that has become the primary of `epoch`. The name
+    /// of the standbys may have moved. If not, each connection of the pool is replaced only once.
+    pub(crate) fn should_leave(&self, epoch: Epoch) -> bool {
+        let (last, closed) = &mut *self.left.lock();
+        if last.replace(epoch) != Some(epoch) {
+            *closed = 0;
+        }
+        *closed = closed.saturating_add(1);
+        *closed <= self.pool.options().get_max_connections()
+    }
+
+    /// Warns about the trouble of a standby, unless that was done a short while ago.
+    pub(crate) fn warn(&self, trouble: Trouble) {
+        let mut warned_at = self.warned_at.lock();
+        if (warned_at.get(&trouble)).is_some_and(|at| at.elapsed() < WARNING_PERIOD) {
+            return;
+        }
+        warned_at.insert(trouble, Instant::now());
+        drop(warned_at);
+        let message = match trouble {
+            Trouble::Foreign => {
+                "this standby serves no reads: it is promoted, or is on another cluster or \
+                 timeline than the primary. After a failover, grant `pg_read_all_stats`"
+            }
+            Trouble::Disconnected => {
+                "this standby receives no log, so users who write later read from the primary. \
+                 Check its replication"
+            }
+            Trouble::Lagging => "this standby serves no reads while it exceeds `with_max_lag`",
+        };
+        tracing::warn!(server = self.address, "{message}");
     }
 
     /// Runs `call` unless the server is down. After a failure, the server counts as down until it
@@ -123,13 +193,24 @@ pub(crate) struct Link {
     pub(crate) connection: PoolConnection<Postgres>,
     server: Arc<Server>,
     direct: Option<bool>,
-    /// Whether our transaction keeps a pooler on one server.
+    /// Whether our read-only transaction is open. It keeps a pooler on one server.
     pinned: bool,
     /// Whether to close the connection. Set while a statement of ours lacks its answer.
     pub(crate) discard: bool,
 }
 
 impl Link {
+    /// Begins a read-only transaction, unless there is one.
+    pub(crate) async fn pin(&mut self) -> sqlx::Result<()> {
+        if !self.pinned {
+            let discard = std::mem::replace(&mut self.discard, true);
+            PgTransactionManager::begin(&mut self.connection, Some(PIN)).await?;
+            self.pinned = true;
+            self.discard = discard;
+        }
+        Ok(())
+    }
+
     /// Asks for a new status, and remembers it if the connection is direct.
     pub(crate) async fn ask(&mut self) -> sqlx::Result<Status> {
         self.discard = true;

@@ -1,31 +1,32 @@
 //! What one user has written and read.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
 
-use quorate_session::session::{Op, Position, Session, Token, WriteOrder};
+use quorate_session::session::{Op, Position, Session, Token};
 use tokio::sync::{Mutex, MutexGuard, watch};
 
 use crate::epoch::{DOUBT, Epoch, UNRECORDED};
+use crate::events;
 use crate::loan::Loan;
-use crate::status::Status;
+use crate::server::Link;
+use crate::status::{Loss, Status};
+use crate::token::{self, Received, SHARD, require};
 use crate::{Guarantees, PgReplicas, Reader, SessionError, Writer};
-
-/// PostgreSQL has one log.
-const SHARD: u64 = 0;
-
-/// A genuine token has about 30 bytes, and 30 more for each further epoch.
-const MAX_TOKEN_BYTES: usize = 512;
 
 /// The session of one user. Clones share it. An extractor of axum.
 #[derive(Clone, Debug)]
 pub struct PgSession {
     replicas: PgReplicas,
     state: Arc<Mutex<State>>,
+    wrote_nothing: Arc<AtomicBool>,
 }
 
 #[derive(Debug)]
 struct State {
     session: Session,
+    received: Received,
     /// The connections whose last position the session lacks.
     loans: Vec<(Op, watch::Receiver<Option<Position>>)>,
     /// Whether the session has written, or `carry_over` has replaced its positions. Otherwise only
@@ -44,7 +45,11 @@ enum WriterUse {
 
 /// A session at the end of its request.
 pub(crate) struct Finished {
-    pub(crate) token: Token,
+    pub(crate) token: String,
+    /// Whether the positions differ from those that the request sent.
+    pub(crate) is_new: bool,
+    /// Whether the handler has called [`PgSession::wrote_nothing`].
+    pub(crate) wrote_nothing: bool,
     /// False if the request has at most raised the read position.
     pub(crate) has_moved: bool,
 }
@@ -53,27 +58,15 @@ impl PgReplicas {
     /// Continues the session of a [token](PgSession::token). An empty text begins a new session.
     /// An invalid token is reported as [`SessionError::PossiblyLost`].
     pub fn session(&self, token: &str) -> PgSession {
-        self.resume(self.parse(&[token]))
+        self.resume(&[token])
     }
 
     /// A session that has seen everything in these tokens.
-    pub(crate) fn parse(&self, tokens: &[impl AsRef<str>]) -> Session {
-        let session = Session::new(self.guarantees, WriteOrder::Everywhere);
-        let mut session = session.expect("one log supports all guarantees");
-        for text in tokens.iter().map(AsRef::as_ref) {
-            let token = (text.len() <= MAX_TOKEN_BYTES).then(|| text.parse::<Token>());
-            let token = token.and_then(Result::ok).filter(|it| !it.is_coarsened());
-            let is_merged = token.is_some_and(|token| session.merge(&token).is_ok());
-            if !is_merged && !text.is_empty() {
-                require(&mut session, DOUBT);
-            }
-        }
-        session
-    }
-
-    pub(crate) fn resume(&self, session: Session) -> PgSession {
+    pub(crate) fn resume(&self, tokens: &[impl AsRef<str>]) -> PgSession {
+        let received = Received::parse(self.guarantees, tokens);
         let state = State {
-            session,
+            session: received.session.clone(),
+            received,
             loans: Vec::new(),
             has_moved: false,
             writer: WriterUse::None,
@@ -81,7 +74,14 @@ impl PgReplicas {
         PgSession {
             replicas: self.clone(),
             state: Arc::new(Mutex::new(state)),
+            wrote_nothing: Arc::default(),
         }
+    }
+}
+
+impl State {
+    fn has_changed(&self) -> bool {
+        self.session.token() != self.received.session.token()
     }
 }
 
@@ -108,11 +108,27 @@ impl PgSession {
         state.has_moved = true;
     }
 
+    /// Says that this request only reads, although its method can write, as a search or a GraphQL
+    /// query by `POST` does. The layer then treats it like a `GET`, and its user stays on the
+    /// standbys. A [`Writer`] and [`wrote`](Self::wrote) still count.
+    pub fn wrote_nothing(&self) {
+        self.wrote_nothing.store(true, Relaxed);
+    }
+
     /// The token for the user's next request. Send it also after an error.
     ///
     /// Drop each [`Writer`] first. Otherwise the token sends the next read to the primary.
     pub async fn token(&self) -> String {
-        self.state().await.session.token().to_string()
+        self.text(&*self.state().await)
+    }
+
+    fn text(&self, state: &State) -> String {
+        let changed_at = if state.has_changed() {
+            self.replicas.now()
+        } else {
+            state.received.changed_at
+        };
+        token::text(state.session.token(), changed_at)
     }
 
     /// Ends a request. `can_write` says whether its method permits writes.
@@ -121,6 +137,8 @@ impl PgSession {
     /// That covers later writes on the program's own pool. It also covers the writes of the user's
     /// other requests that were answered meanwhile, whose token this one will replace.
     pub(crate) async fn finish(&self, can_write: bool) -> Finished {
+        let wrote_nothing = self.wrote_nothing.load(Relaxed);
+        let can_write = can_write && !wrote_nothing;
         let mut state = self.state().await;
         if can_write || state.has_moved {
             let unrecorded = self.unrecorded();
@@ -131,7 +149,9 @@ impl PgSession {
             }
         }
         Finished {
-            token: state.session.token().clone(),
+            token: self.text(&state),
+            is_new: state.has_changed(),
+            wrote_nothing,
             has_moved: can_write || state.has_moved,
         }
     }
@@ -139,11 +159,18 @@ impl PgSession {
     /// Requires the primary's current position. Returns false if the primary does not tell it.
     async fn reach_primary(&self, state: &mut State) -> bool {
         // No earlier status has `DOUBT`, so this gets a new one.
-        let ask = self.replicas.primary(Op::Write, &[DOUBT]);
-        let Ok(Ok((_, primary))) = tokio::time::timeout(self.replicas.timeout, ask).await else {
+        let ask = self.replicas.connect_primary(Op::Write, &[DOUBT]);
+        let epoch = self.replicas.epoch();
+        let asked = tokio::time::timeout(self.replicas.timeout, ask).await;
+        let primary = match asked.map(|asked| asked.map(|(_, primary)| primary)) {
+            Ok(asked) => asked.ok(),
+            // The pool may only be busy. In another epoch, the probe could be on another server.
+            Err(_) => (self.replicas.probe_primary().await).filter(|it| Some(it.epoch) == epoch),
+        };
+        let Some(primary) = primary else {
             return false;
         };
-        self.carry_over(state, &primary, &[]);
+        self.carry_over(state, &primary, &[]).await;
         require(&mut state.session, primary.end());
         true
     }
@@ -159,17 +186,16 @@ impl PgSession {
             state.writer = state.writer.max(WriterUse::Refused);
         }
         let needed = positions(&state.session, &[op]);
-        let (link, epoch) = if op == Op::Read
-            && let Some(found) = self.replicas.standby(&needed).await
-        {
-            found
-        } else {
-            let seen = positions(&state.session, &[Op::Read, Op::Write]);
-            let (link, primary) = self.replicas.primary(op, &seen).await?;
-            if let Some(loss) = self.carry_over(&mut state, &primary, &needed) {
-                return Err(loss);
-            }
-            (link, primary.epoch)
+        let (link, epoch) = match op {
+            Op::Write => self.lend_primary(&mut state, op, &needed).await?,
+            Op::Read => match self.replicas.standby(&needed).await {
+                Ok(found) => found,
+                Err(miss) => {
+                    let found = self.lend_primary(&mut state, op, &needed).await?;
+                    events::read("primary", miss.label());
+                    found
+                }
+            },
         };
         if op == Op::Write {
             state.has_moved = true;
@@ -189,35 +215,66 @@ impl PgSession {
         })
     }
 
+    async fn lend_primary(
+        &self,
+        state: &mut State,
+        op: Op,
+        needed: &[Position],
+    ) -> Result<(Link, Epoch), SessionError> {
+        let seen = positions(&state.session, &[Op::Read, Op::Write]);
+        let (link, primary) = self.replicas.connect_primary(op, &seen).await?;
+        if let Some(loss) = self.carry_over(state, &primary, needed).await {
+            events::loss_reported(loss);
+            return Err(loss.into());
+        }
+        Ok((link, primary.epoch))
+    }
+
     /// Moves the session into the primary's epoch. Returns the loss of a `needed` position. Any
     /// other loss stays in the token, for a later call.
-    fn carry_over(
+    async fn carry_over(
         &self,
         state: &mut State,
         primary: &Status,
         needed: &[Position],
-    ) -> Option<SessionError> {
-        let session = &mut state.session;
-        let seen = positions(session, &[Op::Read, Op::Write]);
+    ) -> Option<Loss> {
+        let seen = positions(&state.session, &[Op::Read, Op::Write]);
         if seen.iter().all(|&seen| seen <= primary.end()) {
             return None;
         }
-        state.has_moved = true;
-        *session = session.clone().with_token(Token::new());
+        // The state changes only at the end, because the caller can drop this future.
+        let mut session = state.session.clone().with_token(Token::new());
+        let mut reported = None;
         for seen in seen {
-            let followed = self.replicas.replayed(primary, Epoch(seen.epoch)).is_some();
-            match primary.place(seen, followed) {
-                Ok(index) => require(session, primary.epoch.at(index)),
+            match self.replicas.place(primary, seen).await {
+                Ok(index) => require(&mut session, primary.epoch.at(index)),
+                Err(Loss::Possible) if self.has_expired(state, seen) => {
+                    events::doubt_expired();
+                    require(&mut session, primary.end());
+                }
                 Err(loss) if needed.contains(&seen) => {
                     // One report covers all losses. Later reads show all that has survived.
                     session.forget(SHARD, DOUBT.epoch);
-                    require(session, primary.end());
-                    return Some(loss);
+                    require(&mut session, primary.end());
+                    reported = Some(loss);
+                    break;
                 }
-                Err(_) => require(session, DOUBT),
+                Err(_) => require(&mut session, DOUBT),
             }
         }
-        None
+        state.session = session;
+        state.has_moved = true;
+        reported
+    }
+
+    /// Whether a position comes from a token that has outlived its lifetime. A loss that waits for
+    /// its report never expires.
+    fn has_expired(&self, state: &State, seen: Position) -> bool {
+        let (Some(changed_at), Some(now)) = (state.received.changed_at, self.replicas.now()) else {
+            return false;
+        };
+        let age = Duration::from_secs(now.saturating_sub(changed_at));
+        seen != DOUBT && !state.has_changed() && age >= self.replicas.token_lifetime
     }
 
     /// Locks the state, and adds the positions of the connections that were lent.
@@ -245,10 +302,4 @@ impl PgSession {
 fn positions(session: &Session, ops: &[Op]) -> Vec<Position> {
     let of = |&op| session.requirement(op, SHARD).positions();
     ops.iter().flat_map(of).collect()
-}
-
-/// Makes each guarantee of the session depend on `position`.
-fn require(session: &mut Session, position: Position) {
-    session.observe_read(SHARD, position);
-    session.observe_write(SHARD, position);
 }

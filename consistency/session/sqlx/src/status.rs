@@ -1,9 +1,10 @@
 //! What a server tells an ordinary role about its log, and what follows for a session.
 
+use std::time::{SystemTime, UNIX_EPOCH};
+
 use quorate_session::session::Position;
 use sqlx::{AssertSqlSafe, Executor, PgConnection, Row};
 
-use crate::SessionError;
 use crate::epoch::{Epoch, UNRECORDED};
 
 /// sqlx sends these settings when it connects. A pooler opens its own connections, and applies the
@@ -11,6 +12,13 @@ use crate::epoch::{Epoch, UNRECORDED};
 /// `DateStyle` itself, but not `extra_float_digits`.
 const IS_DIRECT: &str = "(select bool_and(source = 'client') from pg_settings \
     where name in ('DateStyle', 'extra_float_digits'))";
+
+/// Why a primary cannot vouch for a position.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Loss {
+    Certain,
+    Possible,
+}
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Status {
@@ -22,9 +30,13 @@ pub(crate) struct Status {
     /// When the server started, in microseconds. Tells servers apart.
     pub(crate) started: u64,
     /// A primary has at most this much of the log of earlier epochs. Exact after a promotion.
-    inherited: u64,
+    pub(crate) inherited: u64,
     /// Whether the server was a streaming standby at any time since its start.
-    streamed: bool,
+    pub(crate) streamed: bool,
+    /// The timeline of the last checkpoint, which a standby calls a restartpoint.
+    pub(crate) checkpoint_timeline: u64,
+    /// By how many seconds the server's clock is ahead of [`own_clock`].
+    pub(crate) clock_lead: i64,
     /// Whether a standby is connected to a source of the log.
     pub(crate) receiving: bool,
     /// Whether the connection ends with its server, because no pooler is between them.
@@ -48,6 +60,8 @@ impl Status {
             started: number("started")?,
             inherited: number("inherited")?,
             streamed: row.try_get("streamed")?,
+            checkpoint_timeline: number("checkpoint_timeline")?,
+            clock_lead: number("clock")?.wrapping_sub(own_clock()).cast_signed(),
             receiving: row.try_get("receiving")?,
             direct: row.try_get("direct")?,
         })
@@ -58,19 +72,23 @@ impl Status {
         self.epoch == epoch || self.epoch == epoch.without_run()
     }
 
+    pub(crate) fn is_on_timeline_of(&self, epoch: Epoch) -> bool {
+        self.epoch.without_run() == epoch.without_run()
+    }
+
     pub(crate) fn end(&self) -> Position {
         self.epoch.at(self.position)
     }
 
     /// Returns the index at which this primary has `seen`. `followed` says that the server is known
-    /// to have been a standby in the epoch of `seen`.
-    pub(crate) fn place(&self, seen: Position, followed: bool) -> Result<u64, SessionError> {
+    /// to have replayed the epoch of `seen`, if its own timeline has the next number.
+    pub(crate) fn place(&self, seen: Position, followed: bool) -> Result<u64, Loss> {
         if seen == self.epoch.at(UNRECORDED) {
             return Ok(self.position);
         }
         let epoch = Epoch(seen.epoch);
         if seen.index == UNRECORDED || ![0, self.epoch.database()].contains(&epoch.database()) {
-            return Err(SessionError::PossiblyLost);
+            return Err(Loss::Possible);
         }
         let (end, is_ancestor) = match self.epoch.timeline().checked_sub(epoch.timeline()) {
             Some(0) if epoch == self.epoch || epoch == epoch.without_run() => (self.position, true),
@@ -81,17 +99,40 @@ impl Status {
             _ => (self.inherited, false),
         };
         if seen.index > end {
-            return Err(SessionError::Lost);
+            return Err(Loss::Certain);
         }
-        is_ancestor
-            .then_some(seen.index)
-            .ok_or(SessionError::PossiblyLost)
+        is_ancestor.then_some(seen.index).ok_or(Loss::Possible)
     }
+}
+
+/// The wall clock of this process, in seconds since 1970.
+#[allow(clippy::disallowed_methods, reason = "a driver reads the clock")]
+pub(crate) fn own_clock() -> u64 {
+    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH);
+    since_1970.unwrap_or_default().as_secs()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    impl Status {
+        /// A primary that was promoted at `inherited`.
+        pub(crate) fn for_test(epoch: Epoch, inherited: u64, position: u64) -> Self {
+            Self {
+                standby: false,
+                epoch,
+                position,
+                started: epoch.0,
+                inherited,
+                streamed: true,
+                checkpoint_timeline: epoch.timeline(),
+                clock_lead: 0,
+                receiving: false,
+                direct: true,
+            }
+        }
+    }
 
     #[test]
     fn the_format_of_an_epoch_stays() {
@@ -103,7 +144,7 @@ mod tests {
     fn a_primary_accepts_only_positions_of_its_own_history() {
         let now = Epoch::new(1, Some(9), 3);
         let earlier = |timeline| Epoch::new(1, Some(8), timeline);
-        let (lost, possibly) = ("Err(Lost)", "Err(PossiblyLost)");
+        let (lost, possibly) = ("Err(Certain)", "Err(Possible)");
         for (seen, streamed, followed, expected) in [
             (now.at(200), true, false, "Ok(200)"),
             (now.at(201), true, false, lost),
@@ -122,14 +163,8 @@ mod tests {
             (Epoch::new(2, Some(9), 3).at(1), false, false, possibly),
         ] {
             let primary = Status {
-                standby: false,
-                epoch: now,
-                position: 200,
-                started: 0,
-                inherited: 100,
                 streamed,
-                receiving: false,
-                direct: true,
+                ..Status::for_test(now, 100, 200)
             };
             let found = format!("{:?}", primary.place(seen, followed));
             assert_eq!(found, expected, "{seen}, {streamed}, {followed}");

@@ -24,7 +24,12 @@ async fn write_on_own_pool(State(pool): State<PgPool>) {
     pool.execute("update person set name = 'Di'").await.unwrap();
 }
 
-async fn send(app: &Router, method: &str, name: &str, value: &str) -> (u16, String, HeaderMap) {
+pub(crate) async fn send(
+    app: &Router,
+    method: &str,
+    name: &str,
+    value: &str,
+) -> (u16, String, HeaderMap) {
     let request = Request::builder().method(method).header(name, value);
     let response = app.clone().call(request.body(Body::empty()).unwrap()).await;
     let (head, body) = response.unwrap().into_parts();
@@ -44,7 +49,7 @@ pub(crate) async fn carries_the_token(primary: &Postgres, standby: &Postgres) {
     let app = bare
         .clone()
         .layer(replicas.layer().header(HeaderName::from_static("seen")));
-    for (method, expected, name) in [("PUT", 503, "Cy@primary"), ("POST", 200, "Di@primary")] {
+    for (method, expected, name) in [("PUT", 500, "Cy@primary"), ("POST", 200, "Di@primary")] {
         let (status, _, headers) = send(&app, method, "seen", "").await;
         assert_eq!(status, expected);
         let token = headers["seen"].to_str().unwrap();

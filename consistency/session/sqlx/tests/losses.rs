@@ -69,6 +69,8 @@ async fn a_loss_is_reported_once() {
     sql(&follower, "select pg_promote()").await;
     address.move_to(follower.port());
     User::named(&one, "Cy").await;
+    // Until its next checkpoint, the primary itself shows where its timeline comes from.
+    sql(&follower, "checkpoint").await;
     is_told_once(
         kept.clone(),
         &replicas(follower.port(), &[]),

@@ -2,8 +2,10 @@
 #![allow(clippy::disallowed_types, reason = "uses sockets and processes")]
 
 mod browsers;
+mod failovers;
 mod layer;
 mod losses;
+mod production;
 mod standbys;
 
 use std::process::Command;

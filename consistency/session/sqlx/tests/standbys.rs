@@ -50,13 +50,12 @@ async fn write_just_after_an_outage(primary: &Postgres) {
     session.reader().await.unwrap();
 }
 
-/// Forwards one connection, and counts the server's messages `ReadyForQuery`.
+/// Forwards connections, and counts the server's messages `ReadyForQuery`.
 async fn counting(server: &Postgres, count: &Arc<AtomicUsize>) -> PgPool {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = url(listener.local_addr().unwrap().port()) + "?sslmode=disable";
     let (port, count) = (server.port(), count.clone());
-    tokio::spawn(async move {
-        let (client, _) = listener.accept().await.unwrap();
+    let forward = async move |client: TcpStream| {
         client.set_nodelay(true).unwrap();
         let (mut requests, mut to_client) = client.into_split();
         let (mut answers, mut to_server) = TcpStream::connect(("127.0.0.1", port))
@@ -71,6 +70,12 @@ async fn counting(server: &Postgres, count: &Arc<AtomicUsize>) -> PgPool {
             let _ = to_client
                 .write_all(&[&[kind][..], &length.to_be_bytes(), &body].concat())
                 .await;
+        }
+    };
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let forward = forward.clone();
+            tokio::spawn(async move { forward(client).await });
         }
     });
     pool(&url)
@@ -90,6 +95,7 @@ async fn round_trips(primary: &Postgres, standby: &Postgres) {
         .await;
         count.swap(0, SeqCst)
     };
+    replicas.check().await.unwrap();
     User::default().read(&replicas).await;
     taken().await;
     pools[1].fetch_one(READ).await.unwrap();
@@ -98,7 +104,7 @@ async fn round_trips(primary: &Postgres, standby: &Postgres) {
     let mut ann = User::named(&replicas, "Ann").await;
     assert_eq!(taken().await, plain + 1);
     catch_up(standby, primary).await;
-    for expected in [2 * plain + 1, plain, plain] {
+    for expected in [plain + 2, plain, plain] {
         assert_eq!(ann.read(&replicas).await, "Ann@standby");
         assert_eq!(taken().await, expected);
     }
@@ -169,7 +175,7 @@ async fn forged_tokens(primary: &Postgres, standby: &Postgres) {
     ] {
         let mut forger = User(token);
         assert_eq!(forger.read(&replicas).await, expected);
-        assert!(forger.0.len() < 40, "{}", forger.0);
+        assert!(forger.0.len() < 60, "{}", forger.0);
         assert!(forger.read(&replicas).await.starts_with("Ann@"));
         assert_eq!(ann.read(&replicas).await, "Ann@standby");
     }

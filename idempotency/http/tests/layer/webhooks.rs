@@ -8,6 +8,37 @@ use quorate_idempotency_http::{IdempotencyLayer, Policy, Remember};
 
 use crate::world::{Runs, Store, layer, post, send};
 
+mod documented {
+    include!("../../docs/webhook.rs");
+
+    use axum::Router;
+    use axum::http::StatusCode;
+
+    use crate::world::{Runs, Store, post, send};
+
+    #[tokio::test(start_paused = true)]
+    async fn an_event_is_booked_once_after_a_503_and_with_a_counter_in_its_body() {
+        let runs = Runs::default();
+        let handler = async move || match runs.next() {
+            1 => Err(StatusCode::SERVICE_UNAVAILABLE),
+            run => Ok(format!("booked in run {run}")),
+        };
+        let app = Router::new().fallback(handler);
+        let app = app.layer(webhook_layer(Store::default()));
+        let deliver = |count| {
+            send(
+                &app,
+                post("/", "", format!(r#"{{"id":"a","try":{count}}}"#)),
+            )
+        };
+        assert_eq!(deliver(1).await.status, 503);
+        for count in 2..5 {
+            assert_eq!(deliver(count).await.body, "booked in run 2");
+            tokio::time::sleep(Duration::from_secs(3 * 86_400)).await;
+        }
+    }
+}
+
 /// The key is the body up to its colon.
 fn by_body() -> IdempotencyLayer {
     layer(Store::default())

@@ -21,6 +21,7 @@ use quorate_cells_sqlx::PgCells;
 use quorate_idempotency_http::{Attempt, Failure, IdempotencyLayer, Policy};
 use sqlx::{PgPool, Row as _};
 use tokio::net::TcpListener;
+use tokio::signal::unix::{SignalKind, signal};
 
 #[derive(Clone)]
 struct User(String);
@@ -93,8 +94,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
         }
     });
     let listener = TcpListener::bind(address).await?;
+    let mut sigterm = signal(SignalKind::terminate())?;
     println!("{}", listener.local_addr()?);
-    let stopped = async { drop(tokio::signal::ctrl_c().await) };
+    let stopped = async move { sigterm.recv().await.unwrap_or(()) };
     axum::serve(listener, app)
         .with_graceful_shutdown(stopped)
         .await?;

@@ -1,6 +1,7 @@
 //! Books each payment once, however often its event arrives: `webhook DATABASE_URL ADDRESS`.
 use axum::{Json, Router, http::StatusCode, routing::post};
 use quorate_idempotency_tokio::{Key, Once};
+use tokio::signal::unix::{SignalKind, signal};
 
 #[derive(serde::Deserialize)]
 struct Event {
@@ -15,6 +16,7 @@ async fn main() -> anyhow::Result<()> {
     let cells = quorate_cells_sqlx::PgCells::new(pool.clone());
     cells.create_tables().await?; // Also call `delete_expired` every few minutes.
     let once = Once::new(cells.clone()).repeatable(); // Add `keep_for` if senders retry for days.
+    let running = once.clone();
     let hook = async move |Json(event): Json<Event>| {
         let key = Key::new("#payments", &event.id).or(Err(StatusCode::BAD_REQUEST))?;
         let receipt = once.spawn(key, event.cents, async move |run, cents| {
@@ -29,6 +31,11 @@ async fn main() -> anyhow::Result<()> {
         receipt.map(Json).map_err(|error| error.status())
     };
     let listener = tokio::net::TcpListener::bind(address).await?;
+    let mut sigterm = signal(SignalKind::terminate())?;
     println!("{}", listener.local_addr()?);
-    Ok(axum::serve(listener, Router::new().route("/", post(hook))).await?)
+    axum::serve(listener, Router::new().route("/", post(hook)))
+        .with_graceful_shutdown(async move { sigterm.recv().await.unwrap_or(()) })
+        .await?;
+    running.drain().await; // waits for payments whose senders have hung up
+    Ok(())
 }

@@ -25,7 +25,7 @@ pub(super) struct Progress {
     /// When that work began last, or else when the slot was opened.
     pub(super) tried_at: Instant,
     pub(super) tries: u32,
-    /// Whether the slot is not known to be done.
+    /// Whether the slot is neither known to be done, nor given up.
     pub(super) is_open: bool,
 }
 

@@ -48,7 +48,11 @@ struct Lines(Arc<Mutex<Vec<String>>>);
 
 impl Subscriber for Lines {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.is_span() || metadata.target() == "quorate_leases_tokio::events"
+        let targets = [
+            "quorate_leases_tokio::events",
+            "quorate_leases_tokio::keeper",
+        ];
+        metadata.is_span() || targets.contains(&metadata.target())
     }
 
     fn event(&self, event: &Event<'_>) {
@@ -80,6 +84,7 @@ async fn each_grant_release_loss_takeover_and_revocation_is_an_event() {
     let ([ann, bob, block], third) = three_terms().await;
     let cid = third.token();
     let lines = lines.lock().unwrap().clone().into_iter();
+    let lines = lines.filter(|line| !line.contains("did not answer"));
     let (events, spans): (Vec<_>, Vec<_>) = lines.partition(|line| line.contains(','));
     let [waits, tries] = [r#"acquire "job""#, r#"try_acquire "job""#];
     assert_eq!(spans, [waits, tries, waits, waits]);
@@ -95,6 +100,27 @@ async fn each_grant_release_loss_takeover_and_revocation_is_an_event() {
             format!("INFO, took over an expired lease, job, cid, {cid}, (revoked), {block}"),
         ]
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_nested_acquire_warns_once() {
+    let _second = Dispatch::new(NoSubscriber::new());
+    let lines = Arc::default();
+    let _default = tracing::subscriber::set_default(Lines(Arc::clone(&lines)));
+    let store = BreakableCells::new(MemoryCells::new());
+    let leases = process(&store);
+    let _held = leases.acquire("job").await.unwrap();
+    for (waiter, wait, expected) in [
+        (process(&store), TTL * 5, 0),
+        (leases.clone(), TTL / 2, 0),
+        (leases.clone(), TTL * 5, 1),
+    ] {
+        let waited = tokio::time::timeout(wait, waiter.acquire("job")).await;
+        assert!(waited.is_err());
+        let lines = lines.lock().unwrap();
+        let warnings = lines.iter().filter(|line| line.contains("not reentrant"));
+        assert_eq!(warnings.count(), expected);
+    }
 }
 
 #[test]

@@ -121,6 +121,26 @@ async fn busy_tasks_do_not_starve_another_process() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn with_the_preset_no_caller_of_two_processes_waits_long() {
+    for store in stores() {
+        store.set(State::Slow(CALL / 2));
+        let processes = [(); 2].map(|()| process(&store).for_short_locks());
+        let mut callers = JoinSet::new();
+        for caller in 0..4 {
+            let leases = processes[caller % 2].clone();
+            callers.spawn(async move {
+                for _ in 0..50 {
+                    let lease = timeout(WORK * 50, leases.acquire("job")).await;
+                    sleep(WORK).await;
+                    lease.unwrap().unwrap().release().await;
+                }
+            });
+        }
+        callers.join_all().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn try_acquire_succeeds_right_after_a_drop() {
     for store in stores() {
         let (leases, fast) = (process(&store), BreakableCells::new(store.inner.clone()));

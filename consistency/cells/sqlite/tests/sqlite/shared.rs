@@ -3,14 +3,62 @@
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
+use std::time::Duration;
 
 use quorate_cells::{CellError, CellStore, Swap, SwapIn, Swapped, Version};
 use quorate_idempotency_tokio::{Bytes, Fingerprint, Key, Once, Outcome};
 use quorate_leases_tokio::Leases;
-use quorate_test_kit::PATIENCE;
+use quorate_test_kit::{PATIENCE, eventually};
 use tokio::sync::Notify;
 
 use crate::{Database, FenceError, database, execute};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deleted_fence_still_refuses_its_old_tokens() {
+    let Some(db) = database().await else {
+        return;
+    };
+    let cells = &db.cells;
+    let leases = Leases::new(cells.clone()).for_short_locks();
+    let mut old = Vec::new();
+    for name in ["order/1", "order/1", "order/2", "Order/3", "leader"] {
+        let lease = leases.acquire(name).await.unwrap();
+        let fence = cells.fence(&lease).await.unwrap();
+        old.push((name, lease.token().0, lease.grant(), fence));
+        lease.release().await;
+    }
+    let hour = Duration::from_secs(3_600);
+    assert_eq!(cells.delete_fences("order/", hour).await.unwrap(), 0);
+    let mut deleted = 0;
+    eventually("two deleted fences", async || {
+        deleted += cells.delete_fences("order/", Duration::ZERO).await.unwrap();
+        (deleted == 2).then_some(())
+    })
+    .await;
+
+    // Neither a second raise nor an earlier one lets an old holder write.
+    for (name, token, grant, fence) in &old {
+        let raised = cells.raise_fence_for(name, *token, *grant).await;
+        let begun = fence.begin().await.map(drop);
+        for answer in [raised.map(drop), begun] {
+            match answer {
+                Ok(()) => assert!(!name.starts_with("order/"), "{name}"),
+                Err(FenceError::Stale { .. }) => assert!(name.starts_with("order/"), "{name}"),
+                Err(error) => panic!("{error}"),
+            }
+        }
+    }
+    cells.raise_fence_for("other/1", 1, 1).await.unwrap();
+    let lease = leases.acquire("order/1").await.unwrap();
+    let fence = cells.fence(&lease).await.unwrap();
+    fence.begin().await.unwrap().commit().await.unwrap();
+
+    // A shorter prefix deletes no floor.
+    cells.delete_fences("", Duration::ZERO).await.unwrap();
+    let (name, token, grant, _) = &old[0];
+    let raised = cells.raise_fence_for(name, *token, *grant).await;
+    assert!(matches!(raised, Err(FenceError::Stale { .. })));
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_duplicate_of_a_running_call_is_busy_and_then_replayed() {

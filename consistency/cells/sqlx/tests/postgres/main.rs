@@ -2,6 +2,7 @@
 
 mod connections;
 mod contract;
+mod deleted;
 mod deploys;
 mod failovers;
 mod fence;
