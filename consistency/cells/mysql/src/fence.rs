@@ -83,7 +83,7 @@ impl MySqlCells {
     ///
     /// The age of a token is that of `Leases`, whose tokens count microseconds since 1970. Do not
     /// include fences with other tokens. Version 0.1.1 ignores the remaining row, so upgrade all
-    /// holders first.
+    /// holders first. Where several servers take writes, the second row of each fence stays too.
     ///
     /// # Errors
     ///

@@ -31,6 +31,6 @@ pub use etcd::Etcd;
 pub use kubernetes::Kubernetes;
 pub use mariadb::MariaDb;
 pub use pgbouncer::PgBouncer;
-pub use postgres::Postgres;
+pub use postgres::{Postgres, StoppedPostgres};
 pub use redis::Redis;
 pub use sentinel::Sentinel;

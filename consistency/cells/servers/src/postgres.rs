@@ -15,7 +15,7 @@ fsync = off
 ///
 /// To measure with a disk, run `alter system set fsync = on` and then `select pg_reload_conf()`.
 pub struct Postgres {
-    _server: Server,
+    server: Server,
     port: u16,
     log: PathBuf,
 }
@@ -58,6 +58,14 @@ impl Postgres {
         Some(Self::serve(home, &postgres, &data))
     }
 
+    /// Stops cleanly, as in a planned switchover. The standbys get the whole log first.
+    pub fn shut_down(self) -> StoppedPostgres {
+        let state = fs::read_to_string(self.log.with_file_name("data/postmaster.pid"));
+        let state = state.expect("the server runs");
+        let id = state.lines().next().expect("the first line is the id");
+        StoppedPostgres(self.server.move_out("INT", id))
+    }
+
     fn serve(home: Home, postgres: &Path, data: &str) -> Self {
         let port = free_address().port();
         let arguments = ["-D", data, "-p", &port.to_string()].map(str::to_owned);
@@ -68,7 +76,7 @@ impl Postgres {
         };
         Self {
             log: home.path().join("log"),
-            _server: home.serve("QUIT", postgres, &arguments, ready),
+            server: home.serve("QUIT", postgres, &arguments, ready),
             port,
         }
     }
@@ -87,5 +95,23 @@ impl Postgres {
     /// Where clients connect to.
     pub fn url(&self) -> String {
         format!("postgres://postgres@127.0.0.1:{}/postgres", self.port)
+    }
+}
+
+/// The data of a server that was [shut down](Postgres::shut_down).
+pub struct StoppedPostgres(Home);
+
+impl StoppedPostgres {
+    /// Starts it as a standby of `primary`.
+    pub fn follow(self, primary: &Postgres) -> Postgres {
+        let data = self.0.path().join("data");
+        let settings = data.join("postgresql.auto.conf");
+        let old = fs::read_to_string(&settings).expect("the server has settings");
+        let new = format!("{old}primary_conninfo = '{}'\n", primary.url());
+        fs::write(settings, new).expect("the directory can be written");
+        let signal = data.join("standby.signal").display().to_string();
+        self.0.run(Path::new("touch"), &[&signal]);
+        let postgres = find("postgres").expect("it has run before");
+        Postgres::serve(self.0, &postgres, &data.display().to_string())
     }
 }

@@ -23,7 +23,7 @@ server=$!
 { read -r _ <&3; kill -s "$signal" "$server"; } &
 wait "$server"
 kill "$!" 2>/dev/null
-rm -rf "$directory"
+[ -e "$directory/keep" ] || rm -rf "$directory"
 "#;
 
 /// Finds a program on `PATH`, or where Debian puts those of PostgreSQL.
@@ -160,6 +160,23 @@ fn nobody() -> (u32, u32) {
 pub(crate) struct Server {
     shell: Process,
     home: Home,
+}
+
+impl Server {
+    /// Sends `signal` to the process with this id, waits for the end of the server, and moves its
+    /// folder `data` to a new home.
+    pub(crate) fn move_out(mut self, signal: &str, id: &str) -> Home {
+        let old = self.home.path();
+        fs::write(old.join("keep"), "").expect("the directory can be written");
+        self.home.run(
+            Path::new("/bin/sh"),
+            &["-c", r#"kill -s "$0" "$1""#, signal, id],
+        );
+        self.shell.wait();
+        let new = Home::new();
+        fs::rename(old.join("data"), new.path().join("data")).expect("both are temporary");
+        new
+    }
 }
 
 impl Drop for Server {

@@ -148,7 +148,7 @@ impl Schema {
     /// See [`raise_fence`](crate::raise_fence).
     pub fn raise_fence(&self, resource: &str, token: u64) -> String {
         let changes = format!("fence.newest < {token}");
-        // The token is read in a second statement. At READ COMMITTED its new snapshot shows a raise
+        // The token is read in a second statement. Its new snapshot shows a raise
         // that the first statement waited for.
         let raise = self.raise(resource, "newest", &token.to_string(), &changes);
         format!("{raise}; {}", self.select_fence("newest::text", resource))
@@ -187,7 +187,8 @@ impl Schema {
         let (table, lock) = (self.fences(), self.lock_key(resource));
         let select = self.select_fence("", resource);
         format!(
-            "insert into {table} as fence (resource, {columns}) select {}, {values} \
+            "set transaction isolation level read committed; \
+             insert into {table} as fence (resource, {columns}) select {}, {values} \
              from (select pg_advisory_xact_lock({lock}) where not exists ({select} and not ({changes}))) as turn \
              on conflict (resource) do update set ({columns}) = row({values}) where {changes}; {}",
             text(resource),
@@ -196,7 +197,8 @@ impl Schema {
     }
 
     /// Moves a fence past the tokens of deleted fences, in the transaction of its raise. It comes
-    /// after the insert, so that it sees the floor of each deletion that made room for that insert.
+    /// after the insert, so at READ COMMITTED it sees the floor of each deletion that made room for
+    /// that insert.
     fn lift_above_floors(&self, resource: &str) -> String {
         let (table, floor) = (self.fences(), text(FLOOR));
         let length = resource.chars().count();

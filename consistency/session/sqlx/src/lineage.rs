@@ -3,6 +3,7 @@
 //! PostgreSQL keeps the history of its timelines in a file that an ordinary role cannot read. So
 //! this collects what the servers show over time. Nothing here comes from a token.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use quorate_session::session::Position;
@@ -71,20 +72,28 @@ impl Lineage {
     /// Returns the index at which `primary` has `seen`.
     pub(crate) fn place(&self, primary: &Status, seen: Position) -> Result<u64, Loss> {
         let direct = self.step(primary, seen);
-        if direct != Err(Loss::Possible) || seen.index == UNRECORDED {
+        if seen.epoch == primary.epoch.0 || seen.index == UNRECORDED {
             return direct;
         }
-        // Follows the position through each primary that has it. After a primary that lacks it,
+        // Follows the position through each later primary that has it. After one that lacks it,
         // this follows the start of that primary's log, to prove that the loss has been inherited.
+        let own = self.number_of(Epoch(seen.epoch));
+        let between = self.primaries.iter().skip(own.map_or(0, |own| own + 1));
         let mut position = seen;
         let mut is_lost = false;
-        for earlier in self.primaries.iter().filter(|it| it.epoch != primary.epoch) {
-            match self.step(earlier, position) {
-                Ok(index) => position = earlier.epoch.at(index),
-                Err(Loss::Certain)
-                    if earlier.epoch.timeline() > Epoch(position.epoch).timeline() =>
-                {
-                    position = earlier.epoch.at(0);
+        for other in between.filter(|it| it.epoch != primary.epoch) {
+            let is_later = match other
+                .epoch
+                .timeline()
+                .cmp(&Epoch(position.epoch).timeline())
+            {
+                Ordering::Equal => own.is_some(),
+                order => order.is_gt(),
+            };
+            match self.step(other, position) {
+                Ok(index) => position = other.epoch.at(index),
+                Err(Loss::Certain) if is_later => {
+                    position = other.epoch.at(0);
                     is_lost = true;
                 }
                 Err(_) => {}
@@ -92,19 +101,40 @@ impl Lineage {
         }
         match self.step(primary, position) {
             Ok(_) if is_lost => Err(Loss::Certain),
-            placed => placed,
+            followed if direct == Err(Loss::Possible) => followed,
+            _ => direct,
         }
+    }
+
+    /// When this process first saw the primary of `epoch`, by that server's clock.
+    pub(crate) fn first_seen(&self, epoch: Epoch) -> Option<u64> {
+        Some(self.primaries[self.number_of(epoch)?].clock)
+    }
+
+    fn number_of(&self, epoch: Epoch) -> Option<usize> {
+        self.primaries.iter().position(|it| it.epoch == epoch)
     }
 
     fn step(&self, primary: &Status, seen: Position) -> Result<u64, Loss> {
         let epoch = Epoch(seen.epoch);
-        // Two standbys that are promoted in turn can choose the same number for their timelines.
-        let is_twin = |other: &Status| {
-            other.streamed && other.epoch != epoch && other.is_on_timeline_of(epoch)
-        };
         let followed = self.replayed(primary, epoch).is_some()
-            || self.successors.contains(&primary.epoch) && !self.primaries.iter().any(is_twin);
+            || self.successors.contains(&primary.epoch) && !self.has_twin(epoch);
         primary.place(seen, followed)
+    }
+
+    /// Whether another server is known to have been promoted to the timeline of `epoch`. Two
+    /// standbys that are promoted in turn can choose the same number.
+    fn has_twin(&self, epoch: Epoch) -> bool {
+        let promotions = (0..self.primaries.len()).filter(|&number| {
+            let other = &self.primaries[number];
+            other.streamed && other.is_on_timeline_of(epoch)
+        });
+        // A restart continues the promotion before it.
+        match Vec::from_iter(promotions)[..] {
+            [] => false,
+            [only] => self.number_of(epoch).is_none_or(|own| own < only),
+            _ => true,
+        }
     }
 }
 
@@ -136,6 +166,23 @@ mod tests {
         assert_eq!(known.place(last, first.at(UNRECORDED)), Err(Loss::Possible));
         let with_gap = lineage(&[&primaries[..5], &primaries[6..]].concat());
         assert_eq!(with_gap.place(last, first.at(300)), Err(Loss::Possible));
+    }
+
+    #[test]
+    fn a_restart_is_no_twin_and_its_loss_outlasts_a_failover() {
+        let second = promoted(2, 2, 100, true);
+        let restarted = Status {
+            streamed: false,
+            ..promoted(3, 2, 140, true)
+        };
+        let third = promoted(4, 3, 300, false);
+        let known = lineage(&[second, restarted, third]);
+        assert_eq!(known.place(&third, restarted.epoch.at(200)), Ok(200));
+        assert_eq!(known.place(&third, second.epoch.at(140)), Ok(140));
+        assert_eq!(
+            known.place(&third, second.epoch.at(141)),
+            Err(Loss::Certain)
+        );
     }
 
     #[test]

@@ -248,7 +248,7 @@ impl PgSession {
         for seen in seen {
             match self.replicas.place(primary, seen).await {
                 Ok(index) => require(&mut session, primary.epoch.at(index)),
-                Err(Loss::Possible) if self.has_expired(state, seen) => {
+                Err(Loss::Possible) if self.has_expired(state, seen, primary) => {
                     events::doubt_expired();
                     require(&mut session, primary.end());
                 }
@@ -269,8 +269,17 @@ impl PgSession {
 
     /// Whether a position comes from a token that has outlived its lifetime. A loss that waits for
     /// its report never expires.
-    fn has_expired(&self, state: &State, seen: Position) -> bool {
-        let (Some(changed_at), Some(now)) = (state.received.changed_at, self.replicas.now()) else {
+    fn has_expired(&self, state: &State, seen: Position, primary: &Status) -> bool {
+        // A token without a time is at least as old as the epoch that has replaced its own.
+        let replaced_at = || {
+            self.replicas
+                .shared
+                .lineage
+                .lock()
+                .first_seen(primary.epoch)
+        };
+        let changed_at = state.received.changed_at.or_else(replaced_at);
+        let (Some(changed_at), Some(now)) = (changed_at, self.replicas.now()) else {
             return false;
         };
         let age = Duration::from_secs(now.saturating_sub(changed_at));

@@ -35,6 +35,8 @@ pub(crate) struct Status {
     pub(crate) streamed: bool,
     /// The timeline of the last checkpoint, which a standby calls a restartpoint.
     pub(crate) checkpoint_timeline: u64,
+    /// The server's time, in seconds since 1970.
+    pub(crate) clock: u64,
     /// By how many seconds the server's clock is ahead of [`own_clock`].
     pub(crate) clock_lead: i64,
     /// Whether a standby is connected to a source of the log.
@@ -61,6 +63,7 @@ impl Status {
             inherited: number("inherited")?,
             streamed: row.try_get("streamed")?,
             checkpoint_timeline: number("checkpoint_timeline")?,
+            clock: number("clock")?,
             clock_lead: number("clock")?.wrapping_sub(own_clock()).cast_signed(),
             receiving: row.try_get("receiving")?,
             direct: row.try_get("direct")?,
@@ -127,6 +130,7 @@ mod tests {
                 inherited,
                 streamed: true,
                 checkpoint_timeline: epoch.timeline(),
+                clock: 0,
                 clock_lead: 0,
                 receiving: false,
                 direct: true,

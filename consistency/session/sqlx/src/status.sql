@@ -14,7 +14,7 @@ select standby,
         else inserted
     end as position,
     timeline_id::bigint as checkpoint_timeline,
-    extract(epoch from clock_timestamp())::bigint as clock,
+    floor(extract(epoch from clock_timestamp()))::bigint as clock,
     coalesce(replayed, 0) as replayed,
     coalesce(replayed, (checkpoint_lsn - '0/0')::bigint) as inherited,
     pg_last_wal_receive_lsn() is not null as streamed,

@@ -58,19 +58,34 @@ impl Cluster {
         }
     }
 
-    /// Promotes the first standby, lets the second follow it, and adds a new one.
-    async fn promote(self) -> Self {
+    /// Does what the servers do every five minutes.
+    async fn checkpoint(&self) {
+        sql(&self.primary, "checkpoint").await;
+        for standby in &self.standbys {
+            catch_up(standby, &self.primary).await;
+            sql(standby, "checkpoint").await;
+        }
+    }
+
+    /// Promotes the first standby, and lets the second follow it. If the old primary `rejoins`, it
+    /// is the next one to be promoted. Otherwise it is killed, and a new standby is added.
+    async fn promote(self, rejoins: bool) -> Self {
         let Self {
             primary: old,
             standbys: [primary, follower],
             addresses,
         } = self;
-        drop(old);
+        let stopped = rejoins.then(|| old.shut_down());
         sql(&primary, "select pg_promote()").await;
         let source = format!("primary_conninfo = '{}'", primary.url());
         set(&follower, &source).await;
-        catch_up(&follower, &primary).await;
-        let standbys = [follower, primary.standby().unwrap()];
+        let standbys = match stopped {
+            Some(stopped) => [stopped.follow(&primary), follower],
+            None => [follower, primary.standby().unwrap()],
+        };
+        for standby in &standbys {
+            catch_up(standby, &primary).await;
+        }
         let ports = [primary.port(), standbys[0].port(), standbys[1].port()];
         for (address, port) in addresses.iter().zip(ports) {
             address.move_to(port);
@@ -164,7 +179,7 @@ async fn a_loss_is_reported_once_and_nothing_else_is() {
         let mut customers = Vec::from_iter((0..USERS).map(Customer::new));
         let mut absent = Customer::new(USERS);
         absent.write(&processes[0], 1).await;
-        for round in 0..bound(3, 6) {
+        for round in 0..bound(3, 7) {
             println!("round {round}");
             // Each process sees each server, as it does under load.
             cluster.settle().await;
@@ -184,7 +199,13 @@ async fn a_loss_is_reported_once_and_nothing_else_is() {
                 .write(&processes[0], customers[USERS - 1].value)
                 .await;
             cluster.settle().await;
-            if round == 0 || random.next_u64().is_multiple_of(3) {
+            let is_lossy = round == 0 || round > 2 && random.next_u64().is_multiple_of(2);
+            // The first two switchovers go there and back, within one period of checkpoints.
+            let rejoins = !is_lossy && (round <= 2 || random.next_u64().is_multiple_of(2));
+            if !rejoins {
+                cluster.checkpoint().await;
+            }
+            if is_lossy {
                 for standby in &cluster.standbys {
                     disconnect(standby).await;
                 }
@@ -194,7 +215,7 @@ async fn a_loss_is_reported_once_and_nothing_else_is() {
                     customer.has_lost = true;
                 }
             }
-            cluster = cluster.promote().await;
+            cluster = cluster.promote(rejoins).await;
             // A new process accepts a token from just before the failover.
             witness.read(&cluster.process()).await;
         }

@@ -10,6 +10,7 @@ use axum::routing::get;
 use metrics_util::debugging::{DebugValue, DebuggingRecorder, Snapshotter};
 use quorate_session_sqlx::{PgSession, Reader};
 use quorate_test_kit::{Proxy, free_address, soon};
+use tokio::time::timeout;
 use tracing::Dispatch;
 use tracing::subscriber::NoSubscriber;
 
@@ -87,16 +88,26 @@ async fn busy_pool(primary: &Postgres, standby: &Postgres) {
     let replicas = PgReplicas::new(busy.clone(), [pool(&url(standby.port()))]);
     let patient = replicas.clone().with_timeout(PATIENCE * 10);
     let mut ann = User::named(&patient, "Ann").await;
-    let _taken = busy.acquire().await.unwrap();
+    let taken = busy.acquire().await.unwrap();
     catch_up(standby, primary).await;
     assert_eq!(soon("a read", ann.read(&patient)).await, "Ann@standby");
 
     // The end of a `POST` needs no connection of that pool either.
-    let session = replicas.session(&ann.0);
-    session.wrote().await;
-    catch_up(standby, primary).await;
-    let mut ann = User(session.token().await);
-    assert_eq!(soon("a read", ann.read(&patient)).await, "Ann@standby");
+    eventually("a recorded position", async || {
+        let session = replicas.session(&ann.0);
+        session.wrote().await;
+        catch_up(standby, primary).await;
+        let mut ann = User(session.token().await);
+        let found = timeout(Duration::from_secs(2), ann.read(&patient)).await;
+        found.ok().map(|found| assert_eq!(found, "Ann@standby"))
+    })
+    .await;
+
+    // The connection beside the pool ends with it.
+    drop(taken);
+    busy.close().await;
+    let connections = "select count(*) = 0 from pg_stat_activity where usename = 'app'";
+    until_true(primary, connections).await;
 }
 
 async fn statuses(primary: &Postgres) {

@@ -57,7 +57,7 @@ impl Schedule {
     }
 
     /// Gives a slot up after this many attempts of all processes together. An attempt that crashed
-    /// counts, too. By default a slot is retried until the next one is due.
+    /// counts, too. By default a slot gets five attempts, and more until the next one is due.
     ///
     /// With 1, the work runs **at most once** in each slot, as in cron. Use that for work that
     /// must not be repeated, such as sending mail. Zero counts as 1.

@@ -49,15 +49,20 @@ async fn a_deleted_fence_still_refuses_its_old_tokens() {
         }
     }
     cells.raise_fence_for("other/1", 1, 1).await.unwrap();
-    let lease = leases.acquire("order/1").await.unwrap();
-    let fence = cells.fence(&lease).await.unwrap();
-    fence.begin().await.unwrap().commit().await.unwrap();
+    for name in ["order/1", "order/2"] {
+        let lease = leases.acquire(name).await.unwrap();
+        let fence = cells.fence(&lease).await.unwrap();
+        fence.begin().await.unwrap().commit().await.unwrap();
+    }
 
-    // A shorter prefix deletes no floor.
-    cells.delete_fences("", Duration::ZERO).await.unwrap();
-    let (name, token, grant, _) = &old[0];
-    let raised = cells.raise_fence_for(name, *token, *grant).await;
-    assert!(matches!(raised, Err(FenceError::Stale { .. })));
+    // Five fences are left. The row with the deleted tokens is none.
+    let mut deleted = 0;
+    eventually("five deleted fences", async || {
+        deleted += cells.delete_fences("", Duration::ZERO).await.unwrap();
+        (deleted >= 5).then_some(())
+    })
+    .await;
+    assert_eq!(deleted, 5);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use quorate_cells_sqlx::FenceError;
+use quorate_cells_sqlx::{FenceError, PgCells};
 use quorate_leases_tokio::Leases;
 use quorate_test_kit::eventually;
 
-use crate::server::{execute, in_schema, number, until_waiting};
+use crate::server::{self, SERVER, execute, in_schema, number, until_waiting};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deleted_fence_still_refuses_its_old_tokens() {
@@ -46,12 +46,6 @@ async fn a_deleted_fence_still_refuses_its_old_tokens() {
     let lease = leases.acquire("order/1").await.unwrap();
     let fence = cells.fence(&lease).await.unwrap();
     fence.begin().await.unwrap().commit().await.unwrap();
-
-    // A shorter prefix deletes no floor.
-    cells.delete_fences("", Duration::ZERO).await.unwrap();
-    let (name, token, grant, _) = &old[0];
-    let raised = cells.raise_fence_for(name, *token, *grant).await;
-    assert!(matches!(raised, Err(FenceError::Stale { .. })));
 }
 
 #[tokio::test]
@@ -68,6 +62,8 @@ async fn many_fences_leave_one_row_and_one_in_use_is_skipped() {
     assert_eq!(delete().await.unwrap(), 2_499);
     open.commit().await.unwrap();
     assert_eq!(delete().await.unwrap(), 1);
+    // The remaining row is no fence of a shorter prefix.
+    assert_eq!(cells.delete_fences("", Duration::ZERO).await.unwrap(), 0);
     assert_eq!(number(&pool, "select count(*) from quorate_fence").await, 1);
     assert_eq!(
         number(&pool, "select newest from quorate_fence").await,
@@ -81,11 +77,17 @@ async fn a_raise_that_waits_during_the_deletion_is_refused() {
     let Some((cells, pool)) = in_schema("late_raise").await else {
         return;
     };
+    let strict = [
+        ("search_path", "late_raise"),
+        ("application_name", "late_raise"),
+        ("default_transaction_isolation", "serializable"),
+    ];
+    let strict = PgCells::new(server::pool(&SERVER.as_ref().unwrap().url(), &strict).await);
     let mut blocker = pool.begin().await.unwrap();
     let lock =
         "select pg_advisory_xact_lock('quorate_fence'::regclass::oid::int, hashtext('order/1'))";
     sqlx::raw_sql(lock).execute(&mut *blocker).await.unwrap();
-    let (late, ()) = tokio::join!(cells.raise_fence_for("order/1", 5, 5), async {
+    let (late, ()) = tokio::join!(strict.raise_fence_for("order/1", 5, 5), async {
         until_waiting(&pool, 1).await;
         execute(&pool, "insert into quorate_fence values ('order/1', 6)").await;
         let deleted = cells.delete_fences("order/", Duration::ZERO).await;
