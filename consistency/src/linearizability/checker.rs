@@ -6,7 +6,8 @@ use alloc::vec::Vec;
 use super::evidence::{Evidence, Lead};
 use super::part::{Judge, Part};
 use super::search::{Found, Search, Stopped};
-use super::{Budget, Fuel, Linearizability, Linearization, Quick, answer_of, refutation, sorted};
+use super::{Blocked, Budget, Fuel, Linearizability, Linearization, Quick};
+use super::{answer_of, refutation, sorted, window};
 use crate::quick::Timed;
 use crate::{History, Inconclusive, Model, Operation, Outcome, Verdict};
 
@@ -152,6 +153,8 @@ impl<'a, M: Model> Checker<'a, M> {
     /// If the search finds a violation, the remaining fuel is used to
     /// [shrink](crate::Violation::shrink) it, within limits. These steps come on top of the fuel:
     ///
+    /// - Checking short windows when the search has stalled: 50 million at most, and usually a few
+    ///   hundred for each operation.
     /// - Finding the earliest violation: about 2,000 for each operation, and 20 million at most.
     /// - Shrinking a violation that needed no search: 20,000, plus 125 for each of its first 10,000
     ///   operations.
@@ -179,7 +182,8 @@ impl<'a, M: Model> Checker<'a, M> {
                 let Some((key, object)) = self.hard.pop_front() else {
                     return Some(self.finish());
                 };
-                let search = self.judge.search(&object);
+                let stalled = STALLED_STEPS + object.len() as u64 * STALLED_STEPS_PER_OPERATION;
+                let search = self.judge.search(&object).pausing_at(stalled);
                 self.current = Some(Current {
                     key,
                     object,
@@ -206,7 +210,17 @@ impl<'a, M: Model> Checker<'a, M> {
                         return None;
                     }
                 },
+                Err(Stopped::Paused) => match self.in_a_window(&current.object) {
+                    Some(lead) => {
+                        return Some(self.violated((current.key, current.object), lead, fuel));
+                    }
+                    None => self.current = Some(current),
+                },
                 Err(Stopped::OutOfMemory) => {
+                    drop(current.search);
+                    if let Some(lead) = self.in_a_window(&current.object) {
+                        return Some(self.violated((current.key, current.object), lead, fuel));
+                    }
                     let limit = self.judge.memory_bytes;
                     self.gave_up.get_or_insert(Inconclusive::Memory { limit });
                 }
@@ -251,6 +265,21 @@ impl<'a, M: Model> Checker<'a, M> {
         Some(Err(earlier.unwrap_or_else(|| Lead::new(part, None))))
     }
 
+    /// Looks for a local contradiction in an object whose search has stalled.
+    fn in_a_window(&self, object: &Part) -> Option<Lead<M::Output>> {
+        let judge = Some(&self.judge).filter(|judge| !judge.is_general)?;
+        let suspects = window::contradiction(judge, object)?;
+        let part = judge.relaxed(object, |number| !suspects.contains(&object.kept[number]));
+        let blocked = judge.by_return(&suspects).pop().map(|operation| Blocked {
+            operation,
+            allowed: None,
+        });
+        Some(Lead {
+            blocked,
+            ..Lead::new(part, None)
+        })
+    }
+
     /// Reports this violation, or an earlier one of an object that is not checked yet.
     fn violated(
         &self,
@@ -293,6 +322,10 @@ fn smallest_last<K>(objects: BTreeMap<K, Part>) -> Vec<(K, Part)> {
     objects.reverse();
     objects
 }
+
+/// A search that takes more steps than these together has stalled.
+const STALLED_STEPS: u64 = 1_000_000;
+const STALLED_STEPS_PER_OPERATION: u64 = 200;
 
 /// The maximum number of steps to verify the answer of a fast algorithm.
 const QUICK_STEPS: u64 = 100_000;

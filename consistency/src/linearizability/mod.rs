@@ -11,7 +11,9 @@
 //! | set | additions, and reads of the whole set | removals beside such reads |
 //! | counter | equal or small additions | large or negative additions; with unequal ones, a wrong sum within the bounds, or many timeouts of which none took effect |
 //! | queue | unique values | repeated values, `Peek` and `Len` |
-//! | register | unique values, or five that repeat | many values that repeat; a fault that no single value shows; unique values with compare-and-sets that answer `false` |
+//! | register | unique values, or five that repeat | many values that repeat; a fault that needs many operations and timeouts to show; unique values with compare-and-sets that answer `false` |
+//! | key-value | revisions in the answers, with deletes and conditions on revisions; or the cases of a register | deletes without revisions; timeouts whose conditions need each other; a read of no value that only a lack of timeouts makes wrong |
+//! | lease | grants, renewals and releases, and fenced writes of unique values | some runs in which many clients use one token at once; a refusal that only a lack of timeouts makes wrong |
 //! | strings | appends that a read tells apart | reads that can be split into appends in many ways |
 //!
 //! For a hard history, write unique values, or spread the clients over more keys.
@@ -36,7 +38,9 @@
 //! them now.
 //!
 //! If this takes long, a beam search gets half of the steps. It often finds an order among many
-//! clients, but never shows that there is none.
+//! clients, but never shows that there is none. If both stall, short windows of the whole history
+//! are checked from every possible state, which finds a local contradiction behind the hard part.
+//! That needs an object with at most 128 states.
 
 mod beam;
 mod certificate;
@@ -56,6 +60,7 @@ pub(crate) mod sorted;
 mod transitions;
 mod verdict;
 mod visited;
+mod window;
 
 pub use certificate::{CertificateError, verify};
 pub use checker::{Checker, Progress, check};

@@ -36,6 +36,8 @@ pub(super) enum Stopped {
     /// Call [`Search::run`] with more fuel to continue.
     OutOfFuel,
     OutOfMemory,
+    /// It has reached the steps of [`Search::pausing_at`]. It continues in the next run.
+    Paused,
 }
 
 #[derive(Clone, Copy, Eq, PartialEq)]
@@ -109,6 +111,7 @@ pub(super) struct Search<'a, M: Model> {
     /// The steps of earlier runs, and the number of steps after which it is the turn of the beam.
     spent: u64,
     beam_at: u64,
+    pause_at: u64,
 }
 
 impl<'a, M: Model> Search<'a, M> {
@@ -150,8 +153,15 @@ impl<'a, M: Model> Search<'a, M> {
             beam: None,
             spent: 0,
             beam_at: if has_beam { alone } else { u64::MAX },
+            pause_at: u64::MAX,
             partition,
         }
+    }
+
+    /// Stops once, after this many steps.
+    pub(super) const fn pausing_at(mut self, steps: u64) -> Self {
+        self.pause_at = steps;
+        self
     }
 
     /// Returns the most answered operations that any order has placed.
@@ -224,6 +234,10 @@ impl<'a, M: Model> Search<'a, M> {
                     }
                     if self.bytes() > memory_bytes {
                         return Err(Stopped::OutOfMemory);
+                    }
+                    if self.spent + (given - fuel.left()) > self.pause_at {
+                        self.pause_at = u64::MAX;
+                        return Err(Stopped::Paused);
                     }
                     while self.spent + (given - fuel.left()) > self.beam_at && fuel.left() > 0 {
                         if let Some(order) = self.advance_beam(fuel, memory_bytes - self.bytes()) {

@@ -209,6 +209,13 @@ pub trait Model {
         Some(Self::quick)
     }
 
+    /// Returns a state that allows at least the same answers from here on. It may forget what would
+    /// make the states countless, such as a revision.
+    #[doc(hidden)]
+    fn widen(&self, state: Self::State) -> Self::State {
+        state
+    }
+
     /// Describes an operation as one on a counter that only grows.
     #[doc(hidden)]
     fn growth(&self, _: &Self::Input, _: Option<&Self::Output>) -> Option<Growth> {

@@ -25,7 +25,7 @@ pub(super) struct Except {
 }
 
 impl Revision {
-    fn least(&self) -> u64 {
+    pub(super) fn least(&self) -> u64 {
         match self {
             Self::Exactly(least) | Self::AtLeast(least) => *least,
             Self::Except(known) => known.least,

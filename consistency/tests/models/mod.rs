@@ -7,6 +7,7 @@ mod key_value;
 mod leases;
 mod nondeterministic;
 mod oracle;
+mod revisions;
 mod scale;
 mod sequential;
 mod workloads;

@@ -4,13 +4,17 @@
 //! [`Model::deduce`](crate::Model::deduce). It reasons about a history with fewer demands than the
 //! real one. So a contradiction is final, but an order is a guess, which the checker verifies.
 
+mod arrange;
 mod counter;
 mod register;
+mod rising;
 mod set;
 mod strings;
 
+pub(crate) use arrange::{Plan, arrange};
 pub(crate) use counter::{bounds, counter};
 pub(crate) use register::register;
+pub(crate) use rising::{Rise, rising};
 pub(crate) use set::set;
 pub(crate) use strings::strings;
 
@@ -35,14 +39,14 @@ impl Quick {
     }
 }
 
-fn violated(suspects: impl IntoIterator<Item = usize>) -> Quick {
+pub(crate) fn violated(suspects: impl IntoIterator<Item = usize>) -> Quick {
     let kept = suspects.into_iter().collect();
     Quick::Violated { kept }
 }
 
 /// The time of each call and return, whether it is a return, and the index of its operation. At
 /// equal times, calls come first.
-fn events<A>(operations: &[Timed<A>]) -> Vec<(u64, bool, usize)> {
+pub(crate) fn events<A>(operations: &[Timed<A>]) -> Vec<(u64, bool, usize)> {
     let mut events = Vec::with_capacity(2 * operations.len());
     for (at, operation) in operations.iter().enumerate() {
         events.push((operation.call, false, at));

@@ -13,7 +13,7 @@ use crate::quick::{self, RegisterAction, Timed};
 /// of the register.
 type Value<'a> = Option<&'a Bytes>;
 
-/// Ignores revisions, so an order in the answer may contradict them.
+/// Ignores revisions, so an order in the answer may contradict them, or lack a refused condition.
 pub(super) fn as_register(operations: &[Asked<'_, In, Out>]) -> Quick {
     decide(operations, with_deletes, action)
 }
@@ -46,15 +46,23 @@ fn action<'a>(
                 expected, value, ..
             },
             None | Some(Out::Swapped { .. }),
-        ) => RegisterAction::CompareAndSet {
-            expected: match expected {
+        ) => {
+            let value = value.as_ref();
+            let expected = match expected {
                 Expected::Absent => None,
                 Expected::Value(value) => Some(Some(value)),
-                Expected::Present | Expected::Revision(_) => return Err(Unsuited),
-            },
-            value: value.as_ref(),
-            swapped,
-        },
+                // A register has no such condition. Without it, the history demands less.
+                Expected::Present | Expected::Revision(_) => {
+                    let may_write = swapped || output.is_none();
+                    return Ok(may_write.then_some(RegisterAction::Write(value)));
+                }
+            };
+            RegisterAction::CompareAndSet {
+                expected,
+                value,
+                swapped,
+            }
+        }
         _ => return Err(Unsuited),
     }))
 }

@@ -1,112 +1,186 @@
 //! Orders the operations on a key whose writes returned their revisions.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec;
 use alloc::vec::Vec;
 
-use super::{Expected, KeyValue, KeyValueInput as In, KeyValueOutput as Out};
-use crate::linearizability::answer_of;
-use crate::{Model, Numbered, Operation, Outcome};
+use bytes::Bytes;
 
-/// The maximum number of reads that wait for their write. Each write tries them all, so more would
-/// take quadratic time.
-const MAX_WAITING: usize = 4_096;
+use super::{
+    Content, Expected, KeyValue, KeyValueInput as In, KeyValueOutput as Out, KeyValueState,
+};
+use crate::model::deduce::{Plan, arrange};
+use crate::model::{Asked, hash_of};
+use crate::{Model, Quick};
 
-/// Places the writes in the order of their revisions, and each read as early as possible. Returns
-/// `None` if a write has no revision, or this order is invalid.
-pub(super) fn by_revision(operations: &[Numbered<'_, In, Out>]) -> Option<Vec<usize>> {
-    let writes = writes(operations)?;
-    // For each write, the first return of it and the later ones.
-    let mut returns = alloc::vec![u64::MAX; writes.len() + 1];
-    for (at, (_, write)) in writes.iter().enumerate().rev() {
-        returns[at] = returns[at + 1].min(answer_of(write).map_or(u64::MAX, |_| write.ret));
-    }
-    let mut reads: Vec<_> = operations.iter().filter(|(_, one)| is_read(one)).collect();
-    reads.sort_by_key(|(_, read)| read.call);
-    let mut reads = reads.into_iter().peekable();
-    let mut writes = writes.into_iter();
-    let mut waiting = Vec::new();
-    let mut state = KeyValue.initial();
-    let mut order = Vec::with_capacity(operations.len());
-    let mut place = |&(position, operation): &Numbered<'_, In, Out>| {
-        let Some(next) = KeyValue.step(&state, &operation.input, answer_of(operation)) else {
-            return false;
+/// Sorts the answers by their revisions, and fits the other operations in. An order is valid.
+pub(super) fn by_revision(operations: &[Asked<'_, In, Out>]) -> Quick {
+    let mut sequence = Vec::new();
+    let mut floating = Vec::new();
+    for (at, operation) in operations.iter().enumerate() {
+        let (input, Some(output)) = operation.action else {
+            continue;
         };
-        state = next;
-        order.push(position);
-        true
-    };
-    for first_return in returns {
-        waiting.retain(|read| !place(read));
-        // An operation can come next if it was called before any unplaced one returned.
-        let waiting_returns = waiting.iter().map(|(_, read)| read.ret);
-        let mut latest_call = waiting_returns.fold(first_return, u64::min);
-        while let Some(read) = reads.next_if(|(_, read)| read.call <= latest_call) {
-            if !place(read) {
-                latest_call = latest_call.min(read.1.ret);
-                waiting.push(*read);
+        let is_observation = KeyValue.is_observation(input, output);
+        match output.revision() {
+            None if !is_observation => return Quick::Unsuited,
+            None | Some(0) => floating.push(at),
+            Some(revision) => {
+                let may_repeat = is_observation || may_be_idle(input);
+                let call = operation.call;
+                sequence.push(Place {
+                    revision,
+                    may_repeat,
+                    call,
+                    at,
+                });
             }
         }
-        if let Some(write) = writes.next()
-            && (write.1.call > latest_call || waiting.len() > MAX_WAITING || !place(&write))
-        {
-            return None;
+    }
+    sequence.sort_unstable();
+    for group in sequence.chunk_by_mut(|one, next| one.revision == next.revision) {
+        // If no other answer has made this revision, its first delete may have.
+        let first_return = group.iter().filter_map(|it| operations[it.at].ret).min();
+        let is_delete = |at: usize| matches!(operations[at].action.0, In::Delete { .. });
+        let delete =
+            (group.iter()).position(|it| is_delete(it.at) && Some(it.call) <= first_return);
+        if let Some(delete) = delete.filter(|_| group[0].may_repeat) {
+            group[..=delete].rotate_right(1);
         }
     }
-    waiting.is_empty().then_some(order)
+    let sequence = Vec::from_iter(sequence.into_iter().map(|place| place.at));
+    let plan = Revisions::of(operations);
+    match arrange(&plan, operations, KeyValue.initial(), &sequence, floating) {
+        Some(order) => Quick::Holds(order.iter().map(|&at| operations[at].position).collect()),
+        None => Quick::Unsuited,
+    }
 }
 
-/// Whether an operation was answered and changed nothing.
-fn is_read(operation: &Operation<In, Out>) -> bool {
-    answer_of(operation).is_some_and(|output| KeyValue.is_observation(&operation.input, output))
+/// An answer in the sequence, which is sorted by these fields.
+#[derive(Eq, Ord, PartialEq, PartialOrd)]
+struct Place {
+    revision: u64,
+    /// Whether another operation may have made the revision.
+    may_repeat: bool,
+    call: u64,
+    at: usize,
 }
 
-/// Returns the writes that took effect, sorted by revision. A write of unknown outcome took effect
-/// if its value was read with a revision that no other write has, or if a compare-and-set replaced
-/// its value.
-fn writes<'a>(operations: &[Numbered<'a, In, Out>]) -> Option<Vec<Numbered<'a, In, Out>>> {
-    let mut writes = Vec::new();
-    let mut unknown = BTreeMap::new();
-    for &(position, operation) in operations {
-        match (&operation.input, &operation.output) {
-            (_, Outcome::Ok(_)) if is_read(operation) => {}
-            (_, Outcome::Ok(output)) => writes.push((output.revision()?, (position, operation))),
-            (
-                In::Put { value, .. }
-                | In::CompareAndSet {
-                    value: Some(value), ..
-                },
-                Outcome::Unknown,
-            ) => {
-                unknown.insert(value, (position, operation));
-            }
-            _ => {}
-        }
-    }
-    let mut taken: BTreeSet<u64> = writes.iter().map(|(revision, _)| *revision).collect();
-    for (_, operation) in operations {
-        if let Some(Out::Got {
-            value: Some(value),
-            revision: Some(revision),
-        }) = answer_of(operation)
-            && taken.insert(*revision)
-        {
-            writes.push((*revision, unknown.remove(value)?));
-        }
-    }
-    writes.sort_by_key(|(revision, (_, write))| (*revision, write.call));
-    let mut all = Vec::with_capacity(writes.len());
-    for (_, write) in writes.into_iter().rev() {
-        all.push(write);
-        while let Some((_, last)) = all.last()
-            && let In::CompareAndSet {
-                expected: Expected::Value(replaced),
+/// A delete that finds no value can return the revision of the one before it.
+const fn may_be_idle(input: &In) -> bool {
+    matches!(
+        input,
+        In::Delete { .. }
+            | In::CompareAndSet {
+                expected: Expected::Absent,
+                value: None,
                 ..
-            } = &last.input
-            && let Some(earlier) = unknown.remove(replaced)
-        {
-            all.push(earlier);
+            }
+    )
+}
+
+#[derive(Hash)]
+enum Pool<'a> {
+    Writing(&'a Bytes),
+    Expecting(&'a Expected),
+    /// The puts whose values nobody needs.
+    Unseen,
+    Deletes,
+    Any,
+}
+
+struct Revisions<'a> {
+    operations: &'a [Asked<'a, In, Out>],
+    /// The value that was read with each revision.
+    values: BTreeMap<u64, &'a Bytes>,
+    /// The values that some answer needs.
+    seen: BTreeSet<&'a Bytes>,
+}
+
+impl<'a> Revisions<'a> {
+    fn of(operations: &'a [Asked<'a, In, Out>]) -> Self {
+        let mut plan = Self {
+            operations,
+            values: BTreeMap::new(),
+            seen: BTreeSet::new(),
+        };
+        // Without a helper, nothing asks for them.
+        if operations.iter().all(|operation| operation.ret.is_some()) {
+            return plan;
         }
+        for operation in operations {
+            if let (input, Some(output)) = operation.action
+                && let Some(value) = needed(input, Some(output))
+            {
+                plan.seen.insert(value);
+                if let (In::Get { .. }, Some(revision)) = (input, output.revision()) {
+                    plan.values.insert(revision, value);
+                }
+            }
+        }
+        plan
     }
-    all.reverse();
-    Some(all)
+}
+
+/// The value that an operation has found, or must find to take effect.
+fn needed<'a>(input: &'a In, output: Option<&'a Out>) -> Option<&'a Bytes> {
+    match (input, output) {
+        (_, Some(Out::Got { value, .. })) => value.as_ref(),
+        (
+            In::CompareAndSet {
+                expected: Expected::Value(value),
+                ..
+            },
+            None | Some(Out::Swapped { swapped: true, .. }),
+        ) => Some(value),
+        _ => None,
+    }
+}
+
+impl Plan for Revisions<'_> {
+    type State = KeyValueState;
+
+    fn step(&self, state: &KeyValueState, at: usize) -> Option<KeyValueState> {
+        let (input, output) = self.operations[at].action;
+        KeyValue.step(state, input, output)
+    }
+
+    fn pools_of(&self, at: usize) -> Vec<u64> {
+        let is_seen = |value| self.seen.contains(value);
+        let pools = match self.operations[at].action.0 {
+            In::Get { .. } | In::Count { .. } => vec![],
+            In::Put { value, .. } if is_seen(value) => vec![Pool::Writing(value), Pool::Any],
+            In::Put { value, .. } => vec![Pool::Writing(value), Pool::Unseen],
+            In::Delete { .. } => vec![Pool::Deletes],
+            In::Increment { .. } => vec![Pool::Any],
+            In::CompareAndSet {
+                expected, value, ..
+            } => match value {
+                Some(value) if is_seen(value) => vec![Pool::Writing(value), Pool::Any],
+                Some(value) => vec![Pool::Writing(value), Pool::Expecting(expected)],
+                None => vec![Pool::Expecting(expected)],
+            },
+        };
+        pools.iter().map(hash_of).collect()
+    }
+
+    fn pools_for(&self, state: &KeyValueState, at: usize) -> Vec<u64> {
+        let (input, output) = self.operations[at].action;
+        let observed = output.filter(|output| KeyValue.is_observation(input, output));
+        let read_by_others = || self.values.get(&observed?.revision()?).copied();
+        if let Some(value) = needed(input, output).or_else(read_by_others) {
+            return vec![hash_of(&Pool::Writing(value))];
+        }
+        let mut holding = vec![Expected::Revision(state.revision.least())];
+        match &state.content {
+            Content::Absent => holding.push(Expected::Absent),
+            Content::Value(value) => {
+                holding.extend([Expected::Value(value.clone()), Expected::Present]);
+            }
+            Content::Counter(_) => holding.push(Expected::Present),
+        }
+        let conditional = holding.iter().map(Pool::Expecting);
+        let pools = conditional.chain([Pool::Unseen, Pool::Deletes, Pool::Any]);
+        pools.map(|pool| hash_of(&pool)).collect()
+    }
 }

@@ -2,6 +2,7 @@
 
 mod as_register;
 mod by_revision;
+mod contradictions;
 
 use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
@@ -15,6 +16,7 @@ use crate::linearizability::answer_of;
 use crate::{Numbered, Quick};
 use as_register::{as_register, by_value};
 use by_revision::by_revision;
+use contradictions::contradictions;
 
 /// A map of keys to values with get, put, delete, compare-and-set, and counters. Keys are
 /// independent.
@@ -393,17 +395,19 @@ impl Model for KeyValue {
     }
 
     fn quick(&self, operations: &[Numbered<'_, KeyValueInput, KeyValueOutput>]) -> Quick {
-        if let Some(order) = by_revision(operations) {
-            return Quick::Holds(order);
-        }
-        let answer = as_register(&super::asked(operations));
+        let asked = super::asked(operations);
+        let answer = by_revision(&asked).or_else(|| as_register(&asked));
         if let Quick::Holds(order) = &answer {
             let at: BTreeMap<_, _> = operations.iter().copied().collect();
             let last = order.iter().try_fold(self.initial(), |state, position| {
                 let operation = at.get(position)?;
                 self.step(&state, &operation.input, answer_of(operation))
             });
-            if last.is_none() {
+            let answered = asked.iter().filter(|it| it.ret.is_some()).count();
+            let placed = order
+                .iter()
+                .filter_map(|position| answer_of(at.get(position)?));
+            if last.is_none() || placed.count() != answered {
                 return Quick::Unsuited;
             }
         }
@@ -411,13 +415,20 @@ impl Model for KeyValue {
     }
 
     fn quick_beyond_deduce() -> Option<super::Algorithm<Self>> {
-        Some(|_, operations| by_revision(operations).map_or(Quick::Unsuited, Quick::Holds))
+        None
     }
 
     fn deduce(&self, operations: &[super::Asked<'_, KeyValueInput, KeyValueOutput>]) -> Quick {
-        as_register(operations)
+        contradictions(operations)
+            .or_else(|| by_revision(operations))
+            .or_else(|| as_register(operations))
             .or_else(|| by_value(operations))
             .or_else(|| super::as_counter(self, operations))
+    }
+
+    fn widen(&self, state: KeyValueState) -> KeyValueState {
+        let revision = Revision::AtLeast(0);
+        KeyValueState { revision, ..state }
     }
 
     fn growth(

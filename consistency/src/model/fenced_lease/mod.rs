@@ -1,11 +1,19 @@
 //! A lease with fencing tokens, and the resource that checks them.
 
+mod by_token;
+mod contradictions;
+mod values;
+
 use core::hash::Hash;
 use core::marker::PhantomData;
 
 use bytes::Bytes;
 
-use super::{Model, starts_empty};
+use super::{Asked, Model, starts_empty};
+use crate::Quick;
+use by_token::by_token;
+use contradictions::contradictions;
+use values::Values;
 
 /// A lease with fencing tokens, and the resource that it protects.
 ///
@@ -258,6 +266,16 @@ impl<V: Clone + Eq + Hash> Model for FencedLease<V> {
             // A refusal shows that the lease has ended, which changes the state.
             In::Renew { .. } | In::Release { .. } => false,
         }
+    }
+
+    fn quick_beyond_deduce() -> Option<super::Algorithm<Self>> {
+        None
+    }
+
+    fn deduce(&self, operations: &[Asked<'_, Self::Input, Self::Output>]) -> Quick {
+        let values = Values::of(operations);
+        contradictions(operations, &values)
+            .or_else(|| by_token(operations, &values).map_or(Quick::Unsuited, Quick::Holds))
     }
 
     /// Returns `None` if the answer depends on whether the lease has expired.
