@@ -66,6 +66,7 @@ mod introduce;
 mod legacy;
 mod loss;
 mod meet;
+mod newcomers;
 mod peers;
 mod record;
 mod recovery;

@@ -212,15 +212,19 @@ impl Raft {
             let mut contacts = survivors
                 .all()
                 .filter_map(|(_, reply)| reply.membership.contact(id));
+            // Another survivor may have named this node before, without an address.
+            let is_member = self.membership().contains(id);
+            let needs_address = self
+                .peer(id)
+                .is_none_or(|peer| !is_member && peer.address.is_empty());
             let Some(own) = self.admission.as_mut() else {
                 return;
             };
-            let is_new = own.peers.get(id).is_none();
             own.peers.entry(id, self.now);
             if self.surveys(id) {
                 self.reply_after_term(id, Message::Survey(survey));
             }
-            if let Some(contact) = contacts.next().filter(|_| is_new) {
+            if let Some(contact) = contacts.next().filter(|_| needs_address) {
                 self.learn_address(id, &contact.address);
             }
             if !survivors.others.contains_key(&id) {
@@ -294,6 +298,10 @@ impl Raft {
         let has_lost =
             self.log.last() < self.lost && (candidate == id || self.tag_of(candidate) != Tag::NONE);
         let mut records = self.seats().records().clone();
+        // The candidate asks its own peers anyway.
+        if candidate != id {
+            self.add_newcomers(&mut records);
+        }
         if has_lost {
             let loss = Loss {
                 last: self.lost,

@@ -25,6 +25,7 @@ impl Survivors<'_> {
     }
 
     /// The other members, and those that a survivor with a newer log names, or named before damage.
+    /// Also the [newcomers](super::newcomers) that any survivor hears.
     pub(super) fn asked(&self) -> BTreeSet<NodeId> {
         let current = self
             .all()
@@ -32,7 +33,8 @@ impl Survivors<'_> {
         let members = current.flat_map(|(_, reply)| reply.membership.members());
         let newer_losses = self.losses().filter(|loss| loss.last > self.own.last);
         let remembered = newer_losses.flat_map(|loss| loss.members);
-        let all = members.copied().chain(remembered);
+        let newcomers = self.others.values().flat_map(SurveyReply::newcomers);
+        let all = members.copied().chain(remembered).chain(newcomers);
         all.filter(|id| *id != self.me).collect()
     }
 

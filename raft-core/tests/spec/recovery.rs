@@ -326,6 +326,41 @@ fn a_survivor_that_the_log_does_not_name_is_asked_too() {
     );
 }
 
+/// n5 is down while it is replaced by n6, so neither knows the other. Only n4 hears both.
+#[test]
+fn a_survivor_that_only_another_survivor_hears_is_asked_too() {
+    for is_damaged in [false, true] {
+        let mut cluster = five();
+        lose(&mut cluster, &[4, 5]);
+        cluster.boot(6, Disk::default());
+        let replace =
+            |change: MembershipChange| change.learner(NodeId(6)).remove(NodeId(5)).even_if_behind();
+        cluster.change(1, replace).unwrap();
+        cluster.run(TIMEOUT);
+        cluster.propose(1, "b");
+        cluster.run(TIMEOUT);
+        lose(&mut cluster, &[1, 2, 3]);
+        if is_damaged {
+            damage(&mut cluster, 4, 0);
+        } else {
+            cluster.restart(4);
+        }
+        cluster.restart(5);
+        cluster.run(TIMEOUT * 3);
+        assert_eq!(
+            recover(&mut cluster, 5, None),
+            Err(RecoverError::Behind { newer: NodeId(6) })
+        );
+        let address = Event::PeerAddress {
+            peer: NodeId(6),
+            address: "n6:1".into(),
+        };
+        assert!(cluster.node(5).events.contains(&address));
+        recover(&mut cluster, 6, None).unwrap();
+        assert_eq!(cluster.applied(4), ["a", "b", "first"]);
+    }
+}
+
 #[test]
 fn a_leader_that_was_about_to_remove_itself_can_recover() {
     let mut cluster = five();

@@ -37,7 +37,8 @@ const RECOVERY: Duration = Duration::from_secs(90);
 /// the same with `--raft`.
 ///
 /// A call tries each member until [`ClientSettings::timeout`]. Like a [`Client`](crate::Client), an
-/// `Admin` stays with one cluster. Members of 0.1.0 and hosts of groups refuse it.
+/// `Admin` stays with one cluster. It follows that cluster through a recovery, unless it misses two
+/// recoveries in a row. Members of 0.1.0 and hosts of groups refuse it.
 ///
 /// | call | with TLS | without TLS |
 /// |---|---|---|
@@ -233,7 +234,11 @@ impl Admin {
         let lost = survey.lost_to_send(of_member, lost);
         let ask = Ask::Recover(lost.map_err(|why| Error::Refused(why.to_string()))?);
         let wait = self.link.timeout.max(RECOVERY);
-        self.call(address, cluster, ask, wait).await
+        let recovery = self.call(address, cluster, ask, wait).await?;
+        // Learn the new id now. After the next recovery, no report links it to the old one. The
+        // recovery has succeeded even if this call fails.
+        let _ = self.meet(address).await;
+        Ok(recovery)
     }
 
     /// The survey of this process, and that of the member at `address`. 0.1.1 makes none.
@@ -303,12 +308,18 @@ impl Admin {
         let report = self.status_of(address).await?;
         let mut last = lock(&self.last);
         let seen = last.as_ref().and_then(|last| last.cluster_id.clone());
+        let may_have_missed = seen.is_some() && report.previous_cluster_id.is_some();
         let pin = seen.or_else(|| self.settings.cluster_id.map(|id| id.to_string()));
         match (&pin, &report.cluster_id) {
             (Some(_), None) => Err(Error::NotDone(format!("{address} has no cluster yet"))),
             (Some(ours), Some(theirs)) if ours != theirs && pin != report.previous_cluster_id => {
+                let advice = if may_have_missed {
+                    ". If the cluster was recovered twice since the last call, create a new `Admin`"
+                } else {
+                    ""
+                };
                 Err(Error::Refused(format!(
-                    "{address} belongs to the cluster {theirs}, not to {ours}. Correct the address or the cluster id"
+                    "{address} belongs to the cluster {theirs}, not to {ours}. Correct the address or the cluster id{advice}"
                 )))
             }
             _ => Ok(last.insert(report).clone()),

@@ -2,6 +2,9 @@
 //! and snapshot files.
 //!
 //! `QUORATE_SEEDS=100..200` chooses other seeds. The ignored test prints all events of one.
+//!
+//! The feature `quorate-raft/metrics` adds tasks, and so changes the run of each seed. The pinned
+//! seeds need that feature. A build of the whole workspace enables it.
 
 mod book;
 mod clients;
@@ -422,6 +425,19 @@ fn damage_reaches_the_limits_of_repair_and_recovery() {
         let report = damage(seed, &plan_of(seed), None).unwrap();
         assert_eq!(report.never(&[path]), [""; 0]);
     }
+}
+
+/// With this seed, an `Admin` recovers the cluster, misses the next recovery, and makes the third.
+#[test]
+fn an_admin_follows_its_own_recovery() {
+    damage(9_401_484, &plan_of(9_401_484), None).unwrap();
+}
+
+/// With this seed, a learner has the newest log. Only damaged members hear it, and they have lost
+/// the entry with its seat.
+#[test]
+fn a_recovery_asks_a_learner_that_no_other_log_names() {
+    damage(9_405_995, &plan_of(9_405_995), None).unwrap();
 }
 
 #[test]
