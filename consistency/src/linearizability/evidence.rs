@@ -186,7 +186,15 @@ impl<'a, M: Model> Evidence<'a, M> {
         });
         let blocked = match &deepest {
             Some(order) => self.next_in_time(part.without(order).kept),
-            None => last.into_iter().collect(),
+            None => {
+                // A core that is not minimal can go on long after the fault.
+                let mut known: Vec<_> = violation.blocked.iter().map(|it| it.operation).collect();
+                known.retain(|at| core.kept.binary_search(at).is_ok());
+                if known.is_empty() {
+                    known.extend(last);
+                }
+                known
+            }
         };
         violation.prefix = self.plain(core, deepest.unwrap_or_default());
         let mut known = core::mem::take(&mut violation.blocked);

@@ -1,6 +1,7 @@
 //! The evidence of a verdict.
 
-use alloc::format;
+mod excerpt;
+
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
@@ -37,7 +38,7 @@ pub struct Violation<K, O> {
     pub blocked: Vec<Blocked<O>>,
 }
 
-/// The few operations that contradict each other, whatever the other operations of the object did.
+/// The operations that contradict each other, whatever the other operations of the object did.
 ///
 /// A linearizable history stays linearizable if you
 ///
@@ -47,6 +48,9 @@ pub struct Violation<K, O> {
 ///
 /// So if what is left has no valid order, the whole history has none.
 /// [`verify_violation`](crate::verify_violation) checks both independently.
+///
+/// If values repeat, even a minimal core can keep many old operations that have no part in the
+/// fault. To find the fault, begin at [`Violation::blocked`].
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Core {
     /// The operations whose answers contradict each other, as positions in the history.
@@ -68,39 +72,23 @@ pub struct Blocked<O> {
     pub allowed: Option<O>,
 }
 
-/// The maximum number of operations that are shown of a violation.
-const SHOWN: usize = 14;
-/// If the prefix needs more operations beside the kept ones, no single one explains much.
-const FEW: usize = 3;
-
 impl<K, O> Violation<K, O> {
-    /// The operations to show, ordered by call: the kept ones, and a few that their order needs.
+    /// The operations that [`explain`](Self::explain) shows, ordered by call.
     #[doc(hidden)]
     pub fn shown<I>(&self, history: &History<I, O>) -> Vec<usize> {
-        let mut shown = self.prefix.clone();
-        shown.retain(|at| self.core.kept.binary_search(at).is_err());
-        if shown.len() > FEW {
-            shown.clear();
-        }
-        shown.extend(&self.core.kept);
-        shown.retain(|at| *at < history.len());
-        // The most useful ones are at the end.
-        shown.sort_by_key(|at| self.blocked.iter().any(|it| it.operation == *at));
-        let shown = &shown[shown.len().saturating_sub(SHOWN)..];
-        sorted::by_time(shown, |at| history.operations[at].call)
+        let shown = self.excerpt_of_core(history).operations();
+        sorted::by_time(&shown, |at| history.operations[at].call)
     }
 
-    /// Says how many answers are wrong.
+    /// The heading of the operations that are shown.
     #[doc(hidden)]
     pub fn summary(&self) -> String {
-        match self.core.kept.len() {
-            1 => "1 answer is impossible".into(),
-            kept @ ..=SHOWN => format!("{kept} answers contradict each other"),
-            kept => format!("{kept} answers contradict each other; {SHOWN} of them are shown"),
-        }
+        "no order of the operations explains the marked answer".into()
     }
 
-    /// Describes the violation as text. `history` must be the history that was checked.
+    /// Describes the violation as text: the operation that cannot be placed, and the operations of
+    /// the core that come just before it or overlap it. `history` must be the history that was
+    /// checked.
     ///
     /// ```
     /// use quorate_consistency::{
@@ -135,21 +123,29 @@ impl<K: fmt::Debug, I: fmt::Debug, O: fmt::Debug> fmt::Display for Explanation<'
         let violation = self.violation;
         writeln!(f, "object {:?} is not linearizable", violation.key)?;
         writeln!(f, "{}", violation.summary())?;
-        let shown = violation.shown(self.history);
-        for &at in &shown {
-            self.line(f, at)?;
-            let blocked = violation.blocked.iter().find(|it| it.operation == at);
-            match blocked.map(|it| &it.allowed) {
-                Some(Some(allowed)) => {
-                    writeln!(f, ", does not fit; could have answered {allowed:?}")?
-                }
-                Some(None) => writeln!(f, ", does not fit")?,
-                None if violation.core.kept.contains(&at) => writeln!(f)?,
-                None => writeln!(f, ", only for context")?,
+        let excerpt = violation.excerpt_of_core(self.history);
+        for &(gap, at) in &excerpt.rows {
+            if gap.changes > 0 {
+                writeln!(f, "  ... {} more of the core", gap.changes)?;
             }
+            self.line(f, at)?;
+            if excerpt.blocked == Some(at) {
+                write!(f, ", does not fit")?;
+                let blocked = violation.blocked.iter().find(|it| it.operation == at);
+                if let Some(allowed) = blocked.and_then(|it| it.allowed.as_ref()) {
+                    write!(f, "; could have answered {allowed:?}")?;
+                }
+            } else if excerpt.has_core && !violation.core.kept.contains(&at) {
+                write!(f, ", only for context")?;
+            }
+            writeln!(f)?;
+        }
+        if excerpt.last_gap.changes > 0 {
+            writeln!(f, "  ... {} more of the core", excerpt.last_gap.changes)?;
         }
         let all = self.history.len();
-        writeln!(f, "left out: {} of {all} operations", all - shown.len())
+        let left_out = all - excerpt.rows.len();
+        writeln!(f, "left out: {left_out} of {all} operations")
     }
 }
 

@@ -13,13 +13,13 @@ pub(super) const MAX_COLUMNS: u64 = 48;
 /// How an operation relates to the verdict.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Role {
-    /// Not part of the violation.
+    /// Not part of the core, or the core is not drawn.
     Around,
     /// The violation remains whether or not the operation took effect.
     Perhaps,
     /// Its answer contradicts those of other operations.
     Kept,
-    /// Also contradicts others, and cannot come next in their order.
+    /// No order explains its answer.
     Blocked,
 }
 

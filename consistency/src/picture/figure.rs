@@ -248,7 +248,7 @@ impl<'a> Figure<'a> {
 
 fn write_role(bar: &Bar, separator: &str, out: &mut impl Write) -> fmt::Result {
     let role = match bar.role {
-        Role::Blocked => "cannot come next",
+        Role::Blocked => "cannot be placed",
         Role::Kept => "part of the contradiction",
         Role::Perhaps => "the contradiction remains with or without it",
         Role::Around => return Ok(()),

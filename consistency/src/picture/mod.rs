@@ -25,9 +25,10 @@ use axis::Place;
 ///
 /// - A bar lasts from the call of an operation to its return. It has no end if the outcome is
 ///   unknown, and is hatched if the operation failed.
-/// - If the history is [violated](crate::Violation), the first drawing has only the contradicting
-///   operations. Numbers and a line put them in order, up to one with a cross, which cannot come
-///   next. The second drawing adds the operations around them.
+/// - If the history is [violated](crate::Violation), the first drawing has the operation that
+///   cannot be placed, with a cross. Beside it are the last changes before it, and those that
+///   overlap it. A small [core](crate::Core) is drawn too, and numbers put it in order. The second
+///   drawing adds the operations around them.
 /// - If the history is linearizable, the numbers show the order of the
 ///   [witness](crate::Linearization).
 /// - Long idle times are cut out, and the cut shows how long they were. Time is stretched where a

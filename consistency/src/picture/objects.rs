@@ -17,10 +17,51 @@ pub(super) struct Object<'a, M: Model> {
 }
 
 pub(super) enum Finding<'a, M: Model> {
-    Violated(&'a Violation<M::Key, M::Output>),
+    Violated(&'a Violation<M::Key, M::Output>, Evidence),
     /// A linearization of the operations.
     Ordered(&'a [usize]),
     Undecided,
+}
+
+/// What the page shows of a violation.
+pub(super) struct Evidence {
+    operations: BTreeSet<usize>,
+    blocked: Option<usize>,
+    /// Whether the core is drawn. A part of it would point at operations that are not at fault.
+    pub(super) has_core: bool,
+    /// The order that is numbered. Empty unless all of it is drawn: a part is no valid order.
+    pub(super) order: Vec<usize>,
+    /// The number of changes between or beside the drawn operations that are left out.
+    pub(super) skipped: usize,
+}
+
+impl Evidence {
+    fn new<M: Model>(picture: &Picture<'_, M>, violation: &Violation<M::Key, M::Output>) -> Self {
+        let excerpt = violation.excerpt(picture.model, picture.history, picture.writers);
+        let mut wanted = excerpt.operations();
+        wanted.extend(excerpt.blocked);
+        let mut operations = BTreeSet::new();
+        for at in wanted.into_iter().rev() {
+            if operations.len() < picture.operations {
+                operations.insert(at);
+            }
+        }
+        let are_drawn = |all: &[usize]| all.iter().all(|at| operations.contains(at));
+        let has_core = excerpt.has_core && are_drawn(&violation.core.kept);
+        let order = if has_core && are_drawn(&violation.prefix) {
+            violation.prefix.clone()
+        } else {
+            Vec::new()
+        };
+        let between = excerpt.rows.iter().skip(1).map(|(gap, _)| gap.changes);
+        Self {
+            blocked: excerpt.blocked,
+            has_core,
+            order,
+            skipped: between.sum::<usize>() + excerpt.last_gap.changes,
+            operations,
+        }
+    }
 }
 
 /// The objects of a history. The violated one comes first, then the others by key.
@@ -46,7 +87,7 @@ pub(super) fn objects<'a, M: Model>(picture: &Picture<'a, M>) -> Vec<Object<'a, 
             let operations = sorted::by_time(&operations, call);
             let finding = match picture.status {
                 Status::Verdict(Verdict::Violated(violation)) if violation.key == key => {
-                    Finding::Violated(violation)
+                    Finding::Violated(violation, Evidence::new(picture, violation))
                 }
                 _ => orders
                     .get(&key)
@@ -59,7 +100,7 @@ pub(super) fn objects<'a, M: Model>(picture: &Picture<'a, M>) -> Vec<Object<'a, 
             }
         })
         .collect();
-    let is_violated = |object: &Object<'a, M>| matches!(object.finding, Finding::Violated(_));
+    let is_violated = |object: &Object<'a, M>| matches!(object.finding, Finding::Violated(..));
     if let Some(at) = objects.iter().position(is_violated) {
         let violated = objects.remove(at);
         objects.insert(0, violated);
@@ -68,7 +109,7 @@ pub(super) fn objects<'a, M: Model>(picture: &Picture<'a, M>) -> Vec<Object<'a, 
 }
 
 impl<M: Model> Object<'_, M> {
-    /// The bars of the proof alone, or with the operations around it.
+    /// The bars of the evidence alone, or with the operations around it.
     pub(super) fn bars(
         &self,
         picture: &Picture<'_, M>,
@@ -76,17 +117,19 @@ impl<M: Model> Object<'_, M> {
         with_others: bool,
     ) -> Bars {
         let operations = &picture.history.operations;
-        let proof = self.proof(picture);
+        let proof = match &self.finding {
+            Finding::Violated(_, evidence) => evidence.operations.clone(),
+            _ => BTreeSet::new(),
+        };
         let mut chosen = proof.clone();
         if with_others {
             chosen.extend(self.nearest(picture, &proof));
         }
         let mut drawn = Bars::default();
         let places: BTreeMap<usize, usize> = match &self.finding {
-            Finding::Violated(violation) => {
+            Finding::Violated(_, evidence) => {
                 drawn.is_proof = chosen == proof;
-                let order = violation.prefix.iter().filter(|at| proof.contains(at));
-                order.copied().zip(0..).collect()
+                placed(&evidence.order, &chosen)
             }
             Finding::Ordered(order) => placed(order, &chosen),
             Finding::Undecided => BTreeMap::new(),
@@ -101,31 +144,23 @@ impl<M: Model> Object<'_, M> {
             }
             let mut bar = Bar::new(picture, labels, at, operation);
             bar.place = places.get(&at).copied();
-            if let Finding::Violated(violation) = &self.finding {
-                let is_in = |all: &[usize]| all.binary_search(&at).is_ok();
+            if let Finding::Violated(violation, evidence) = &self.finding {
+                let is_in = |all: &[usize]| evidence.has_core && all.binary_search(&at).is_ok();
                 if is_in(&violation.core.kept) {
                     bar.role = Role::Kept;
                 } else if is_in(&violation.core.perhaps) {
                     bar.role = Role::Perhaps;
                 }
-                if let Some(blocked) = violation.blocked.iter().find(|one| one.operation == at) {
+                if evidence.blocked == Some(at) {
                     bar.role = Role::Blocked;
-                    let allowed = blocked.allowed.as_ref();
+                    let blocked = violation.blocked.iter().find(|one| one.operation == at);
+                    let allowed = blocked.and_then(|blocked| blocked.allowed.as_ref());
                     bar.allowed = allowed.map(|allowed| label(|to| labels.output(allowed, to)));
                 }
             }
             drawn.bars.push(bar);
         }
         drawn
-    }
-
-    /// The operations that show the violation, if there is one.
-    fn proof(&self, picture: &Picture<'_, M>) -> BTreeSet<usize> {
-        let Finding::Violated(violation) = &self.finding else {
-            return BTreeSet::new();
-        };
-        let all = [picture.writers, &violation.shown(picture.history)].concat();
-        all.into_iter().rev().take(picture.operations).collect()
     }
 
     /// The operations that fill up the limit: those closest to the chosen ones, or else the first.

@@ -6,7 +6,7 @@ use core::fmt::{self, Write};
 use quorate_clocks::internal::html::{Escaped, Head};
 
 use super::figure::Figure;
-use super::objects::{Finding, Object, objects};
+use super::objects::{Evidence, Finding, Object, objects};
 use super::text::label;
 use super::{Labels, Picture, Status, Times};
 use crate::{Model, Verdict};
@@ -55,7 +55,7 @@ pub(super) fn write<M: Model>(
     let (head, title) = (Head(picture.title, STYLE), Escaped(picture.title));
     writeln!(out, "{head}<h1>{title}</h1>")?;
     let objects = objects(picture);
-    write_verdict(picture, labels, objects.len(), out)?;
+    write_verdict(picture, labels, &objects, out)?;
     out.write_str(
         "<svg display=\"block\" width=\"0\" height=\"0\" aria-hidden=\"true\"><defs><pattern id=\"hatch\" width=\"6\" height=\"6\" \
          patternUnits=\"userSpaceOnUse\"><path d=\"M0 6L6 0\" stroke=\"#8888\"/></pattern></defs></svg>\n",
@@ -73,7 +73,7 @@ pub(super) fn write<M: Model>(
 fn write_verdict<M: Model>(
     picture: &Picture<'_, M>,
     labels: &impl Labels<M>,
-    objects: usize,
+    objects: &[Object<'_, M>],
     out: &mut impl Write,
 ) -> fmt::Result {
     let operations = distinct((0..picture.history.len()).map(|at| picture.number(at)));
@@ -98,11 +98,14 @@ fn write_verdict<M: Model>(
         out,
         "</p>\n<p>{}, {}.</p>",
         counted(operations, "operation"),
-        counted(objects, "object")
+        counted(objects.len(), "object")
     )?;
-    let is_violated = matches!(picture.status, Status::Verdict(Verdict::Violated(_)));
+    let has_core = objects.iter().any(|object| match &object.finding {
+        Finding::Violated(_, evidence) => evidence.has_core,
+        _ => false,
+    });
     out.write_str("<p class=\"key\">")?;
-    for (class, meaning) in LEGEND.iter().skip(if is_violated { 0 } else { 2 }) {
+    for (class, meaning) in LEGEND.iter().skip(if has_core { 0 } else { 2 }) {
         let end = if *class == "open" { "" } else { "z" };
         write!(
             out,
@@ -112,7 +115,7 @@ fn write_verdict<M: Model>(
     out.write_str("</p>\n")
 }
 
-/// The classes of bars and their meanings. Only a violation has the first two.
+/// The classes of bars and their meanings. Only a core that is drawn has the first two.
 const LEGEND: [(&str, &str); 5] = [
     ("kept", "part of the contradiction"),
     ("perhaps", "the contradiction remains with or without it"),
@@ -146,7 +149,7 @@ fn write_object<M: Model>(
     let key = label(|to| labels.object(&object.key, to));
     let bars = object.bars(picture, labels, true);
     let verdict = match object.finding {
-        Finding::Violated(_) => "not linearizable",
+        Finding::Violated(..) => "not linearizable",
         Finding::Ordered(_) => "linearizable",
         Finding::Undecided => "not decided",
     };
@@ -157,14 +160,10 @@ fn write_object<M: Model>(
     };
     let figure = Figure::new(&bars, origin, picture.times);
     let all = distinct(object.operations.iter().map(|at| picture.number(*at)));
-    if let Finding::Violated(_) = object.finding {
+    if let Finding::Violated(_, evidence) = &object.finding {
         let proof = object.bars(picture, labels, false);
-        writeln!(
-            out,
-            "<p>The proof shows {} of {}, not to scale. The numbers order only these; one with a cross cannot come next.</p>",
-            distinct(proof.bars.iter().map(|bar| bar.number)),
-            counted(all, "operation")
-        )?;
+        let drawn = distinct(proof.bars.iter().map(|bar| bar.number));
+        write_caption(evidence, drawn, all, out)?;
         Figure::new(&proof, origin, picture.times).write(out)?;
         for line in picture.report.lines() {
             writeln!(out, "<pre>{}</pre>", Escaped(line))?;
@@ -184,6 +183,31 @@ fn write_object<M: Model>(
     }
     figure.write(out)?;
     figure.write_table(out)
+}
+
+/// Says how to read the first drawing of a violation, which has `drawn` of `all` operations.
+fn write_caption(
+    evidence: &Evidence,
+    drawn: usize,
+    all: usize,
+    out: &mut impl Write,
+) -> fmt::Result {
+    write!(
+        out,
+        "<p>The drawing shows {drawn} of {}, not to scale. The one with a cross cannot be placed.",
+        counted(all, "operation")
+    )?;
+    if !evidence.has_core {
+        out.write_str(" Beside it are the last changes before it, and those that overlap it.")?;
+    }
+    if !evidence.order.is_empty() {
+        out.write_str(" The numbers show an order that leads up to it.")?;
+    }
+    if evidence.skipped > 0 {
+        let skipped = counted(evidence.skipped, "other change");
+        write!(out, " Not drawn: {skipped} in this span of time.")?;
+    }
+    out.write_str("</p>\n")
 }
 
 fn distinct(numbers: impl Iterator<Item = usize>) -> usize {

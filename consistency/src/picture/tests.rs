@@ -123,7 +123,7 @@ fn a_stale_read_stands_out() {
     assert_eq!((classes("bar blocked"), classes("bar kept")), (1, 1));
     assert_eq!(classes("bar failed"), 1);
     assert_eq!(classes("bar") + classes("bar perhaps"), 2);
-    assert!(page.contains("on (): 2 answers contradict each other"));
+    assert!(page.contains("on (): no order of the operations explains the marked answer"));
     assert!(page.contains("<p>5 operations, 1 object.</p>"));
     assert!(page.contains("hatched: failed"));
     assert!(
@@ -219,15 +219,18 @@ fn the_proof_is_in_view_and_labels_fit_their_bars() {
         .chain([read(9, Some(3), 1 << 40, (1 << 40) + 1)])
         .collect();
     let page = page(&history);
-    assert!(page.contains("The proof shows 3 of 1001 operations"));
     let proof = page.split("<div class=\"scroll\">").nth(1).unwrap();
-    assert_eq!(proof.matches("<g class=\"bar").count(), 3);
+    // The read, its writer and the last three writes. The core may keep another write.
+    let drawn = proof.matches("<g class=\"bar").count();
+    assert!((5..=6).contains(&drawn), "{drawn}");
+    assert!(page.contains(&format!("The drawing shows {drawn} of 1001 operations")));
+    assert!(page.contains(&format!("Not drawn: {} other changes", 998 - drawn)));
     assert!(number(proof, "width") <= 1_230.0);
     let bars: Vec<_> = page
         .lines()
         .filter(|it| it.starts_with("<g class=\"bar"))
         .collect();
-    assert_eq!(bars.len(), 153);
+    assert_eq!(bars.len(), 150 + drawn);
     for bar in bars {
         let (body, text) = bar.split_once("<text").unwrap();
         let label = text.split(['>', '<']).nth(1).unwrap();
@@ -252,12 +255,86 @@ fn all_kept_operations_are_shown_whatever_the_prefix_is() {
         assert!(text.ends_with("left out: 98 of 101 operations\n"), "{text}");
     }
     violation.core.kept = (0..=100).collect();
-    assert_eq!(violation.shown(&history), Vec::from_iter(87..=100));
+    violation.core.perhaps.clear();
     let verdict = crate::Verdict::Violated(violation);
     let page = Picture::new(&Register::new(), &history, &verdict).to_html(&DebugLabels);
     let proof = page.split("<div class=\"scroll\">").nth(1).unwrap();
     assert!(number(proof, "width") <= 1_230.0);
     assert!(proof.contains(">Read → Value(Some(3))</text>"));
+}
+
+/// The page numbers no order, and marks only the read. A part of the core would mislead.
+#[test]
+fn a_large_core_is_shown_from_the_blocked_operation() {
+    let mut history: Registers = (0..100)
+        .map(|at| write(1, at as u32 % 2, at * 10, at * 10 + 5))
+        .collect();
+    history.operations[60] = read(2, Some(0), 600, 605);
+    history.push(write(3, 7, 602, 700));
+    let register = Register::new();
+    let verdict = check(&register, &history, Budget::default());
+    let mut violation = verdict.violation().unwrap().clone();
+    let unshrunk = crate::Core {
+        kept: (0..=100).collect(),
+        ..crate::Core::default()
+    };
+    for (core, prefix) in [
+        (violation.core.clone(), violation.prefix.clone()),
+        (unshrunk.clone(), (0..60).collect()),
+        (unshrunk, Vec::new()),
+    ] {
+        violation.core = core;
+        violation.prefix = prefix;
+        let excerpt = violation.excerpt(&register, &history, &[]);
+        assert_eq!(excerpt.operations(), [57, 58, 59, 60, 100]);
+        let gaps = excerpt.rows.iter().map(|(gap, _)| gap.changes);
+        assert_eq!(Vec::from_iter(gaps), [57, 0, 0, 0, 0]);
+
+        let verdict = crate::Verdict::Violated(violation.clone());
+        let page = Picture::new(&register, &history, &verdict).to_html(&DebugLabels);
+        assert_eq!(page.matches("<g class=\"bar blocked").count(), 2);
+        for misleading in ["<circle", "contradict", "Not drawn"] {
+            assert!(!page.contains(misleading), "{misleading}");
+        }
+    }
+}
+
+#[test]
+fn a_slow_operation_is_shown_with_the_changes_before_its_call_and_its_return() {
+    let writes = (0..100).map(|at| write(1, at as u32, at * 10, at * 10 + 5));
+    let history: Registers = writes.chain([read(2, Some(777), 500, 1_000)]).collect();
+    let register = Register::new();
+    let verdict = check(&register, &history, Budget::default());
+    let violation = verdict.violation().unwrap();
+    let excerpt = violation.excerpt(&register, &history, &[]);
+    assert_eq!(excerpt.operations(), [47, 48, 49, 97, 98, 99, 100]);
+    // An operation that the report names is drawn with the number of changes after it.
+    let picture = Picture::new(&register, &history, &verdict).report("", &[7]);
+    let page = picture.to_html(&DebugLabels);
+    assert!(page.contains("Not drawn: 86 other changes"));
+}
+
+#[test]
+fn changes_that_do_not_fit_on_a_screen_are_counted() {
+    let writes = (0..100).map(|at| write(1, at as u32 % 2, at * 10, at * 10 + 5));
+    let timeouts = (0..5).map(|at| Operation::unknown(50 + at, RegisterInput::Write(8), 999));
+    let overlapping = (0..30).map(|at| write(10 + at, 7, 1_000, 2_000 + at));
+    let stale = [read(2, Some(0), 1_000, 1_010)];
+    let history: Registers = writes
+        .chain(stale)
+        .chain(overlapping)
+        .chain(timeouts)
+        .collect();
+    let register = Register::new();
+    let verdict = check(&register, &history, Budget::default());
+    let excerpt = verdict
+        .violation()
+        .unwrap()
+        .excerpt(&register, &history, &[]);
+    assert_eq!(excerpt.operations(), Vec::from_iter(97..=110));
+    let before_the_read = format!("{}", excerpt.rows[3].0);
+    assert_eq!(before_the_read, "... 5 other changes, 5 without an answer");
+    assert_eq!(excerpt.last_gap.changes, 20);
 }
 
 #[test]
