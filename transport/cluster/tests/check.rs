@@ -63,7 +63,7 @@ fn a_stale_read_is_shown_with_what_it_missed() {
     assert_eq!(said.code, Some(1));
     for expected in [
         "NOT linearizable (3 operations)",
-        "colour: 3 answers contradict each other",
+        "key \"colour\": no order of the operations explains the marked answer",
         "client 1, 20 to 30 ns: put \"blue\": written",
         "> line 3, client 2, 40 to 50 ns: get: \"red\" (expected: \"blue\"",
     ] {
@@ -497,7 +497,9 @@ fn a_history_is_drawn_with_html() {
     );
     let html = std::fs::read_to_string(&page).unwrap();
     assert!(html.starts_with("<!DOCTYPE html>") && html.ends_with("</html>\n"));
-    assert!(html.contains("a&lt;b&gt;: not linearizable") && !html.contains("a<b>"));
+    assert!(
+        html.contains("key &quot;a&lt;b&gt;&quot;: not linearizable") && !html.contains("a<b>")
+    );
     let names: Vec<_> = std::fs::read_dir(dir.path())
         .unwrap()
         .map(|entry| entry.unwrap().file_name())

@@ -2,6 +2,8 @@
 
 use std::fmt::Display;
 
+use serde_json::{Value, json};
+
 use crate::check::check_with;
 
 fn event(client: i64, kind: &str, function: &str, value: impl Display) -> String {
@@ -42,12 +44,12 @@ fn assert_shows(model: &str, history: &[&str], parts: &[&str]) {
 
 #[test]
 fn the_expected_answer_fits_the_whole_history() {
-    let writes = each("write", 1..=5);
+    let writes = each("write", 1..=8);
     for (value, origin, left_out) in [
-        (1, "Its writer is: line 2,", "left out: 3 of 6"),
-        (9, "No other operation wrote it", "left out: 5 of 6"),
+        (5, "Its writer is: line 10,", "left out: 4 of 9"),
+        (9, "No other operation wrote it", "left out: 5 of 9"),
     ] {
-        let parts = ["> line 12,", "(expected: \"5\",", origin, left_out];
+        let parts = ["> line 18,", "(expected: \"8\",", origin, left_out];
         assert_shows("register", &[&writes, &found(1, "read", value)], &parts);
     }
 }
@@ -209,4 +211,102 @@ fn a_few_timeouts_leave_nothing_undecided() {
         let said = check_with(model, &["--memory", "1"], &format!("{before}{reads}"));
         assert_eq!(said.code, Some(code), "{model}: {}{}", said.out, said.err);
     }
+}
+
+/// JSON lines of requests and their answers, one after the other.
+fn in_turn(operations: impl IntoIterator<Item = (Value, Value)>) -> String {
+    let line = |((request, answer), turn): ((Value, Value), u64)| {
+        let operation = json!({
+            "process": 1, "call_ns": turn * 20, "return_ns": turn * 20 + 10,
+            "op": request, "result": { "ok": answer },
+        });
+        format!("{operation}\n")
+    };
+    operations.into_iter().zip(0..).map(line).collect()
+}
+
+/// The report of a violation, and the lines of the file that it shows, in its order.
+fn shown(model: &str, history: &str) -> (String, Vec<usize>) {
+    let said = check_with(model, &[], history);
+    assert_eq!(said.code, Some(1), "{}{}", said.out, said.err);
+    assert!(!said.out.contains("contradict"), "{}", said.out);
+    let number = |line: &str| {
+        let rest = line.trim_start_matches([' ', '>']).strip_prefix("line ")?;
+        rest.split_once(',')?.0.parse().ok()
+    };
+    let lines = said.out.lines().filter_map(number).collect();
+    (said.out, lines)
+}
+
+#[test]
+fn two_holders_of_a_lock_are_shown_without_gaps() {
+    for turns in [5, 7, 11, 101] {
+        let names = ["acquire", "release"].into_iter().cycle().take(turns);
+        let granted = |name: &str| (json!({ name: {} }), json!({ "granted": true }));
+        let history = in_turn(names.chain(["acquire"]).map(granted));
+        let (out, lines) = shown("mutex", &history);
+        assert!((4..=8).contains(&lines.len()), "{out}");
+        assert_eq!(lines, Vec::from_iter(lines[0]..=turns + 1), "{out}");
+        assert!(out.contains(&format!("> line {},", turns + 1)), "{out}");
+    }
+}
+
+#[test]
+fn a_stale_read_of_a_repeated_value_is_short_and_json_has_the_proof() {
+    let write = |turn| (json!({ "write": { "value": turn % 2 } }), json!({}));
+    let read = (json!({ "read": {} }), json!({ "value": 0 }));
+    let history = in_turn((0..100).map(write).chain([read]));
+    let (out, lines) = shown("register", &history);
+    // The writer of the stale value comes last.
+    assert_eq!(lines, [98, 99, 100, 101, 99], "{out}");
+    assert!(out.contains("... 97 other changes\n"), "{out}");
+    let said = check_with("register", &["--json"], &history);
+    let report: Value = serde_json::from_str(&said.out).unwrap();
+    assert!(report["violation"]["kept"].as_array().unwrap().len() > 50);
+}
+
+#[test]
+fn a_stale_revision_is_shown_where_it_was_read() {
+    let history = in_turn((1..=1_500).flat_map(|revision| {
+        let seen = revision - u64::from(revision == 1_000);
+        let expected = match revision {
+            1 => json!("absent"),
+            _ => json!({ "revision": revision - 1 }),
+        };
+        let swap = json!({ "cas": { "key": "k", "expected": expected, "value": revision } });
+        let get = json!({ "get": { "key": "k" } });
+        [
+            (swap, json!({ "swapped": true, "revision": revision })),
+            (get, json!({ "value": seen, "revision": seen })),
+        ]
+    }));
+    let (out, lines) = shown("kv", &history);
+    assert!(lines.len() <= 6 && lines.contains(&1_999), "{out}");
+    assert!(out.contains("> line 2000,"), "{out}");
+}
+
+#[test]
+fn a_token_that_is_granted_again_is_shown_with_its_first_grant() {
+    // Tokens are even, so 41 was never granted.
+    for (token, origin) in [(40, "same token: line 39,"), (41, "before: line 41,")] {
+        let history = in_turn((1..=1_000).flat_map(|turn| {
+            let token = if turn == 600 { token } else { turn * 2 };
+            [
+                (json!({ "acquire": {} }), json!({ "token": token })),
+                (
+                    json!({ "release": { "token": token } }),
+                    json!({ "done": true }),
+                ),
+            ]
+        }));
+        let (_, lines) = shown("lease", &history);
+        assert!(lines.iter().all(|line| *line < 1_200), "{lines:?}");
+        assert_shows("lease", &[&history], &["> line 1199,", origin]);
+    }
+}
+
+#[test]
+fn a_key_is_called_a_key() {
+    let history = op(0, "write", "[1 5]", "ok") + &op(1, "read", "[1 nil]", "ok");
+    assert_shows("register", &[&history], &["key \"1\": no order"]);
 }

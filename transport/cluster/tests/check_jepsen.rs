@@ -316,8 +316,9 @@ fn keys_are_recognised_or_suggested() {
 
 #[test]
 fn a_drain_counts_as_one_operation() {
-    let lost = "enqueue 1 ok; enqueue 2 ok; enqueue 3 ok; drain nil ok [1 2]";
-    for part in ["(4 operations", "of 4 operations", "end of a drain"] {
+    let lost = "enqueue 9 ok; dequeue nil ok 9; \
+        enqueue 1 ok; enqueue 2 ok; enqueue 3 ok; drain nil ok [1 2]";
+    for part in ["(6 operations", "of 6 operations", "end of a drain"] {
         says(1, "--model queue", lost, part);
     }
     let directory = tempfile::tempdir().unwrap();
@@ -328,7 +329,7 @@ fn a_drain_counts_as_one_operation() {
         &plain(lost),
     );
     let page = std::fs::read_to_string(page).unwrap();
-    assert!(page.contains("<p>4 operations") && !page.contains("6 operations"));
+    assert!(page.contains("<p>6 operations") && !page.contains("8 operations"));
     let hidden = "enqueue 1 ok; drain nil info; drain nil ok []";
     for part in [r#""operations":3"#, "missing values, which 1 drain"] {
         says(0, "--model queue --json", hidden, part);

@@ -72,7 +72,7 @@ fn a_hint_names_options_that_read_the_file() {
             &["--initial", "x"],
             ADD,
             "with --model counter or set, and leave out --initial",
-            &["--model", "set"],
+            &["--model", "counter"],
         ),
         (
             &["--initial", "0"],
@@ -84,7 +84,7 @@ fn a_hint_names_options_that_read_the_file() {
             &["--expect", "causal"],
             ADD,
             "or set, and leave out --expect",
-            &["--model", "set"],
+            &["--model", "counter"],
         ),
         (
             &["--model", "strings"],
@@ -97,7 +97,7 @@ fn a_hint_names_options_that_read_the_file() {
             &register,
             ADD,
             "use --model counter or set",
-            &["--model", "set"],
+            &["--model", "counter"],
         ),
         (
             &register,
@@ -167,4 +167,49 @@ fn an_error_calls_events_in_json_by_their_name() {
         let (_, said) = check(arguments, KEY_IN_A_FIELD);
         assert!(said.contains("as events in JSON: line 1"), "{said}");
     }
+}
+
+#[test]
+fn a_workload_that_is_not_supported_is_named() {
+    let event = |function: &str, value: &str| {
+        [
+            format!("{{:type :invoke, :f :{function}, :value {value}, :process 0}}"),
+            format!("0\t:invoke\t:{function}\t{value}"),
+        ]
+    };
+    let etcd = r#"{"ClientId":3,"Input":{"Type":"range","Range":{"Start":"a"}},"Call":1,"Output":{},"Return":2}"#;
+    let bank =
+        r#"[{"type":"invoke","f":"transfer","process":0,"value":{"from":1,"to":2,"amount":3}}]"#;
+    for (texts, name) in [
+        (event("generate", "nil"), "workload unique-ids"),
+        (event("broadcast", "7"), "workload broadcast"),
+        (event("send", "[[:send \"9\" 1]]"), "Kafka-style log"),
+        (event("poll", "[[:poll]]"), "Kafka-style log"),
+        (event("transfer", "{:from 1, :to 2}"), "workload bank"),
+        ([bank.into(), bank.replace(',', ",\n")], "workload bank"),
+        ([etcd.into(), etcd.replace(',', ",\n")], "etcd's robustness"),
+    ] {
+        for text in texts {
+            for arguments in [&[][..], &["--model", "kv"]] {
+                let (code, said) = check(arguments, &text);
+                assert_eq!(code, 2, "{said}");
+                assert!(
+                    said.contains(name) && said.contains("does not support"),
+                    "{text}\n{said}"
+                );
+            }
+        }
+    }
+    let (_, said) = check(&[], "0 :invoke :frobnicate \"transfer\"");
+    assert!(!said.contains("does not support"), "{said}");
+}
+
+#[test]
+fn a_set_without_a_read_proves_nothing() {
+    let (code, said) = check(&["--model", "set"], ADD);
+    assert!(code == 3 && said.contains("no linearizable read"), "{said}");
+    // An addition that says whether it changed the set is a read, too.
+    let told = r#"{"process":1,"call_ns":1,"return_ns":2,"op":{"add":{"value":1}},"result":{"ok":{"changed":true}}}"#;
+    let (code, said) = check(&["--model", "set"], told);
+    assert_eq!(code, 0, "{said}");
 }

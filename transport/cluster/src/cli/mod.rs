@@ -39,6 +39,7 @@ pub use crate::{commands::job::enter_watchdog, interrupts::die_if_interrupted};
         quorate status                    show what a running cluster does\n  \
         quorate kv put colour red         write a key\n  \
         quorate check --model kv h.jsonl  check a recorded history\n  \
+        quorate check --model set --eventual h.edn       check that the replicas of a set converge\n  \
         quorate check transactions.edn    find out which isolation a database kept\n  \
         quorate sim --seeds 0..1000       run 1,000 simulated clusters\n\n\
         Log lines go to stderr. RUST_LOG selects them, for example RUST_LOG=quorate=debug."
@@ -97,11 +98,12 @@ pub enum Command {
     /// Hold a lease and write under it. The demo starts this as a process, to freeze it.
     #[command(hide = true)]
     Holder(HolderArgs),
-    /// Check recorded histories for linearizability or isolation, and show the operations that
-    /// contradict each other.
+    /// Check recorded histories for linearizability, eventual consistency or isolation, and show
+    /// where they go wrong.
     ///
     /// Reads JSON lines (as `quorate demo --history FILE` writes them), Jepsen logs, and EDN events
-    /// of Jepsen, Knossos and Porcupine.
+    /// of Jepsen, Knossos and Porcupine. Not supported are the workloads unique-ids, broadcast,
+    /// kafka and bank, and the reports of etcd's robustness tests.
     #[command(after_help = "EXAMPLES:\n  \
         quorate check --model kv h.jsonl --html h.html   check a key-value store, and draw the result\n  \
         quorate check transactions.edn                   find out which isolation a database kept\n\n\
@@ -113,9 +115,10 @@ pub enum Command {
         \"op\":{\"txn\":[{\"append\":{\"key\":\"x\",\"value\":1}},{\"read\":{\"key\":\"x\"}}]},\
         \"result\":{\"ok\":{\"results\":[{},{\"value\":[1]}]}}}\n\
         The docs of the crate quorate-consistency describe the format.\n\n\
-        EXIT CODES: 0 all histories keep the level of --expect, or with --model are linearizable; 1 one does\n\
-        not; 2 one cannot be read or used, or an option is wrong; 3 one was not decided, for example within\n\
-        --seconds and --memory, or no write had a visible effect, or with --model all its reads failed.\n\
+        EXIT CODES: 0 all histories keep the level of --expect, or with --model are linearizable, or with\n\
+        --eventual converge; 1 one does not; 2 one cannot be read or used, or an option is wrong; 3 one was not\n\
+        decided within --seconds and --memory, or proves nothing: no write had a visible effect, with --model\n\
+        all its reads failed, a set was never read, or --eventual found no final read.\n\
         Anomalies that the expected level allows are shown, but exit with 0.")]
     Check(CheckArgs),
     /// Simulate clusters on faulty networks, disks and clocks, and check every promise after every

@@ -27,6 +27,13 @@ pub struct CheckOptions {
         conflicts_with = "model"
     )]
     pub expect: Promise,
+    /// Check eventual consistency in place of linearizability, with --model set or counter. A final
+    /// read is the last read of a client, if it began after the last update. The final reads must
+    /// agree, and contain every acknowledged update and nothing else. An update without an answer
+    /// may or may not count. Of an addition and a removal, the later one wins. Let the replicas
+    /// converge, and then read once more with every client.
+    #[arg(long, requires = "model", conflicts_with_all = ["expect", "html"])]
+    pub eventual: bool,
     /// The format of the files. Detected for each file by default.
     #[arg(long, value_enum)]
     pub format: Option<AnyFormat>,
@@ -45,8 +52,8 @@ pub struct CheckOptions {
     #[arg(long = "memory", value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..=1 << 20))]
     pub memory_mib: Option<u64>,
     /// Print a JSON object for each history, with the evidence: a valid order of the operations, or
-    /// the operations that contradict each other. Operations are numbered from 0 in the order of
-    /// the file. A drain appears once for each value that it took, and once for its end.
+    /// the whole proof that there is none. Operations are numbered from 0 in the order of the file.
+    /// A drain appears once for each value that it took, and once for its end.
     #[arg(long)]
     pub json: bool,
     /// Draw the history and the evidence on an HTML page. Takes one history.
@@ -100,6 +107,7 @@ impl From<CheckArgs> for CheckOptions {
         Self {
             model: Some(args.model),
             expect: Promise::READ_COMMITTED,
+            eventual: false,
             format: args.format.map(|format| match format {
                 HistoryFormat::Json => AnyFormat::Json,
                 HistoryFormat::JepsenLog => AnyFormat::JepsenLog,

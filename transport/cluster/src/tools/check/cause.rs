@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use quorate_consistency::{History, Model, Operation, Outcome, Violation};
+use quorate_consistency::{Core, History, Model, Operation, Outcome};
 
 use super::describe::value;
 use super::values::{Value, Values};
@@ -31,19 +31,23 @@ enum Write {
 #[derive(Default)]
 struct Writers(BTreeMap<Bytes, Vec<(Write, usize)>>);
 
-/// Explains the last blocked operation by the others that are `shown`.
+/// Explains the blocked operation by the others that are `shown`.
 pub(super) fn causes<M: Model<Input: Values, Output: Values>>(
     model: &M,
     history: &History<M::Input, M::Output>,
-    violation: &Violation<M::Key, M::Output>,
+    core: &Core,
+    blocked: usize,
     shown: &[usize],
 ) -> Option<Vec<Cause>> {
     let operations = &history.operations;
-    let blocked = violation.blocked.iter();
-    let blocked = blocked.max_by_key(|it| operations[it.operation].ret)?;
-    let reader = &operations[blocked.operation];
+    let reader = &operations[blocked];
+    if let Some(token) = granted(reader) {
+        return Some(vec![earlier_grant(operations, blocked, token)?]);
+    }
     let mut registers = writers(model, operations, reader)?;
-    let is_other = |at: &&usize| **at != blocked.operation && violation.core.kept.contains(at);
+    // Unless the core is minimal, an overlapping operation is most likely harmless.
+    let matters = |at: usize| core.is_minimal || operations[at].ret < reader.call;
+    let is_other = |at: &&usize| **at != blocked && core.kept.contains(at) && matters(**at);
     let others = shown.iter().filter(is_other);
     let others: Vec<_> = others.flat_map(|at| values(&operations[*at])).collect();
     let mut causes = Vec::new();
@@ -64,7 +68,7 @@ pub(super) fn causes<M: Model<Input: Values, Output: Values>>(
         let suspects = match found {
             // The transaction found its own earlier write.
             Value::Found(_) if is_initial && (0..index).any(wrote) => continue,
-            Value::Written(_) | Value::Sum | Value::Nothing => continue,
+            Value::Written(_) | Value::Token(_) | Value::Sum | Value::Nothing => continue,
             Value::Asked(asked) => vec![("asked for", asked)],
             Value::Found(found) => vec![("found", found)],
             Value::Elements(_) | Value::Text(_) => writers.suspects(&found, &others),
@@ -89,6 +93,44 @@ pub(super) fn causes<M: Model<Input: Values, Output: Values>>(
     }
     causes.sort_by_key(|(is_harmless, _)| *is_harmless);
     Some(causes.into_iter().take(NAMED).map(|it| it.1).collect())
+}
+
+/// The fencing token that an operation was granted.
+fn granted<I, O: Values>(operation: &Operation<I, O>) -> Option<u64> {
+    let Outcome::Ok(output) = &operation.output else {
+        return None;
+    };
+    match output.values()[..] {
+        [Value::Token(token)] => Some(token),
+        _ => None,
+    }
+}
+
+/// Finds the first grant of the same token as the blocked operation got, or else an earlier grant
+/// of a greater one. A history has only one lease.
+fn earlier_grant<I, O: Values>(
+    operations: &[Operation<I, O>],
+    blocked: usize,
+    token: u64,
+) -> Option<Cause> {
+    let acquire = &operations[blocked];
+    let is_earlier = |(at, other): &(usize, &Operation<I, O>)| match granted(other) {
+        Some(same) if same == token => *at != blocked && other.call <= acquire.ret,
+        Some(different) => different > token && other.ret < acquire.call,
+        None => false,
+    };
+    let earlier = operations.iter().enumerate().filter(is_earlier);
+    let (at, grant) = earlier.min_by_key(|(_, grant)| (granted(grant), grant.ret))?;
+    let origin = if granted(grant) == Some(token) {
+        "Another acquire got the same token:"
+    } else {
+        "A greater token was granted before:"
+    };
+    let client = acquire.process;
+    Some(Cause {
+        text: format!("client {client} was granted token {token}. {origin}"),
+        writer: Some(at),
+    })
 }
 
 /// The values of the answer, and then those of the request.
@@ -217,7 +259,7 @@ impl Writers {
             Value::Written(one) | Value::Asked(one) | Value::Found(one) => vec![one.clone()],
             Value::Elements(all) => all.clone(),
             Value::Text(text) => self.pieces(text),
-            Value::Sum | Value::Nothing => Vec::new(),
+            Value::Token(_) | Value::Sum | Value::Nothing => Vec::new(),
         }
     }
 

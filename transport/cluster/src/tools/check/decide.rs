@@ -32,6 +32,24 @@ pub(super) enum Undecided {
     NoWrites,
     #[error("no read was answered, so the history proves nothing. Check why the reads failed")]
     NoReads,
+    #[error(
+        "the history has no linearizable read, so it proves nothing. Read the set at the end of the test"
+    )]
+    OnlyConfirmations,
+    #[error(
+        "no update was acknowledged, so the history proves nothing. Check that the test could reach the store"
+    )]
+    NoUpdates,
+    /// `of` names the key, if the history has keys.
+    #[error(
+        "there is no final read{of}, so the history proves nothing. After the last update, let the replicas \
+         converge, and read once more with every client"
+    )]
+    NoFinalRead { of: String },
+    #[error(
+        "the additions without an answer have too many possible sums. Record with fewer timeouts or smaller amounts"
+    )]
+    TooManySums,
     #[error("{0}")]
     Inconclusive(Inconclusive),
 }

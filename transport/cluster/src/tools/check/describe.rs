@@ -21,6 +21,11 @@ const SHOWN_MEMBERS: usize = 8;
 pub(crate) trait Describe: Values {
     /// Describes it in a few words.
     fn describe(&self) -> String;
+
+    /// Whether this answer only confirms an update of a set, and tells nothing about its elements.
+    fn only_confirms(&self) -> bool {
+        false
+    }
 }
 
 impl Describe for KeyValueInput {
@@ -175,6 +180,10 @@ impl Describe for SetOutput {
             Self::Contains(is_in) => if *is_in { "yes" } else { "no" }.to_owned(),
             Self::All(all) => list(all.iter().map(value)),
         }
+    }
+
+    fn only_confirms(&self) -> bool {
+        *self == Self::Changed(None)
     }
 }
 

@@ -7,6 +7,7 @@ use quorate_consistency::{History, Model, Operation, Outcome, Times, Violation};
 
 use super::cause::{Cause, causes};
 use super::describe::Describe;
+use super::name::Name;
 
 const PAIRS: &str = "hint: the pairs were read as values of one object. If they are [key value], name the key in each request, as in [key nil], or add a :key";
 
@@ -17,40 +18,50 @@ pub(crate) struct Explained {
     pub(super) left_out: usize,
 }
 
-/// Shows the operations that contradict each other, and the writers of the values in question.
-/// `origins` is empty if there is no file.
+/// Shows the operation that cannot be placed, the changes around it, and the writers of the values
+/// in question. `origins` is empty if there is no file.
 pub(crate) fn explain<M: Model<Input: Describe, Output: Describe>>(
     model: &M,
-    object: &str,
+    object: &Name,
     history: &History<M::Input, M::Output>,
     times: Times,
     origins: &Origins,
     violation: &Violation<M::Key, M::Output>,
 ) -> Explained {
-    let shown = violation.shown(history);
-    let causes = causes(model, history, violation, &shown).unwrap_or_default();
+    let excerpt = violation.excerpt(model, history, &[]);
+    let shown = excerpt.operations();
+    let is_context = |at: &usize| excerpt.has_core && !violation.core.kept.contains(at);
+    let essential: Vec<_> = shown.iter().copied().filter(|at| !is_context(at)).collect();
+    let causes = excerpt
+        .blocked
+        .and_then(|at| causes(model, history, &violation.core, at, &essential));
+    let causes = causes.unwrap_or_default();
     let writers = causes.iter().filter_map(|cause| cause.writer);
-    let all: BTreeSet<_> = writers.chain(shown.iter().copied()).collect();
-    let clock = Clock::new(times, all.iter().map(|at| &history.operations[*at]));
-    let line = |at: usize| {
-        let place = origins.lines.get(at).map(|line| format!("line {line}, "));
-        let part = match origins.numbers.get(at) {
-            _ if origins.drains.contains(&at) => "end of a drain, ",
-            Some(number) if origins.drains.contains(number) => "part of a drain, ",
-            _ => "",
-        };
-        place.unwrap_or_default() + part + &line(&history.operations[at], clock)
-    };
+    let all: Vec<_> = writers.chain(shown).collect();
+    let line = lines(history, times, origins, &all);
     let mut text = vec![format!("{object}: {}", violation.summary())];
-    for at in shown {
-        let blocked = violation.blocked.iter().find(|it| it.operation == at);
-        let mark = if blocked.is_some() { '>' } else { ' ' };
-        let remark = match blocked.and_then(|it| it.allowed.as_ref()) {
-            Some(allowed) => format!(" (expected: {}, for example)", allowed.describe()),
-            None if violation.core.kept.contains(&at) => String::new(),
-            None => " (only for context)".to_owned(),
-        };
-        text.push(format!("  {mark} {}{remark}", line(at)));
+    for &(gap, at) in &excerpt.rows {
+        if gap.changes > 0 {
+            text.push(format!("    {gap}"));
+        }
+        text.push(if excerpt.blocked == Some(at) {
+            let blocked = violation.blocked.iter().find(|it| it.operation == at);
+            match blocked.and_then(|it| it.allowed.as_ref()) {
+                Some(allowed) => format!(
+                    "  > {} (expected: {}, for example)",
+                    line(at),
+                    allowed.describe()
+                ),
+                None => format!("  > {}", line(at)),
+            }
+        } else if is_context(&at) {
+            format!("    {} (only for context)", line(at))
+        } else {
+            format!("    {}", line(at))
+        });
+    }
+    if excerpt.last_gap.changes > 0 {
+        text.push(format!("    {}", excerpt.last_gap));
     }
     for cause in &causes {
         text.push(cause.text.clone());
@@ -60,7 +71,7 @@ pub(crate) fn explain<M: Model<Input: Describe, Output: Describe>>(
         text.push(PAIRS.to_owned());
     }
     let total = count(origins, 0..history.len());
-    let left_out = total - count(origins, all.into_iter());
+    let left_out = total - count(origins, all.iter().copied());
     if left_out > 0 {
         text.push(format!("left out: {left_out} of {total} operations"));
     }
@@ -68,6 +79,26 @@ pub(crate) fn explain<M: Model<Input: Describe, Output: Describe>>(
         text,
         causes,
         left_out,
+    }
+}
+
+/// Returns a function that describes an operation in one line. Its unit of time suits those that
+/// are `shown`.
+pub(super) fn lines<I: Describe, O: Describe>(
+    history: &History<I, O>,
+    times: Times,
+    origins: &Origins,
+    shown: &[usize],
+) -> impl Fn(usize) -> String {
+    let clock = Clock::new(times, shown.iter().map(|at| &history.operations[*at]));
+    move |at| {
+        let place = origins.lines.get(at).map(|line| format!("line {line}, "));
+        let part = match origins.numbers.get(at) {
+            _ if origins.drains.contains(&at) => "end of a drain, ",
+            Some(number) if origins.drains.contains(number) => "part of a drain, ",
+            _ => "",
+        };
+        place.unwrap_or_default() + part + &line(&history.operations[at], clock)
     }
 }
 
@@ -192,7 +223,7 @@ mod tests {
         let explained = |times| {
             explain(
                 &Register::new(),
-                "the register",
+                &Name::Only("the register"),
                 &history,
                 times,
                 &Origins::default(),
@@ -203,7 +234,7 @@ mod tests {
         assert_eq!(
             explained(Times::Nanoseconds),
             [
-                "the register: 2 answers contradict each other",
+                "the register: no order of the operations explains the marked answer",
                 "    client 1, 0.000000 to 0.000010 s: write \"a\": written",
                 "  > client 2, 1.500000 to 1.500001 s: read: nothing (expected: \"a\", for example)",
             ]

@@ -11,9 +11,11 @@ use quorate_consistency::{
 };
 
 use super::args::{AnyFormat, CheckOptions, Model};
-use super::load::{LoadError, read, read_lease, read_transactions};
+use super::load::{LoadError, Reads, read, read_lease, read_transactions};
+use super::unsupported;
 
-/// Adds a hint to the error of a file, if other options can read all of it.
+/// Adds a hint to the error of a file, if other options can read all of it, or if it holds a
+/// well-known workload that is not supported.
 pub(super) fn hinted(error: LoadError, path: &Path, args: &CheckOptions) -> LoadError {
     let (named, has_model) = (args.format, args.model.is_some());
     let hint = |format| {
@@ -54,13 +56,22 @@ pub(super) fn hinted(error: LoadError, path: &Path, args: &CheckOptions) -> Load
             _ => format!("To read the file, {advice}"),
         })
     };
-    match formats_to_try(&error, named).into_iter().find_map(hint) {
+    let hint = formats_to_try(&error, named).into_iter().find_map(hint);
+    match hint.or_else(|| is_about_content(&error).then(|| unsupported::workload(path))?) {
         Some(hint) => LoadError::Hinted {
             error: Box::new(error),
             hint,
         },
         None => error,
     }
+}
+
+/// Whether the file could be opened, and has content that the reader did not understand.
+const fn is_about_content(error: &LoadError) -> bool {
+    matches!(
+        error,
+        LoadError::Events { .. } | LoadError::Json(_) | LoadError::OnlyJson(_)
+    )
 }
 
 /// Returns the values of `--format` that may get past an error.
@@ -100,7 +111,7 @@ fn starts(model: Model, args: &CheckOptions) -> bool {
 fn reads(model: Model, path: &Path, format: Option<AnyFormat>) -> bool {
     macro_rules! with {
         ($model:expr) => {
-            read(&$model, path, format).is_ok()
+            read(&$model, path, format, Reads::Linearizable).is_ok()
         };
     }
     match model {

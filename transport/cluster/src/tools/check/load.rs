@@ -99,6 +99,13 @@ pub(super) enum LoadError {
     OnlyWeaker { weaker: usize },
 }
 
+/// The reads of a file that belong to the history. Only JSON lines give reads a level.
+#[derive(Clone, Copy, Eq, PartialEq)]
+pub(super) enum Reads {
+    Linearizable,
+    All,
+}
+
 /// A file with a progress bar.
 pub(super) type Source = ProgressBarIter<Box<dyn Read + Send>>;
 
@@ -152,7 +159,7 @@ pub(super) fn open(
 ///
 /// Events that do not fit one object are read again as events of independent objects. This order
 /// lets a single object hold pairs.
-pub(super) fn read<M>(model: &M, path: &Path, named: Option<AnyFormat>) -> Load<M>
+pub(super) fn read<M>(model: &M, path: &Path, named: Option<AnyFormat>, reads: Reads) -> Load<M>
 where
     M: EventModel + JsonModel<Input: Clone, Output: Clone>,
 {
@@ -163,14 +170,14 @@ where
         }) => Some(*place),
         _ => None,
     };
-    let one = read_with(model, path, named, false);
+    let one = read_with(model, path, named, reads, false);
     if one.as_ref().is_ok_and(|one| one.origins.has_keyed_cas) {
-        return read_with(model, path, named, true).or(one);
+        return read_with(model, path, named, reads, true).or(one);
     }
     let Some(first) = refused_at(&one).filter(|_| !model.uses_key()) else {
         return one;
     };
-    match read_with(model, path, named, true) {
+    match read_with(model, path, named, reads, true) {
         Err(LoadError::Open(why)) => one.map_err(|error| LoadError::Hinted {
             error: Box::new(error),
             hint: format!("If the history has independent keys: {why}"),
@@ -184,18 +191,29 @@ where
 /// Reads a history of a lease, which has no events of Jepsen.
 pub(super) fn read_lease(path: &Path, named: Option<AnyFormat>) -> Load<FencedLease> {
     match open(path, named)? {
-        (reader, Format::Json) => load_json(&FencedLease::new(), reader, named.is_none()),
+        (reader, Format::Json) => load_json(
+            &FencedLease::new(),
+            reader,
+            named.is_none(),
+            Reads::Linearizable,
+        ),
         (_, format) => Err(LoadError::OnlyJson(format)),
     }
 }
 
-fn read_with<M>(model: &M, path: &Path, named: Option<AnyFormat>, has_keys: bool) -> Load<M>
+fn read_with<M>(
+    model: &M,
+    path: &Path,
+    named: Option<AnyFormat>,
+    reads: Reads,
+    has_keys: bool,
+) -> Load<M>
 where
     M: EventModel + JsonModel<Input: Clone, Output: Clone>,
 {
     let (reader, format) = open(path, named)?;
     let notation = match format {
-        Format::Json => return load_json(model, reader, named.is_none()),
+        Format::Json => return load_json(model, reader, named.is_none(), reads),
         Format::JepsenLog => Notation::Log,
         Format::Edn => Notation::Edn,
         transactions => return Err(LoadError::Transactions(transactions)),
@@ -231,13 +249,18 @@ fn unknown(reader: impl BufRead) -> LoadError {
     }
 }
 
-fn load_json<M>(model: &M, reader: BufReader<Source>, is_guessed: bool) -> Load<M>
+fn load_json<M>(model: &M, reader: BufReader<Source>, is_guessed: bool, reads: Reads) -> Load<M>
 where
     M: JsonModel<Input: Clone, Output: Clone>,
 {
     let mut lines = Vec::new();
     let records = read_history_with_lines::<M>(reader, ReadLimits::default(), &mut lines);
-    let records = records.map_err(LoadError::Json)?;
+    let mut records = records.map_err(LoadError::Json)?;
+    if reads == Reads::All {
+        for record in &mut records {
+            record.level = None;
+        }
+    }
     let (history, numbers) = linearizable(model, &records);
     // An empty history would pass every check. It is more likely a wrong file or a broken recorder.
     if records.is_empty() {

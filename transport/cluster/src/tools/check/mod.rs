@@ -1,5 +1,5 @@
-//! `quorate check`: checks whether a recorded history is linearizable, or which isolation its
-//! transactions keep, and shows where it breaks its promise.
+//! `quorate check`: checks whether a recorded history is linearizable or eventually consistent, or
+//! which isolation its transactions keep, and shows where it breaks its promise.
 
 mod advice;
 pub(crate) mod args;
@@ -7,6 +7,7 @@ mod bar;
 mod cause;
 mod decide;
 mod describe;
+mod eventual;
 mod examples;
 pub(crate) mod explain;
 mod findings;
@@ -16,12 +17,14 @@ mod independent;
 mod length;
 mod limits;
 mod load;
+pub(crate) mod name;
 mod outcome;
 mod picture;
 mod report;
 mod run;
 mod source;
 mod transactions;
+mod unsupported;
 mod values;
 mod worker;
 

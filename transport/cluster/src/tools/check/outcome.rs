@@ -42,6 +42,8 @@ pub(super) enum CheckError {
     NoInitial,
     #[error("--initial is not a 64-bit integer, which --model counter needs")]
     NoNumber,
+    #[error("--eventual is only for the models set and counter")]
+    NoEventual,
     #[error("{0}")]
     Load(#[from] LoadError),
     /// The error, and the lines of its transactions.
@@ -58,9 +60,11 @@ pub(super) enum CheckError {
 impl CheckError {
     pub(super) const fn checked(&self) -> Checked {
         match self {
-            Self::Load(_) | Self::Unusable(..) | Self::NoInitial | Self::NoNumber => {
-                Checked::Unreadable
-            }
+            Self::Load(_)
+            | Self::Unusable(..)
+            | Self::NoInitial
+            | Self::NoNumber
+            | Self::NoEventual => Checked::Unreadable,
             Self::Undecided(_) | Self::Contradiction(_) => Checked::Undecided,
         }
     }

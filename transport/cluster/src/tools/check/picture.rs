@@ -10,6 +10,7 @@ use super::decide::Undecided;
 use super::describe::Describe;
 use super::explain::Explained;
 use super::load::Loaded;
+use super::name::Name;
 
 #[derive(Debug, thiserror::Error)]
 #[error("cannot write the picture to {path}: {source}")]
@@ -24,10 +25,10 @@ struct Names<N>(N);
 impl<M, N> Labels<M> for Names<N>
 where
     M: Model<Input: Describe, Output: Describe>,
-    N: Fn(&M::Key) -> String,
+    N: Fn(&M::Key) -> Name,
 {
     fn object(&self, key: &M::Key, to: &mut dyn Write) -> fmt::Result {
-        to.write_str(&self.0(key))
+        write!(to, "{}", self.0(key))
     }
 
     fn input(&self, input: &M::Input, to: &mut dyn Write) -> fmt::Result {
@@ -43,7 +44,7 @@ pub(super) fn write<M>(
     to: &Path,
     of: &Path,
     model: &M,
-    name: impl Fn(&M::Key) -> String,
+    name: impl Fn(&M::Key) -> Name,
     loaded: &Loaded<M::Input, M::Output>,
     decided: Result<&Linearizability<M::Key, M::Output>, &Undecided>,
     explained: Option<&Explained>,

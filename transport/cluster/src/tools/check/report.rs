@@ -11,17 +11,74 @@ use serde_json::{Value, json};
 use super::describe::Describe;
 use super::explain::{Explained, count, explain};
 use super::load::Loaded;
+use super::name::Name;
 
 pub(super) struct Report {
     pub(super) text: String,
     pub(super) json: Value,
 }
 
+/// The part of a report that does not depend on the verdict.
+pub(super) struct Overview {
+    /// The size of the history, for the first line.
+    pub(super) counted: String,
+    pub(super) json: Value,
+    ignored: Option<String>,
+}
+
+impl Overview {
+    pub(super) fn new<I, O>(path: &Path, loaded: &Loaded<I, O>, objects: usize) -> Self {
+        let history = &loaded.history;
+        let operations = count(&loaded.origins, 0..history.len());
+        let mut counted = match operations {
+            1 => "1 operation".to_owned(),
+            number => format!("{number} operations"),
+        };
+        if objects > 1 {
+            let _ = write!(counted, " on {objects} keys");
+        }
+        if loaded.weaker > 0 {
+            let _ = write!(
+                counted,
+                "; reads at weaker levels, not checked: {}",
+                loaded.weaker
+            );
+        }
+        if loaded.is_guessed && loaded.format != quorate_consistency::formats::Format::Json {
+            let _ = write!(counted, "; format: {}", loaded.format);
+        }
+        let failed = history.operations.iter();
+        let failed = failed.filter(|one| matches!(one.output, Outcome::Failed));
+        let ignored = ignored(failed.count(), &loaded.ignored);
+        let json = json!({
+            "file": path.display().to_string(),
+            "format": loaded.format.to_string(),
+            "operations": operations,
+            "weaker": loaded.weaker,
+            "objects": objects,
+            "ignored": ignored,
+        });
+        Self {
+            counted,
+            json,
+            ignored,
+        }
+    }
+
+    /// Completes the text of a verdict.
+    pub(super) fn report(&self, mut text: String, json: Value) -> Report {
+        if let Some(ignored) = &self.ignored {
+            let _ = write!(text, "\n  ignored: {ignored}");
+        }
+        Report { text, json }
+    }
+}
+
 /// Also returns the explanation of a violation, for the picture.
 pub(super) fn report<M>(
     model: &M,
     path: &Path,
-    name: impl Fn(&M::Key) -> String,
+    name: impl Fn(&M::Key) -> Name,
     loaded: &Loaded<M::Input, M::Output>,
     verdict: &Linearizability<M::Key, M::Output>,
 ) -> (Report, Option<Explained>)
@@ -31,35 +88,9 @@ where
     let history = &loaded.history;
     let objects = history.operations.iter().map(|o| model.key(&o.input));
     let objects = objects.collect::<BTreeSet<_>>().len();
-    let operations = count(&loaded.origins, 0..history.len());
-    let mut counted = match operations {
-        1 => "1 operation".to_owned(),
-        number => format!("{number} operations"),
-    };
-    if objects > 1 {
-        let _ = write!(counted, " on {objects} keys");
-    }
-    if loaded.weaker > 0 {
-        let _ = write!(
-            counted,
-            "; reads at weaker levels, not checked: {}",
-            loaded.weaker
-        );
-    }
-    if loaded.is_guessed && loaded.format != quorate_consistency::formats::Format::Json {
-        let _ = write!(counted, "; format: {}", loaded.format);
-    }
-    let failed = history.operations.iter();
-    let failed = failed.filter(|one| matches!(one.output, Outcome::Failed));
-    let ignored = ignored(failed.count(), &loaded.ignored);
-    let mut json = json!({
-        "file": path.display().to_string(),
-        "format": loaded.format.to_string(),
-        "operations": operations,
-        "weaker": loaded.weaker,
-        "objects": objects,
-        "ignored": ignored,
-    });
+    let overview = Overview::new(path, loaded, objects);
+    let counted = &overview.counted;
+    let mut json = overview.json.clone();
     // JSON numbers the operations as they stand in the file, from 0.
     let number = |at: &usize| loaded.origins.numbers.get(*at).copied();
     let numbers = |all: &[usize]| all.iter().filter_map(number).collect::<Vec<_>>();
@@ -69,7 +100,7 @@ where
             json["verdict"] = "holds".into();
             json["order"] = order
                 .iter()
-                .map(|one| json!({ "object": name(&one.key), "operations": numbers(&one.operations) }))
+                .map(|one| json!({ "object": name(&one.key).bare(), "operations": numbers(&one.operations) }))
                 .collect();
             format!("linearizable ({counted})")
         }
@@ -93,7 +124,7 @@ where
             });
             json["verdict"] = "violated".into();
             json["violation"] = json!({
-                "object": object,
+                "object": object.bare(),
                 "kept": numbers(&core.kept),
                 "lines": core.kept.iter().map(|at| lines[*at]).collect::<Vec<_>>(),
                 "perhaps": numbers(&core.perhaps),
@@ -113,11 +144,7 @@ where
             format!("undecided: {reason}")
         }
     };
-    let text = match ignored {
-        Some(ignored) => format!("{text}\n  ignored: {ignored}"),
-        None => text,
-    };
-    (Report { text, json }, explanation)
+    (overview.report(text, json), explanation)
 }
 
 /// Lists what the verdict does not depend on.

@@ -5,19 +5,23 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use bytes::Bytes;
+use quorate_consistency::formats::EventModel;
 use quorate_consistency::{
-    Counter, FencedLease, KeyValue, KeyValueInput, KeyValueOutput, MultiRegister, Mutex,
-    PriorityQueue, Queue, Register, Set, Stack, Strings, Verdict, verify,
+    Counter, FencedLease, JsonModel, KeyValue, KeyValueInput, KeyValueOutput, MultiRegister, Mutex,
+    Outcome, PriorityQueue, Queue, Register, Set, Stack, Strings, Verdict, verify,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::args::{CheckArgs, CheckOptions, Model};
+use super::decide::Undecided;
 use super::describe::Describe;
+use super::eventual::{self, Converges};
 use super::hint::hinted;
 use super::independent::Independent;
 use super::limits::Limits;
-use super::load::{Load, Loaded, read, read_lease};
+use super::load::{Loaded, Reads, read, read_lease};
+use super::name::Name;
 use super::outcome::{CheckError, Checked, Decided, Found};
 use super::picture;
 use super::report::{Report, report};
@@ -165,29 +169,26 @@ fn with_verdict(args: &CheckOptions, path: &Path, decided: &Decided) -> FileResu
 
 fn check_path(args: &CheckOptions, path: &Path, found: Found<'_>) -> Result<Decided, CheckError> {
     let limits = Limits::start(args);
+    let hinted = |error| hinted(error, path, args);
     /// Checks a file with a model. With a name, the model has a single object for each key.
     macro_rules! with {
-        ($model:expr) => {
-            check_file(
-                args,
-                limits,
-                &$model,
-                read(&$model, path, args.format),
-                path,
-                found,
-                of_key,
-            )
-        };
+        ($model:expr) => {{
+            let loaded = read(&$model, path, args.format, Reads::Linearizable).map_err(hinted)?;
+            check_file(args, limits, &$model, &loaded, path, found, |key| {
+                Name::of_key(key)
+            })
+        }};
         ($model:expr, $name:literal) => {
-            with!($model, None, |(key, ())| key
-                .as_ref()
-                .map_or_else(|| $name.to_owned(), of_key))
+            with!($model, None, |(key, ())| name_of(key, $name))
         };
         ($model:expr, $setup:expr, $name:expr) => {{
-            let (model, setup) = ($model, $setup);
-            let loaded = read(&model, path, args.format).map(Loaded::keyed);
-            let model = Independent { model, setup };
-            check_file(args, limits, &model, loaded, path, found, $name)
+            let model = Independent {
+                model: $model,
+                setup: $setup,
+            };
+            let loaded = read(&model.model, path, args.format, Reads::Linearizable);
+            let loaded = loaded.map_err(hinted)?.keyed();
+            check_file(args, limits, &model, &loaded, path, found, $name)
         }};
     }
     let initial = args.initial_value();
@@ -196,6 +197,9 @@ fn check_path(args: &CheckOptions, path: &Path, found: Found<'_>) -> Result<Deci
         return transactions::check(args, path, found);
     };
     match model {
+        _ if args.eventual && !matches!(model, Model::Set | Model::Counter) => {
+            Err(CheckError::NoEventual)
+        }
         Model::Register => with!(
             initial.map_or_else(Register::new, |all| Register::starting_at(bytes(all))),
             "the register"
@@ -204,61 +208,122 @@ fn check_path(args: &CheckOptions, path: &Path, found: Found<'_>) -> Result<Deci
             initial.map_or_else(MultiRegister::new, |all| MultiRegister::all_at(bytes(all))),
             "the registers"
         ),
-        Model::Counter => with!(
-            match initial.map(str::parse) {
+        Model::Counter => {
+            let counter = match initial.map(str::parse) {
                 None => Counter::new(),
                 Some(Ok(sum)) => Counter::starting_at(sum),
                 Some(Err(_)) => return Err(CheckError::NoNumber),
-            },
-            "the counter"
-        ),
+            };
+            check_converging(args, limits, counter, path, found, "the counter")
+        }
         Model::Kv if initial.is_some() => {
             let key = Bytes::new();
             let put = initial
                 .map(bytes)
                 .map(|value| KeyValueInput::Put { key, value });
             let setup = put.zip(Some(KeyValueOutput::Written { revision: None }));
-            with!(KeyValue, setup, |(_, key)| of_key(key))
+            with!(KeyValue, setup, |(_, key)| Name::of_key(key))
         }
         _ if initial.is_some() => Err(CheckError::NoInitial),
         Model::Kv => with!(KeyValue),
         Model::Strings => with!(Strings),
-        Model::Set => with!(Set::new(), "the set"),
+        Model::Set => check_converging(args, limits, Set::new(), path, found, "the set"),
         Model::Queue => with!(Queue::new(), "the queue"),
         Model::Stack => with!(Stack::new(), "the stack"),
         Model::PriorityQueue => with!(PriorityQueue::new(), "the queue"),
         Model::Mutex => with!(Mutex::new(), "the lock"),
         Model::Lease => {
-            let (loaded, name) = (read_lease(path, args.format), |_: &()| "the lease".into());
-            check_file(args, limits, &FencedLease::new(), loaded, path, found, name)
+            let loaded = read_lease(path, args.format).map_err(hinted)?;
+            let name = |_: &()| Name::Only("the lease");
+            check_file(
+                args,
+                limits,
+                &FencedLease::new(),
+                &loaded,
+                path,
+                found,
+                name,
+            )
         }
     }
 }
 
-fn of_key(key: &Bytes) -> String {
-    String::from_utf8_lossy(key).into_owned()
+/// Names an object by its key, or by `only` if the file has no keys.
+fn name_of(key: &Option<Bytes>, only: &'static str) -> Name {
+    key.as_deref().map_or(Name::Only(only), Name::of_key)
+}
+
+/// Checks a set or a counter. They have `--eventual`, and a hint at that option.
+fn check_converging<M>(
+    args: &CheckOptions,
+    limits: Limits,
+    model: M,
+    path: &Path,
+    found: Found<'_>,
+    only: &'static str,
+) -> Result<Decided, CheckError>
+where
+    M: Converges<Key = ()> + EventModel + JsonModel<Input: Clone, Output: Clone>,
+{
+    let independent = Independent { model, setup: None };
+    let model = &independent.model;
+    let load = |reads| {
+        let loaded = read(model, path, args.format, reads).map(Loaded::keyed);
+        loaded.map_err(|error| hinted(error, path, args))
+    };
+    if args.eventual {
+        let name = |key: &_| name_of(key, only);
+        return Ok(eventual::check(model, path, name, &load(Reads::All)?)?);
+    }
+    let loaded = load(Reads::Linearizable)?;
+    let name = |(key, ()): &_| name_of(key, only);
+    let mut decided = check_file(args, limits, &independent, &loaded, path, found, name)?;
+    if decided.checked == Checked::Violated {
+        let converges = if loaded.weaker == 0 {
+            eventual::holds(model, &loaded)
+        } else {
+            drop(loaded);
+            load(Reads::All).is_ok_and(|all| eventual::holds(model, &all))
+        };
+        if converges {
+            decided.report.text += &format!("\n  hint: {}", eventual::HINT);
+            decided.report.json["hint"] = eventual::HINT.into();
+        }
+    }
+    Ok(decided)
 }
 
 fn check_file<M>(
     args: &CheckOptions,
     limits: Limits,
     model: &M,
-    loaded: Load<M>,
+    loaded: &Loaded<M::Input, M::Output>,
     path: &Path,
     found: Found<'_>,
-    name: impl Fn(&M::Key) -> String,
+    name: impl Fn(&M::Key) -> Name,
 ) -> Result<Decided, CheckError>
 where
     M: quorate_consistency::Model<Input: Describe, Output: Describe>,
 {
-    let loaded = loaded.map_err(|error| hinted(error, path, args))?;
-    let describe = |verdict: &_| report(model, path, &name, &loaded, verdict);
+    let describe = |verdict: &_| report(model, path, &name, loaded, verdict);
     let decided = limits.decide(model, &loaded.history, |verdict| {
         found(Checked::Violated, describe(verdict).0);
     });
+    let only_confirms = loaded
+        .history
+        .operations
+        .iter()
+        .all(|one| match &one.output {
+            Outcome::Ok(output) => output.only_confirms(),
+            _ => true,
+        });
+    let decided = match decided {
+        Ok(Verdict::Holds(_)) if only_confirms => Err(Undecided::OnlyConfirmations),
+        decided => decided,
+    };
     let draw = |decided: Result<&_, &_>, explained: Option<&_>| {
         args.html.as_ref().is_none_or(|page| {
-            picture::write(page, path, model, &name, &loaded, decided, explained)
+            picture::write(page, path, model, &name, loaded, decided, explained)
                 .inspect_err(|error| eprintln!("quorate check: {error}"))
                 .is_ok()
         })

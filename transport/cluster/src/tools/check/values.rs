@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorate_consistency::{self as model, Expected, MicroInput, MicroOutput};
 
 use super::independent::Keyed;
-use Value::{Asked, Elements, Found, Nothing, Sum, Text, Written};
+use Value::{Asked, Elements, Found, Nothing, Sum, Text, Token, Written};
 
 #[derive(PartialEq)]
 pub(crate) enum Value {
@@ -16,6 +16,8 @@ pub(crate) enum Value {
     Elements(Vec<Bytes>),
     /// A string that consists of written pieces.
     Text(Bytes),
+    /// A fencing token that was granted.
+    Token(u64),
     /// The request writes a value that it does not name.
     Sum,
     Nothing,
@@ -60,9 +62,11 @@ values! {
     QueueInput: { Self::Enqueue(value) => [Written(value)] }
     StackInput: { Self::Push(value) => [Written(value)] }
     FencedLeaseInput: { Self::Write { value, .. } => [Written(value)] }
-    RegisterOutput, QueueOutput, StackOutput, FencedLeaseOutput: {
+    FencedLeaseOutput: {
         Self::Value(Some(value)) => [Found(value)],
+        Self::Granted { token } => [Token(token)],
     }
+    RegisterOutput, QueueOutput, StackOutput: { Self::Value(Some(value)) => [Found(value)] }
     PriorityQueueInput: { Self::Insert(value) => [Written(value.to_string().into())] }
     PriorityQueueOutput: { Self::Value(Some(value)) => [Found(value.to_string().into())] }
     SetInput: {

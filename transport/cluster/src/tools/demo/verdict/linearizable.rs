@@ -10,6 +10,7 @@ use super::example::stale_read;
 use super::writes::{Acknowledged, Writes};
 use super::{Judgement, Verdict, at, grouped, shown, written};
 use crate::tools::check::explain::explain;
+use crate::tools::check::name::Name;
 use crate::tools::demo::history::Record;
 use crate::tools::demo::plan::Phase;
 use crate::tools::demo::record::{Action, Op};
@@ -43,7 +44,7 @@ pub(super) fn judge(ops: &[Op], records: &[Record], writes: &Writes) -> Verdict 
             }
         }
         Checked::Violated(violation) => {
-            let key = String::from_utf8_lossy(&violation.key);
+            let key = Name::of_key(&violation.key);
             let times = Times::Nanoseconds;
             let explained = explain(
                 &KeyValue,
@@ -166,7 +167,7 @@ mod tests {
             "{verdict:?}"
         );
         assert!(
-            verdict.details[1].contains("answers contradict each other"),
+            verdict.details[1].contains("explains the marked answer"),
             "{verdict:?}"
         );
     }
