@@ -39,7 +39,6 @@ pub use crate::{commands::job::enter_watchdog, interrupts::die_if_interrupted};
         quorate status                    show what a running cluster does\n  \
         quorate kv put colour red         write a key\n  \
         quorate check --model kv h.jsonl  check a recorded history\n  \
-        quorate check --model set --eventual h.edn       check that the replicas of a set converge\n  \
         quorate check transactions.edn    find out which isolation a database kept\n  \
         quorate sim --seeds 0..1000       run 1,000 simulated clusters\n\n\
         Log lines go to stderr. RUST_LOG selects them, for example RUST_LOG=quorate=debug."
@@ -106,6 +105,7 @@ pub enum Command {
     /// kafka and bank, and the reports of etcd's robustness tests.
     #[command(after_help = "EXAMPLES:\n  \
         quorate check --model kv h.jsonl --html h.html   check a key-value store, and draw the result\n  \
+        quorate check --model set --eventual h.edn       check that the replicas of a set converge\n  \
         quorate check transactions.edn                   find out which isolation a database kept\n\n\
         Each LINE of a JSON history is one operation:\n  \
         {\"process\":6,\"call_ns\":400,\"return_ns\":1845,\"op\":{\"get\":{\"key\":\"a\"}},\
@@ -116,9 +116,10 @@ pub enum Command {
         \"result\":{\"ok\":{\"results\":[{},{\"value\":[1]}]}}}\n\
         The docs of the crate quorate-consistency describe the format.\n\n\
         EXIT CODES: 0 all histories keep the level of --expect, or with --model are linearizable, or with\n\
-        --eventual converge; 1 one does not; 2 one cannot be read or used, or an option is wrong; 3 one was not\n\
-        decided within --seconds and --memory, or proves nothing: no write had a visible effect, with --model\n\
-        all its reads failed, a set was never read, or --eventual found no final read.\n\
+        --eventual converge; 1 one does not; 2 one cannot be read or used, or an option is wrong; 3 one\n\
+        was not decided, for example within --seconds and --memory, or proves nothing: no write had a\n\
+        visible effect, with --model all its reads failed, a set was never read, or --eventual found no\n\
+        final read.\n\
         Anomalies that the expected level allows are shown, but exit with 0.")]
     Check(CheckArgs),
     /// Simulate clusters on faulty networks, disks and clocks, and check every promise after every
