@@ -18,7 +18,8 @@ use crate::{History, Inconclusive, Model, Operation, Outcome, Verdict};
 /// [Failed](crate::Outcome::Failed) operations are ignored. Operations of
 /// [unknown](crate::Outcome::Unknown) outcome may take effect at any time after their call, or
 /// never. Each object is checked separately, and with a [fast algorithm](Model::quick) if the model
-/// has one. The violation is the earliest one, unless the history before it is too hard to decide.
+/// has one. The violation is the earliest one, unless the history before it is too hard to decide,
+/// or an operation that overlaps it has much shorter evidence.
 ///
 /// A history without answers is linearizable. If your test must fail when the store is down, also
 /// assert [`History::has_answers`], and that it lacks neither [writes](History::lacks_writes) nor

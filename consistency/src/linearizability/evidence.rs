@@ -88,6 +88,7 @@ impl<'a, M: Model> Evidence<'a, M> {
         let (order, allowed) = self.possible(object, operation).unzip();
         if order.is_none()
             && let Some(earlier) = self.before(object, judge.ret(operation))
+            && !self.is_vague_echo(object, &earlier, operation)
         {
             return earlier;
         }
@@ -104,6 +105,14 @@ impl<'a, M: Model> Evidence<'a, M> {
             blocked: Some(Blocked { operation, allowed }),
             ..Lead::new(if is_enough { few } else { part }, None)
         }
+    }
+
+    /// Whether a violation that only a long search shows begins while a refuted operation runs. It
+    /// usually is an effect of that operation, and would shrink badly.
+    fn is_vague_echo(&mut self, object: &Part, earlier: &Lead<M::Output>, refuted: usize) -> bool {
+        earlier.searched.is_some()
+            && earlier.part.len() > MAX_PRUNED_ORDER
+            && self.before(object, self.judge.call(refuted)).is_none()
     }
 
     /// Finds an order of all answers of the object before that of an operation. Returns it with the

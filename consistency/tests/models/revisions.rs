@@ -230,7 +230,7 @@ type Fault<S> = fn(
 /// With no step for a search, only the rules can decide.
 fn decides<S: Store>(operations: u64, faults: &[Fault<S>]) {
     let model = S::Model::default();
-    for seed in seeds(0..bound(8, 28)) {
+    for seed in seeds(0..bound(8, 32)) {
         let history = record::<S>(seed, 30, operations, 10);
         match check(&model, &history, Budget::steps(0)) {
             Verdict::Holds(order) => assert_eq!(verify(&model, &history, &order), Ok(())),

@@ -66,6 +66,7 @@ fn order_resource<V: Clone + Eq + Hash>(
                         token: *token,
                         first_return,
                         last_call,
+                        is_raise: matches!(operation.action.0, In::Raise { .. }),
                         at,
                     });
                 } else {
@@ -80,7 +81,7 @@ fn order_resource<V: Clone + Eq + Hash>(
     let mut previous = 0;
     for blocks in sequence.chunk_by_mut(|one, next| one.token == next.token) {
         let token = blocks[0].token;
-        raise_first(blocks, operations);
+        raise_first(blocks);
         let refused = refusals.range(previous..token).map(|(_, ret)| *ret);
         if refused
             .min()
@@ -107,22 +108,24 @@ struct Block {
     token: u64,
     first_return: u64,
     last_call: u64,
+    is_raise: bool,
     at: usize,
 }
 
 /// Moves raises before the writes of their token, so that the previous value can be read for
 /// longer.
-fn raise_first<V>(blocks: &mut [Block], operations: &[Operation<'_, V>]) {
-    let is_raise = |block: &Block| matches!(operations[block.at].action.0, In::Raise { .. });
-    let writes = blocks.iter().filter(|block| !is_raise(block));
+fn raise_first(blocks: &mut [Block]) {
+    let writes = blocks.iter().filter(|block| !block.is_raise);
     let deadline = writes.map(|it| it.first_return).min().unwrap_or(u64::MAX);
-    blocks.sort_by_key(|block| !(is_raise(block) && block.last_call <= deadline));
+    blocks.sort_by_key(|block| !(block.is_raise && block.last_call <= deadline));
 }
 
 /// Of the blocks that can be the first of their token, moves the one that was called first to the
 /// front. It explains the most refusals of older tokens.
 fn begin_early<V>(blocks: &mut [Block], operations: &[Operation<'_, V>]) {
-    let mut returns = Vec::from_iter(blocks.iter().map(|it| (it.first_return, it.at)));
+    // A raise can stand between a write and its reads.
+    let writes = blocks.iter().filter(|block| !block.is_raise);
+    let mut returns = Vec::from_iter(writes.map(|it| (it.first_return, it.at)));
     returns.sort_unstable();
     let can_be_first = |block: &Block| {
         let first_of_others = returns.iter().find(|(_, at)| *at != block.at);
