@@ -85,6 +85,8 @@ struct Current<'a, M: Model> {
     key: M::Key,
     object: Part,
     search: Search<'a, M>,
+    /// Whether its windows were checked.
+    has_stalled: bool,
 }
 
 /// The progress of a [`Checker`].
@@ -154,8 +156,8 @@ impl<'a, M: Model> Checker<'a, M> {
     /// If the search finds a violation, the remaining fuel is used to
     /// [shrink](crate::Violation::shrink) it, within limits. These steps come on top of the fuel:
     ///
-    /// - Checking short windows when the search has stalled: 50 million at most, and usually a few
-    ///   hundred for each operation.
+    /// - Checking short windows when the search has stalled: about 60 million at most, and usually
+    ///   a few hundred for each operation.
     /// - Finding the earliest violation: about 2,000 for each operation, and 20 million at most.
     /// - Shrinking a violation that needed no search: 20,000, plus 125 for each of its first 10,000
     ///   operations.
@@ -189,6 +191,7 @@ impl<'a, M: Model> Checker<'a, M> {
                     key,
                     object,
                     search,
+                    has_stalled: false,
                 });
                 continue;
             };
@@ -215,11 +218,16 @@ impl<'a, M: Model> Checker<'a, M> {
                     Some(lead) => {
                         return Some(self.violated((current.key, current.object), lead, fuel));
                     }
-                    None => self.current = Some(current),
+                    None => {
+                        current.has_stalled = true;
+                        self.current = Some(current);
+                    }
                 },
                 Err(Stopped::OutOfMemory) => {
                     drop(current.search);
-                    if let Some(lead) = self.in_a_window(&current.object) {
+                    if !current.has_stalled
+                        && let Some(lead) = self.in_a_window(&current.object)
+                    {
                         return Some(self.violated((current.key, current.object), lead, fuel));
                     }
                     let limit = self.judge.memory_bytes;
@@ -269,8 +277,11 @@ impl<'a, M: Model> Checker<'a, M> {
     /// Looks for a local contradiction in an object whose search has stalled.
     fn in_a_window(&self, object: &Part) -> Option<Lead<M::Output>> {
         let judge = Some(&self.judge).filter(|judge| !judge.is_general)?;
-        let suspects = window::contradiction(judge, object)?;
-        let part = judge.relaxed(object, |number| !suspects.contains(&object.kept[number]));
+        let mut suspects = window::contradiction(judge, object)?;
+        suspects.sort_unstable();
+        let part = judge.relaxed(object, |number| {
+            suspects.binary_search(&object.kept[number]).is_err()
+        });
         let blocked = judge.by_return(&suspects).pop().map(|operation| Blocked {
             operation,
             allowed: None,

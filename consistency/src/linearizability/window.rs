@@ -38,10 +38,20 @@ pub(super) fn contradiction<M: Model>(judge: &Judge<'_, M>, object: &Part) -> Op
         let window = starts.find_map(|start| {
             let window = &windows.answered[start..count.min(start + size)];
             let window = Vec::from_iter(window);
-            windows.refutes(&window, &mut fuel).then_some(window)
+            windows
+                .refutes(&window, Earlier::Done, &mut fuel)
+                .then_some(window)
         })?;
-        Some(windows.shrink(window))
+        Some(windows.evidence(window))
     })
+}
+
+/// What a window assumes of the changes that returned before its first call.
+#[derive(Clone, Copy, Eq, PartialEq)]
+enum Earlier {
+    Done,
+    /// Their answers are ignored, so they may still take effect.
+    Ignored,
 }
 
 /// For each state, the state after an operation.
@@ -139,8 +149,24 @@ impl Windows {
         Some(Self { answered, inputs })
     }
 
+    /// The answers that a refuted window needs, from inside and from before it.
+    fn evidence(&self, window: Vec<&Answered>) -> Vec<usize> {
+        let is_enough = self.refutes(&window, Earlier::Ignored, &mut Fuel::new(STEPS_PER_SIZE));
+        let earlier = if is_enough {
+            Earlier::Ignored
+        } else {
+            Earlier::Done
+        };
+        let mut needed = self.shrink(window, earlier);
+        if let Some(first) = needed.first().map(|it| it.call).filter(|_| !is_enough) {
+            let changes = self.answered.iter().filter(|it| !it.is_observation);
+            needed.extend(changes.filter(|it| it.ret < first));
+        }
+        needed.iter().map(|one| one.position).collect()
+    }
+
     /// Removes the answers that the contradiction does not need.
-    fn shrink(&self, mut window: Vec<&Answered>) -> Vec<usize> {
+    fn shrink<'a>(&self, mut window: Vec<&'a Answered>, earlier: Earlier) -> Vec<&'a Answered> {
         let mut fuel = Fuel::new(STEPS_PER_SIZE);
         let mut size = window.len().div_ceil(2);
         while size > 0 {
@@ -148,31 +174,38 @@ impl Windows {
             while end > 0 {
                 let start = end.saturating_sub(size);
                 let shorter = [&window[..start], &window[end..]].concat();
-                if self.refutes(&shorter, &mut fuel) {
+                if self.refutes(&shorter, earlier, &mut fuel) {
                     window = shorter;
                 }
                 end = start;
             }
             size /= 2;
         }
-        window.iter().map(|one| one.position).collect()
+        window
     }
 
     /// Whether a window, sorted by call, has no order. `false` if the fuel runs out.
-    fn refutes(&self, window: &[&Answered], fuel: &mut Fuel) -> bool {
+    fn refutes(&self, window: &[&Answered], earlier: Earlier, fuel: &mut Fuel) -> bool {
+        if fuel.has_run_out() {
+            return false;
+        }
         let (Some(first), Some(end)) = (window.first(), window.iter().map(|it| it.ret).max())
         else {
             return false;
         };
-        let earlier = self.inputs.iter().filter(|it| it.first_call <= first.call);
-        let first_states = reachable(earlier.map(|it| &it.effect), fuel)[0];
+        let called = self.inputs.iter().filter(|it| it.first_call <= first.call);
+        let first_states = reachable(called.map(|it| &it.effect), fuel)[0];
 
         let is_free = |input: &Input| input.first_unknown.is_some_and(|call| call <= end);
         let mut free = Vec::from_iter(self.inputs.iter().map(is_free));
-        let from = (self.answered).partition_point(|it| it.latest_return < first.call);
+        let done_before = match earlier {
+            Earlier::Done => first.call,
+            Earlier::Ignored => 0,
+        };
+        let from = (self.answered).partition_point(|it| it.latest_return < done_before);
         for other in self.answered[from..].iter().take_while(|it| it.call <= end) {
             let is_inside = window.iter().any(|it| it.position == other.position);
-            free[other.input] |= other.ret >= first.call && !other.is_observation && !is_inside;
+            free[other.input] |= other.ret >= done_before && !other.is_observation && !is_inside;
             if !fuel.spend(1) {
                 return false;
             }
@@ -264,9 +297,10 @@ mod tests {
     use quorate_test_kit::scaled;
 
     use super::*;
+    use crate::linearizability::search::Found;
     use crate::{
-        Checker, Expected, History, KeyValue, KeyValueInput, KeyValueOutput, Mutex, MutexInput,
-        MutexOutput, Operation, Register, RegisterInput, RegisterOutput,
+        Expected, History, KeyValue, KeyValueInput, KeyValueOutput, Mutex, MutexInput, MutexOutput,
+        Operation, Register, RegisterInput, RegisterOutput,
     };
 
     /// Compares with the plain search, which is tested against a search that tries every order.
@@ -278,7 +312,7 @@ mod tests {
         let cases = scaled(3_000);
         for seed in 0..u64::from(cases) {
             let mut random = SplitMix64::new(seed);
-            let mut history = History::from_iter((0..2 + seed % 11).map(|_| {
+            let history = History::from_iter((0..2 + seed % 11).map(|_| {
                 let (input, output) = asked(&mut random);
                 let call = random.below(16);
                 match random.below(4) {
@@ -291,14 +325,10 @@ mod tests {
                 continue;
             };
             refuted += 1;
-            for (at, operation) in history.operations.iter_mut().enumerate() {
-                if !kept.contains(&at) {
-                    operation.output = crate::Outcome::Unknown;
-                }
-            }
-            let mut search = Checker::new(model, &history).general();
-            let verdict = search.run(&mut Fuel::new(u64::MAX)).unwrap();
-            assert!(verdict.violation().is_some(), "seed {seed}");
+            let object = judge.object(&M::Key::default());
+            let core = judge.relaxed(&object, |number| !kept.contains(&object.kept[number]));
+            let found = judge.search(&core).run(&mut Fuel::new(u64::MAX), u64::MAX);
+            assert!(matches!(found, Ok(Found::None { .. })), "seed {seed}");
         }
         assert!(refuted > cases / 10, "{refuted}");
     }

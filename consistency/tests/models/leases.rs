@@ -256,6 +256,19 @@ fn a_fence_that_was_raised_refuses_before_the_next_write() {
     ));
 }
 
+/// The model does not know that the lost grant had exactly this token, and no rule may know more.
+#[test]
+fn a_refusal_ends_no_grant_whose_token_is_only_bounded() {
+    let renew = |answer| (In::Renew { token: 1 }, Some(answer));
+    assert!(judged([
+        (In::Acquire, None),
+        write(1, 1, Out::Done),
+        renew(Out::Refused),
+        renew(Out::Done)
+    ]));
+    assert!(!judged([granted(1), renew(Out::Refused), renew(Out::Done)]));
+}
+
 #[test]
 fn tokens_grow_and_are_granted_before_they_are_used() {
     assert!(judged([granted(1), granted(5)]));

@@ -206,10 +206,10 @@ fn an_update_that_changed_nothing_wins_against_no_other() {
         "eventually",
     );
     says(
-        1,
+        0,
         options,
         &(add(true) + &idle_removal + &read("[]")),
-        "lacks",
+        "eventually",
     );
     says(1, options, &(add(false) + &read("[]")), "lacks");
 }

@@ -27,25 +27,28 @@ pub(super) fn contradictions<V: Eq + Hash>(
     .or_else(|| register(operations))
 }
 
-/// The level is twice the last token while that grant may be in force, and one more afterwards.
+/// The level is four times the last token while that grant may be in force, and one more
+/// afterwards. It is one less if only a lower bound of the token is known.
 fn grant<V>(input: &In<V>, output: &Out<V>, level: u128) -> Option<Rise> {
-    let held = |token: &u64| u128::from(*token) * 2;
+    let held = |token: &u64| u128::from(*token) * 4;
     Some(match (input, output) {
         (In::Acquire, Out::Granted { token }) => Rise {
-            from: held(token).saturating_sub(1),
+            from: held(token).saturating_sub(2),
             to: held(token),
         },
-        // After the end of a grant, a refusal shows a further one.
-        (In::Acquire, Out::Refused) => Rise::at_least(level.next_multiple_of(2)),
         (In::Renew { token }, Out::Done) => Rise::at(held(token)),
         (In::Release { token }, Out::Done) => Rise {
             from: held(token),
             to: held(token) + 1,
         },
-        (In::Raise { token } | In::Write { token, .. }, Out::Done) => Rise::at_least(held(token)),
+        (In::Raise { token } | In::Write { token, .. }, Out::Done) => {
+            Rise::at_least(held(token).saturating_sub(1))
+        }
         (In::Renew { token } | In::Release { token }, Out::Refused) if level == held(token) => {
             Rise::at_least(level + 1)
         }
+        // After the end of a grant, a refusal shows a further one.
+        (In::Acquire, Out::Refused) if level % 4 == 1 => Rise::at_least(level + 2),
         _ => return None,
     })
 }

@@ -342,7 +342,9 @@ impl Model for KeyValue {
                         if *swapped {
                             matching?.written(content(), *revision)
                         } else {
-                            other?.read(*revision)
+                            // The state may have had no room to exclude the expected revision.
+                            let read = other?.read(*revision)?;
+                            read.compared(expected).1.map(|_| read)
                         }
                     }
                     // If the condition may have held, assume that it did. Otherwise the operation

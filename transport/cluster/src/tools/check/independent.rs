@@ -58,6 +58,10 @@ impl<M: Model> Model for Independent<M> {
         self.model.owned_bytes(state)
     }
 
+    fn widen(&self, state: M::State) -> M::State {
+        self.model.widen(state)
+    }
+
     fn growth(&self, input: &Self::Input, told: Option<&M::Output>) -> Option<(u64, Option<i128>)> {
         // The inner model counts from its own initial state.
         let growth = self.model.growth(&input.1, told);

@@ -7,6 +7,8 @@ use crate::tools::check::decide::Undecided;
 
 /// The maximum number of separate ranges of sums that are tracked. Each takes 32 bytes.
 const MAX_RANGES: usize = 1 << 18;
+/// The maximum number of ranges for all amounts together, which bounds the time.
+const MAX_WORK: usize = 1 << 25;
 
 impl Converges for Counter {
     fn reads_all(input: &CounterInput) -> bool {
@@ -63,6 +65,18 @@ impl Converges for Counter {
 
 /// Whether some of the amounts add up to `target`. No amount is negative.
 fn is_subset_sum(mut amounts: Vec<i128>, target: i128) -> Result<bool, Undecided> {
+    // The sums of multiples of one number would never merge.
+    let divisor = amounts
+        .iter()
+        .copied()
+        .fold(0, greatest_common_divisor)
+        .max(1);
+    if target % divisor != 0 {
+        return Ok(false);
+    }
+    let target = target / divisor;
+    amounts.iter_mut().for_each(|amount| *amount /= divisor);
+    let mut work = 0;
     let mut remaining: i128 = amounts.iter().sum();
     // Small amounts come first, because their sums merge into few ranges.
     amounts.sort_unstable();
@@ -74,7 +88,8 @@ fn is_subset_sum(mut amounts: Vec<i128>, target: i128) -> Result<bool, Undecided
         if sums.iter().any(|&(_, high)| target <= high) {
             return Ok(true);
         }
-        if sums.len() > MAX_RANGES {
+        work += sums.len();
+        if sums.len() > MAX_RANGES || work > MAX_WORK {
             return Err(Undecided::TooManySums);
         }
         let Some(amount) = amounts.next() else {
@@ -92,6 +107,13 @@ fn is_subset_sum(mut amounts: Vec<i128>, target: i128) -> Result<bool, Undecided
             touches
         });
     }
+}
+
+fn greatest_common_divisor(mut one: i128, mut other: i128) -> i128 {
+    while other != 0 {
+        (one, other) = (other, one % other);
+    }
+    one
 }
 
 #[cfg(test)]
@@ -117,9 +139,10 @@ mod tests {
 
     #[test]
     fn too_many_sums_are_undecided() {
-        let amounts: Vec<i128> = (0..60).map(|at| (1 << 40) + (2 << (at % 30))).collect();
+        let amounts: Vec<i128> = (0..60).map(|at| (1 << 40) + (4 << (at % 30))).collect();
         let odd = (30 << 40) + 1;
-        let result = is_subset_sum(amounts, odd);
+        assert!(matches!(is_subset_sum(amounts.clone(), odd), Ok(false)));
+        let result = is_subset_sum([amounts, vec![1 << 50 | 1]].concat(), odd);
         assert!(matches!(result, Err(Undecided::TooManySums)));
     }
 }

@@ -1,7 +1,7 @@
 //! The final value of a set.
 //!
 //! Each element is judged alone. Of an addition and a removal, the later one wins. If they overlap,
-//! or the earlier one has no answer, either may win.
+//! if the earlier one has no answer, or if the later one changed nothing, either may win.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,17 +80,16 @@ fn by_element<'a>(updates: &'a [Update<'a, Set>]) -> BTreeMap<&'a Bytes, Vec<&'a
 
 /// Says why an element with these updates cannot be present, or cannot be absent.
 fn fault(element: &Bytes, is_present: bool, updates: &[&Update<'_, Set>]) -> Option<Fault> {
-    let (mut supporting, mut opposing): (Vec<&Update<'_, Set>>, Vec<_>) = updates
+    let (supporting, mut opposing): (Vec<&Update<'_, Set>>, Vec<_>) = updates
         .iter()
         .partition(|update| matches!(update.input, SetInput::Add(_)) == is_present);
-    // An update that changed nothing on its replica cannot win against another update.
+    // An update that changed nothing on its replica wins in some kinds of sets, and not in others.
     let is_idle = |update: &Update<'_, Set>| {
         matches!(
             update.acknowledged,
             Some((SetOutput::Changed(Some(false)), _))
         )
     };
-    supporting.retain(|update| !is_idle(update));
     if !supporting.is_empty() {
         opposing.retain(|update| !is_idle(update));
     }
