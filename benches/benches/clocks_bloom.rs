@@ -18,7 +18,8 @@ fn bloom<const ROWS: usize, const WIDTH: usize>(criterion: &mut Criterion) {
             .receive(&stamp)
             .expect("few events");
     }
-    let (mut ann, mut bob) = (clocks[500].clone(), clocks[501].clone());
+    let mut ann = clocks[500].clone();
+    let mut bob = clocks[501].clone();
     let early = ann.tick().expect("few events");
     let late = bob.receive(&early).expect("few events");
     let other = ann.tick().expect("few events");

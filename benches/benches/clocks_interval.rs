@@ -32,7 +32,8 @@ fn clocks(criterion: &mut Criterion) {
         });
     });
     group.bench_function("synchronise", |bencher| {
-        let (mut clock, mut nanos) = (clock.clone(), 0);
+        let mut clock = clock.clone();
+        let mut nanos = 0;
         bencher.iter(|| {
             nanos += 100;
             let date = NOON.saturating_add(Duration::from_nanos(nanos));

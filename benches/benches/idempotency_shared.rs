@@ -176,7 +176,8 @@ fn waiting(criterion: &mut Criterion) {
     group.bench_function("claim, claim again, wait, complete, hear", |bencher| {
         bencher.iter(|| {
             let number = numbers.next().unwrap_or_default();
-            let (now, key) = (Instant::from_millis(number), key(number));
+            let now = Instant::from_millis(number);
+            let key = key(number);
             let claim = || store.claim(now, Request::new(&key, Fingerprint(7)));
             let (Ok(SharedClaim::Run(running)), Ok(SharedClaim::InProgress(mut waiting))) =
                 (claim(), claim())

@@ -98,21 +98,24 @@ fn check(criterion: &mut Criterion) {
 fn raise(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("leases/fence raise");
     group.bench_function("Fence", |bencher| {
-        let (mut fence, mut token) = (Fence::new(), TOKEN);
+        let mut fence = Fence::new();
+        let mut token = TOKEN;
         bencher.iter(|| {
             token.0 += 1;
             black_box(&mut fence).raise(token)
         });
     });
     group.bench_function("AtomicFence", |bencher| {
-        let (fence, mut token) = (AtomicFence::new(), TOKEN);
+        let fence = AtomicFence::new();
+        let mut token = TOKEN;
         bencher.iter(|| {
             token.0 += 1;
             black_box(&fence).raise(token)
         });
     });
     group.bench_function("Fence, with a receipt that arms", |bencher| {
-        let (mut fence, mut token) = (Fence::new(), TOKEN);
+        let mut fence = Fence::new();
+        let mut token = TOKEN;
         bencher.iter(|| {
             token.0 += 1;
             let receipt = black_box(&mut fence).raise_at(DISK, token, Mode::Exclusive);
@@ -120,7 +123,8 @@ fn raise(criterion: &mut Criterion) {
         });
     });
     group.bench_function("DurableFence, but for the storage", |bencher| {
-        let (mut fence, mut token) = (DurableFence::new(), TOKEN);
+        let mut fence = DurableFence::new();
+        let mut token = TOKEN;
         bencher.iter(|| {
             token.0 += 1;
             let _ = black_box(&mut fence).check_and_raise(token);

@@ -118,9 +118,11 @@ impl Cluster {
         let end = Instant::now() + time;
         let mut running = JoinSet::new();
         for seed in 0..callers {
-            let (cluster, mut random) = (Arc::clone(self), SplitMix64::new(seed));
+            let cluster = Arc::clone(self);
+            let mut random = SplitMix64::new(seed);
             running.spawn(async move {
-                let (mut times, mut begin) = (Vec::new(), Instant::now());
+                let mut times = Vec::new();
+                let mut begin = Instant::now();
                 while begin < end || times.is_empty() {
                     let group = &cluster.groups[random.below(groups as u64) as usize];
                     group.write(&COMMAND).await;
@@ -202,12 +204,14 @@ async fn run(many: usize, time: Duration) {
 }
 
 async fn run_many(directory: &Path, groups: usize, time: Duration) {
-    let (before, begin) = (memory_bytes(), Instant::now());
+    let before = memory_bytes();
+    let begin = Instant::now();
     let cluster = Cluster::start(directory, groups).await;
     println!("{groups} groups founded in {:.1?}", begin.elapsed());
     // The leaders spread meanwhile.
     sleep(12 * time).await;
-    let (used, begin) = (processor_time(), Instant::now());
+    let used = processor_time();
+    let begin = Instant::now();
     sleep(2 * time).await;
     let share = (processor_time() - used).as_secs_f64() / begin.elapsed().as_secs_f64();
     let percent = share * 100.0 / HOSTS.len() as f64;
@@ -236,10 +240,12 @@ async fn run_many(directory: &Path, groups: usize, time: Duration) {
 }
 
 async fn restart(cluster: Arc<Cluster>, directory: &Path, what: &str) -> Arc<Cluster> {
-    let (groups, begin) = (cluster.groups.len(), Instant::now());
+    let groups = cluster.groups.len();
+    let begin = Instant::now();
     cluster.shutdown().await;
     drop(cluster);
-    let (stopped, begin) = (begin.elapsed(), Instant::now());
+    let stopped = begin.elapsed();
+    let begin = Instant::now();
     let cluster = Cluster::start(directory, groups).await;
     let started = begin.elapsed();
     println!(

@@ -193,7 +193,8 @@ impl Member {
 
 /// Returns the number of commands, and the sum of their first bytes.
 fn first_bytes(entries: &Entries) -> (u64, u64) {
-    let (mut count, mut sum) = (0, 0);
+    let mut count = 0;
+    let mut sum = 0;
     for entry in entries {
         if let Payload::Command(command) = entry.payload {
             count += 1;

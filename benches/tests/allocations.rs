@@ -126,10 +126,8 @@ fn leases(count: u32) -> LeaseTable {
     };
     let mut table = LeaseTable::new(limits);
     for number in 0..count {
-        let (name, owner) = (
-            format!("lease {number:010}"),
-            format!("owner {}", number / 100),
-        );
+        let name = format!("lease {number:010}");
+        let owner = format!("owner {}", number / 100);
         let granted =
             table.acquire_once(Instant::ORIGIN, &name, &owner, Duration::from_secs(10), 1);
         granted.expect("there is room");

@@ -39,7 +39,8 @@ impl Server {
         key: &'static str,
         value: &'static str,
     ) -> Result<Write, Box<dyn Error>> {
-        let (stamp, node) = (self.clock.now(wall)?, self.id);
+        let stamp = self.clock.now(wall)?;
+        let node = self.id;
         let stamp = NodeStamp { stamp, node };
         let write = Write { key, value, stamp };
         self.store(write);
@@ -64,7 +65,8 @@ impl Server {
 }
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let (mut berlin, mut tokyo) = (Server::new(1), Server::new(2));
+    let mut berlin = Server::new(1);
+    let mut tokyo = Server::new(2);
     let berlin_time = WallTime::from_millis(1_700_000_000_080);
     let tokyo_time = WallTime::from_millis(1_700_000_000_000);
 

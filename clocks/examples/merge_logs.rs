@@ -65,7 +65,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     // The clock of the shop is 80 ms ahead of the others.
     let shop_time = |ms: u64| WallTime::from_millis(1_700_000_000_080 + ms);
     let time = |ms: u64| WallTime::from_millis(1_700_000_000_000 + ms);
-    let (mut shop, mut stock, mut bank) = (Service::new(1), Service::new(2), Service::new(3));
+    let mut shop = Service::new(1);
+    let mut stock = Service::new(2);
+    let mut bank = Service::new(3);
 
     bank.log(time(0), "ready")?;
     let ordered = shop.log(shop_time(1), "order 17: 3 chairs")?;

@@ -53,7 +53,8 @@ impl LamportStamp {
 /// belong to a cause or to an unrelated event.
 impl Causality for LamportStamp {
     fn relate(&self, other: &Self) -> Option<Relation> {
-        let (mine, theirs) = (self.time, other.time);
+        let mine = self.time;
+        let theirs = other.time;
         if self.node == other.node {
             return Some(Relation::from_surplus(mine > theirs, mine < theirs));
         }

@@ -56,7 +56,8 @@ parse!(Actor, "a node and its incarnation, such as n3.1", |text| {
 
 parse!(LamportStamp, "a count and a node, such as 7@n3", |text| {
     let (time, node) = text.split_once("@n")?;
-    let (time, node) = (number(time)?, NodeId(number(node)?));
+    let time = number(time)?;
+    let node = NodeId(number(node)?);
     Some(Self { time, node })
 });
 

@@ -298,7 +298,8 @@ mod tests {
         ) {
             let mut watch = ClockWatch::new(NodeId(1), Duration::from_secs(threshold));
             for (now, wall, stamp) in readings {
-                let (wall, stamp) = (WallTime::from_nanos(wall), PackedStamp::<16>::from_u64(stamp));
+                let wall = WallTime::from_nanos(wall);
+                let stamp = PackedStamp::<16>::from_u64(stamp);
                 watch.handle_time(Instant::from_nanos(now), wall);
                 watch.handle_stamp(stamp, wall);
             }

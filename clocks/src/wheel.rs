@@ -299,7 +299,9 @@ impl<T> TimingWheel<T> {
         let Some(node) = self.nodes.get(index as usize) else {
             return;
         };
-        let (previous, next, list) = (node.previous, node.next, usize::from(node.list));
+        let previous = node.previous;
+        let next = node.next;
+        let list = usize::from(node.list);
         let Some(ends) = self.lists.get_mut(list) else {
             return;
         };
@@ -473,7 +475,8 @@ mod tests {
             wheel.insert(Instant::from_nanos(1 << 40 | number), ());
         }
         // One step for the slot, and one for each deadline and level.
-        let (mut steps, mut expired) = (0, 0);
+        let mut steps = 0;
+        let mut expired = 0;
         loop {
             match wheel.step(Instant::MAX) {
                 WheelStep::Expired { .. } => expired += 1,

@@ -53,7 +53,8 @@ fn check_store(page: Option<OsString>) -> Result<bool, Box<dyn Error>> {
     let recorder = SharedRecorder::new(100_000);
     std::thread::scope(|threads| {
         for client in 1..=3 {
-            let (store, lane) = (&store, recorder.lane());
+            let store = &store;
+            let lane = recorder.lane();
             threads.spawn(move || run_client(store, lane, 100 * client));
         }
     });

@@ -47,7 +47,8 @@ fn main() {
     let monitor = Mutex::new(Monitor::new(Isolation::Serializable, Options::default()));
     std::thread::scope(|threads| {
         for process in 1..=3 {
-            let (balance, monitor) = (&balance, &monitor);
+            let balance = &balance;
+            let monitor = &monitor;
             threads.spawn(move || run_client(process, balance, monitor));
         }
     });

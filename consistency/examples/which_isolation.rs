@@ -56,14 +56,17 @@ fn record(transactions: usize, has_snapshots: bool) -> Transactions {
     let mut history = Transactions::new();
     let mut clients: Vec<Option<Client>> = (0..PROCESSES).map(|_| None).collect();
     let mut keys: Vec<(usize, usize)> = (0..KEYS).map(|key| (key, 0)).collect();
-    let (mut time, mut next_key, mut next_value) = (0, KEYS, 0);
+    let mut time = 0;
+    let mut next_key = KEYS;
+    let mut next_value = 0;
     let name = |key: usize| Bytes::from(key.to_string());
     while history.len() < transactions {
         time += 1;
         let process = random.index(PROCESSES);
         let Some(client) = clients[process].take() else {
             let actions = (0..1 + random.index(4)).map(|_| {
-                let (place, writes) = (random.index(KEYS), random.one_in(2));
+                let place = random.index(KEYS);
+                let writes = random.one_in(2);
                 let (key, count) = &mut keys[place];
                 let chosen = *key;
                 *count += usize::from(writes);
@@ -87,7 +90,9 @@ fn record(transactions: usize, has_snapshots: bool) -> Transactions {
         };
         let mut writes = client.actions.iter().filter(|(writes, _)| *writes);
         let has_failed = writes.any(|(_, key)| store.has_changed(*key, snapshot));
-        let (mut input, mut seen, mut own) = (Vec::new(), Vec::new(), Vec::new());
+        let mut input = Vec::new();
+        let mut seen = Vec::new();
+        let mut own = Vec::new();
         for (writes, key) in client.actions {
             if writes {
                 let value = Bytes::from(next_value.to_string());

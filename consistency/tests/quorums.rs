@@ -22,11 +22,13 @@ fn formulas_agree_with_counting() {
         for r in 1..=n {
             for w in 1..=n {
                 let quorums = Quorums::new(n, r, w).unwrap();
-                let (reads, writes) = (sets(n, r), sets(n, w));
+                let reads = sets(n, r);
+                let writes = sets(n, w);
                 let pairs = reads
                     .iter()
                     .flat_map(|read| writes.iter().map(move |write| read & write));
-                let (mut all, mut missing) = (0_u32, 0_u32);
+                let mut all = 0_u32;
+                let mut missing = 0_u32;
                 for common in pairs {
                     all += 1;
                     missing += u32::from(common == 0);

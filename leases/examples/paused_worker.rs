@@ -25,7 +25,8 @@ impl Storage {
 fn main() -> Result<(), Box<dyn Error>> {
     let mut table = LeaseTable::new(Limits::default());
     let mut storage = Storage::default();
-    let (at, ttl) = (Instant::from_millis, Duration::from_secs(10));
+    let at = Instant::from_millis;
+    let ttl = Duration::from_secs(10);
 
     // Ann gets the lease. Her clock shows something else than that of the lock service, so her
     // deadline counts from when she sent the request.

@@ -112,7 +112,8 @@ fn promote(raft: &mut Raft, id: NodeId, now: Instant) -> Result<(), ChangeError>
 }
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let (founders, fourth) = ([1, 2, 3].map(NodeId), NodeId(4));
+    let founders = [1, 2, 3].map(NodeId);
+    let fourth = NodeId(4);
     let mut members = BTreeMap::new();
     for id in founders {
         let config = Config::new(id, founders);

@@ -242,7 +242,8 @@ impl Raft {
     }
 
     fn explain_commit(&self) -> Commitment {
-        let (commit, last) = (self.commit, self.log.last().index);
+        let commit = self.commit;
+        let last = self.log.last().index;
         if self.has_stalled_disk() {
             return Commitment::DiskStalls;
         }

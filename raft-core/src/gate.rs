@@ -191,7 +191,9 @@ impl Gate {
     /// Writes entries that are being appended to the log.
     #[inline(always)]
     pub(crate) fn write_entries(&mut self, batch: &Batch) {
-        let (first, last, bytes) = (batch.first().index, batch.last().index, batch.cost());
+        let first = batch.first().index;
+        let last = batch.last().index;
+        let bytes = batch.cost();
         let open = self.open();
         open.entries_from = Some(open.entries_from.map_or(first, |from| from.min(first)));
         self.waiting_bytes += bytes;

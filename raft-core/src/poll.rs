@@ -267,7 +267,8 @@ impl Raft {
         if self.reads.has_confirmed() {
             return self.reads.poll();
         }
-        let (from, to) = (self.applied.next(), self.applicable());
+        let from = self.applied.next();
+        let to = self.applicable();
         if from > to || self.restoring.is_some() {
             return self.next_load();
         }
@@ -283,7 +284,8 @@ impl Raft {
     /// returns true. This is the usual case, and needs no search in the log.
     #[inline]
     fn applies_newest_batch(&mut self) -> bool {
-        let (from, to) = (self.applied.next(), self.applicable());
+        let from = self.applied.next();
+        let to = self.applicable();
         let is_newest = self.events.is_empty()
             && !self.reads.has_confirmed()
             && self.restoring.is_none()

@@ -204,7 +204,8 @@ impl Progress {
             Mode::AwaitSnapshot { .. } => MAX_BACKOFF,
             _ => self.backoff,
         };
-        let (matched, offset) = (self.matched, self.snapshot_offset());
+        let matched = self.matched;
+        let offset = self.snapshot_offset();
         let still = self
             .still
             .filter(|still| (still.0, still.1) == (matched, offset));

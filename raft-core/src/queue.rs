@@ -115,7 +115,8 @@ mod tests {
     proptest! {
         #[test]
         fn it_behaves_like_a_vec_deque(steps in prop::collection::vec((0_u8..4, any::<u8>()), 0..60)) {
-            let (mut queue, mut plain) = (Queue::new(), VecDeque::new());
+            let mut queue = Queue::new();
+            let mut plain = VecDeque::new();
             for (step, item) in steps {
                 match step {
                     0 => prop_assert_eq!(queue.pop_front(), plain.pop_front()),

@@ -444,7 +444,9 @@ impl Raft {
     #[cold]
     fn report_changed_role(&mut self) {
         self.role_changed = false;
-        let (role, term, leader) = (self.role, self.hard_state.term, self.leader);
+        let role = self.role;
+        let term = self.hard_state.term;
+        let leader = self.leader;
         if self.reported == (role, term, leader) {
             return;
         }

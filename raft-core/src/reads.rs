@@ -141,7 +141,8 @@ impl Raft {
             self.reads.sent.push_back((self.reads.round, self.now));
         }
         self.heartbeat_at = self.now + self.config.heartbeat_interval;
-        let (round, commit) = (self.reads.round, self.commit);
+        let round = self.reads.round;
+        let commit = self.commit;
         // Until an entry of its own term is committed, the leader does not know what is committed
         // (§8).
         let knows_commit = commit >= self.term_start;
@@ -311,7 +312,8 @@ impl Reads {
     /// The state that a sleeping member keeps: the next ticket, the newest round, when the newest
     /// confirmed round was sent, and whether leases have ended.
     pub(crate) const fn rest(&self) -> (u64, u64, Option<Instant>, bool) {
-        let (ticket, ended) = (self.next_ticket, self.leases_ended);
+        let ticket = self.next_ticket;
+        let ended = self.leases_ended;
         (ticket, self.round, self.confirmed_sent_at, ended)
     }
 
@@ -386,7 +388,8 @@ impl Reads {
     pub(crate) fn poll_ready(&mut self) -> Option<(ReadTicket, Index)> {
         debug_assert!(self.count >= self.waiting.len() + self.confirmed.len());
         let (tickets, index) = self.confirmed.front_mut()?;
-        let (ticket, index) = (ReadTicket(tickets.first), *index);
+        let ticket = ReadTicket(tickets.first);
+        let index = *index;
         self.count -= 1;
         if tickets.first == tickets.last {
             self.confirmed.pop_front();

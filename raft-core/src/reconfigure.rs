@@ -73,7 +73,8 @@ impl Raft {
         // Invariant: if two memberships can be in use at the same time, their quorums overlap
         // (thesis §4.1). `may_change` has checked that the previous change is committed, so only
         // the current membership and the new one can be in use.
-        let (base, newest) = (change.base(), self.membership_index());
+        let base = change.base();
+        let newest = self.membership_index();
         // Refuse a change that was built from outdated members. A later entry that only records
         // disks or addresses does not count as a change.
         let is_current = |then: &Membership| {
@@ -113,7 +114,8 @@ impl Raft {
             .needed_open_seats(self.config.id)
             .find(|id| !is_expected(*id))
         {
-            let (matched, last) = (Index::ZERO, self.log.last().index);
+            let matched = Index::ZERO;
+            let last = self.log.last().index;
             return Err(ChangeError::NotCaughtUp { id, matched, last });
         }
         let is_open = |&id| next.is_voter(id) && is_expected(id) && !self.counts_in(&next, id);
@@ -245,7 +247,8 @@ impl Raft {
         if target == current && change.addresses().is_empty() && keeps_replicas {
             return Err(ChangeError::NothingChanges);
         }
-        let (members, limit) = (target.members().len(), self.config.max_outbox);
+        let members = target.members().len();
+        let limit = self.config.max_outbox;
         if members > limit {
             return Err(ChangeError::TooManyForOutbox { members, limit });
         }

@@ -15,7 +15,8 @@ impl Raft {
     /// The next message for a follower that can take one.
     pub(crate) fn next_append(&mut self) -> Option<Transmit<Message>> {
         self.close_proposals();
-        let (term, last) = (self.hard_state.term, self.log.last().index);
+        let term = self.hard_state.term;
+        let last = self.log.last().index;
         let holds_back = self.holds_back_entries();
         while let Some(peer) = self.peers.get_mut(self.next_peer.0) {
             let at = self.next_peer.0;
@@ -36,7 +37,8 @@ impl Raft {
                 }
                 continue;
             }
-            let (waiting, limit) = (last.0 - peer.next.0 + 1, self.config.max_appends_in_flight);
+            let waiting = last.0 - peer.next.0 + 1;
+            let limit = self.config.max_appends_in_flight;
             if self.config.is_window_full(in_flight) || in_flight.wants_more_than(waiting, limit) {
                 continue;
             }
@@ -120,7 +122,8 @@ impl Raft {
     /// an uncommitted entry, it would refuse every remaining candidate if the members that hold the
     /// entry are down.
     fn last_for_witnesses(&self) -> Index {
-        let (members, me) = (self.membership(), self.config.id);
+        let members = self.membership();
+        let me = self.config.id;
         let durable = self.gate.durable_index();
         let with_witnesses = self.reached_by_quorum(durable, |peer| {
             if peer.is_witness {
@@ -196,7 +199,8 @@ impl Raft {
         // Invariant: the follower's disk holds this leader's entries up to `peer.matched`. Only an
         // answer in this term proves that, because the leader's log may have been different in an
         // earlier one. `answering_peer` drops the others.
-        let (start, last) = (self.log.start().index, self.log.last().index);
+        let start = self.log.start().index;
+        let last = self.log.last().index;
         let Some(at) = self.answering_peer(from, reply.term) else {
             return;
         };

@@ -125,7 +125,8 @@ impl Raft {
     /// The next chunk for a follower, unless it has not answered the last one.
     #[inline(never)]
     pub(crate) fn next_chunk(&mut self, at: usize) -> Option<Transmit<Message>> {
-        let (term, start) = (self.hard_state.term, self.log.start().index);
+        let term = self.hard_state.term;
+        let start = self.log.start().index;
         let peer = self.peers.get_mut(at)?;
         let Mode::SendSnapshot {
             snapshot,
@@ -226,7 +227,8 @@ impl Raft {
         now: Instant,
     ) -> Result<(), InstallError> {
         self.advance(now);
-        let (newest, found) = (self.hard_state.term, snapshot.position.term);
+        let newest = self.hard_state.term;
+        let found = snapshot.position.term;
         if self.role != Role::Follower {
             return Err(InstallError::NotFollower);
         }

@@ -255,7 +255,8 @@ impl Raft {
     /// [`is_witness`](Self::is_witness) are both false at first.
     #[doc(hidden)]
     pub fn is_known_to_have_state(&self) -> bool {
-        let (members, id) = (self.membership(), self.config.id);
+        let members = self.membership();
+        let id = self.config.id;
         members.contains(id) && !members.is_witness(id) && self.has_reached_admission()
     }
 

@@ -26,7 +26,8 @@ impl Tag {
 
     /// The same in both directions. The hash is part of the wire format.
     pub(crate) fn of(one: DiskId, other: DiskId) -> Self {
-        let (low, high) = (one.min(other).0, one.max(other).0);
+        let low = one.min(other).0;
+        let high = one.max(other).0;
         let mix = |hash, word| SplitMix64::new(hash ^ word as u64).next_u64();
         let hash = [low, low >> 64, high, high >> 64].into_iter().fold(0, mix);
         Self((hash as u32).max(1))

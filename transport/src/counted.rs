@@ -99,7 +99,8 @@ impl<T: Transport> Transport for Counted<T> {
 
     fn send(&mut self, transmit: Transmit<T::Message>) -> Result<(), Refused<T::Message>> {
         let bytes = (self.measure)(&transmit.message);
-        let (to, lane) = (transmit.to, transmit.lane);
+        let to = transmit.to;
+        let lane = transmit.lane;
         let result = self.inner.send(transmit);
         // An entry for each unknown node would let the map grow without limit.
         if let Err(Refused::UnknownPeer(_)) = result {

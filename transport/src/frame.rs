@@ -157,7 +157,8 @@ fn seal(frame: &mut [u8], tags: [u8; 4]) {
 #[inline]
 fn header(length: usize, tags: [u8; 4], crc: u32) -> [u8; FRAME_HEADER_BYTES] {
     let [l0, l1, l2, l3] = (length as u32).to_le_bytes();
-    let ([c0, c1, c2, c3], [t0, t1, t2, t3]) = (crc.to_le_bytes(), tags);
+    let [c0, c1, c2, c3] = crc.to_le_bytes();
+    let [t0, t1, t2, t3] = tags;
     [l0, l1, l2, l3, c0, c1, c2, c3, t0, t1, t2, t3]
 }
 

@@ -117,7 +117,9 @@ impl Hello {
         if !is_intact {
             return Err(HelloError::Damaged);
         }
-        let (min, max, group) = (fields.get_u8(), fields.get_u8(), fields.get_u8());
+        let min = fields.get_u8();
+        let max = fields.get_u8();
+        let group = fields.get_u8();
         Ok(Self {
             versions: min..=max,
             group: LaneGroup::from_byte(group).ok_or(HelloError::UnknownGroup { group })?,

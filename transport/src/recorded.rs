@@ -76,7 +76,8 @@ impl<T: Transport<Message: fmt::Debug>> Transport for Recorded<T> {
     crate::forward_to!(inner, except poll_close);
 
     fn send(&mut self, transmit: Transmit<T::Message>) -> Result<(), Refused<T::Message>> {
-        let (to, lane) = (transmit.to, transmit.lane);
+        let to = transmit.to;
+        let lane = transmit.lane;
         // `send` consumes the message.
         let text = excerpt(&transmit.message);
         let result = self.inner.send(transmit);

@@ -35,7 +35,8 @@ struct Cluster {
 macro_rules! open {
     ($paxos:ident, $tcp:ident, $cluster:expr, $id:expr) => {{
         use $paxos::{Changed, Config, Expected, Failed, NodeId, Read};
-        let (cluster, id) = (&$cluster, NodeId($id));
+        let cluster = &$cluster;
+        let id = NodeId($id);
         let peers = cluster.addresses.iter();
         let peers = peers.map(|(id, at)| (NodeId(*id), at.to_string()));
         let listen = cluster.addresses[&id.0];
@@ -48,7 +49,8 @@ macro_rules! open {
         };
         let directory = cluster.directory.path().join(id.to_string());
         $paxos::Node::open(&directory, config, transport).inspect(|node| {
-            let (node, counted) = (node.clone(), Arc::clone(&cluster.counted));
+            let node = node.clone();
+            let counted = Arc::clone(&cluster.counted);
             let awaited = Arc::clone(&cluster.awaited);
             tokio::spawn(async move {
                 loop {

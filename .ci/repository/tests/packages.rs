@@ -24,7 +24,8 @@ fn every_published_package_is_complete() {
         assert!(package.readme.is_some(), "{name} has no README");
         assert!(package.description.is_some(), "{name} has no description");
         // crates.io accepts at most five of each.
-        let (keywords, categories) = (&package.keywords, &package.categories);
+        let keywords = &package.keywords;
+        let categories = &package.categories;
         assert!((1..=5).contains(&keywords.len()), "{name}: {keywords:?}");
         assert!(
             (1..=5).contains(&categories.len()),
@@ -119,7 +120,8 @@ fn dependencies_without_a_stable_api_have_exact_versions() {
     let mut exact = 0;
     for package in WORKSPACE.packages.iter().filter(|it| it.publish.is_none()) {
         for dependency in &package.dependencies {
-            let (name, range) = (&dependency.name, dependency.req.to_string());
+            let name = &dependency.name;
+            let range = dependency.req.to_string();
             let is_unstable = dependency.path.is_some() || name == "sqlx-core";
             if is_unstable && dependency.kind != DependencyKind::Development {
                 assert!(range.starts_with('='), "{}: {name} {range}", package.name);
@@ -150,7 +152,8 @@ fn dev_dependencies_on_the_simulator_have_no_version() {
 #[test]
 fn every_front_page_has_the_same_parts_in_order() {
     for package in WORKSPACE.packages.iter().filter(|it| it.publish.is_none()) {
-        let (name, rust) = (&package.name, package.rust_version.as_ref().unwrap());
+        let name = &package.name;
+        let rust = package.rust_version.as_ref().unwrap();
         let library = read(package.manifest_path.with_file_name("src/lib.rs").as_str());
         let page = read(package.manifest_path.with_file_name("README.md").as_str());
         // The README of a command is about the command.

@@ -16,7 +16,8 @@ fn the_code_in_the_readme_is_in_the_example() {
         let lines = |text: &str| -> Vec<String> {
             text.lines().map(|line| line.trim().to_owned()).collect()
         };
-        let (wanted, found) = (lines(block), lines(&example));
+        let wanted = lines(block);
+        let found = lines(&example);
         assert!(
             found.windows(wanted.len()).any(|window| window == wanted),
             "{source} does not contain this code of README.md:\n{block}"

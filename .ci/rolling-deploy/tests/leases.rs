@@ -30,7 +30,8 @@ async fn work(terms: &Mutex<Terms>, token: u64, seconds: u64) {
 /// Five terms of one process. The two versions have the same methods, but other types.
 macro_rules! take_turns {
     ($leases:expr, $terms:expr) => {{
-        let (leases, terms) = ($leases, Arc::clone(&$terms));
+        let leases = $leases;
+        let terms = Arc::clone(&$terms);
         async move {
             for seconds in [0, 25, 1, 4, 12] {
                 let lease = leases.acquire("job").await.unwrap();
@@ -53,7 +54,8 @@ async fn one_process_holds_the_lease_and_tokens_grow() {
             ..Faults::COMMON
         };
         let cells = Arc::new(FaultyCells::new(cells, faults, seed));
-        let (terms, mut processes) = (Arc::<Mutex<Terms>>::default(), JoinSet::new());
+        let terms = Arc::<Mutex<Terms>>::default();
+        let mut processes = JoinSet::new();
         for _ in 0..2 {
             let old = old_leases::Leases::on_this_runtime(Old(cells.clone()));
             processes.spawn(take_turns!(old, terms));

@@ -125,6 +125,7 @@ async fn both_versions_give_a_slot_the_same_key() {
         old::next_slot("report", period),
         new::next_slot("report", period)
     );
-    let (old, new) = (old.unwrap(), new.unwrap());
+    let old = old.unwrap();
+    let new = new.unwrap();
     assert_eq!((old.scope(), old.name()), (new.scope(), new.name()));
 }

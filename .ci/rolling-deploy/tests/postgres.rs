@@ -11,10 +11,8 @@ async fn each_version_fences_off_the_other_in_the_tables_of_both() {
             .connect(&server.url())
             .await
             .unwrap();
-        let (old, new) = (
-            old_sqlx::PgCells::new(pool.clone()),
-            new_sqlx::PgCells::new(pool),
-        );
+        let old = old_sqlx::PgCells::new(pool.clone());
+        let new = new_sqlx::PgCells::new(pool);
         if has_new_tables {
             new.create_tables().await.unwrap();
         }

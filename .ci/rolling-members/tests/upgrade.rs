@@ -144,7 +144,8 @@ async fn upgrade(first: Version, groups: &'static [u64], busy: &[Option<u64>]) {
         _ => old::start(&cluster, at, at == 0).await,
     };
     let mut nodes: [Running; 3] = tokio::join!(found(0), found(1), found(2)).into();
-    let (mut loads, mut clients) = (Vec::new(), Vec::new());
+    let mut loads = Vec::new();
+    let mut clients = Vec::new();
     for &group in busy {
         let pair: [Arc<Load>; 2] = Default::default();
         clients.push((

@@ -110,13 +110,15 @@ async fn run(values: u64) {
 
 /// In bytes.
 fn memory_of_state(values: u64) -> u64 {
-    let (before, mut state) = (memory_bytes(), Values::default());
+    let before = memory_bytes();
+    let mut state = Values::default();
     (0..values).for_each(|number| state.set(&command(number)));
     memory_bytes().saturating_sub(before)
 }
 
 async fn take_snapshots(clients: &mut Clients, nodes: &[Node<Values>]) {
-    let (mut usual, mut during) = (Vec::new(), Vec::new());
+    let mut usual = Vec::new();
+    let mut during = Vec::new();
     let has_saved = |node: &Node<Values>| node.status().counters.snapshots_saved > 0;
     while !nodes.iter().all(has_saved) {
         let took = clients.round().await;
@@ -139,13 +141,15 @@ async fn add_member(
     founders: &[String],
     state_bytes: u64,
 ) {
-    let (before, begin) = (memory_bytes(), Instant::now());
+    let before = memory_bytes();
+    let begin = Instant::now();
     let (address, its_memory) = member::spawn(id, directory, founders);
     let change = clients.leader.change().learner(id).at(id, address);
     let added = clients.leader.change_membership(change).await;
     added.expect("a new member");
     for (what, state_bytes) in [("travels", 0), ("is loaded", state_bytes)] {
-        let (mut rounds, mut most) = (Vec::new(), before);
+        let mut rounds = Vec::new();
+        let mut most = before;
         let its_bytes = loop {
             let took = clients.round().await;
             // Only the cost of the new member counts.

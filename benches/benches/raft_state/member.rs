@@ -39,7 +39,8 @@ pub(crate) async fn start(
     directory: &Path,
     snapshot_every: u64,
 ) -> Node<Values> {
-    let (id, address) = (config.id, listener.local_addr().expect("an address"));
+    let id = config.id;
+    let address = listener.local_addr().expect("an address");
     let peers = FOUNDERS.into_iter().zip(founders.iter().cloned());
     let mut tcp = TcpOptions::new(id, 1, address, peers.collect());
     tcp.listener = Some(listener);

@@ -40,7 +40,8 @@ fn system<C: 'static>(
     commit: fn(&mut C, u64, usize, &[u8]),
 ) -> System<'static> {
     System::new(name, move || {
-        let (mut cluster, mut random) = (make(groups), SplitMix64::new(1));
+        let mut cluster = make(groups);
+        let mut random = SplitMix64::new(1);
         // No group is idle any more.
         (0..groups).for_each(|group| commit(&mut cluster, group, 1, &COMMAND));
         move || {

@@ -99,7 +99,10 @@ fn history(transactions: usize, has_snapshots: bool) -> Transactions {
     let mut below = |end: usize| random.below(end as u64) as usize;
     let mut lists: BTreeMap<usize, List> = BTreeMap::new();
     let mut keys: Vec<(usize, u64)> = (0..LISTS).map(|key| (key, 0)).collect();
-    let (mut time, mut commits, mut next_key, mut next_value) = (0, 0, LISTS, 0);
+    let mut time = 0;
+    let mut commits = 0;
+    let mut next_key = LISTS;
+    let mut next_value = 0;
     let mut clients: [Option<Client>; PROCESSES] = [const { None }; PROCESSES];
     let mut history = Transactions::new();
     let name = |number: usize| Bytes::from(number.to_string());
@@ -109,7 +112,8 @@ fn history(transactions: usize, has_snapshots: bool) -> Transactions {
         let Some(client) = clients[process].take() else {
             let mut actions = Vec::new();
             for _ in 0..=below(4) {
-                let (appends, place) = (below(2) == 0, below(LISTS));
+                let appends = below(2) == 0;
+                let place = below(LISTS);
                 let (key, elements) = &mut keys[place];
                 actions.push((appends, *key));
                 *elements += u64::from(appends);
@@ -130,7 +134,9 @@ fn history(transactions: usize, has_snapshots: bool) -> Transactions {
         } else {
             commits
         };
-        let (mut input, mut seen, mut own) = (Vec::new(), Vec::new(), Vec::new());
+        let mut input = Vec::new();
+        let mut seen = Vec::new();
+        let mut own = Vec::new();
         for (appends, key) in client.actions {
             if appends {
                 next_value += 1;

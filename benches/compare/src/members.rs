@@ -80,7 +80,8 @@ impl StateMachine for Accounts {
 
     fn apply(&mut self, _: Index, command: &Bytes) -> u64 {
         let mut command = &command[..];
-        let (account, amount) = (command.get_u64_le(), command.get_u64_le());
+        let account = command.get_u64_le();
+        let amount = command.get_u64_le();
         self.deposit(Deposit { account, amount })
     }
 
@@ -129,7 +130,8 @@ impl Replica for Node<Accounts> {
     async fn start(id: NodeId, data: &Path, founders: &Addresses) -> Self {
         let listen: SocketAddr = founders[&id].parse().expect("an address");
         let options = TcpOptions::new(id, 1, listen, founders.clone());
-        let (config, data) = (Config::new(id, founders.keys().copied()), data.to_owned());
+        let config = Config::new(id, founders.keys().copied());
+        let data = data.to_owned();
         let thread = RaftThread::start().expect("a thread starts");
         let node = thread.runtime().spawn(async move {
             let transport = TcpTransport::bind(options).await.expect("the port is free");

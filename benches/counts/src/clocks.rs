@@ -123,7 +123,8 @@ fn broadcast(paths: &mut Paths) {
         let matrix = MatrixClock::with_members(members()).expect("few");
         CausalBroadcast::new(actor(me), matrix, BroadcastLimits::default()).expect("a member")
     };
-    let (mut from, mut to) = (machine(0), machine(1));
+    let mut from = machine(0);
+    let mut to = machine(1);
     paths.count("clocks: CausalBroadcast, one message", 100, || {
         let message = from
             .broadcast(black_box([7_u8; 64]))

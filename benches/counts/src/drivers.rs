@@ -26,7 +26,8 @@ pub(crate) fn count(paths: &mut Paths) {
 }
 
 fn nodes(paths: &mut Paths) {
-    let (world, folder) = (World::new(), TempDir::new().expect("a folder for logs"));
+    let world = World::new();
+    let folder = TempDir::new().expect("a folder for logs");
     let start = |(id, transport): (NodeId, _)| {
         let directory = folder.path().join(id.to_string());
         let log = Log::open_in(Arc::clone(world.files()), &directory, LogOptions::default());
@@ -58,7 +59,8 @@ fn nodes(paths: &mut Paths) {
 }
 
 fn hosts(paths: &mut Paths) {
-    let (world, folder) = (World::new(), TempDir::new().expect("a folder for logs"));
+    let world = World::new();
+    let folder = TempDir::new().expect("a folder for logs");
     let open = |(id, transport): (NodeId, _)| {
         let directory = folder.path().join(id.to_string());
         let mut options = HostOptions::new(id);

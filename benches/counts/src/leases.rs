@@ -39,7 +39,8 @@ fn table(paths: &mut Paths) {
     paths.count("leases: LeaseTable::renew", 1_000, || {
         step += 1;
         let number = step * 7_919 % LEASES;
-        let (now, token) = (Instant::from_nanos(step), FencingToken(number + 1));
+        let now = Instant::from_nanos(step);
+        let token = FencingToken(number + 1);
         table.renew(now, &names[number as usize], token, TTL)
     });
     paths.count("leases: LeaseTable, acquire and release", 1_000, || {

@@ -16,10 +16,8 @@ pub fn run(bytes: &[u8]) {
         );
     }
     if let Ok(bytes) = <[u8; 16]>::try_from(bytes) {
-        let (lamport, node) = (
-            LamportStamp::from_bytes(black_box(bytes)),
-            NodeStamp::from_bytes(black_box(bytes)),
-        );
+        let lamport = LamportStamp::from_bytes(black_box(bytes));
+        let node = NodeStamp::from_bytes(black_box(bytes));
         assert_eq!((lamport.to_bytes(), node.to_bytes()), (bytes, bytes));
         related(&lamport);
         related(&node);

@@ -13,7 +13,8 @@ pub fn run(bytes: &[u8]) {
     if let (Some(mut a), Some(b)) = (read(first), read(second)) {
         related(&a);
         assert_eq!(a.relation(&b), b.relation(&a).reverse());
-        let (common, before) = (a.meet(&b), a.clone());
+        let common = a.meet(&b);
+        let before = a.clone();
         a.merge(&b);
         assert!(a.includes(&b) && a.includes(&before));
         assert!(b.includes(&common) && before.includes(&common));

@@ -79,7 +79,8 @@ impl<const ROWS: usize, const WIDTH: usize> Counters<ROWS, WIDTH> {
         }
         let mut chance = 1.0;
         for (mine, theirs) in rows() {
-            let (mut lower, mut higher) = (0_u64, false);
+            let mut lower = 0_u64;
+            let mut higher = false;
             for (mine, theirs) in mine.iter().zip(theirs) {
                 lower += u64::from(mine < theirs);
                 higher |= mine > theirs;

@@ -76,7 +76,8 @@ mod tests {
     /// Two rows of four counters. The places of the events were computed from the description of
     /// the format.
     fn golden() -> [(BloomStamp<2, 4>, &'static [u8]); 3] {
-        let (mut ann, mut bob) = (BloomClock::new(actor(1)), BloomClock::new(actor(2)));
+        let mut ann = BloomClock::new(actor(1));
+        let mut bob = BloomClock::new(actor(2));
         let first = ann.tick().unwrap();
         bob.tick().unwrap();
         bob.tick().unwrap();

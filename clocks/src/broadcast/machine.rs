@@ -368,7 +368,8 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
             return Ok(Received::Duplicate);
         }
         let dot = message.dot();
-        let (size, limit) = (message.size(), self.limits.message());
+        let size = message.size();
+        let limit = self.limits.message();
         if size > limit {
             let message = dot;
             return Err(BroadcastReceiveError::TooLarge {
@@ -383,7 +384,8 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
         let delivered = self.delivered.get(dot.actor);
         let inbox = self.inboxes.entry(dot.actor).or_insert_with(Inbox::new);
         let stored = inbox.store(message, delivered, &self.limits);
-        let (messages, bytes) = (inbox.len(), inbox.bytes());
+        let messages = inbox.len();
+        let bytes = inbox.bytes();
         if inbox.is_empty() {
             self.inboxes.remove(&dot.actor);
         }
@@ -408,7 +410,8 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
 
     /// Whether a message was delivered before. Fails if it does not belong to this group.
     fn is_duplicate(&self, message: &BroadcastMessage<P>) -> Result<bool, BroadcastReceiveError> {
-        let (dot, vector) = (message.dot(), message.vector());
+        let dot = message.dot();
+        let vector = message.vector();
         match self.matrix.last(dot.actor) {
             Some(last) if dot.counter > last => {
                 let message = dot;
@@ -423,8 +426,10 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
         // Checked last, because only members know what we have sent.
         let sent = self.delivered.get(self.me);
         if vector.get(self.me) > sent {
-            let (actor, counter) = (self.me, vector.get(self.me));
-            let (sender, seen) = (dot.actor, Dot { actor, counter });
+            let actor = self.me;
+            let counter = vector.get(self.me);
+            let sender = dot.actor;
+            let seen = Dot { actor, counter };
             return Err(BroadcastReceiveError::Amnesia { sender, seen, sent });
         }
         if self.delivered.contains(dot) {
@@ -459,7 +464,8 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
         let Ok(dot) = counted.increment(me) else {
             return Err(BroadcastError::Exhausted { me });
         };
-        let (size, limit) = (size(&counted, payload), self.limits.message());
+        let size = size(&counted, payload);
+        let limit = self.limits.message();
         if size > limit {
             return Err(BroadcastError::TooLarge { size, limit });
         }

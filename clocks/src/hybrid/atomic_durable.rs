@@ -152,7 +152,8 @@ mod tests {
         fn agrees_with_the_plain_clock(
             steps in prop::collection::vec((0..6_u8, 0..200_u64, 0..60_u64), 1..100),
         ) {
-            let (drift, ahead) = (Duration::from_millis(50), Duration::from_millis(20));
+            let drift = Duration::from_millis(50);
+            let ahead = Duration::from_millis(20);
             let mut plain = DurableHybridClock::new(drift, ahead);
             let atomic = AtomicDurableHybridClock::new(drift, ahead);
             let mut asked = HybridStamp::ZERO;
@@ -203,7 +204,8 @@ mod loom_tests {
             let clock = Arc::new(AtomicDurableHybridClock::new(millisecond, millisecond));
             let disk = Arc::new(AtomicU64::new(0));
             let ticking = {
-                let (clock, disk) = (Arc::clone(&clock), Arc::clone(&disk));
+                let clock = Arc::clone(&clock);
+                let disk = Arc::clone(&disk);
                 loom::thread::spawn(move || {
                     let mut last = PackedStamp::ZERO;
                     for _ in 0..2 {

@@ -328,7 +328,8 @@ mod tests {
     /// Five quick restarts led by half a second, and other nodes refused the messages.
     #[test]
     fn a_crash_loop_does_not_run_ahead_of_the_wall_clock() {
-        let (drift, ahead) = (Duration::from_millis(500), Duration::from_millis(200));
+        let drift = Duration::from_millis(500);
+        let ahead = Duration::from_millis(200);
         let mut disk = HybridStamp::ZERO;
         let mut last = HybridStamp::ZERO;
         for restart in 0..100_000 {

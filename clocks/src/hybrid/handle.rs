@@ -358,7 +358,8 @@ mod loom_tests {
             let clock = Arc::new(ShardedHybridClock::new(BOUND, 2));
             let handed = Arc::new(AtomicU64::new(0));
             let other = {
-                let (clock, handed) = (Arc::clone(&clock), Arc::clone(&handed));
+                let clock = Arc::clone(&clock);
+                let handed = Arc::clone(&handed);
                 loom::thread::spawn(move || {
                     let mut handle = handle(&clock);
                     let stamp = handle.now(WallTime::from_millis(50)).unwrap();

@@ -41,7 +41,8 @@ impl NodeClock {
     ///
     /// As [`AtomicHybridClock::now`].
     pub fn now(&self) -> Result<NodeStamp, HybridNowError> {
-        let (node, stamp) = (self.node, self.clock.now(SystemClock::wall())?);
+        let node = self.node;
+        let stamp = self.clock.now(SystemClock::wall())?;
         Ok(NodeStamp { stamp, node })
     }
 
@@ -51,7 +52,8 @@ impl NodeClock {
     ///
     /// As [`AtomicHybridClock::receive`].
     pub fn receive(&self, sent: NodeStamp) -> Result<NodeStamp, HybridReceiveError> {
-        let (node, wall) = (self.node, SystemClock::wall());
+        let node = self.node;
+        let wall = SystemClock::wall();
         let stamp = self.clock.receive(sent.node, sent.stamp, wall)?;
         Ok(NodeStamp { stamp, node })
     }

@@ -70,7 +70,8 @@ impl<const COUNTER_BITS: u32> NodeStamp<COUNTER_BITS> {
 impl<const COUNTER_BITS: u32> Causality for NodeStamp<COUNTER_BITS> {
     fn relate(&self, other: &Self) -> Option<Relation> {
         if self.node == other.node {
-            let (mine, theirs) = (self.stamp, other.stamp);
+            let mine = self.stamp;
+            let theirs = other.stamp;
             return Some(Relation::from_surplus(mine > theirs, mine < theirs));
         }
         (self.stamp == other.stamp).then_some(Relation::Concurrent)
@@ -109,7 +110,8 @@ mod tests {
                 stamp: PackedStamp::<16>::from_u64(u64::from(stamp) << 56),
                 node: NodeId(node),
             };
-            let (a, b) = (stamped(a), stamped(b));
+            let a = stamped(a);
+            let b = stamped(b);
             prop_assert_eq!(a.to_bytes().cmp(&b.to_bytes()), a.cmp(&b));
         }
     }

@@ -10,7 +10,8 @@ pub fn excerpt(
     size: fn(char) -> usize,
     write: impl FnOnce(&mut dyn Write) -> fmt::Result,
 ) -> String {
-    let (text, room) = (String::new(), Some(limit));
+    let text = String::new();
+    let room = Some(limit);
     let mut excerpt = Excerpt { text, room, size };
     // After any error, show what there is.
     let _ = write(&mut excerpt);

@@ -8,7 +8,8 @@ pub struct Head<'a>(pub &'a str, pub &'a str);
 
 impl fmt::Display for Head<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (title, style) = (Escaped(self.0), self.1);
+        let title = Escaped(self.0);
+        let style = self.1;
         write!(
             f,
             "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\

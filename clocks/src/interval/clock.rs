@@ -185,8 +185,10 @@ impl IntervalClock {
     /// Moves an interval from one instant to another, and widens it by the drift.
     fn carry(&self, interval: TimeInterval, from: Instant, to: Instant) -> TimeInterval {
         // One of `passed` and `back` is zero, and each is at least as large as its drift.
-        let (passed, back) = (to.since(from), from.since(to));
-        let (off, off_back) = (self.drift.over(passed), self.drift.over(back));
+        let passed = to.since(from);
+        let back = from.since(to);
+        let off = self.drift.over(passed);
+        let off_back = self.drift.over(back);
         let earliest = interval
             .earliest()
             .saturating_add(passed.saturating_sub(off))
@@ -241,10 +243,8 @@ pub struct Disagreement {
 impl Disagreement {
     /// The gap between the two intervals.
     pub const fn distance(&self) -> Duration {
-        let (ahead, behind) = (
-            self.theirs.earliest().since(self.ours.latest()),
-            self.ours.earliest().since(self.theirs.latest()),
-        );
+        let ahead = self.theirs.earliest().since(self.ours.latest());
+        let behind = self.ours.earliest().since(self.theirs.latest());
         ahead.saturating_add(behind)
     }
 }

@@ -146,7 +146,8 @@ impl TimeInterval {
     /// [`InvertedInterval`] if it ends before it begins.
     pub fn from_bytes(bytes: [u8; 16]) -> Result<Self, InvertedInterval> {
         let both = u128::from_be_bytes(bytes);
-        let (earliest, latest) = ((both >> 64) as u64, both as u64);
+        let earliest = (both >> 64) as u64;
+        let latest = both as u64;
         Self::new(WallTime::from_nanos(earliest), WallTime::from_nanos(latest))
     }
 }

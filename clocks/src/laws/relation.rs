@@ -22,7 +22,8 @@ pub fn check_relation<C: Causality + Debug>(samples: &[C]) -> Result<(), Broken>
             });
         }
         for b in samples {
-            let (there, back) = (a.relate(b), b.relate(a));
+            let there = a.relate(b);
+            let back = b.relate(a);
             if there != back.map(Relation::reverse) {
                 return Err(Broken {
                     law: "antisymmetry",

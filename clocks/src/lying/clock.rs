@@ -192,10 +192,8 @@ impl LyingClock {
     }
 
     fn bounded(&self, truth: WallTime, wall: WallTime) -> WallTime {
-        let (least, most) = (
-            truth.saturating_sub(self.wall_within),
-            truth.saturating_add(self.wall_within),
-        );
+        let least = truth.saturating_sub(self.wall_within);
+        let most = truth.saturating_add(self.wall_within);
         wall.clamp(least, most)
     }
 }

@@ -437,7 +437,8 @@ impl Causality for MatrixClock {
         if !self.members().eq(other.members()) || self.removed != other.removed {
             return None;
         }
-        let (mut more, mut less) = (false, false);
+        let mut more = false;
+        let mut less = false;
         for ((_, mine), (_, theirs)) in self.rows().zip(other.rows()) {
             match mine.relation(theirs) {
                 Relation::Equal => {}

@@ -135,7 +135,8 @@ impl Retired {
         let mut new = Vec::new();
         for removal in removals.into_iter().filter(|removal| removal.counter > 0) {
             let Dot { actor, counter } = removal;
-            let (known, gone) = (self.last.get(actor), proof.gone().get(actor));
+            let known = self.last.get(actor);
+            let gone = proof.gone().get(actor);
             for last in [known, gone] {
                 if last != 0 && last != counter {
                     let known = counter;

@@ -156,7 +156,8 @@ impl TimeSynchroniser {
             let Some(source) = self.sources.get_mut(at) else {
                 continue;
             };
-            let (node, nonce) = (source.node, self.random.next_u64());
+            let node = source.node;
+            let nonce = self.random.next_u64();
             source.set_request(nonce, now);
             let lost = source.forget(self.config.forget_after, now);
             self.send(node, TimeMessage::Request { nonce });

@@ -80,7 +80,10 @@ impl TimeMessage {
         let mut reader = Reader::new(bytes);
         let kind = reader.u8()?;
         let mut number = || reader.array().map(u64::from_be_bytes);
-        let (nonce, earliest, latest, held) = (number()?, number()?, number()?, number()?);
+        let nonce = number()?;
+        let earliest = number()?;
+        let latest = number()?;
+        let held = number()?;
         finish(&reader)?;
         match kind {
             1 if (earliest, latest, held) == (0, 0, 0) => Ok(Self::Request { nonce }),

@@ -68,10 +68,13 @@ impl TreeEvent {
     ///
     /// This is `leq` of the paper (section 5.3.1) in both directions, in one pass.
     pub fn relation(&self, other: &Self) -> Relation {
-        let (left, right) = (self.leaves(), other.leaves());
+        let left = self.leaves();
+        let right = other.leaves();
         // Trees mostly have the same shape. These are compared leaf by leaf.
         if left.len() == right.len() {
-            let (mut differ, mut more, mut less) = (0, false, false);
+            let mut differ = 0;
+            let mut more = false;
+            let mut less = false;
             for (x, y) in left.iter().zip(right) {
                 differ |= x.depths_differ(*y);
                 more |= x > y;
@@ -81,7 +84,8 @@ impl TreeEvent {
                 return Relation::from_surplus(more, less);
             }
         }
-        let (mut more, mut less) = (false, false);
+        let mut more = false;
+        let mut less = false;
         for (_, x, y) in self.overlaps(other) {
             more |= x > y;
             less |= x < y;
@@ -208,7 +212,8 @@ pub(super) struct Overlaps<'a> {
 
 impl<'a> Overlaps<'a> {
     fn new(left: &'a [Leaf], right: &'a [Leaf]) -> Self {
-        let (mut left, mut right) = (left.iter(), right.iter());
+        let mut left = left.iter();
+        let mut right = right.iter();
         let current = left.next().copied().zip(right.next().copied());
         let (left_end, right_end) = match current {
             Some((x, y)) => (x.width(), y.width()),
@@ -230,8 +235,10 @@ impl Iterator for Overlaps<'_> {
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         let (x, y) = self.current?;
-        let (mut next_x, mut next_y) = (Some(x), Some(y));
-        let (left_end, right_end) = (self.left_end, self.right_end);
+        let mut next_x = Some(x);
+        let mut next_y = Some(y);
+        let left_end = self.left_end;
+        let right_end = self.right_end;
         if left_end <= right_end {
             next_x = self.left.next().copied();
             self.left_end += next_x.map_or(0, Leaf::width);

@@ -53,7 +53,8 @@ impl Id {
     /// `split` of the paper (section 5.3.2): several parts are divided where the id's tree first
     /// branches, and a single part is halved. Returns `None` if that part is the smallest possible.
     pub(super) fn split(&self) -> Option<(Self, Self)> {
-        let (first, last) = (self.parts().first()?, self.parts().last()?);
+        let first = self.parts().first()?;
+        let last = self.parts().last()?;
         // The highest bit in which the starts differ is the depth at which the paths to the parts
         // separate.
         let differ = first.start() ^ last.start();
@@ -74,7 +75,8 @@ impl Id {
 
     /// `sum` of the paper (section 5.3.3). Returns `None` if the ids overlap.
     pub(super) fn sum(&self, other: &Self) -> Option<Self> {
-        let (mut left, mut right) = (self.parts(), other.parts());
+        let mut left = self.parts();
+        let mut right = other.parts();
         if let ([l], [r]) = (left, right)
             && (l.is_left_of(*r) || r.is_left_of(*l))
         {

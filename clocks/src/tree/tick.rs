@@ -62,7 +62,9 @@ const MAX_FILL: u64 = 1 << 32;
 
 fn look_up(event: &TreeEvent, part: Part) -> Found {
     if let [only] = event.leaves() {
-        let (at, depth, height) = (0, only.depth(), only.height());
+        let at = 0;
+        let depth = only.depth();
+        let height = only.height();
         return Found::Level(Level { at, depth, height });
     }
     let around = part.parent();
@@ -72,7 +74,8 @@ fn look_up(event: &TreeEvent, part: Part) -> Found {
         (part.end(), around.end())
     };
     let mut end = 0_u128;
-    let (mut from, mut count) = (0, 0);
+    let mut from = 0;
+    let mut count = 0;
     let mut highest_within = 0_u64;
     let mut least_beside = u64::MAX;
     let mut only = Leaf::default();
@@ -82,7 +85,8 @@ fn look_up(event: &TreeEvent, part: Part) -> Found {
         if end <= around.start() {
             continue;
         }
-        let (depth, height) = (leaf.depth(), leaf.height());
+        let depth = leaf.depth();
+        let height = leaf.height();
         if depth < part.depth() {
             // The leaf also covers the sibling of the part.
             let at = number;

@@ -216,7 +216,8 @@ struct Bits<'r, 'a> {
 
 impl<'r, 'a> Bits<'r, 'a> {
     const fn new(reader: &'r mut Reader<'a>) -> Self {
-        let (byte, left) = (0, 0);
+        let byte = 0;
+        let left = 0;
         Self { reader, byte, left }
     }
 

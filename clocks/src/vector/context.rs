@@ -95,7 +95,8 @@ impl CausalContext {
     /// Adds all events of the other set, in one pass.
     pub fn merge(&mut self, other: &Self) {
         let mut merged: Vec<DotRange> = Vec::with_capacity(self.runs.len());
-        let (mut mine, mut theirs) = (self.runs.iter().peekable(), other.runs.iter().peekable());
+        let mut mine = self.runs.iter().peekable();
+        let mut theirs = other.runs.iter().peekable();
         loop {
             let mine_first = match (mine.peek(), theirs.peek()) {
                 (Some(a), Some(b)) => a <= b,

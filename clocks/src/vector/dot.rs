@@ -100,7 +100,8 @@ impl TryFrom<Parts> for Dot {
 /// Known for events of one actor, which are in the order of their counters. Otherwise `None`.
 impl Causality for Dot {
     fn relate(&self, other: &Self) -> Option<Relation> {
-        let (mine, theirs) = (self.counter, other.counter);
+        let mine = self.counter;
+        let theirs = other.counter;
         (self.actor == other.actor).then(|| Relation::from_surplus(mine > theirs, mine < theirs))
     }
 }

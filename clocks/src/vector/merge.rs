@@ -39,7 +39,8 @@ impl VersionVector {
             self.entries.push([0; 3]);
         }
         let entries = self.entries.as_mut_slice();
-        let (mut free, mut left) = (entries.len(), theirs.len());
+        let mut free = entries.len();
+        let mut left = theirs.len();
         while left > 0 && free > 0 {
             let theirs = theirs[left - 1];
             let order = match mine.checked_sub(1).filter(|last| *last >= from) {
@@ -76,7 +77,8 @@ impl VersionVector {
     #[must_use]
     pub fn meet(&self, other: &Self) -> Self {
         let mut entries = SmallVec::new();
-        let (mine, theirs) = (self.entries.as_slice(), other.entries.as_slice());
+        let mine = self.entries.as_slice();
+        let theirs = other.entries.as_slice();
         let _ = walk::<()>(mine, theirs, |of, mine, theirs| {
             let both = mine.min(theirs);
             if both > 0 {

@@ -101,7 +101,8 @@ impl DotRange {
     }
 
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let (actor, first) = (read_actor(reader)?, reader.varint()?);
+        let actor = read_actor(reader)?;
+        let first = reader.varint()?;
         let more = reader.varint()?;
         let last = first.checked_add(more).ok_or(DecodeError::Overflow)?;
         let what = "a range begins with counter zero";

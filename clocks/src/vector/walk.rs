@@ -25,7 +25,9 @@ pub(super) fn walk<B>(
             (None, Some(_)) => Ordering::Greater,
             (None, None) => return ControlFlow::Continue(()),
         };
-        let (mut of, mut mine, mut theirs) = ([0, 0], 0, 0);
+        let mut of = [0, 0];
+        let mut mine = 0;
+        let mut theirs = 0;
         if let (Some((x, rest)), true) = (a.split_first(), order.is_le()) {
             (of, mine, a) = (actor(x), x[2], rest);
         }
@@ -70,7 +72,8 @@ pub(super) fn relation(a: &[Entry], b: &[Entry]) -> Relation {
 /// Compares the entries from the first difference in actors on. `known` is the relation of all
 /// entries before.
 fn relation_of_rest(known: Relation, a: &[Entry], b: &[Entry]) -> Relation {
-    let (mut first, mut second) = (known == Relation::After, known == Relation::Before);
+    let mut first = known == Relation::After;
+    let mut second = known == Relation::Before;
     let conflict = walk(a, b, |_, x, y| {
         first |= x > y;
         second |= x < y;

@@ -103,13 +103,16 @@ fn what_is_certain_is_so_and_the_rate_of_mistakes_is_within_the_claim() {
 fn the_claim_is_as_large_as_the_rate_and_not_larger() {
     let trials = scaled(20_000);
     for (ahead, expected) in [(1, 0.000_24), (10, 0.021), (30, 0.14), (100, 0.63)] {
-        let (mut claimed, mut mistaken) = (0.0, 0.0);
+        let mut claimed = 0.0;
+        let mut mistaken = 0.0;
         for trial in 0..trials {
             let clock = |node| {
                 let actor = Actor::new(NodeId(node), Incarnation(u64::from(trial)));
                 BloomClock::<2, 64>::new(actor)
             };
-            let (mut ann, mut bob, mut cid) = (clock(1), clock(2), clock(3));
+            let mut ann = clock(1);
+            let mut bob = clock(2);
+            let mut cid = clock(3);
             let mut shared = cid.tick().unwrap();
             for _ in 0..trial % 50 {
                 shared = cid.tick().unwrap();
@@ -135,7 +138,8 @@ fn the_claim_is_as_large_as_the_rate_and_not_larger() {
             }
         }
         let trials = f64::from(trials);
-        let (rate, claim) = (mistaken / trials, claimed / f64::max(mistaken, 1.0));
+        let rate = mistaken / trials;
+        let claim = claimed / f64::max(mistaken, 1.0);
         println!("{ahead} ahead: {rate} of {claim}");
         // Within three standard deviations of the table in the documentation.
         let spread = 3.0 * f64::sqrt(expected / trials);

@@ -62,7 +62,8 @@ fn a_write_replaces_what_it_saw_and_nothing_else() {
 #[test]
 fn sync_is_idempotent_and_commutative_and_refuses_skewed_dots() {
     let nothing = VersionVector::new();
-    let (mut ours, mut theirs) = (DottedSet::new(), DottedSet::new());
+    let mut ours = DottedSet::new();
+    let mut theirs = DottedSet::new();
     ours.put(&nothing, A, "a").unwrap();
     theirs.put(&nothing, B, "b").unwrap();
     let mut there = theirs.clone();

@@ -134,7 +134,8 @@ fn messages_at_the_bound_cannot_ratchet_the_clock_past_it() {
 /// is accepted later.
 #[test]
 fn poison_is_not_relayed_past_the_bound_of_the_next_node() {
-    let (mut ann, mut bob) = (at(1_000, 0), at(900, 0));
+    let mut ann = at(1_000, 0);
+    let mut bob = at(900, 0);
     let relayed = ann.receive(PEER, stamp(1_100, 0), pt(1_000)).unwrap();
     let before = bob.clone();
     let refused = bob.receive(NodeId(1), relayed, pt(900)).unwrap_err();
@@ -544,8 +545,10 @@ proptest! {
         }
         macro_rules! check {
             ($($bits:literal)*) => {$({
-                let (a, b) = (parts::<$bits>(a, corner_a), parts::<$bits>(b, corner_b));
-                let (x, y) = (stamped::<$bits>(a), stamped::<$bits>(b));
+                let a = parts::<$bits>(a, corner_a);
+                let b = parts::<$bits>(b, corner_b);
+                let x = stamped::<$bits>(a);
+                let y = stamped::<$bits>(b);
                 prop_assert_eq!(x.cmp(&y), a.cmp(&b));
                 prop_assert_eq!(x.to_bytes().cmp(&y.to_bytes()), a.cmp(&b));
                 prop_assert_eq!((x.stamp.millis(), x.stamp.counter(), x.node.0), a);
@@ -568,7 +571,8 @@ fn threads_on_one_clock_get_distinct_stamps_that_grow() {
     let start = Barrier::new(3);
     let mut stamps: Vec<HybridStamp> = std::thread::scope(|scope| {
         let tick = |seed: u64| {
-            let (clock, start) = (&clock, &start);
+            let clock = &clock;
+            let start = &start;
             move || {
                 let mut issued = Vec::with_capacity(EACH);
                 start.wait();
@@ -615,7 +619,9 @@ fn threads_with_a_handle_each_get_distinct_stamps_that_grow() {
     let start = Barrier::new(3);
     let mut stamps: Vec<HybridStamp> = std::thread::scope(|scope| {
         let tick = |seed: u64| {
-            let (clock, received, start) = (&clock, &received, &start);
+            let clock = &clock;
+            let received = &received;
+            let start = &start;
             move || {
                 let mut handle = HybridHandle::new(clock).unwrap();
                 let mut issued: Vec<HybridStamp> = Vec::new();
@@ -645,10 +651,8 @@ fn threads_with_a_handle_each_get_distinct_stamps_that_grow() {
             .flat_map(|thread| thread.join().expect("no panic"))
             .collect()
     });
-    let (mut ann, mut bob) = (
-        HybridHandle::new(&clock).unwrap(),
-        HybridHandle::new(&clock).unwrap(),
-    );
+    let mut ann = HybridHandle::new(&clock).unwrap();
+    let mut bob = HybridHandle::new(&clock).unwrap();
     let message = stamp(9_000, 5);
     stamps.push(ann.receive(PEER, message, pt(1_000)).unwrap());
     stamps.push(bob.now(pt(1_000)).unwrap());
@@ -661,7 +665,8 @@ fn threads_with_a_handle_each_get_distinct_stamps_that_grow() {
 
 #[test]
 fn equal_stamps_of_two_nodes_are_ordered_by_the_node() {
-    let (mut ann, mut bob) = (at(10, 0), at(10, 0));
+    let mut ann = at(10, 0);
+    let mut bob = at(10, 0);
     let stamped = |stamp, node| NodeStamp {
         stamp,
         node: NodeId(node),
@@ -676,7 +681,8 @@ fn equal_stamps_of_two_nodes_are_ordered_by_the_node() {
 #[test]
 fn a_stamp_with_our_id_that_we_never_issued_is_told() {
     let watch = ClockWatch::new(NodeId(1), BOUND);
-    let (mut clock, mut twin) = (at(10, 0), at(10, 0));
+    let mut clock = at(10, 0);
+    let mut twin = at(10, 0);
     let stamped = |stamp, node| NodeStamp {
         stamp,
         node: NodeId(node),

@@ -42,7 +42,8 @@ fn a_receipt_passes_both_and_a_smaller_stamp_is_no_cause() {
     }
 
     // A cause has the smaller stamp, but a smaller stamp need not belong to a cause.
-    let (mut ann, mut bob) = (LamportClock::new(NodeId(1)), LamportClock::new(NodeId(2)));
+    let mut ann = LamportClock::new(NodeId(1));
+    let mut bob = LamportClock::new(NodeId(2));
     let cause = ann.tick().unwrap();
     let alone = bob.tick().unwrap();
     let effect = bob.receive(cause).unwrap();

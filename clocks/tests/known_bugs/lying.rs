@@ -142,7 +142,8 @@ fn the_counter_is_bounded_by_nodes_and_skew() {
 /// chain in one millisecond are at most as far apart as the wall clocks.
 #[test]
 fn the_counter_is_bounded_by_skew_and_delay() {
-    let (error, delay) = (20 * MILLI, 2 * MILLI);
+    let error = 20 * MILLI;
+    let delay = 2 * MILLI;
     let bound = ((2 * error + MILLI).as_nanos() / delay.as_nanos()) as u32;
     let mut largest = 0;
     for seed in seeds(0..SEEDS) {

@@ -57,7 +57,8 @@ proptest! {
         let pruned = |vector: &VersionVector| {
             tables.each_ref().map(|table| table.prune(vector).unwrap())
         };
-        let (pruned_a, pruned_b) = (pruned(&a), pruned(&b));
+        let pruned_a = pruned(&a);
+        let pruned_b = pruned(&b);
         for (i, a_in_i) in pruned_a.iter().enumerate() {
             for (j, b_in_j) in pruned_b.iter().enumerate() {
                 let expected = (i == j).then(|| a.relation(&b));
@@ -193,7 +194,8 @@ fn tables_that_follow_the_groups_order_compare() {
         certificates.push(matrix.certificate());
     }
     // One member retires actors after every removal, and the other only once.
-    let (mut often, mut once) = (Retired::new(), Retired::new());
+    let mut often = Retired::new();
+    let mut once = Retired::new();
     let new = certificates
         .iter()
         .map(|proof| often.retire_in_order(proof, removals).unwrap());
@@ -203,7 +205,8 @@ fn tables_that_follow_the_groups_order_compare() {
     assert_eq!(Retired::from_bytes(&once.to_bytes()), Ok(once.clone()));
 
     // In ascending order, the tables would depend on when each member looked.
-    let (mut often, mut once) = (Retired::new(), Retired::new());
+    let mut often = Retired::new();
+    let mut once = Retired::new();
     for proof in &certificates {
         often.retire(proof).unwrap();
     }

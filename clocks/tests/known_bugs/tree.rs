@@ -67,7 +67,9 @@ fn a_join_undoes_a_fork_and_overlapping_ids_are_an_error() {
     assert_eq!(stamp.to_bytes(), bytes);
 
     let (mut left, mut right) = fork(stamp);
-    let (before, mine, yours) = (left.peek(), left.send().unwrap(), right.send().unwrap());
+    let before = left.peek();
+    let mine = left.send().unwrap();
+    let yours = right.send().unwrap();
     assert_eq!(mine.relation(&yours), Relation::Concurrent);
     assert_eq!(mine.relation(&before), Relation::After);
 
@@ -82,7 +84,8 @@ fn a_join_undoes_a_fork_and_overlapping_ids_are_an_error() {
             } else {
                 (parent, child)
             };
-            let (first_bytes, second_bytes) = (first.to_bytes(), second.to_bytes());
+            let first_bytes = first.to_bytes();
+            let second_bytes = second.to_bytes();
             let refused = first.join(second).unwrap_err();
             assert!(refused.to_string().contains("overlap"), "{refused}");
             let TreeJoinError::Overlap { stamps } = refused else {

@@ -31,7 +31,8 @@ fn hash(value: &impl Hash) -> u64 {
 /// is greater than it.
 #[test]
 fn missing_is_zero_in_equality_order_hash_and_bytes() {
-    let (zero, empty) = (vector(&[(1, 0)]), VersionVector::new());
+    let zero = vector(&[(1, 0)]);
+    let empty = VersionVector::new();
     assert_eq!(zero, empty);
     assert_eq!(hash(&zero), hash(&empty));
     assert_eq!(zero.relation(&empty), Relation::Equal);
@@ -41,7 +42,8 @@ fn missing_is_zero_in_equality_order_hash_and_bytes() {
 
     // `meet` leaves no zero entries either, and inline and heap storage are equal.
     let many: Vec<_> = (1..=20).map(|node| (node, 1)).collect();
-    let (on_heap, in_place) = (vector(&many).meet(&vector(&[(3, 7)])), vector(&[(3, 1)]));
+    let on_heap = vector(&many).meet(&vector(&[(3, 7)]));
+    let in_place = vector(&[(3, 1)]);
     assert_eq!(on_heap, in_place);
     assert_eq!(hash(&on_heap), hash(&in_place));
     assert_eq!(on_heap.to_bytes(), in_place.to_bytes());
@@ -298,6 +300,7 @@ fn a_gap_is_named_or_kept_as_an_exception_until_it_is_filled() {
 /// A model of a clock that knows fewer relations.
 #[test]
 fn there_is_always_an_answer() {
-    let (a, b) = (vector(&[(1, 2), (2, 1)]), vector(&[(1, 1), (3, 1)]));
+    let a = vector(&[(1, 2), (2, 1)]);
+    let b = vector(&[(1, 1), (3, 1)]);
     assert_eq!(a.relate(&b), Some(Relation::Concurrent));
 }

@@ -115,7 +115,8 @@ impl HybridWorld {
         let cause = self.happened(place, stamp, wall, None);
         let to = self.network.random.below(self.nodes.len() as u64) as usize;
         if to != place {
-            let (to, truth) = (self.nodes[to].id, self.clocks.truth());
+            let to = self.nodes[to].id;
+            let truth = self.clocks.truth();
             self.network.send(truth, from, to, (stamp, cause));
         }
     }

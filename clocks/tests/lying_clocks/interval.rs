@@ -113,14 +113,16 @@ fn the_true_time_is_inside_whatever_the_date_is() {
 /// disagreement, and only then.
 #[test]
 fn violated_assumptions_are_reported_as_a_disagreement() {
-    let (mut wrong, mut right) = (0, 0);
+    let mut wrong = 0;
+    let mut right = 0;
     for seed in seeds(0..40) {
         let mut world = World::new(&paused(), seed);
         for _ in 0..200 {
             let rest = up_to(&mut world.random, SECOND);
             world.clocks.advance(rest);
             let node = world.any();
-            let (now, truth) = (world.read(node).now, world.clocks.truth());
+            let now = world.read(node).now;
+            let truth = world.clocks.truth();
             let inside = world.now(node).contains(truth);
             assert!(inside || !world.promised(node), "seed {seed}");
             let told = world.source(Duration::ZERO);
@@ -242,7 +244,8 @@ fn commits(
     for _ in 0..1_500 {
         let rest = up_to(&mut world.random, 3 * MILLI);
         world.clocks.advance(rest);
-        let (node, truth) = (world.any(), world.clocks.truth());
+        let node = world.any();
+        let truth = world.clocks.truth();
         if world.random.one_in(40) {
             let told = world.source(10 * MILLI);
             let now = world.read(node).now;
@@ -290,7 +293,9 @@ fn commit_wait_orders_as_an_observer_with_a_true_clock_does() {
         let now: Instant = world.read(node).now;
         wait.poll(&world.intervals[&node], now) == CommitProgress::Past
     };
-    let (mut commit_count, mut without_wait, mut by_date) = (0, 0, 0);
+    let mut commit_count = 0;
+    let mut without_wait = 0;
+    let mut by_date = 0;
     for seed in seeds(0..20) {
         let shown = commits(&assumed(), seed, latest, waited);
         assert_eq!(disordered(&shown), 0, "seed {seed}");

@@ -87,10 +87,8 @@ fn frozen_clocks_continue_or_catch_up() {
     let froze = count(ClockFault::Freeze(Hands::Both));
     assert!(froze > 100);
     for hands in [Hands::Monotonic, Hands::Wall] {
-        let (behind, not) = (
-            count(ClockFault::Resume(hands)),
-            count(ClockFault::CatchUp(hands)),
-        );
+        let behind = count(ClockFault::Resume(hands));
+        let not = count(ClockFault::CatchUp(hands));
         assert!(behind > 30 && not > 30);
         assert!((froze - 3..=froze).contains(&(behind + not)));
     }

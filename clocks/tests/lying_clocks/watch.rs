@@ -24,7 +24,8 @@ fn watch(clocks: &LyingClocks, watch: &mut ClockWatch) -> Option<ClockEvent> {
 /// its size, and none below.
 #[test]
 fn only_jumps_above_the_threshold_are_reported() {
-    let (mut told, mut silent) = (0, 0);
+    let mut told = 0;
+    let mut silent = 0;
     for seed in seeds(0..20) {
         let mischief = ClockMischief::new()
             .with_skew(SECOND * 86_400)

@@ -78,7 +78,8 @@ proptest! {
 #[test]
 fn two_events_of_one_actor_are_in_the_order_of_their_numbers() {
     let mut clock: BloomClock = BloomClock::new(actor(1));
-    let (first, second) = (clock.tick().unwrap(), clock.tick().unwrap());
+    let first = clock.tick().unwrap();
+    let second = clock.tick().unwrap();
     assert_eq!(first.relate(&second), Some(Relation::Before));
     assert_eq!(second.relate(&first), Some(Relation::After));
     assert_eq!(second.relate(&second.clone()), Some(Relation::Equal));
@@ -92,7 +93,8 @@ fn two_processes_with_one_identity_are_detected() {
         (BloomClock::new(actor(1)), BloomClock::new(actor(1)));
     let mut other: BloomClock = BloomClock::new(actor(2));
     two.receive(&other.tick().unwrap()).unwrap();
-    let (first, second) = (one.tick().unwrap(), two.tick().unwrap());
+    let first = one.tick().unwrap();
+    let second = two.tick().unwrap();
     assert_eq!(
         first.verdict(&second),
         BloomVerdict::Certain(Relation::Before)
@@ -107,7 +109,8 @@ fn two_processes_with_one_identity_are_detected() {
 
     let before = one.clone();
     let refused = one.receive(&second).unwrap_err();
-    let (ours, theirs) = (2, 2);
+    let ours = 2;
+    let theirs = 2;
     let actor = actor(1);
     assert_eq!(
         refused,

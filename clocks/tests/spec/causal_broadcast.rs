@@ -62,7 +62,8 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 fn limits() -> impl Strategy<Value = BroadcastLimits> {
-    let (messages, bytes) = (1..6_u64, 400..900_usize);
+    let messages = 1..6_u64;
+    let bytes = 400..900_usize;
     (messages, bytes.clone(), 1..6_usize, bytes, any::<bool>()).prop_map(
         |(pending_messages, pending_bytes, kept_messages, kept_bytes, relay)| BroadcastLimits {
             pending_messages,
@@ -326,7 +327,8 @@ proptest! {
             }
             world
         };
-        let (one, two) = (run(), run());
+        let one = run();
+        let two = run();
         for (one, two) in one.members.iter().zip(&two.members) {
             prop_assert_eq!(&one.machine, &two.machine);
         }
@@ -339,7 +341,9 @@ fn every_order_of_arrival_gives_an_order_of_causes() {
     let [a, b, c, d] = [1, 2, 3, 4].map(actor);
     let matrix = MatrixClock::with_members([a, b, c, d]).expect("four");
     let member = |me| Machine::new(me, matrix.clone(), BroadcastLimits::default()).expect("one");
-    let (mut first, mut second, mut third) = (member(a), member(b), member(c));
+    let mut first = member(a);
+    let mut second = member(b);
+    let mut third = member(c);
     let mut messages = Vec::new();
     let mut say = |from: &mut Machine, to: &mut [&mut Machine]| {
         let message = from.broadcast(Vec::new()).expect("there is room");

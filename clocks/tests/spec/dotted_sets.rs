@@ -61,7 +61,8 @@ impl Model {
     }
 
     fn relation(&self, other: &Self) -> Relation {
-        let (mine, theirs) = (self.knowledge(), other.knowledge());
+        let mine = self.knowledge();
+        let theirs = other.knowledge();
         let more = !mine.0.is_subset(&theirs.0) || !mine.1.is_subset(&theirs.1);
         let less = !theirs.0.is_subset(&mine.0) || !theirs.1.is_subset(&mine.1);
         Relation::from_surplus(more, less)
@@ -114,7 +115,8 @@ proptest! {
         let mut replicas = vec![(DottedSet::new(), Model::default()); 3];
         let mut contexts = vec![VersionVector::new(); 3];
         for (value, (kind, at, other, keep)) in steps.into_iter().enumerate() {
-            let (from, server) = (replicas[other].clone(), actor(at as u64));
+            let from = replicas[other].clone();
+            let server = actor(at as u64);
             let (set, model) = &mut replicas[at];
             match kind {
                 0 => contexts[other] = set.context(),
@@ -165,7 +167,8 @@ fn a_hundred_thousand_actors_take_no_quadratic_time() {
             .map(|node| Dot::new(actor(2 * node + from), 1))
             .collect()
     };
-    let (low, high) = (many(1), many(1_000_000));
+    let low = many(1);
+    let high = many(1_000_000);
     let start = processor_time();
     let mut set = DottedSet::new();
     set.put(&high, actor(0), 1_u64).unwrap();

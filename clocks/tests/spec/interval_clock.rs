@@ -36,7 +36,8 @@ impl Oscillator {
     /// An interval around the true time, from a correct source.
     fn source(&self, before: u64, after: u64) -> TimeInterval {
         let truth = self.truth().as_nanos();
-        let (earliest, latest) = (truth - before, truth + after);
+        let earliest = truth - before;
+        let latest = truth + after;
         TimeInterval::new(WallTime::from_nanos(earliest), WallTime::from_nanos(latest)).unwrap()
     }
 }

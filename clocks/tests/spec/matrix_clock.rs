@@ -19,7 +19,8 @@ fn vector(entries: &[u64]) -> VersionVector {
         .enumerate()
         .filter(|(_, counter)| **counter > 0)
     {
-        let (actor, counter) = (actor(node as u64), *counter);
+        let actor = actor(node as u64);
+        let counter = *counter;
         vector.observe(Dot { actor, counter });
     }
     vector
@@ -252,11 +253,9 @@ fn messages_relate_as_their_sending() {
     let message = |sender, row: &[u64]| {
         BroadcastMessage::new(actor(sender), vector(row), ()).expect("counted")
     };
-    let (cause, effect, other) = (
-        message(0, &[1]),
-        message(1, &[1, 1]),
-        message(2, &[0, 0, 1]),
-    );
+    let cause = message(0, &[1]);
+    let effect = message(1, &[1, 1]);
+    let other = message(2, &[0, 0, 1]);
     assert_eq!(cause.relate(&effect), Some(Relation::Before));
     assert_eq!(cause.relate(&other), Some(Relation::Concurrent));
 }

@@ -81,7 +81,8 @@ fn texts_survive_a_browser() {
     let number = serde_json::to_string(&stamp).unwrap();
     assert!(serde_json::from_str::<HybridStamp>(&rounded(&number)).unwrap() < stamp);
 
-    let (node, actor) = (NodeId(3), Actor::new(NodeId(3), Incarnation(1)));
+    let node = NodeId(3);
+    let actor = Actor::new(NodeId(3), Incarnation(1));
     survives(&AsText(stamp), r#""001700000000000+00007""#);
     let stamped = AsText(NodeStamp { stamp, node });
     survives(&stamped, r#""001700000000000+00007@n00000000000000000003""#);
@@ -139,7 +140,8 @@ proptest! {
         // Neighbours, too.
         let b = if near == 0 { b } else { (a.0.saturating_add(near - 1), b.1) };
         let stamped = |(stamp, node)| NodeStamp { stamp: HybridStamp::from_u64(stamp), node: NodeId(node) };
-        let (a, b) = (stamped(a), stamped(b));
+        let a = stamped(a);
+        let b = stamped(b);
         let text = |stamped| serde_json::to_string(&AsText(stamped)).unwrap();
         prop_assert_eq!(text(a).cmp(&text(b)), a.cmp(&b));
         let text = |stamped: NodeStamp| serde_json::to_string(&AsText(stamped.stamp)).unwrap();
@@ -221,7 +223,8 @@ fn a_dotted_set_has_no_more_values_than_events() {
         &[&format!("[{}]", part(1, 1, "[1,2]"))],
     );
     refuses::<Set>("counter zero", &[&format!("[{}]", part(1, 0, "[]"))]);
-    let (a, b) = (part(1, 1, "[1]"), part(2, 1, "[1]"));
+    let a = part(1, 1, "[1]");
+    let b = part(2, 1, "[1]");
     refuses::<Set>(
         "not ascending",
         &[&format!("[{b},{a}]"), &format!("[{a},{a}]")],
@@ -240,7 +243,8 @@ fn a_table_and_what_it_left_out_fit() {
     refuses::<Retired>("counter zero", &[&list(&[(2, 0)])]);
 
     let pruned = |table: u64, left: &[(u64, u64)], lacking: &[(u64, u64)]| {
-        let (left, lacking) = (list(left), list(lacking));
+        let left = list(left);
+        let lacking = list(lacking);
         format!(r#"{{"table":{table},"left":{left},"lacking":{lacking}}}"#)
     };
     let name = retired.name();
@@ -260,7 +264,8 @@ fn a_matrix_has_no_strangers() {
         let removed = removed
             .iter()
             .map(|(node, last)| format!("[{},{last}]", actor(*node)));
-        let (members, removed) = (members.collect::<Vec<_>>(), removed.collect::<Vec<_>>());
+        let members = members.collect::<Vec<_>>();
+        let removed = removed.collect::<Vec<_>>();
         format!(
             r#"{{"members":[{}],"removed":[{}]}}"#,
             members.join(","),

@@ -30,7 +30,8 @@ proptest! {
         context.runs().for_each(parses);
         parses(context);
         for dot in dots {
-            let (node, time) = (dot.actor.node, dot.counter);
+            let node = dot.actor.node;
+            let time = dot.counter;
             parses(node);
             parses(dot.actor);
             parses(dot);

@@ -71,7 +71,8 @@ impl World {
 
     fn answer(&mut self, from: NodeId, nonce: u64) -> TimeMessage {
         let around = |truth: u64, random: &mut SplitMix64| {
-            let (before, after) = (random.below(2 * MILLI), random.below(2 * MILLI));
+            let before = random.below(2 * MILLI);
+            let after = random.below(2 * MILLI);
             let ends = (truth.saturating_sub(before), truth.saturating_add(after));
             TimeInterval::new(WallTime::from_nanos(ends.0), WallTime::from_nanos(ends.1)).unwrap()
         };
@@ -325,7 +326,8 @@ fn a_clock_that_all_sources_contradict_steps_only_if_it_may() {
     let events = |machine: &mut TimeSynchroniser| -> Vec<_> {
         std::iter::from_fn(|| machine.poll_event()).collect()
     };
-    let (stays, steps) = (events(&mut stays), events(&mut steps));
+    let stays = events(&mut stays);
+    let steps = events(&mut steps);
     let disagreements = |events: &[TimeEvent]| {
         events
             .iter()
@@ -372,7 +374,8 @@ fn a_source_that_falls_silent_is_forgotten() {
 #[test]
 fn it_answers_requests_if_it_knows_the_time_and_its_queue_is_bounded() {
     let mut machine = TimeSynchroniser::new(config(1));
-    let (asker, request) = (NodeId(9), TimeMessage::Request { nonce: 5 });
+    let asker = NodeId(9);
+    let request = TimeMessage::Request { nonce: 5 };
     machine.handle_message(asker, request, Instant::ORIGIN);
     assert_eq!(machine.poll_transmit(), None, "it does not know");
     round(&mut machine, Instant::ORIGIN, &[about(0)]);
@@ -417,7 +420,8 @@ fn the_time_for_which_a_source_held_the_request_is_subtracted() {
         let Some((source, TimeMessage::Request { nonce })) = machine.poll_transmit() else {
             panic!("it asks at once");
         };
-        let (sent, held) = (about(0), Duration::from_millis(held));
+        let sent = about(0);
+        let held = Duration::from_millis(held);
         let answer = TimeMessage::Response { nonce, sent, held };
         machine.handle_message(source, answer, Instant::from_millis(11_000));
         machine.now(Instant::from_millis(11_000)).unwrap()
@@ -443,7 +447,8 @@ fn an_answer_that_is_earlier_than_its_request_is_ignored() {
     let Some((source, TimeMessage::Request { nonce })) = machine.poll_transmit() else {
         panic!("it asks at once");
     };
-    let (sent, held) = (about(0), Duration::ZERO);
+    let sent = about(0);
+    let held = Duration::ZERO;
     let answer = TimeMessage::Response { nonce, sent, held };
     machine.handle_message(source, answer, Instant::from_millis(999));
     assert!(machine.now(Instant::from_millis(1_000)).is_err());

@@ -34,7 +34,8 @@ proptest! {
     #[test]
     fn a_context_is_the_set_of_its_events(a in dots(), b in dots()) {
         let (set_a, set_b): (BTreeSet<_>, BTreeSet<_>) = (a.iter().collect(), b.iter().collect());
-        let (mut context_a, context_b) = (context(&a), context(&b));
+        let mut context_a = context(&a);
+        let context_b = context(&b);
         for node in 0..3 {
             for counter in 1..9 {
                 let dot = Dot::new(actor(node), counter);
@@ -178,7 +179,8 @@ proptest! {
                 }
                 _ if from == at => {}
                 _ => {
-                    let (other, their_model) = (sets[from].clone(), models[from].clone());
+                    let other = sets[from].clone();
+                    let their_model = models[from].clone();
                     let before = sets[at].clone();
                     sets[at].sync(&other).unwrap();
                     models[at].sync(&their_model);

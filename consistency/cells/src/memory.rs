@@ -200,7 +200,8 @@ impl ListCells for MemoryCells {
     ) -> BoxFuture<'a, Result<Page, CellError>> {
         Box::pin(async move {
             let (from, _) = Page::range(prefix, cursor);
-            let (now, cells) = (self.now(), lock(&self.cells));
+            let now = self.now();
+            let cells = lock(&self.cells);
             let listed = (cells.by_key.range(Bytes::from(from)..))
                 .take_while(|(key, _)| key.starts_with(prefix))
                 .filter(|(_, cell)| !cell.is_over(now))

@@ -39,14 +39,16 @@ pub fn seen((micros, write, value): CellRow) -> Result<Seen, std::array::TryFrom
 
 /// The answer to a write that was done at `micros`.
 pub fn done(swap: &Swap, micros: i64) -> Swapped {
-    let (version, time) = (Version(swap.write.0), time(micros));
+    let version = Version(swap.write.0);
+    let time = time(micros);
     Swapped::Done { version, time }
 }
 
 /// The answer to a write after which the cell was `seen`. The write is done if this copy or an
 /// earlier one is in the cell.
 pub fn outcome(swap: &Swap, seen: Seen) -> Swapped {
-    let (version, time) = (Version(swap.write.0), seen.time);
+    let version = Version(swap.write.0);
+    let time = seen.time;
     match &seen.entry {
         Some(entry) if entry.version == version => Swapped::Done { version, time },
         _ => Swapped::Conflict(Some(seen)),

@@ -89,7 +89,8 @@ async fn lost_writes_leave_the_values_and_versions_of_before() {
         let mut random = SplitMix64::new(seed);
         let cells = FaultyCells::new(MemoryCells::new(), Faults::NONE, seed).with_history(HISTORY);
         let mut states: Vec<[Option<Entry>; 2]> = vec![[None, None]];
-        let (mut sent, mut remembered) = (Vec::<Swap>::new(), 0);
+        let mut sent = Vec::<Swap>::new();
+        let mut remembered = 0;
         for step in 0..100 {
             let mut state = states.last().unwrap().clone();
             let version_of = |key: u8| state[usize::from(key)].as_ref().map(|entry| entry.version);
@@ -104,7 +105,8 @@ async fn lost_writes_leave_the_values_and_versions_of_before() {
                 sent.push(Swap::new(vec![key], version_of(key), step.to_string()));
                 // Often an earlier write is sent again: one that is current, overwritten or lost.
                 let swap = &sent[sent.len() - 1 - random.index(sent.len().min(3))];
-                let (current, version) = (version_of(swap.key[0]), Version(swap.write.0));
+                let current = version_of(swap.key[0]);
+                let version = Version(swap.write.0);
                 let is_done = matches!(cells.swap(swap).await.unwrap(), Swapped::Done { .. });
                 assert_eq!(
                     is_done,

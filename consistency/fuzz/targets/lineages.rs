@@ -11,7 +11,8 @@ pub fn run(bytes: &[u8]) {
     // Shards and epochs that the input names, and others.
     let numbers = bytes.iter().map(|&byte| u64::from(byte)).chain([u64::MAX]);
     let numbers: Vec<u64> = numbers.take(16).collect();
-    let (kept, late) = (numbers[numbers.len() / 2], u64::MAX);
+    let kept = numbers[numbers.len() / 2];
+    let late = u64::MAX;
     let mut next = lineage.clone();
     let went_on = next.failover(late, kept, Indexes::Continue).is_ok();
     let heir = Lineage::heir(late, late, &[(&lineage, kept)]);

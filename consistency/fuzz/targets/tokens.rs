@@ -18,7 +18,8 @@ pub fn run(bytes: &[u8]) {
     let _ = small.fit(one.len() / 2);
     assert_eq!(Token::from_bytes(&small.to_bytes()), Ok(small));
     if let Ok(other) = Token::from_bytes(other) {
-        let (mut joined, mut reversed) = (token.clone(), other.clone());
+        let mut joined = token.clone();
+        let mut reversed = other.clone();
         let taken = joined.merge(&other).is_ok();
         assert_eq!(reversed.merge(&token).is_ok(), taken);
         if taken {

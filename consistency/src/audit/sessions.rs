@@ -208,7 +208,8 @@ mod tests {
     #[test]
     fn each_violated_guarantee_is_found() {
         use Access::*;
-        let (old, new) = (3, 8);
+        let old = 3;
+        let new = 8;
         for (earlier, later, guarantee) in [
             (
                 Write { revision: new },

@@ -76,7 +76,9 @@ impl Drains {
         drains.sort_by_key(|(at, _)| history.operations[*at].call);
         for (at, (request, values)) in &drains {
             let drain = &history.operations[*at];
-            let (process, call, ret) = (drain.process, drain.call, drain.ret.min(end));
+            let process = drain.process;
+            let call = drain.call;
+            let ret = drain.ret.min(end);
             // The first drain without an answer may take all of them, so later ones need none.
             let unknown = match drain.output {
                 Outcome::Unknown => left.remove(&key(*at)).unwrap_or(0),

@@ -57,9 +57,12 @@ fn date(text: &str) -> Option<Moment> {
         Some(_) => return None,
     };
     let mut parts = day.splitn(3, '-').map(small);
-    let (year, month, day) = (parts.next()??, parts.next()??, parts.next()??);
+    let year = parts.next()??;
+    let month = parts.next()??;
+    let day = parts.next()??;
     // Years begin in March here, so that a leap day is the last day of its year.
-    let (year, month) = (year - i128::from(month < 3), (month + 9) % 12);
+    let year = year - i128::from(month < 3);
+    let month = (month + 9) % 12;
     let days = year * 365 + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day;
     let minutes = days * 24 * 60 + minutes(time)? - offset;
     number(seconds)?.checked_add(minutes * 60 * BILLION)

@@ -201,7 +201,8 @@ pub fn read_events_with_origins<M: EventModel>(
     // For each process, the position and the event of its open operation.
     let mut open: BTreeMap<u64, (usize, Event)> = BTreeMap::new();
     let mut time = 0;
-    let (mut drains, mut has_pairs) = (Drains::default(), false);
+    let mut drains = Drains::default();
+    let mut has_pairs = false;
     origins.has_only_pairs = origins.keys.is_none() && !model.uses_key();
     let mut only_key = OnlyKey::default();
     while let Some(mut event) = events.next(ignored)? {

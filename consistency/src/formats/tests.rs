@@ -245,7 +245,10 @@ fn holds<M: EventModel>(model: &M, events: &str) -> bool {
     {
         let mut words = line.splitn(4, ' ');
         let mut word = || words.next().unwrap_or("nil");
-        let (process, kind, function, value) = (word(), word(), word(), word());
+        let process = word();
+        let kind = word();
+        let function = word();
+        let value = word();
         text += &alloc::format!(
             "{{:process {process}, :type {kind}, :f {function}, :value {value}}}\n"
         );

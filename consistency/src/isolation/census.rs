@@ -308,7 +308,8 @@ impl<'a, 'b> Pairs<'a, 'b> {
     /// Finds an object that `late` wrote without having seen the version of `early`.
     fn lost_update(&self, late: u32, early: u32) -> Option<Proof> {
         let cycle = |read: &Read, first: u32, later: u32| {
-            let (late, early) = (self.writer(later), self.writer(first));
+            let late = self.writer(later);
+            let early = self.writer(first);
             let missed = Because::Missed(read.action as usize, self.action(first));
             let overwritten = Because::Overwritten(self.action(first), self.action(later));
             Proof::Cycle(vec![

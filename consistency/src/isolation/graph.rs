@@ -204,10 +204,12 @@ impl Graph {
         let mut low = vec![NONE; nodes];
         let mut component = vec![NONE; nodes];
         let mut next_edge = self.starts.clone();
-        let (mut number, mut components) = (0, 0);
+        let mut number = 0;
+        let mut components = 0;
         // `open` is Tarjan's stack. `path` replaces recursion, since a path can be as long as the
         // history. It holds each node with its visit number.
-        let (mut open, mut path) = (Vec::new(), Vec::new());
+        let mut open = Vec::new();
+        let mut path = Vec::new();
         for root in 0..nodes as u32 {
             if low[root as usize] != NONE || self.ends(root).is_empty() {
                 continue;
@@ -323,7 +325,8 @@ impl Graph {
         let begin = begin.unwrap_or(0);
         for &(from, to, kind) in path[begin..].iter().chain(&path[..begin]) {
             let of = |node| self.transaction(node).unwrap_or(NONE);
-            let (from, to) = (of(from), of(to));
+            let from = of(from);
+            let to = of(to);
             let why = match kind {
                 Kind::Same => continue,
                 Kind::Returned => {

@@ -70,7 +70,8 @@ impl<'a> Index<'a> {
         packed: &'a Packed,
         has_sets: bool,
     ) -> Result<Self, Unusable> {
-        let (mut actions, mut writes) = (0, 0);
+        let mut actions = 0;
+        let mut writes = 0;
         let mut has_lists = has_sets;
         for (number, transaction) in history.operations.iter().enumerate() {
             for (_, access) in packed.accesses(number, transaction) {

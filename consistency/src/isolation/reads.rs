@@ -300,7 +300,8 @@ impl Reader<'_, '_> {
         }
         let [reader, writer] = [at.0, other].map(|at| &self.index.history.operations[at as usize]);
         let is_first = reader.ret < writer.call || reader.process == writer.process && at.0 < other;
-        let (nth, shows_write) = (self.reads.ambiguous.len() as u32, self.reads.shows_write);
+        let nth = self.reads.ambiguous.len() as u32;
+        let shows_write = self.reads.shows_write;
         let is_after = matches!(writer.output, Outcome::Ok(_)) && writer.ret < reader.call;
         self.reads.ambiguous.push(is_after);
         let is_initial = match self.ambiguous {

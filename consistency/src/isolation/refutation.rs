@@ -83,7 +83,8 @@ pub(super) fn proof(facts: &Facts<'_>, refutation: &Refutation) -> Proof {
         Refutation::Cycle(cycle) => Proof::Cycle(edges(facts, cycle)),
         Refutation::Either(pair, both) => {
             let version = |version: VersionId| facts.versions[version];
-            let (first, second) = (version(pair.first), version(pair.later));
+            let first = version(pair.first);
+            let second = version(pair.later);
             let [one, other] = &**both;
             Proof::Either {
                 key: facts.key(first),
@@ -162,6 +163,7 @@ fn joined(facts: &Facts<'_>, one: Step, next: Step) -> Option<Step> {
         },
         _ => return None,
     };
-    let (from, to) = (one.from, next.to);
+    let from = one.from;
+    let to = next.to;
     (from != to).then_some(Step { from, to, why })
 }

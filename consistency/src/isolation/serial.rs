@@ -239,7 +239,8 @@ pub(super) fn run(
 ) -> Option<Order> {
     let mut current: Vec<u32> = facts.objects.iter().map(|object| object.first).collect();
     let mut is_done = vec![false; facts.committed.len()];
-    let (mut respects, mut last_call) = (Order::RealTime, 0);
+    let mut respects = Order::RealTime;
+    let mut last_call = 0;
     for &TransactionId(transaction) in order {
         let previous = facts.previous[transaction as usize];
         if previous != NONE && !is_done[previous as usize] {

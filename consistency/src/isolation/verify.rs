@@ -310,7 +310,8 @@ impl<'a> Verifier<'a> {
             Because::Overwritten(first, later) => {
                 let key = one.input.get(first).map(Action::key);
                 let key = key.ok_or(AnomalyError::Unfounded("this write"))?;
-                let (old, new) = (self.write(from, first, key)?, self.write(to, later, key)?);
+                let old = self.write(from, first, key)?;
+                let new = self.write(to, later, key)?;
                 let is_earlier = self.implied(assumed, key, from, to) || self.shows(key, old, new);
                 let has_order = from != to && !self.unordered.contains(key);
                 expect(has_order && is_earlier, "this order of two writes")

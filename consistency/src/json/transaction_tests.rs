@@ -47,7 +47,8 @@ fn the_documented_transactions_are_serializable_in_any_order_of_lines() {
     let [_, unknown, failed, last] = &history.operations[..] else {
         panic!("{history:?}");
     };
-    let (key, value) = ("x".into(), "2".into());
+    let key = "x".into();
+    let value = "2".into();
     assert_eq!(unknown.input, [Action::Append { key, value }]);
     assert_eq!(unknown.output, Outcome::Unknown);
     assert_eq!(unknown.ret, u64::MAX);

@@ -98,7 +98,8 @@ impl<'a, M: Model> Beam<'a, M> {
     ) -> Self {
         let answered = operations.len() - earlier_twins.len();
         operations[..answered].sort_by_key(|operation| operation.ret);
-        let (mut twins, mut groups) = (Vec::new(), Vec::new());
+        let mut twins = Vec::new();
+        let mut groups = Vec::new();
         for (at, twin) in (answered..).zip(earlier_twins) {
             let group = twin
                 .checked_sub(1)

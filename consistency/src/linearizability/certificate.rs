@@ -71,7 +71,8 @@ pub(super) fn is_order<M: Model>(
     kept: &[usize],
     order: &[usize],
 ) -> bool {
-    let (mut kept, mut placed) = (kept.to_vec(), order.to_vec());
+    let mut kept = kept.to_vec();
+    let mut placed = order.to_vec();
     kept.sort_unstable();
     placed.sort_unstable();
     placed.is_sorted_by(|a, b| a < b)

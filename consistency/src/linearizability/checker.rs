@@ -268,7 +268,8 @@ impl<'a, M: Model> Checker<'a, M> {
         let is_answered = |at: &usize| history.operations.get(*at).and_then(answer_of).is_some();
         let (kept, perhaps) = suspects?.into_iter().partition(is_answered);
         let part = Part { kept, perhaps };
-        let (core, mut fuel) = (part.clone().into_core(false), Fuel::new(QUICK_STEPS));
+        let core = part.clone().into_core(false);
+        let mut fuel = Fuel::new(QUICK_STEPS);
         refutation::refute(model, history, &listed(), &core, &mut fuel).ok()?;
         let earlier = evidence.before(object, judge.last_return(&part.kept));
         Some(Err(earlier.unwrap_or_else(|| Lead::new(part, None))))

@@ -63,7 +63,8 @@ impl<'a, M: Model> Evidence<'a, M> {
         suspects.sort_unstable();
         // The rules refute `part`, but not its first `low` answers. The suspects usually end at the
         // right place. Every third round halves the range, in case they do not.
-        let (mut low, mut round) = (0, 0);
+        let mut low = 0;
+        let mut round = 0;
         while low + 1 < part.kept.len() {
             round += 1;
             let end = match part
@@ -151,7 +152,8 @@ impl<'a, M: Model> Evidence<'a, M> {
             Some(_) => attempt.min(fuel.left()),
             None => (lead.part.len() as u64 * OWN_STEPS).min(MAX_OWN_STEPS) / 8 + MIN_STEPS,
         };
-        let (whole, mut share) = (lead.part.into_core(false), Fuel::new(given));
+        let whole = lead.part.into_core(false);
+        let mut share = Fuel::new(given);
         let mut violation = Violation {
             key: key.clone(),
             core: Minimizer::shrink(self.judge, &whole, attempt, &mut share),
@@ -172,7 +174,8 @@ impl<'a, M: Model> Evidence<'a, M> {
         deepest: Option<Vec<usize>>,
         steps: u64,
     ) {
-        let (judge, core) = (self.judge, &violation.core);
+        let judge = self.judge;
+        let core = &violation.core;
         let part = Part {
             kept: judge.by_return(&core.kept),
             perhaps: core.perhaps.clone(),

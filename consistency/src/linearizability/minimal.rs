@@ -62,7 +62,8 @@ impl<'a, M: Model> Minimizer<'a, M> {
     fn cut(&self, left: &mut Part, fuel: &mut Fuel) -> Result<(), Stopped> {
         // The first `high` returns have no valid order. The first `low` have one, or that is not
         // known.
-        let (mut low, mut high) = (0, left.kept.len());
+        let mut low = 0;
+        let mut high = left.kept.len();
         let mut shortest = None;
         while low + 1 < high {
             let middle = low.midpoint(high);

@@ -137,7 +137,8 @@ impl<'a, M: Model> Judge<'a, M> {
     /// Ignores some answers, which `ignores` gets by their index in `kept`. Removes the operations
     /// that then change nothing, or that begin after the last kept return.
     pub(super) fn ignoring(&self, part: &Part, ignores: impl Fn(usize) -> bool) -> Part {
-        let (mut kept, mut perhaps) = (Vec::new(), part.perhaps.clone());
+        let mut kept = Vec::new();
+        let mut perhaps = part.perhaps.clone();
         for (number, &at) in part.kept.iter().enumerate() {
             if ignores(number) {
                 &mut perhaps
@@ -179,7 +180,8 @@ impl<'a, M: Model> Judge<'a, M> {
     /// valid, and that order stays valid with fewer answers.
     pub(super) fn groups(&self, part: &Part) -> Option<Vec<Group>> {
         // The first group of each value. A group points to the one that it was merged into.
-        let (mut of_value, mut parent) = (BTreeMap::new(), Vec::new());
+        let mut of_value = BTreeMap::new();
+        let mut parent = Vec::new();
         let root = |parent: &mut [usize], mut at: usize| {
             while parent[at] != at {
                 parent[at] = parent[parent[at]];
@@ -190,7 +192,8 @@ impl<'a, M: Model> Judge<'a, M> {
         let mut members = Vec::new();
         for &at in part.kept.iter().chain(&part.perhaps) {
             let operation = self.history.operations.get(at)?;
-            let (input, output) = (&operation.input, answer_of(operation));
+            let input = &operation.input;
+            let output = answer_of(operation);
             if output.is_none() && self.model.takes_one(input) {
                 continue;
             }
@@ -203,7 +206,8 @@ impl<'a, M: Model> Judge<'a, M> {
             parent.push(group);
             for value in values {
                 let other = *of_value.entry(value).or_insert(group);
-                let (one, other) = (root(&mut parent, group), root(&mut parent, other));
+                let one = root(&mut parent, group);
+                let other = root(&mut parent, other);
                 parent[one.max(other)] = one.min(other);
             }
         }

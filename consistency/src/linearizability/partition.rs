@@ -152,7 +152,8 @@ impl Remaining {
     /// Removes the call and the return of an operation.
     pub(super) fn lift(&mut self, (call, ret): (u32, u32)) {
         for event in [call, ret] {
-            let (previous, next) = (self.previous_of(event), self.next_of(event));
+            let previous = self.previous_of(event);
+            let next = self.next_of(event);
             self.link(previous, next);
         }
     }
@@ -161,7 +162,8 @@ impl Remaining {
     /// neighbours that it had.
     pub(super) fn unlift(&mut self, (call, ret): (u32, u32)) {
         for event in [ret, call] {
-            let (previous, next) = (self.previous_of(event), self.next_of(event));
+            let previous = self.previous_of(event);
+            let next = self.next_of(event);
             self.link(previous, event);
             self.link(event, next);
         }

@@ -482,7 +482,8 @@ impl<'a, M: Model> Search<'a, M> {
         self.key
             .push(u64::from(self.state) << 32 | u64::from(self.frontier));
         if self.end > self.frontier {
-            let (first, last) = (self.frontier as usize / 64, self.end as usize / 64);
+            let first = self.frontier as usize / 64;
+            let last = self.end as usize / 64;
             let last = last.min(self.placed.len().saturating_sub(1));
             self.key
                 .extend_from_slice(self.placed.get(first..=last).unwrap_or(&[]));

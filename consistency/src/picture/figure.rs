@@ -96,7 +96,8 @@ impl<'a> Figure<'a> {
         for cut in &self.axis.cuts {
             let from = self.axis.x(Place::at(cut.after));
             let to = self.axis.x(Place::at(cut.after + 1));
-            let (x, width) = (Px(from.0 + 60), Px((to.0 - from.0).saturating_sub(120)));
+            let x = Px(from.0 + 60);
+            let width = Px((to.0 - from.0).saturating_sub(120));
             let gap = length(cut.length, self.unit);
             write!(
                 out,
@@ -131,7 +132,8 @@ impl<'a> Figure<'a> {
         match bar.end {
             End::Open => {
                 let right = Px(from.0 + width.0);
-                let (top, bottom) = (y, y + BAR);
+                let top = y;
+                let bottom = y + BAR;
                 write!(
                     out,
                     "<path class=\"body\" d=\"M{right} {top}H{from}V{bottom}H{right}\"/>"
@@ -143,7 +145,8 @@ impl<'a> Figure<'a> {
             )?,
         }
         if bar.role == Role::Blocked {
-            let (x, top) = (Px(from.0 + 60), y + 4);
+            let x = Px(from.0 + 60);
+            let top = y + 4;
             write!(
                 out,
                 "<path class=\"cross\" d=\"M{x} {top}l10 10m-10 0l10 -10\"/>"
@@ -152,7 +155,8 @@ impl<'a> Figure<'a> {
         // An operation without a duration has its label beside it.
         let next = self.axis.x(Place::at(spot.room));
         let end = if to == from { next } else { to };
-        let (text, indent) = (bar.label(), bar.indent());
+        let text = bar.label();
+        let indent = bar.indent();
         let room = end.0.saturating_sub(from.0 + indent) / COLUMN;
         writeln!(
             out,
@@ -179,7 +183,8 @@ impl<'a> Figure<'a> {
             out.write_str("\"/>\n")?;
         }
         for (place, row, point) in placed {
-            let (x, y) = (self.axis.x(point), center(row));
+            let x = self.axis.x(point);
+            let y = center(row);
             writeln!(
                 out,
                 "<circle class=\"order\" cx=\"{x}\" cy=\"{y}\" r=\"7\"/><text class=\"order\" x=\"{x}\" y=\"{}\">{}</text>",

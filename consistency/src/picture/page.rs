@@ -52,7 +52,8 @@ pub(super) fn write<M: Model>(
     labels: &impl Labels<M>,
     out: &mut impl Write,
 ) -> fmt::Result {
-    let (head, title) = (Head(picture.title, STYLE), Escaped(picture.title));
+    let head = Head(picture.title, STYLE);
+    let title = Escaped(picture.title);
     writeln!(out, "{head}<h1>{title}</h1>")?;
     let objects = objects(picture);
     write_verdict(picture, labels, &objects, out)?;

@@ -29,10 +29,8 @@ pub(crate) struct Case {
 
 impl Case {
     pub(crate) fn before(&self, order: Order, one: usize, other: usize) -> bool {
-        let (a, b) = (
-            &self.history.operations[one],
-            &self.history.operations[other],
-        );
+        let a = &self.history.operations[one];
+        let b = &self.history.operations[other];
         let is_answered = matches!(a.output, Outcome::Ok(_));
         let in_session = a.process == b.process && one < other;
         is_answered
@@ -248,7 +246,8 @@ fn random(random: &mut SplitMix64, has_lists: bool) -> Case {
     };
     for (one, (process, call, ret, plan, outcome)) in plans.into_iter().enumerate() {
         let snapshot = one.saturating_sub(below(3));
-        let (mut input, mut seen) = (Vec::new(), Vec::new());
+        let mut input = Vec::new();
+        let mut seen = Vec::new();
         let mut own = BTreeSet::new();
         for (writes, key) in plan {
             let name = bytes(format!("k{key}"));

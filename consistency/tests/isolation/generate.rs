@@ -40,7 +40,9 @@ impl Workload {
         let mut clients: Vec<_> = (0..self.clients as u64)
             .map(|process| (process, Client::Idle))
             .collect();
-        let (mut time, mut begun, mut ended) = (0, 0, 0);
+        let mut time = 0;
+        let mut begun = 0;
+        let mut ended = 0;
         while ended < self.transactions {
             time += 1;
             let (process, client) = &mut clients[random.index(self.clients)];
@@ -90,7 +92,9 @@ impl Workload {
         time: u64,
         random: &mut SplitMix64,
     ) -> (Vec<Action>, Outcome<Vec<Seen>>) {
-        let (mut input, mut seen, mut own) = (Vec::new(), Vec::new(), Vec::<(usize, Bytes)>::new());
+        let mut input = Vec::new();
+        let mut seen = Vec::new();
+        let mut own = Vec::<(usize, Bytes)>::new();
         for action in 0..=random.index(self.actions) {
             let key = random.index(self.keys);
             if random.one_in(2) {

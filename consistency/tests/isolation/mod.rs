@@ -67,7 +67,8 @@ fn the_order_of_a_list_proves_nothing_about_a_set() {
         "A: ax1 ax2 > B: rx21",
         "A: ax1 ax2 / B: rx1",
     ] {
-        let (history, promise) = (transactions(text), Promise::READ_COMMITTED);
+        let history = transactions(text);
+        let promise = Promise::READ_COMMITTED;
         assert!(diagnose(&history, &sets).unwrap().verdict(promise).holds());
         let as_lists = diagnose(&history, &Options::default()).unwrap();
         let anomaly = *as_lists.verdict(promise).violation().expect(text);
@@ -78,7 +79,8 @@ fn the_order_of_a_list_proves_nothing_about_a_set() {
 
 #[test]
 fn the_order_of_a_list_proves_nothing_about_a_counter() {
-    let (options, promise) = (Options::default(), Promise::READ_COMMITTED);
+    let options = Options::default();
+    let promise = Promise::READ_COMMITTED;
     let mut history = transactions("A: ax1 / B: ax2 / C: rx1 rx2");
     let as_lists = diagnose(&history, &options).unwrap();
     let anomaly = *as_lists.verdict(promise).violation().unwrap();

@@ -70,7 +70,9 @@ fn a_hundred_thousand_transactions_take_no_more_memory_than_a_thousand() {
                 Bytes::from(number.to_string()),
             ),
         };
-        let (state, key, value) = (&mut states[client], || key.clone(), || value.clone());
+        let state = &mut states[client];
+        let key = || key.clone();
+        let value = || value.clone();
         let seen = vec![state.clone(), Seen::Done];
         let write = match state {
             Seen::List(list) => {

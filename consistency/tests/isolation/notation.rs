@@ -19,7 +19,8 @@ pub(crate) fn transactions(text: &str) -> Transactions {
             for (number, transaction) in all.iter().enumerate() {
                 let time = |number: usize| begin + PHASE * number as u64 / all.len() as u64;
                 let process = u64::from(name.trim().as_bytes()[0]);
-                let (call, ret) = (time(number), time(number + 1));
+                let call = time(number);
+                let ret = time(number + 1);
                 history.push(read(transaction.trim(), process, call, ret, has_registers));
             }
         }
@@ -41,7 +42,8 @@ fn read(
     for action in actions.split_whitespace() {
         let (kind, rest) = action.split_at(1);
         let (key, value) = rest.split_at(1);
-        let (key, value) = (bytes(key), value.trim_matches('-'));
+        let key = bytes(key);
+        let value = value.trim_matches('-');
         seen.push(match kind {
             "r" if has_registers => Seen::Value((!value.is_empty()).then(|| bytes(value))),
             "r" => Seen::List(

@@ -10,7 +10,8 @@ use super::small::SMALL;
 use super::watched::run;
 
 fn assert_same(whole: &Transactions, options: &Options) {
-    let (mut packed, mut history) = (Packed::default(), whole.clone());
+    let mut packed = Packed::default();
+    let mut history = whole.clone();
     for (number, transaction) in history.operations.iter_mut().enumerate() {
         // A transaction without an end stays as it is.
         if number % 2 == 0 || transaction.output != Outcome::Unknown {
@@ -51,7 +52,8 @@ fn packing_changes_no_verdict_and_no_explanation() {
 fn the_reader_keeps_no_actions_of_a_finished_transaction() {
     let file = "{:process 0, :type :invoke, :f :txn, :value [[:append 1 2] [:r 1 nil]]}
                 {:process 0, :type :ok, :f :txn, :value [[:append 1 2] [:r 1 [2]]]}";
-    let (limits, mut packed) = (ReadLimits::default(), Packed::default());
+    let limits = ReadLimits::default();
+    let mut packed = Packed::default();
     let file = read_elle_packing(file.as_bytes(), Notation::Edn, limits, Some(&mut packed));
     let transaction = file.unwrap().transactions.operations.remove(0);
     assert_eq!(transaction.input.capacity(), 0);
@@ -64,9 +66,11 @@ fn packed_actions_follow_their_transaction_when_lines_are_sorted() {
 {"process":1,"call_ns":20,"return_ns":30,"op":{"txn":[{"read":{"key":"x"}}]},"result":{"ok":{"results":[{"value":[1]}]}}}
 {"process":1,"call_ns":0,"return_ns":9,"op":{"txn":[{"append":{"key":"x","value":1}}]},"result":{"ok":{"results":[{}]}}}
 "#;
-    let (limits, mut packed) = (ReadLimits::default(), Packed::default());
+    let limits = ReadLimits::default();
+    let mut packed = Packed::default();
     let file = quorate_consistency::read_transactions_packing(&file[..], limits, Some(&mut packed));
-    let (history, strict) = (file.unwrap().transactions, Promise::STRICT_SERIALIZABLE);
+    let history = file.unwrap().transactions;
+    let strict = Promise::STRICT_SERIALIZABLE;
     let diagnosis = packed.diagnose_while(&history, &Options::default(), strict, |_| true);
     assert!(diagnosis.unwrap().verdict(strict).holds());
 }

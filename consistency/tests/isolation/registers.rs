@@ -125,10 +125,8 @@ fn decide_every_store(transactions: usize) {
             ),
             ("A: rx- ry- wx1 / B: rx- ry- wy1", Promise::SERIALIZABLE),
         ] {
-            let (name, history) = (
-                format!("{name}, {planted}"),
-                with_planted(&history, planted),
-            );
+            let name = format!("{name}, {planted}");
+            let history = with_planted(&history, planted);
             assert!(!timed(&name, &history, weakest));
         }
     }
@@ -190,7 +188,8 @@ fn sessions_that_are_listed_one_after_the_other_need_no_times() {
 /// order against the whole graph.
 #[test]
 fn every_promise_is_decided_when_some_reads_return_other_values() {
-    let (mut kept, mut broken) = (0, 0);
+    let mut kept = 0;
+    let mut broken = 0;
     for seed in seeds(0..bound(15, 150)) {
         let mut random = SplitMix64::new(seed);
         let workload = Workload {

@@ -74,7 +74,9 @@ fn record(kind: Kind, transactions: usize, has_snapshots: bool) -> Transactions 
         } else {
             store.commits
         };
-        let (mut input, mut seen, mut own) = (Vec::new(), Vec::new(), Vec::new());
+        let mut input = Vec::new();
+        let mut seen = Vec::new();
+        let mut own = Vec::new();
         for _ in 0..=random.index(3) {
             // A key is replaced after some time.
             let key = history.len() / 60 * 6 + random.index(6);
@@ -94,7 +96,8 @@ fn record(kind: Kind, transactions: usize, has_snapshots: bool) -> Transactions 
             *count += 1;
             own.push((key, value));
             seen.push(Seen::Done);
-            let (key, value) = (text(key), text(value));
+            let key = text(key);
+            let value = text(value);
             input.push(match kind {
                 Kind::Registers => Action::Write { key, value },
                 _ => Action::Append { key, value },

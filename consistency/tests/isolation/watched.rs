@@ -91,10 +91,13 @@ impl Run {
         if self.random.index(self.faults) == 0 {
             snapshot = snapshot.saturating_sub(1 + self.random.index(6));
         }
-        let (mut input, mut seen, mut own) = (Vec::new(), Vec::new(), Vec::new());
+        let mut input = Vec::new();
+        let mut seen = Vec::new();
+        let mut own = Vec::new();
         for &(writes, place) in &client.actions {
             let (key, count) = &mut self.keys[place];
-            let (key, value) = (*key, 1_i64 << *count);
+            let key = *key;
+            let value = 1_i64 << *count;
             if !writes {
                 let snapshot = if self.reads == Reads::Committed {
                     snapshot.min(
@@ -110,7 +113,8 @@ impl Run {
             *count += 1;
             own.push((key, value));
             seen.push(Seen::Done);
-            let (key, value) = (text(key), text(value));
+            let key = text(key);
+            let value = text(value);
             input.push(match self.data {
                 Data::Registers => Action::Write { key, value },
                 _ => Action::Append { key, value },

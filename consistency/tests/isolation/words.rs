@@ -142,7 +142,8 @@ fn an_explanation_shows_how_the_order_of_a_register_is_known() {
         edge(2, 3, Because::RealTime),
         edge(3, 2, Because::Missed(0, 1)),
     ];
-    let (kind, proof) = (AnomalyKind::StaleRead, Proof::Cycle(cycle));
+    let kind = AnomalyKind::StaleRead;
+    let proof = Proof::Cycle(cycle);
     assert_eq!(
         Anomaly { kind, proof }.explain(&history),
         "T1, process 67: read x = 2, wrote 3 to x\n\
@@ -238,7 +239,8 @@ fn the_examples_of_small_histories_are_proofs() {
 
 #[test]
 fn a_count_decides_a_promise_whose_search_was_stopped() {
-    let (history, options) = (updates(2, |_| 0), Options::default());
+    let history = updates(2, |_| 0);
+    let options = Options::default();
     let mut diagnosis =
         diagnose_while(&history, &options, Promise::READ_COMMITTED, |_| false).unwrap();
     diagnosis.count_anomalies(&history, &options, || true);

@@ -302,8 +302,10 @@ fn appended_strings_only_grow() {
 #[test]
 fn transactions_are_seen_whole() {
     use {MicroInput as In, MicroOutput as Out};
-    let (x, y) = ("x", "y");
-    let (read, wrote) = (|value| Out::Value(Some(value)), || Out::Written);
+    let x = "x";
+    let y = "y";
+    let read = |value| Out::Value(Some(value));
+    let wrote = || Out::Written;
     let registers = MultiRegister::starting_at([(x, 0), (y, 0)]);
     let write_both = (
         1,

@@ -210,7 +210,8 @@ fn what_a_store_did_is_no_violation() {
     for store in STORES {
         for seed in seeds(0..scaled(3_000).into()) {
             let random = &mut SplitMix64::new(seed);
-            let (keys, operations) = (1 + random.below(2), 2 + random.below(12));
+            let keys = 1 + random.below(2);
+            let operations = 2 + random.below(12);
             let history = recorded(random, store, keys, operations);
             let verdict = check(&KeyValue, &history, Budget::default());
             assert!(verdict.holds(), "{store:?}, seed {seed}: {history:#?}");
@@ -272,7 +273,8 @@ fn what_is_known_of_a_revision_is_all_that_it_may_be() {
     let mut verdicts = [0; 2];
     for seed in seeds(0..scaled(4_000).into()) {
         let random = &mut SplitMix64::new(seed);
-        let (store, operations) = (one_of(random, &STORES), 2 + random.below(4));
+        let store = one_of(random, &STORES);
+        let operations = 2 + random.below(4);
         let mut history = recorded(random, store, 1, operations);
         let changed = random.below(operations) as usize;
         if let Outcome::Ok(output) = &mut history.operations[changed].output {
@@ -308,12 +310,14 @@ fn judged(asked: impl IntoIterator<Item = (In, Option<Out>)>) -> bool {
 }
 
 fn put(revision: Option<u64>) -> (In, Option<Out>) {
-    let (key, value) = ("k".into(), "v".into());
+    let key = "k".into();
+    let value = "v".into();
     (In::Put { key, value }, Some(Out::Written { revision }))
 }
 
 fn got(value: Option<&'static str>, revision: u64) -> (In, Option<Out>) {
-    let (value, revision) = (value.map(Bytes::from), Some(revision));
+    let value = value.map(Bytes::from);
+    let revision = Some(revision);
     (
         In::Get { key: "k".into() },
         Some(Out::Got { value, revision }),

@@ -152,7 +152,8 @@ where
         failure_persistence: None,
         ..ProptestConfig::default()
     };
-    let (verdicts, quick) = (RefCell::new([0_u32; 2]), Cell::new(0));
+    let verdicts = RefCell::new([0_u32; 2]);
+    let quick = Cell::new(0);
     let compare = |history: &History<_, _>| {
         let holds = compare(model, history);
         verdicts.borrow_mut()[usize::from(holds)] += 1;

@@ -17,7 +17,8 @@ fn answered<M: Model>(
     for (input, at) in inputs.into_iter().zip(0..) {
         let output = model.answer(&state, &input).unwrap();
         state = model.step(&state, &input, Some(&output)).unwrap();
-        let (call, ret) = (10 * at, 10 * at + 5);
+        let call = 10 * at;
+        let ret = 10 * at + 5;
         history.push(Operation::ok(at % 2, input, output, call, ret));
     }
     history

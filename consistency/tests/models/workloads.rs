@@ -38,13 +38,15 @@ impl Run {
     ) -> Recorded<M> {
         let mut random = SplitMix64::new(self.seed);
         let (percent, delay) = [(50, 1), (50, 30), (100, 1), (0, 1)][self.seed as usize % 4];
-        let (mut free, mut planned) = (vec![0; self.clients], Vec::new());
+        let mut free = vec![0; self.clients];
+        let mut planned = Vec::new();
         for number in 0..self.operations {
             let client = (0..self.clients)
                 .min_by_key(|&client| free[client])
                 .unwrap();
             let call = free[client] + 1 + random.below(SPAN / 20);
-            let (there, back) = (random.below(SPAN), random.below(SPAN));
+            let there = random.below(SPAN);
+            let back = random.below(SPAN);
             free[client] = call + there + back;
             let ret =
                 (random.below(if self.is_small() { 4 } else { 10 }) > 0).then_some(free[client]);
@@ -53,7 +55,8 @@ impl Run {
             planned.push((moment, operation, ret));
         }
         planned.sort_by_key(|(moment, ..)| *moment);
-        let (mut state, mut history) = (model.initial(), History::new());
+        let mut state = model.initial();
+        let mut history = History::new();
         for (_, mut operation, ret) in planned {
             if let Some(ret) = ret {
                 operation.output = tell(model.answer(&state, &operation.input).unwrap());
@@ -292,7 +295,8 @@ impl Run {
         use {StringsInput as In, StringsOutput as Out};
         for (puts, values) in [(0, u64::MAX), (5, u64::MAX), (5, 700)] {
             let input = |number: u64, random: &mut SplitMix64| {
-                let (key, value) = (Bytes::new(), format!("x {} y", number % values).into());
+                let key = Bytes::new();
+                let value = format!("x {} y", number % values).into();
                 match random.below(100) {
                     50.. => In::Append { key, value },
                     choice if choice < puts => In::Put { key, value },

@@ -18,7 +18,8 @@ fn long<I, O>(mut next: impl FnMut(u64, u64) -> (I, O)) -> History<I, O> {
         .map(|at| {
             let effect = 2_000 + 10 * at;
             let (input, output) = next(at, random.below(2));
-            let (call, ret) = (effect - random.below(2_000), effect + random.below(2_000));
+            let call = effect - random.below(2_000);
+            let ret = effect + random.below(2_000);
             Operation::ok(at, input, output, call, ret)
         })
         .collect()
@@ -88,7 +89,8 @@ fn busy_key(
     let mut held = None;
     let mut revision = has_revisions.then_some(0);
     let mut history = long(|at, coin| {
-        let (key, value) = (Bytes::from("k"), Bytes::from(at.to_string()));
+        let key = Bytes::from("k");
+        let value = Bytes::from(at.to_string());
         if coin == 0 && !is_delete(at) {
             let value = held.clone();
             return (In::Get { key }, Out::Got { value, revision });
@@ -100,7 +102,9 @@ fn busy_key(
         }
         match held.replace(value.clone()) {
             Some(old) if at % 3 == 0 => {
-                let (expected, value, swapped) = (Expected::Value(old), Some(value), true);
+                let expected = Expected::Value(old);
+                let value = Some(value);
+                let swapped = true;
                 let input = In::CompareAndSet {
                     key,
                     expected,

@@ -102,7 +102,9 @@ impl Caller {
             250..254 => self.now.saturating_sub(9),
             _ => self.now.saturating_add(1 << 40),
         };
-        let (kind, key, number) = (input.byte(), input.byte() % 8, input.byte());
+        let kind = input.byte();
+        let key = input.byte() % 8;
+        let number = input.byte();
         let chosen = self
             .latest
             .get(usize::from(number) % self.latest.len().max(1));

@@ -9,7 +9,8 @@ pub fn run(bytes: &[u8]) {
     let mut input = Input(bytes);
     let mut store = small_store(&mut input);
     let mut other = store.clone();
-    let (mut caller, mut other_caller) = (Caller::default(), Caller::default());
+    let mut caller = Caller::default();
+    let mut other_caller = Caller::default();
     while !input.is_empty() {
         let call = caller.next(&mut input);
         let answer = caller.make(&mut store, &call);

@@ -70,7 +70,8 @@ impl PendingResponse {
                 );
             });
         }
-        let (mut buffer, room) = (Buffer::default(), &layer.room);
+        let mut buffer = Buffer::default();
+        let room = &layer.room;
         let kind = parts.headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
         let is_events = kind.is_some_and(|kind| kind.starts_with(b"text/event-stream"));
         let end = if is_events || body.size_hint().lower() > room.most as u64 {

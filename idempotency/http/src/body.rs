@@ -211,7 +211,8 @@ impl http_body::Body for Replayed {
         // Without an exact length, HTTP/1 can send trailers.
         let is_exact = self.read.trailers.is_none() && self.read.error.is_none();
         let upper = hint.upper().filter(|_| is_exact);
-        let (lower, upper) = (hint.lower() + read, upper.map(|upper| upper + read));
+        let lower = hint.lower() + read;
+        let upper = upper.map(|upper| upper + read);
         hint = SizeHint::new();
         hint.set_lower(lower);
         if let Some(upper) = upper {

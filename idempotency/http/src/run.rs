@@ -120,10 +120,8 @@ async fn record(
 ) {
     let response = answer.response;
     let recorded_in = response.extensions().get::<RecordedIn>();
-    let (is_recorded, is_final) = (
-        recorded_in.is_some(),
-        recorded_in.is_some_and(|it| it.is_final),
-    );
+    let is_recorded = recorded_in.is_some();
+    let is_final = recorded_in.is_some_and(|it| it.is_final);
     let not_committed = || {
         tracing::error!(
             scope = attempt.key().scope(),

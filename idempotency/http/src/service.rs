@@ -192,7 +192,8 @@ async fn serve<E: Send + 'static>(
 impl IdempotencyLayer {
     /// The source of a request's key, or `None` if the request bypasses the layer.
     fn key_of(&self, request: &Parts) -> Result<Option<KeySource>, Problem> {
-        let (is_grpc, path) = (grpc::is_grpc(&request.headers), request.uri.path());
+        let is_grpc = grpc::is_grpc(&request.headers);
+        let path = request.uri.path();
         if !self.methods.contains(&request.method) || (is_grpc && grpc::is_standard_service(path)) {
             return Ok(None);
         }

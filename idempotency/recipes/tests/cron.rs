@@ -17,7 +17,8 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// The process is replaced every seven minutes, so it also starts within each odd hour.
 #[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn runs(expression: &str, zone: &str, from: u64, hours: u64) -> Vec<u64> {
-    let (cells, runs) = (MemoryCells::new(), Mutex::new(Vec::new()));
+    let cells = MemoryCells::new();
+    let runs = Mutex::new(Vec::new());
     let now = async || cells.load(b"").await.unwrap().time.unwrap().as_millis() / 1_000;
     advance(Duration::from_secs(from - now().await)).await;
     let schedule = Schedule::cron(expression, zone).unwrap();

@@ -75,7 +75,9 @@ async fn work_that_blocks_its_thread_keeps_its_claim() {
         let runtime = runtime.worker_threads(2).enable_all().build().unwrap();
         let (finish, finished) = mpsc::channel::<()>();
         let has_begun = Arc::new(AtomicU32::new(0));
-        let (own_key, own_url, begun) = (key.clone(), url.clone(), Arc::clone(&has_begun));
+        let own_key = key.clone();
+        let own_url = url.clone();
+        let begun = Arc::clone(&has_begun);
         let blocked = runtime.spawn(async move {
             let (once, _) = replica(&own_url).await;
             let work = once.call(&own_key, &(), async move |_| {

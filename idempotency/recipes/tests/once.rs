@@ -58,7 +58,8 @@ async fn kill_after(steps: usize, postgres: &Postgres, program: &str, input: &st
     let [own, server] = [listener.local_addr().unwrap().port(), postgres.port()];
     let url = (postgres.url()).replace(&format!(":{server}/"), &format!(":{own}/"));
     let mut process = start(program, [&url, PERIOD], input);
-    let (left, mut relays) = (watch::Sender::new(steps), JoinSet::new());
+    let left = watch::Sender::new(steps);
+    let mut relays = JoinSet::new();
     let run = async {
         while *left.borrow() > 0 && process.status().is_none() {
             let accept = tokio::time::timeout(Duration::from_millis(5), listener.accept());
@@ -137,7 +138,8 @@ async fn a_slot_has_one_report_wherever_its_replica_is_killed() {
         // For the successor, the lease of the killed replica has ended.
         let later = FaultyCells::new(cells.clone(), Faults::NONE, 0);
         later.move_clock_forward(Duration::from_secs(60));
-        let (once, period) = (Once::new(later), PERIOD.parse().unwrap());
+        let once = Once::new(later);
+        let period = PERIOD.parse().unwrap();
         let successor = once.every("report", Duration::from_secs(period), async |_| {
             let report = query("insert into report values ('late')");
             report.execute(&pool).await.map(drop)
@@ -247,7 +249,8 @@ async fn an_operator_sees_and_frees_locks_and_keys() {
     let cells = PgCells::new(pool);
     let leases = Leases::new(cells.clone()).with_ttl(Duration::from_secs(600));
     let lease = leases.with_owner("web-1").acquire("report").await.unwrap();
-    let (once, key) = (Once::new(cells.clone()), Key::new("orders", "7").unwrap());
+    let once = Once::new(cells.clone());
+    let key = Key::new("orders", "7").unwrap();
     let failed = once.run(&key, Fingerprint(0), async |_| Err("timeout".into()));
     assert!(failed.await.is_err());
     let retry = || once.run(&key, Fingerprint(0), async |_| Ok("paid".into()));

@@ -217,7 +217,8 @@ impl ClientSessions {
         if self.totals.response_bytes.saturating_add(len) > self.limits.response_bytes {
             self.collect(now, SLICE);
         }
-        let (limits, id) = (self.limits, session);
+        let limits = self.limits;
+        let id = session;
         let Some(session) = live(&mut self.table, id, now) else {
             return Err(SessionCompleteError::absent(id, self.absent(id), response));
         };

@@ -163,7 +163,8 @@ fn both_waiting_tasks_are_woken() {
     loom::model(|| {
         let store = store();
         let running = run(&store);
-        let (first, second) = (wait(&store), wait(&store));
+        let first = wait(&store);
+        let second = wait(&store);
         let other = thread::spawn(move || block_on(first));
         complete(running);
         assert_eq!(block_on(second), Joined::Replay(done()));
@@ -192,7 +193,8 @@ fn a_task_that_stops_waiting_during_the_completion_leaves_no_entry() {
     loom::model(|| {
         let store = store();
         let running = run(&store);
-        let (mut first, second) = (wait(&store), wait(&store));
+        let mut first = wait(&store);
+        let second = wait(&store);
         let unpark = Arc::new(Unpark(thread::current()));
         let waker = Waker::from(Arc::clone(&unpark));
         assert!(poll(&mut first, &waker).is_pending());

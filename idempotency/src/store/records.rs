@@ -164,16 +164,12 @@ impl Records {
             return;
         };
         let scope = bookkeeping.scope;
-        let (was_listed, less) = (
-            listed(&entry.record),
-            Usage::of(&entry.record, bookkeeping.reserves_room),
-        );
+        let was_listed = listed(&entry.record);
+        let less = Usage::of(&entry.record, bookkeeping.reserves_room);
         change(&mut entry.record);
         bookkeeping.reserves_room = entry.record.is_leased(time);
-        let (is_listed, more) = (
-            listed(&entry.record),
-            Usage::of(&entry.record, bookkeeping.reserves_room),
-        );
+        let is_listed = listed(&entry.record);
+        let more = Usage::of(&entry.record, bookkeeping.reserves_room);
         let next = next_due(&entry.record, bookkeeping.reserves_room, self.key_age, time);
         if next != bookkeeping.due {
             bookkeeping.due = next;
@@ -480,7 +476,9 @@ impl Records {
         let Some(bookkeeping) = self.bookkeeping.get(at as usize) else {
             return;
         };
-        let (scope, before, after) = (bookkeeping.scope, bookkeeping.before, bookkeeping.after);
+        let scope = bookkeeping.scope;
+        let before = bookkeeping.before;
+        let after = bookkeeping.after;
         if let Some(bookkeeping) = self.bookkeeping.get_mut(before as usize) {
             bookkeeping.after = after;
         }

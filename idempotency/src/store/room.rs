@@ -161,7 +161,8 @@ impl KeyStore {
 
     /// The first limit that an attempt at `key` would exceed.
     fn shortage(&self, key: &Key, place: Place) -> Option<Shortage> {
-        let (limits, records) = (&self.limits, &self.records);
+        let limits = &self.limits;
+        let records = &self.records;
         if !place.is_known() {
             let scope = records.scopes.find(key.scope());
             let scope = scope.and_then(|at| records.scopes.get(at));
@@ -190,7 +191,8 @@ impl KeyStore {
     }
 
     fn shortage_of_responses(&self, scope: &str, bytes: u64) -> Option<Shortage> {
-        let (limits, scopes) = (&self.limits, &self.records.scopes);
+        let limits = &self.limits;
+        let scopes = &self.records.scopes;
         let used = self.response_bytes();
         check(
             Resource::ResponseBytes,

@@ -120,7 +120,8 @@ fn segments(width: u64, first: u64, count: u64, mut with: impl FnMut(usize, u64)
     let start = first % width;
     let before_wrap = count.min(width - start);
     for (start, count) in [(start, before_wrap), (0, count - before_wrap)] {
-        let (mut at, end) = (start, start + count);
+        let mut at = start;
+        let end = start + count;
         while at < end {
             let low = at % 64;
             let len = (end - at).min(64 - low);

@@ -55,7 +55,8 @@ pub async fn wait(
     deadline: Instant,
 ) -> Option<Claim> {
     if matches!(claim, Claim::InProgress { .. }) && !once.longest_wait.is_zero() {
-        let (keys, running) = (&once.keys, claim.clone());
+        let keys = &once.keys;
+        let running = claim.clone();
         let waiting = (once.waiting).wait(keys, key, fingerprint, once.is_repeatable, running);
         claim = timeout_at(deadline, waiting).await.unwrap_or(Some(claim))?;
     }

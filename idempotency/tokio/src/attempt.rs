@@ -244,7 +244,8 @@ pub async fn report(run: &Run, mut ending: Ending) -> Result<Reported, OnceError
             None => break reported,
         }
     };
-    let (key, token) = (run.key(), run.token().0);
+    let key = run.key();
+    let token = run.token().0;
     match &reported {
         Ok(Reported::Now) if ending.frees_key && run.is_without_effect() => {
             note!(info, "no_effect", key, token, "the work had no effect");
@@ -294,14 +295,17 @@ pub async fn release(run: &Run) {
     let known = state.known.lock().await;
     let freed = state.keys.change(&state.cell, &known, free).await;
     if let Err(error) = freed {
-        let (scope, key) = (state.key.scope(), state.key.name());
+        let scope = state.key.scope();
+        let key = state.key.name();
         tracing::warn!(scope, key, %error, "a request that did not run stays in doubt");
     }
 }
 
 impl State {
     async fn renew_until(&self, end: time::Instant) {
-        let (scope, key, longest_run) = (self.key.scope(), self.key.name(), self.longest_run);
+        let scope = self.key.scope();
+        let key = self.key.name();
+        let longest_run = self.longest_run;
         let heartbeat = Heartbeat::of(&self.cell.name, self.token);
         let beats = heartbeat.keep_up(&self.keys.driver, self.keys.policy.lease, end);
         let warnings = async {
@@ -330,7 +334,8 @@ impl State {
     ///
     /// This write is rare, because it fails an open transaction at REPEATABLE READ.
     async fn keep_record(&self) {
-        let (driver, policy) = (&self.keys.driver, &self.keys.policy);
+        let driver = &self.keys.driver;
+        let policy = &self.keys.policy;
         if self.longest_run <= policy.abandoned {
             return;
         }
@@ -363,7 +368,8 @@ impl State {
         connection: &mut C,
         ending: &Ending,
     ) -> Result<Completion, OnceError> {
-        let (token, known) = (self.token, self.known.lock().await);
+        let token = self.token;
+        let known = self.known.lock().await;
         // The write expects the version of the cell that this attempt wrote last. A takeover
         // changes that version, so at most one attempt can commit its work with a record.
         let prepared = (self.keys.driver).prepare(&self.cell, &known, |machine, time| {

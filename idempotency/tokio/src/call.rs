@@ -82,7 +82,8 @@ impl Once {
         W: FnOnce(Run, I) -> F + Send + 'static,
         F: Future<Output = Result<T, E>> + Send + 'static,
     {
-        let (once, fingerprint) = (self.clone(), fingerprint(&input));
+        let once = self.clone();
+        let fingerprint = fingerprint(&input);
         let work = move |run| work(run, input);
         let span = span(&key).or_current();
         let tracked = self.tasks.track();
@@ -114,7 +115,8 @@ impl Once {
             Ended::Failed(error, _) => Err(CallError::Work(error)),
             Ended::Committed(record, Ok(result)) => decode::<T, E>(record).or(Ok(result)),
             Ended::Committed(record, Err(_)) => {
-                let (scope, key) = (key.scope(), key.name());
+                let scope = key.scope();
+                let key = key.name();
                 tracing::warn!(scope, key, "the work failed after its commit");
                 decode(record)
             }
@@ -162,7 +164,8 @@ fn encode<T: Serialize + DeserializeOwned>(key: &Key, result: &T) -> Option<Byte
         }
         Ok(json.into())
     };
-    let (scope, key) = (key.scope(), key.name());
+    let scope = key.scope();
+    let key = key.name();
     let warn = |error| tracing::warn!(scope, key, %error, "cannot keep the result for retries");
     checked().map_err(warn).ok()
 }

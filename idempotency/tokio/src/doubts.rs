@@ -97,7 +97,8 @@ impl Once {
         token: AttemptToken,
         resolution: Resolution,
     ) -> Result<(), OnceError> {
-        let (keys, cell) = (&self.keys, self.keys.cell(key));
+        let keys = &self.keys;
+        let cell = self.keys.cell(key);
         let mut finding = keys.examine(&cell).await?;
         if let Finding::Suspect = finding {
             sleep(keys.policy.lease).await;

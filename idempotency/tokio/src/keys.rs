@@ -102,8 +102,10 @@ impl Keys {
         within: Duration,
         writes: impl Fn(&Claim) -> bool,
     ) -> Result<Claimed, OnceError> {
-        let (started, deadline) = (time::Instant::now(), deadline_after(within));
-        let (cell, driver) = (self.cell(request.key()), self.driver.failing_fast());
+        let started = time::Instant::now();
+        let deadline = deadline_after(within);
+        let cell = self.cell(request.key());
+        let driver = self.driver.failing_fast();
         let in_progress = |token, time: Time| Claim::InProgress {
             token,
             until: time.now.saturating_add(self.policy.lease),
@@ -175,7 +177,8 @@ impl Keys {
         known: &Known,
         mut decide: impl FnMut(&mut KeyStore, Instant) -> Result<Decision<T>, ClaimError>,
     ) -> Result<T, OnceError> {
-        let (known, deadline) = (Some(known.clone()), deadline_after(self.policy.lease));
+        let known = Some(known.clone());
+        let deadline = deadline_after(self.policy.lease);
         let decide = |machine: &mut KeyStore, time: Time| Ok(decide(machine, time.now)?);
         let Changed { answer, .. } = self.driver.change(cell, known, deadline, decide).await?;
         Ok(answer)
@@ -193,7 +196,8 @@ impl Keys {
 
 pub(crate) fn cell_name(prefix: &str, key: &Key) -> Bytes {
     // The length keeps scope `a/b` with name `c` apart from scope `a` with name `b/c`.
-    let (scope, name) = (key.scope(), key.name());
+    let scope = key.scope();
+    let name = key.name();
     format!("{prefix}{}/{scope}/{name}", scope.len()).into()
 }
 

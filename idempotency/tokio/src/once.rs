@@ -216,7 +216,8 @@ impl Once {
             }),
             Ended::Committed(record, result) => {
                 if let Err(error) = &result {
-                    let (scope, key) = (key.scope(), key.name());
+                    let scope = key.scope();
+                    let key = key.name();
                     tracing::warn!(scope, key, %error, "the work failed, but its transaction was committed");
                 }
                 Ok(Outcome::Ran(

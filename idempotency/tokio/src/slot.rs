@@ -61,7 +61,8 @@ async fn next_slot_by(
     let returned = latest.load(Ordering::Relaxed);
     // `skipped` and `wall` are read at slightly different times. In this order their sum errs to
     // the late side, and in the loop to the early side. So no slot is returned twice.
-    let (ahead, started) = (skipped(), wall().as_nanos());
+    let ahead = skipped();
+    let started = wall().as_nanos();
     if started < returned {
         let behind = Duration::from_nanos(returned - started);
         tracing::warn!(

@@ -57,9 +57,8 @@ async fn work_that_is_not_done_is_an_error_with_a_status() {
 #[tokio::test]
 async fn an_error_keeps_its_type_and_shows_each_cause_once() {
     async fn failing<E>(error: E) -> CallError<E> {
-        let (once, work) = (Once::new(Database::default()), async |_| {
-            Err::<(), _>(error)
-        });
+        let once = Once::new(Database::default());
+        let work = async |_| Err::<(), _>(error);
         once.call(&key("a"), &(), work).await.unwrap_err()
     }
     struct Declined;

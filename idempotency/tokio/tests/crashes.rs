@@ -55,7 +55,8 @@ impl Process {
 
     /// Does the job, whose work takes long enough for heartbeats.
     async fn job(self: &Arc<Self>, way: Way) -> Result<Option<Outcome>, BoxError> {
-        let (database, key) = (self.store.inner(), key("a"));
+        let database = self.store.inner();
+        let key = key("a");
         let mut once = once_on(self.clone()).wait(10 * LEASE);
         let mut transaction = Transaction::default();
         if way == Way::MarkIn {

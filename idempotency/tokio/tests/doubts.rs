@@ -11,7 +11,8 @@ use crate::world::{ANY, Database, LEASE, SECOND, fail, hang, key, listed, ran, s
 #[tokio::test(start_paused = true)]
 async fn a_new_process_lists_and_resolves_failed_and_crashed_attempts_only() {
     for database in Database::with_and_without_clock() {
-        let (once, tool) = (Once::new(database.clone()), || Once::new(database.clone()));
+        let once = Once::new(database.clone());
+        let tool = || Once::new(database.clone());
         assert!(matches!(succeed(&once, "done").await, Outcome::Ran(_)));
         let _alive = hang(&once, "alive").await;
         hang(&once, "crashed early").await.abort();
@@ -46,10 +47,8 @@ async fn a_new_process_lists_and_resolves_failed_and_crashed_attempts_only() {
 #[tokio::test(start_paused = true)]
 async fn an_attempt_that_is_alive_or_has_changed_cannot_be_resolved() {
     for database in Database::with_and_without_clock() {
-        let (once, tool) = (
-            Once::new(database.clone()).repeatable(),
-            Once::new(database.clone()),
-        );
+        let once = Once::new(database.clone()).repeatable();
+        let tool = Once::new(database.clone());
         let is_refused = async |name, token| {
             let resolved = tool.resolve(&key(name), token, Resolution::NotDone).await;
             matches!(resolved, Err(OnceError::NotInDoubt { .. }))
@@ -159,7 +158,8 @@ async fn resolving_fails_at_once_without_the_right_to_read_or_to_write() {
             denied()
         }
     }
-    let (database, key) = (Database::default(), key("a"));
+    let database = Database::default();
+    let key = key("a");
     let once = Once::new(database.clone());
     fail(&once, "a").await;
     let token = listed(&once, &database).await[0].1;

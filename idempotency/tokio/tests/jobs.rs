@@ -111,7 +111,8 @@ async fn each_slot_runs_once_on_three_replicas_however_long_it_takes() {
 #[tokio::test(start_paused = true)]
 async fn a_deploy_loses_no_slot_even_if_the_next_is_due_before_the_takeover() {
     for period in [10 * SECOND, HOUR] {
-        let (cells, runs) = (MemoryCells::new(), Runs::default());
+        let cells = MemoryCells::new();
+        let runs = Runs::default();
         let slot = start_of_a_slot(&cells, period).await;
         let start = || runs.replica(cells.clone(), period, 8 * SECOND);
         let mut new = Vec::new();
@@ -130,7 +131,8 @@ async fn a_deploy_loses_no_slot_even_if_the_next_is_due_before_the_takeover() {
 #[tokio::test(start_paused = true)]
 async fn runs_never_overlap_or_go_back_with_kills_failures_and_a_rude_store() {
     for seed in 0..12 {
-        let (cells, runs) = (MemoryCells::new(), Runs::default());
+        let cells = MemoryCells::new();
+        let runs = Runs::default();
         let mut random = SplitMix64::new(seed);
         let mut start = || {
             let number = random.next_u64();
@@ -156,7 +158,8 @@ async fn runs_never_overlap_or_go_back_with_kills_failures_and_a_rude_store() {
 #[tokio::test(start_paused = true)]
 async fn a_slot_that_fails_or_panics_is_retried_ever_later_and_yields_to_the_next() {
     for end in [|| Err("no luck".into()), || panic!("a bug")] {
-        let (cells, runs) = (MemoryCells::new(), Runs::default());
+        let cells = MemoryCells::new();
+        let runs = Runs::default();
         let slot = start_of_a_slot(&cells, HOUR).await;
         let replicas = [(); 3].map(|()| runs.ending_with(cells.clone(), HOUR, Duration::ZERO, end));
         sleep(HOUR + 5 * SECOND).await;
@@ -169,7 +172,9 @@ async fn a_slot_that_fails_or_panics_is_retried_ever_later_and_yields_to_the_nex
 
 #[tokio::test(start_paused = true)]
 async fn a_restart_repeats_no_slot_and_catches_up_with_the_latest_one() {
-    let (cells, runs, month) = (MemoryCells::new(), Runs::default(), 720 * HOUR);
+    let cells = MemoryCells::new();
+    let runs = Runs::default();
+    let month = 720 * HOUR;
     let slot = start_of_a_slot(&cells, month).await;
     for downtime in [month / 2, 3 * month, SECOND] {
         let replica = runs.replica(cells.clone(), month, SECOND);
@@ -184,7 +189,8 @@ async fn a_restart_repeats_no_slot_and_catches_up_with_the_latest_one() {
 async fn a_slot_that_was_committed_right_before_a_crash_is_not_repeated_weeks_later() {
     let month = 720 * HOUR;
     for (downtime, later_slots) in [(month / 2, 0), (2 * month, 1)] {
-        let (database, runs) = (Database::default(), Runs::default());
+        let database = Database::default();
+        let runs = Runs::default();
         let slot = start_of_a_slot(&database, month).await;
         let once = Once::new(database.clone());
         let job = once.every("job", month, async |run| {
@@ -206,7 +212,8 @@ async fn a_slot_that_was_committed_right_before_a_crash_is_not_repeated_weeks_la
 
 #[tokio::test(start_paused = true)]
 async fn the_job_outlasts_a_store_that_is_down_and_a_clock_that_goes_back() {
-    let (database, runs) = (Database::default(), Runs::default());
+    let database = Database::default();
+    let runs = Runs::default();
     let slot = start_of_a_slot(&database, HOUR).await;
     let ahead = FaultyCells::new(database.clone(), Faults::NONE, 0);
     ahead.move_clock_forward(2 * HOUR);
@@ -223,7 +230,8 @@ async fn the_job_outlasts_a_store_that_is_down_and_a_clock_that_goes_back() {
 
 #[tokio::test(start_paused = true)]
 async fn a_caller_of_next_slot_shares_the_slots() {
-    let (cells, runs) = (MemoryCells::without_clock(), Runs::default());
+    let cells = MemoryCells::without_clock();
+    let runs = Runs::default();
     let once = Once::new(cells.clone());
     let slot = next_slot("job", HOUR).await.unwrap();
     let older = once.run(&slot, ANY, async |run| {
@@ -239,7 +247,8 @@ async fn a_caller_of_next_slot_shares_the_slots() {
 
 #[tokio::test(start_paused = true)]
 async fn the_progress_has_a_fixed_format() {
-    let (cells, runs) = (MemoryCells::new(), Runs::default());
+    let cells = MemoryCells::new();
+    let runs = Runs::default();
     // The slot at 4,000,000,000 s is open, and had two tries, the last one at 1 ns.
     let slot = b"\x01\x00\x00\x90\x9D\xCE\xDA\x82\x37";
     let open = [&slot[..], b"\x01\0\0\0\0\0\0\0\x02\0\0\0\x01"].concat();
@@ -285,7 +294,8 @@ async fn work_that_hangs_is_dropped_at_its_limit_and_tried_again() {
         }
     }
     for replicas in [1, 3] {
-        let (cells, runs) = (MemoryCells::new(), Runs::default());
+        let cells = MemoryCells::new();
+        let runs = Runs::default();
         let slot = start_of_a_slot(&cells, HOUR).await;
         for _ in 0..replicas {
             let service = Service(Once::new(cells.clone()).longest_run(MINUTE), runs.clone());
@@ -317,7 +327,8 @@ impl CellStore for Stalled {
 
 #[tokio::test(start_paused = true)]
 async fn a_late_claim_of_a_slot_that_was_given_up_runs_nothing() {
-    let (cells, runs) = (MemoryCells::new(), Runs::default());
+    let cells = MemoryCells::new();
+    let runs = Runs::default();
     let is_claim = |swap: &Swap| swap.key.starts_with(b"idempotency/");
     let slow = Stalled(cells.clone(), is_claim, Instant::now() + 20 * SECOND);
     runs.replica(slow, SECOND, SECOND);
@@ -332,7 +343,8 @@ async fn a_late_claim_of_a_slot_that_was_given_up_runs_nothing() {
 async fn a_try_that_could_not_be_counted_leaves_no_doubt() {
     let is_count = |swap: &Swap| swap.key == "schedule/job" && swap.expected.is_some();
     let slow = Stalled(MemoryCells::new(), is_count, Instant::now() + MINUTE);
-    let (once, doubts) = (Once::new(slow), Mutex::new(Vec::new()));
+    let once = Once::new(slow);
+    let doubts = Mutex::new(Vec::new());
     let job = once.every("job", HOUR, async |run| {
         doubts.lock().unwrap().push(run.in_doubt());
         anyhow::Ok(())

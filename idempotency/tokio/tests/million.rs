@@ -75,7 +75,8 @@ async fn list_crashed(database: Database) -> usize {
         names: Arc::default(),
         most_names: AtomicUsize::new(0),
     });
-    let (mut doubts, mut found) = (Once::new(store.clone()).in_doubt(&store), 0);
+    let mut doubts = Once::new(store.clone()).in_doubt(&store);
+    let mut found = 0;
     while doubts.next().await.unwrap().is_some() {
         found += 1;
     }

@@ -7,7 +7,8 @@ use crate::world::{ANY, Database, Transaction, key, succeed};
 
 #[tokio::test(start_paused = true)]
 async fn the_compiler_warns_about_an_ignored_outcome_or_mark() -> Result<(), OnceError> {
-    let (database, mut open) = (Database::default(), Transaction::default());
+    let database = Database::default();
+    let mut open = Transaction::default();
     let once = Once::new(database.clone());
     #[expect(unused_must_use)]
     once.run(&key("a"), ANY, async |_| Ok("".into())).await?;
@@ -18,7 +19,9 @@ async fn the_compiler_warns_about_an_ignored_outcome_or_mark() -> Result<(), Onc
 
 #[tokio::test(start_paused = true)]
 async fn only_work_that_is_done_has_an_answer() -> Result<(), OnceError> {
-    let (once, a, b) = (Once::new(Database::default()), key("a"), key("b"));
+    let once = Once::new(Database::default());
+    let a = key("a");
+    let b = key("b");
     for _delivery in 0..2 {
         assert_eq!(succeed(&once, "a").await.into_answer()?.unwrap(), "first");
     }

@@ -105,10 +105,8 @@ async fn work_that_was_replaced_is_told_so() {
 #[tokio::test(start_paused = true)]
 async fn of_an_answer_that_is_too_large_only_the_fact_is_kept() {
     let database = Database::default();
-    let (once, large) = (
-        Once::new(database.clone()),
-        Bytes::from(vec![7; MOST_BYTES]),
-    );
+    let once = Once::new(database.clone());
+    let large = Bytes::from(vec![7; MOST_BYTES]);
     let plain = once.run(&key("a"), ANY, async |_| Ok(large.clone())).await;
     let committed = once
         .run(&key("b"), ANY, |run| database.work(run, large.clone()))
@@ -121,7 +119,8 @@ async fn of_an_answer_that_is_too_large_only_the_fact_is_kept() {
 
 #[tokio::test(start_paused = true)]
 async fn three_replicas_run_a_job_once_in_each_slot() {
-    let (database, mut replicas) = (Database::default(), JoinSet::new());
+    let database = Database::default();
+    let mut replicas = JoinSet::new();
     for _ in 0..3 {
         let database = database.clone();
         let once = Once::new(database.clone()).repeatable().wait(LEASE);

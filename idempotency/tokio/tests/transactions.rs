@@ -11,8 +11,10 @@ use crate::world::{ANY, Database, Transaction, key, ran, replayed, succeed};
 #[tokio::test(start_paused = true)]
 async fn an_answer_that_was_not_committed_never_counts() {
     let database = Database::default();
-    let (once, mut transaction) = (Once::new(database.clone()), Transaction::default());
-    let (store, open) = (&database, &mut transaction);
+    let once = Once::new(database.clone());
+    let mut transaction = Transaction::default();
+    let store = &database;
+    let open = &mut transaction;
     let work = |run: Run| async move { Ok(run.record_in(store, open, "a".into()).await?) };
     let outcome = once.run(&key("a"), ANY, work).await;
     assert!(matches!(outcome, Err(OnceError::NotCommitted { .. })));
@@ -24,7 +26,8 @@ async fn an_answer_that_was_not_committed_never_counts() {
 async fn work_that_ignores_an_error_of_record_in_has_not_run() {
     let once = Once::new(Database::default());
     let work = async |run: Run| {
-        let (other_store, transaction) = (&Database::default(), &mut Transaction::default());
+        let other_store = &Database::default();
+        let transaction = &mut Transaction::default();
         let refused = run.record_in(other_store, transaction, "a".into()).await;
         assert!(matches!(refused, Err(OnceError::NoClaim { .. })));
         Ok("a".into())
@@ -61,7 +64,8 @@ async fn of_two_transactions_that_mark_a_key_one_commits() {
     let database = Database::default();
     let once = Once::new(database.clone());
     let _rolled_back = mark(&once, &database).await.unwrap();
-    let (first, second) = (mark(&once, &database).await, mark(&once, &database).await);
+    let first = mark(&once, &database).await;
+    let second = mark(&once, &database).await;
     database.commit(first.unwrap()).await.unwrap();
     assert!(database.commit(second.unwrap()).await.is_err());
     assert!(mark(&once, &database).await.is_none());
@@ -74,7 +78,8 @@ async fn of_two_transactions_that_mark_a_key_one_commits() {
 async fn a_mark_is_kept_as_long_as_an_answer() {
     let week = Duration::from_secs(7 * 86_400);
     for retain in [week, Duration::MAX] {
-        let (database, success) = (Database::default(), Remember::Applied { retain });
+        let database = Database::default();
+        let success = Remember::Applied { retain };
         let policy = Policy {
             success,
             ..Policy::default()

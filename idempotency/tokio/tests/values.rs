@@ -25,7 +25,8 @@ enum Payment {
 }
 
 async fn is_same_input(first: impl Serialize, second: impl Serialize) -> bool {
-    let (once, work) = (Once::new(Database::default()), async |_| anyhow::Ok(()));
+    let once = Once::new(Database::default());
+    let work = async |_| anyhow::Ok(());
     once.call(&key("a"), &first, work).await.unwrap();
     match once.call(&key("a"), &second, work).await {
         Err(CallError::Mismatch) => false,
@@ -74,9 +75,8 @@ async fn the_formats_of_an_input_and_a_result_are_pinned() {
         Fingerprint::of([("bytes", &b"x"[..])])
     );
     let json = r#"["Cash",{"Coupon":"é"},{"Split":[-1,true]},{"Card":{"number":7,"fee":0.5,"note":null}}]"#;
-    let (once, work) = (Once::new(Database::default()), async |_| {
-        anyhow::Ok(payments.clone())
-    });
+    let once = Once::new(Database::default());
+    let work = async |_| anyhow::Ok(payments.clone());
     for _ in 0..2 {
         assert_eq!(once.call(&key("a"), &input, work).await.unwrap(), payments);
     }
@@ -145,7 +145,8 @@ async fn a_replay_equals_the_result_or_is_an_error() {
 
 #[tokio::test]
 async fn a_call_can_be_spawned_with_an_input_that_is_not_sync() {
-    let (once, input) = (Once::new(Database::default()), std::cell::Cell::new(7));
+    let once = Once::new(Database::default());
+    let input = std::cell::Cell::new(7);
     let call = async move { once.call(&key("a"), &input, async |_| anyhow::Ok(())).await };
     tokio::spawn(call).await.unwrap().unwrap();
 }

@@ -105,7 +105,8 @@ impl SwapIn<Transaction> for Database {
                 return Ok(Swapped::Conflict(Some(seen)));
             }
             transaction.0 = Some(swap.clone());
-            let (version, time) = (Version(swap.write.0), seen.time);
+            let version = Version(swap.write.0);
+            let time = seen.time;
             Ok(Swapped::Done { version, time })
         })
     }
@@ -150,7 +151,8 @@ pub(crate) async fn fail(once: &Once, name: &str) {
 /// Starts work that never ends, and returns when it has claimed its key. Aborting the task is a
 /// crash.
 pub(crate) async fn hang(once: &Once, name: &str) -> JoinHandle<Result<Outcome, OnceError>> {
-    let (once, key) = (once.clone(), key(name));
+    let once = once.clone();
+    let key = key(name);
     let task = tokio::spawn(async move { once.run(&key, ANY, async |_| pending().await).await });
     sleep(SECOND).await;
     task
@@ -158,7 +160,8 @@ pub(crate) async fn hang(once: &Once, name: &str) -> JoinHandle<Result<Outcome, 
 
 /// The keys in doubt, by name.
 pub(crate) async fn listed(once: &Once, store: &impl ListCells) -> Vec<(String, AttemptToken)> {
-    let (mut doubts, mut found) = (once.in_doubt(store), Vec::new());
+    let mut doubts = once.in_doubt(store);
+    let mut found = Vec::new();
     while let Some((key, token)) = doubts.next().await.unwrap() {
         found.push((key.name().to_owned(), token));
     }

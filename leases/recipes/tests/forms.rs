@@ -36,7 +36,8 @@ async fn a_spawned_method_leads_behind_a_fence_and_binds_a_stamp() -> Result<()>
     };
     let cells = PgCells::new(PgPool::connect(&postgres.url()).await?);
     cells.create_tables().await?;
-    let (leases, stamp) = (Leases::new(cells.clone()), CLOCK.now()?.stamp);
+    let leases = Leases::new(cells.clone());
+    let stamp = CLOCK.now()?.stamp;
     let app = Arc::new(App { leases, cells });
     let task = tokio::spawn(async move { app.run(stamp).await });
     assert_eq!(task.await??, Some(stamp));

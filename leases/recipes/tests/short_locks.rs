@@ -23,7 +23,8 @@ async fn two_busy_processes_take_turns() {
         // Each of these has its own queue, as a process has.
         let leases = Leases::on_this_runtime(cells.clone()).for_short_locks();
         for _ in 0..2 {
-            let (leases, cells) = (leases.clone(), cells.clone());
+            let leases = leases.clone();
+            let cells = cells.clone();
             callers.spawn(async move {
                 for _ in 0..10 {
                     let lease = leases.acquire("account/1").await.unwrap();

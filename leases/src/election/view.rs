@@ -121,7 +121,8 @@ impl LeaderView {
         term: FencingToken,
         name: &str,
     ) -> Result<bool, LeaderNameTooLong> {
-        let (length, max) = (name.len(), usize::from(self.max_name_bytes));
+        let length = name.len();
+        let max = usize::from(self.max_name_bytes);
         let name = (length <= max).then_some(name);
         let is_new = self.hear(term, name);
         match name {
@@ -162,7 +163,8 @@ impl LeaderView {
         if !core::mem::take(&mut self.changed) {
             return None;
         }
-        let (leader, term) = (self.leader.clone(), self.newest);
+        let leader = self.leader.clone();
+        let term = self.newest;
         match leader {
             Some(leader) => Some(LeaderEvent::Changed { leader, term }),
             None => self.over.then_some(LeaderEvent::Vacant { after: term }),

@@ -147,7 +147,8 @@ impl AtomicFence {
                 (self.newest_writer.fetch_add(0, Ordering::AcqRel), reader)
             }
         };
-        let (writer, reader) = (FencingToken(writer), FencingToken(reader));
+        let writer = FencingToken(writer);
+        let reader = FencingToken(reader);
         check(token, mode, writer, reader)?;
         Ok(writer.max(reader))
     }
@@ -180,7 +181,8 @@ mod tests {
         fn agrees_with_the_plain_fence(
             presented in prop::collection::vec((0..8_u64, any::<bool>()), 0..40),
         ) {
-            let (mut plain, atomic) = (Fence::new(), AtomicFence::new());
+            let mut plain = Fence::new();
+            let atomic = AtomicFence::new();
             for (token, shared) in presented {
                 let mode = if shared { Mode::Shared } else { Mode::Exclusive };
                 let token = FencingToken(token);
@@ -208,7 +210,8 @@ mod loom_tests {
             let fence = Arc::new(AtomicFence::new());
             let raised = Arc::new(AtomicBool::new(false));
             let new_holder = {
-                let (fence, raised) = (Arc::clone(&fence), Arc::clone(&raised));
+                let fence = Arc::clone(&fence);
+                let raised = Arc::clone(&raised);
                 loom::thread::spawn(move || {
                     assert!(fence.raise(NEW).is_ok());
                     raised.store(true, Ordering::Release);
@@ -292,7 +295,8 @@ mod loom_tests {
             let fence = Arc::new(AtomicFence::restore(FencingToken(9)));
             let told = Arc::new(AtomicBool::new(false));
             let first = {
-                let (fence, told) = (Arc::clone(&fence), Arc::clone(&told));
+                let fence = Arc::clone(&fence);
+                let told = Arc::clone(&told);
                 loom::thread::spawn(move || {
                     if fence.check_and_raise(FencingToken(10)).is_err() {
                         told.store(true, Ordering::Release);

@@ -207,7 +207,8 @@ impl FenceSet {
             }
             return Ok(before);
         }
-        let (length, max) = (name.len(), usize::from(self.limits.max_name_bytes));
+        let length = name.len();
+        let max = usize::from(self.limits.max_name_bytes);
         if length > max {
             return Err(FenceSetError::NameTooLong { length, max });
         }

@@ -163,7 +163,8 @@ impl LeaseHolder {
     /// earlier, so the wait is limited. A random part prevents that all waiting holders retry at
     /// the same time.
     fn until_free(&mut self, remaining: Duration) -> Duration {
-        let (min, max) = (self.config.min_pause, self.config.max_pause);
+        let min = self.config.min_pause;
+        let max = self.config.max_pause;
         let free = self.config.drift.at_most(remaining).clamp(min, max);
         free.saturating_add(schedule::up_to(&mut self.random, min))
     }

@@ -21,7 +21,8 @@ impl TwoClocks {
     /// up.
     pub(super) fn disagree(self, since: Self, drift: Drift, tolerance: Duration) -> bool {
         let (now, other) = self.elapsed(since);
-        let (shorter, longer) = (now.min(other), now.max(other));
+        let shorter = now.min(other);
+        let longer = now.max(other);
         longer > drift.at_most(shorter).saturating_add(tolerance)
     }
 

@@ -100,11 +100,13 @@ impl HolderConfig {
             let percent = self.renew_percent;
             return Err(HolderConfigError::RenewPercent { percent });
         }
-        let (min, max) = (self.min_pause, self.max_pause);
+        let min = self.min_pause;
+        let max = self.max_pause;
         if min.is_zero() || min > max {
             return Err(HolderConfigError::Pauses { min, max });
         }
-        let (safe, least) = (self.safe_time(), min.saturating_mul(4));
+        let safe = self.safe_time();
+        let least = min.saturating_mul(4);
         if safe < least {
             let ttl = self.ttl;
             return Err(HolderConfigError::SafeTime { ttl, safe, least });

@@ -275,7 +275,8 @@ impl LeaseHolder {
     pub fn handle_clocks(&mut self, now: Instant, other: Instant) {
         self.advance(now);
         let clocks = TwoClocks { now, other };
-        let (drift, tolerance) = (self.config.drift, self.config.clock_tolerance);
+        let drift = self.config.drift;
+        let tolerance = self.config.clock_tolerance;
         let held = self.held.and_then(|held| held.clocks);
         let sent = self.attempts.iter().flatten().filter_map(|it| it.clocks);
         let mut readings = sent.chain(held);

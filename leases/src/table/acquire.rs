@@ -125,25 +125,30 @@ impl LeaseTable {
         request: &Acquire<'_>,
     ) -> Result<Lifetime, AcquireError> {
         let limits = self.limits;
-        let (bytes, max) = (request.name.len(), usize::from(limits.max_name_bytes));
+        let bytes = request.name.len();
+        let max = usize::from(limits.max_name_bytes);
         if bytes == 0 || bytes > max {
             return Err(AcquireError::Name { bytes, max });
         }
-        let (bytes, max) = (request.owner.len(), usize::from(limits.max_owner_bytes));
+        let bytes = request.owner.len();
+        let max = usize::from(limits.max_owner_bytes);
         if bytes == 0 || bytes > max {
             return Err(AcquireError::Owner { bytes, max });
         }
-        let (asked, max) = (request.lock_delay, limits.max_lock_delay);
+        let asked = request.lock_delay;
+        let max = limits.max_lock_delay;
         if asked > max {
             return Err(AcquireError::LockDelay { asked, max });
         }
-        let (asked, max) = (request.wait.unwrap_or_default(), limits.max_wait);
+        let asked = request.wait.unwrap_or_default();
+        let max = limits.max_wait;
         if asked > max {
             return Err(AcquireError::Wait { asked, max });
         }
         match request.term {
             Term::Ttl(ttl) => {
-                let (min, max) = (limits.min_ttl, limits.max_ttl);
+                let min = limits.min_ttl;
+                let max = limits.max_ttl;
                 if ttl < min || ttl > max {
                     return Err(AcquireError::Ttl { ttl, min, max });
                 }

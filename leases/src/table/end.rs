@@ -23,7 +23,8 @@ impl LeaseTable {
         debug_assert!(!matches!(end, End::Expired(until) if until > now));
         let main = self.records.main(at);
         let entry = self.records.entries.get(at)?;
-        let (token, owner) = (entry.token, entry.owner()?);
+        let token = entry.token;
+        let owner = entry.owner()?;
         let contention = self.records.contention.get_mut(&main);
         let delay = contention.and_then(|contention| contention.lock_delays.remove(&token));
         // A holder that did not release may still have writes in flight, so its lock delay applies

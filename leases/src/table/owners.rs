@@ -42,7 +42,8 @@ impl Owners {
             return id;
         }
         let at = self.names.insert((owner.into(), 1));
-        let (secret, names) = (self.secret, &self.names);
+        let secret = self.secret;
+        let names = &self.names;
         let hash = |at: &u32| match names.get(*at) {
             Some((name, _)) => secret.hash(name.as_bytes()),
             None => 0,

@@ -26,7 +26,8 @@ impl LeaseTable {
         ttl: Duration,
     ) -> Result<Grant, RenewError> {
         let now = self.advance(now);
-        let (min, max) = (self.limits.min_ttl, self.limits.max_ttl);
+        let min = self.limits.min_ttl;
+        let max = self.limits.max_ttl;
         if ttl < min || ttl > max {
             return Err(RenewError::Ttl { ttl, min, max });
         }

@@ -51,7 +51,8 @@ impl LeaseTable {
         ttl: Duration,
     ) -> Result<SessionGrant, SessionError> {
         let now = self.advance(now);
-        let (min, max) = (self.limits.min_ttl, self.limits.max_ttl);
+        let min = self.limits.min_ttl;
+        let max = self.limits.max_ttl;
         if ttl < min || ttl > max {
             return Err(SessionError::Ttl { ttl, min, max });
         }
@@ -123,7 +124,8 @@ impl LeaseTable {
         let Some(session) = self.records.sessions.get_mut(at) else {
             return Step::Other;
         };
-        let (id, closed) = (session.id, session.closed);
+        let id = session.id;
+        let closed = session.closed;
         let reported = core::mem::replace(&mut session.reported, true);
         let waiting = session.waiting.pop_first();
         let watched = if waiting.is_none() {
@@ -170,7 +172,8 @@ impl Records {
     }
 
     pub(super) fn open_session(&mut self, session: Session) -> u32 {
-        let (id, deadline) = (session.id, session.deadline);
+        let id = session.id;
+        let deadline = session.deadline;
         let at = self.sessions.insert(session);
         let timer = self.session_ends.set(deadline, at);
         if let Some(session) = self.sessions.get_mut(at) {

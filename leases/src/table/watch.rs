@@ -52,7 +52,8 @@ impl LeaseTable {
         session: SessionId,
     ) -> Result<(), WatchError> {
         let now = self.advance(now);
-        let (bytes, max) = (name.len(), usize::from(self.limits.max_name_bytes));
+        let bytes = name.len();
+        let max = usize::from(self.limits.max_name_bytes);
         if bytes == 0 || bytes > max {
             return Err(WatchError::Name { bytes, max });
         }

@@ -342,7 +342,8 @@ fn an_equal_token_passes_for_one_holder_and_in_its_order() {
 
 #[test]
 fn readers_and_writers_pass_in_the_order_of_their_grants() {
-    let (writer, reader) = (Mode::Exclusive, Mode::Shared);
+    let writer = Mode::Exclusive;
+    let reader = Mode::Shared;
     let mut fence = Fence::new();
     let mut passes = |token, mode| fence.check_and_raise_as(FencingToken(token), mode).is_ok();
     assert!(passes(4, writer));
@@ -459,7 +460,8 @@ fn random_interleaving(seed: u64) {
             _ if armed.is_empty() => {}
             _ => {
                 let armed = &armed[random.below(armed.len() as u64) as usize];
-                let (token, mode) = (*armed.get(), armed.mode());
+                let token = *armed.get();
+                let mode = armed.mode();
                 let done = match mode {
                     Mode::Shared => resource.read(armed).map(|_| ()),
                     Mode::Exclusive => resource.write(armed).map(|data| data.push(token)),

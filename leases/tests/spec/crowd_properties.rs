@@ -178,7 +178,9 @@ fn meant(command: &Command, last_session: u64, last_token: u64) -> (u64, u64) {
 
 /// The answer of the table.
 fn told(table: &mut LeaseTable, now: u64, command: &Command, session: u64, token: u64) -> Said {
-    let (now, token, session) = (at(now), FencingToken(token), SessionId(session));
+    let now = at(now);
+    let token = FencingToken(token);
+    let session = SessionId(session);
     let done = |is_done: bool| if is_done { Said::Done } else { Said::No };
     match command {
         Command::Acquire(ask) => match table.acquire_with(now, &acquire(ask, session)) {
@@ -311,7 +313,8 @@ proptest! {
             ..limits()
         };
         let mut table = LeaseTable::new(limits);
-        let (mut now, mut last_session) = (0, 0);
+        let mut now = 0;
+        let mut last_session = 0;
         let mut granted = BTreeMap::new();
         let mut asked = [None; NAMES.len()];
         for (step, command) in &commands {
@@ -356,7 +359,8 @@ proptest! {
     ) {
         let mut swept = LeaseTable::new(limits());
         let mut unswept = swept.clone();
-        let (mut now, mut last_session) = (0, 0);
+        let mut now = 0;
+        let mut last_session = 0;
         for ((step, command), sweep) in commands.into_iter().zip(sweeps) {
             now += step;
             let command = match command {

@@ -273,7 +273,8 @@ impl State {
 
     /// Removes messages that can change nothing any more, so that equal states are recognized.
     fn remove_messages_without_effect(&mut self, bounds: Bounds) {
-        let (now, grantor_now) = (self.holder_now(), self.grantor_now());
+        let now = self.holder_now();
+        let grantor_now = self.grantor_now();
         let current = self.table.get(grantor_now, NAME).map(|lease| lease.token);
         let holders = self.holders.clone();
         self.in_flight.retain(|message| {

@@ -108,7 +108,8 @@ impl TableCell {
 
     /// Reports that the latest grant has become a term.
     pub(crate) fn report_term(&mut self) -> Reported {
-        let (name, owner) = (Arc::clone(&self.name), Arc::clone(&self.owner));
+        let name = Arc::clone(&self.name);
+        let owner = Arc::clone(&self.owner);
         Reported::begin(name, owner, self.granted.token, self.replaced.take())
     }
 

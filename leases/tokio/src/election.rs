@@ -191,7 +191,8 @@ impl<'a> Candidate<'a> {
     /// Waits for the next term. After the first one, it outlasts failures of the store and fence.
     pub(crate) async fn win(&mut self) -> Result<Lease, LeaseError> {
         use LeaseError::{Fence, Store};
-        let (began, mut is_standby) = (Instant::now(), false);
+        let began = Instant::now();
+        let mut is_standby = false;
         loop {
             let running = Some(self.keepers.subscribe());
             let won = self.leases.request(self.name, true, running).await;

@@ -64,7 +64,8 @@ impl Leases {
     /// if the store gives no answer for as long as a lease lasts. A missing table or right ends
     /// the call at once.
     pub async fn holder(&self, name: &str) -> Result<Option<Holder>, LeaseError> {
-        let (cell, driver) = (checked_table(self, name)?, self.driver.failing_fast());
+        let cell = checked_table(self, name)?;
+        let driver = self.driver.failing_fast();
         let started = Instant::now();
         let looked = driver.look(&cell, deadline_after(self.ttl)).await;
         let (State { table, .. }, time) =
@@ -120,7 +121,8 @@ impl Leases {
     /// As [`holder`](Self::holder). If the store did not answer, the grant may be revoked.
     /// Repeating the call is safe.
     pub async fn revoke(&self, name: &str, token: FencingToken) -> Result<bool, LeaseError> {
-        let (cell, driver) = (checked_table(self, name)?, self.driver.failing_fast());
+        let cell = checked_table(self, name)?;
+        let driver = self.driver.failing_fast();
         let started = Instant::now();
         let mut revoked_owner = None;
         let decide = |State { table, .. }: &mut State, time: Time| {
@@ -164,7 +166,8 @@ fn revoked_by(lease: &Lease<'_>) -> Option<FencingToken> {
 }
 
 fn checked_table(leases: &Leases, name: &str) -> Result<Table, AcquireError> {
-    let (bytes, max) = (name.len(), Limits::default().max_name_bytes.into());
+    let bytes = name.len();
+    let max = Limits::default().max_name_bytes.into();
     if bytes == 0 || bytes > max {
         return Err(AcquireError::Name { bytes, max });
     }

@@ -308,8 +308,10 @@ impl Leases {
     }
 
     fn new_holder(&self) -> Result<LeaseHolder, LeaseError> {
-        let (ttl, limits) = (self.ttl, Limits::default());
-        let (min, max) = (limits.min_ttl, limits.max_ttl);
+        let ttl = self.ttl;
+        let limits = Limits::default();
+        let min = limits.min_ttl;
+        let max = limits.max_ttl;
         if ttl < min || ttl > max {
             return Err(AcquireError::Ttl { ttl, min, max }.into());
         }
@@ -330,7 +332,8 @@ fn this_process() -> String {
         .or_else(|_| env::var("COMPUTERNAME"))
         .or_else(|_| env::var("HOSTNAME"))
         .unwrap_or_default();
-    let (id, host) = (process::id(), host.trim());
+    let id = process::id();
+    let host = host.trim();
     let owner = format!("{id}@{host}");
     if host.is_empty() || owner.len() > Limits::default().max_owner_bytes.into() {
         return id.to_string();

@@ -94,7 +94,8 @@ pub fn run(bytes: &[u8]) {
     let mut step = 3;
     while !input.is_empty() {
         step += 1;
-        let (what, which) = (input.byte(), input.byte());
+        let what = input.byte();
+        let which = input.byte();
         let at = usize::from(which % 3);
         let id = NodeId(at as u64 + 1);
         let node = &mut nodes[at];

@@ -63,7 +63,8 @@ pub fn has_damaged_files(files: &dyn FileSystem, log: &Path) -> io::Result<bool>
 /// follow [`set_aside`].
 #[doc(hidden)]
 pub fn last_members(files: &Arc<dyn FileSystem>, log: &Path) -> Result<Membership, OpenError> {
-    let (mut folders, mut found) = (vec![log.to_owned()], Vec::new());
+    let mut folders = vec![log.to_owned()];
+    let mut found = Vec::new();
     while let Some(folder) = folders.pop() {
         let disk = &LockedDirectory::lock(files.clone(), &folder)?;
         let names = disk.names().map_err(failed("list", &folder))?;

@@ -206,7 +206,8 @@ impl Log {
             previous,
             entries: &persist.entries,
         };
-        let (bytes, limit) = (draft.body_len(), self.options.max_record_bytes);
+        let bytes = draft.body_len();
+        let limit = self.options.max_record_bytes;
         if bytes > limit {
             return Err(WriteError::TooLarge { bytes, limit });
         }

@@ -115,7 +115,8 @@ impl Log {
         let end = unwanted.map_or(segment.end, |span| span.offset);
         let mut scanner = scanner.expecting(end.saturating_sub(first.offset));
         for (span, after) in spans {
-            let (mut offset, mut expected) = (span.offset, span.first);
+            let mut offset = span.offset;
+            let mut expected = span.first;
             while expected < after {
                 let buffered = self.is_active(segment) && offset >= segment.end;
                 let found = if buffered {

@@ -88,7 +88,9 @@ pub(crate) fn recover(
     reader.check_end(&names, &headers, &replay, last.segment)?;
     // Phase 2 repairs the end of the log, and removes leftovers. Each step can be repeated, so a
     // crash during this phase is harmless.
-    let (file, room, end) = (last.file, last.room, last.segment.end);
+    let file = last.file;
+    let room = last.room;
+    let end = last.segment.end;
     let name = segment_name(last.segment.number);
     debug_assert!(last.batch_at < end && end <= room);
     rewrite(&*file, last.batch_at, end)

@@ -104,7 +104,8 @@ impl Log {
     /// has no peers.
     #[doc(hidden)]
     pub fn give_up_snapshot(&mut self, damage: String) -> Result<Option<Opened>, OpenError> {
-        let (disk, options) = (Arc::clone(&self.disk), self.options.clone());
+        let disk = Arc::clone(&self.disk);
+        let options = self.options.clone();
         let Some((log, opened)) = reopen(disk, options, Way::WithoutSnapshot, damage)? else {
             return Ok(None);
         };
@@ -176,7 +177,8 @@ fn rebuild(disk: &LockedDirectory, way: Way) -> io::Result<Option<(PathBuf, Posi
     let has = |name: &str| names.iter().any(|found| found == name);
     let numbers = names.iter().filter_map(|it| segment_number(it)).collect();
     let wreck = Wreck { disk, numbers };
-    let (saved, owner) = (intact(End::read(disk))?, intact(Owner::read(disk))?);
+    let saved = intact(End::read(disk))?;
+    let owner = intact(Owner::read(disk))?;
     let mut end = saved.unwrap_or_default();
     let is_known = wreck.extend(&mut end)? && saved.is_some();
     let record = intact(own_disk::read(disk))?;

@@ -50,7 +50,8 @@ impl Wreck<'_> {
     /// earlier entries as the record's leader (Raft §5.3), whatever was lost in between.
     pub(crate) fn copy_entries(&self, opening: Opening) -> io::Result<()> {
         let (mut segment, active) = begin(self.disk, opening, None)?;
-        let (mut index, mut sequence) = (LogIndex::new(opening.last, SPAN_BYTES), opening.sequence);
+        let mut index = LogIndex::new(opening.last, SPAN_BYTES);
+        let mut sequence = opening.sequence;
         // A later batch would prove a record beyond `end`. If this repair is interrupted and that
         // record is damaged, the next repair would take it for an unknown promise.
         let batch = sequence;
@@ -107,7 +108,8 @@ impl Wreck<'_> {
         for &number in &self.numbers {
             let file = self.disk.open(&segment_name(number))?;
             let mut scanner = Scanner::new(&*file, u64::MAX)?;
-            let (mut start, mut from) = ([0; SEGMENT_HEADER_BYTES], SEGMENT_HEADER_BYTES as u64);
+            let mut start = [0; SEGMENT_HEADER_BYTES];
+            let mut from = SEGMENT_HEADER_BYTES as u64;
             if scanner.len() >= from {
                 file.read_to_check(&mut start, 0)?;
             }

@@ -138,7 +138,8 @@ impl<'a> Scanner<'a> {
     /// Returns the offset after the last non-zero byte from `offset` on, or `offset` if all are
     /// zero.
     pub(crate) fn end_of_data(&mut self, offset: u64) -> io::Result<u64> {
-        let (mut at, mut end) = (offset, offset);
+        let mut at = offset;
+        let mut end = offset;
         while at < self.len {
             let bytes = self.window(at, 1)?;
             if let Some(last) = bytes.iter().rposition(|&byte| byte != 0) {

@@ -177,7 +177,8 @@ impl Local {
         if different.is_empty() {
             return Ok(different);
         }
-        let (members, group) = (list(&different), self.link.group.map(|group| group.0));
+        let members = list(&different);
+        let group = self.link.group.map(|group| group.0);
         tracing::error!(
             members,
             group,

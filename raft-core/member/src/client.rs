@@ -305,7 +305,8 @@ impl Remote {
     }
 
     fn read(&self, command: Command, timeout: Duration) -> Boxed<'_, Result<Bytes, Error>> {
-        let (since, command) = (command.since, command.bytes);
+        let since = command.since;
+        let command = command.bytes;
         Box::pin(async move {
             response(
                 match self.retry(&Ask::Read { since, command }, timeout).await? {
@@ -329,7 +330,8 @@ impl Remote {
                 Reply::Unable(why) => why,
                 reply => return Ok(reply),
             };
-            let (known, mut unable) = (lock(&self.known), lock(unable));
+            let known = lock(&self.known);
+            let mut unable = lock(unable);
             unable.insert(address);
             if known.members.iter().all(|it| unable.contains(it)) {
                 return Err(Missed::Final(Error::Refused(why)));

@@ -201,7 +201,8 @@ impl ControlState {
 
     /// Makes room for a session, and for a 64th of the limit, so that one sort serves many.
     fn close_idlest(&mut self) {
-        let (sessions, keys) = (&mut self.sessions, &mut self.keys);
+        let sessions = &mut self.sessions;
+        let keys = &mut self.keys;
         let limit = sessions.limits().sessions;
         let Some(excess) = sessions.len().checked_sub(limit) else {
             return;
@@ -236,11 +237,10 @@ impl ControlState {
             (Some(_), None) => return Ok(Effect::Busy),
             (None, _) => {}
         }
-        let (time, key) = (
-            self.format_2.unwrap_or_default().time.now,
-            ticket.session.key,
-        );
-        let (now, session) = (self.sessions.now(), SessionId(ticket.session.id));
+        let time = self.format_2.unwrap_or_default().time.now;
+        let key = ticket.session.key;
+        let now = self.sessions.now();
+        let session = SessionId(ticket.session.id);
         let request = SessionRequest {
             session,
             sequence: ticket.sequence,

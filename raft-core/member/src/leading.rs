@@ -139,7 +139,8 @@ impl Leader<'_> {
         let needed = &self.local.roster.needed_version;
         needed.fetch_max(reached, Ordering::Relaxed);
         let mut status = on_node!(&self.local.node, |node| node.subscribe());
-        let (mut recorded, mut old_answers) = (Vec::new(), 0);
+        let mut recorded = Vec::new();
+        let mut old_answers = 0;
         loop {
             let versions = {
                 let _settled = self.local.roster.replacing.write().await;
@@ -228,7 +229,8 @@ pub(crate) async fn while_leading(
         last = Some(token);
         let runs = async {
             while let Err(panic) = caught(Box::pin(async { task(token).await })).await {
-                let (id, group) = (local.roster.id().0, local.link.group.map(|group| group.0));
+                let id = local.roster.id().0;
+                let group = local.link.group.map(|group| group.0);
                 tracing::error!(
                     id,
                     group,

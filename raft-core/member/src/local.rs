@@ -271,7 +271,8 @@ impl Local {
             && !outcome.is_response()
             && let Ok(Err(Failure::NeedsUpgrade(mut older))) = outcome.open()
         {
-            let (me, own) = (self.roster.id(), self.announced_version());
+            let me = self.roster.id();
+            let own = self.announced_version();
             match (older.iter().any(|(id, _)| *id == me), own < since) {
                 (true, false) => older.clear(),
                 (false, true) if older.is_empty() => {
@@ -353,7 +354,8 @@ impl Route for Local {
             self.check_founded().map_err(Missed::NotDone)?;
         }
         let is_timed = self.knows(Format::Timed);
-        let (stamp, mut since) = (is_timed.then(|| self.calendar.stamp(self)).flatten(), 0);
+        let stamp = is_timed.then(|| self.calendar.stamp(self)).flatten();
+        let mut since = 0;
         if let Entry::Write(_, command) = entry {
             if Encoding::of(&command.bytes) == Encoding::Second && !self.knows(Format::Exact) {
                 Box::pin(self.check_encoding(&command.bytes, patience)).await?;

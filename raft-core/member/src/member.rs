@@ -100,7 +100,8 @@ impl<A: Stored> Member<A> {
         &self,
         command: A::Command,
     ) -> impl Future<Output = Result<A::Response, Error>> + Send {
-        let (command, token) = (Command::of::<A>(&command, Purpose::Write), self.token);
+        let command = Command::of::<A>(&command, Purpose::Write);
+        let token = self.token;
         let write = async move {
             let command = command.map_err(Error::Refused)?;
             let command = Command { token, ..command };

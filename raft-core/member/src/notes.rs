@@ -44,7 +44,8 @@ pub(crate) struct NoteLog {
 
 impl NoteLog {
     pub(crate) fn read(saved: Vec<Vec<u8>>) -> Result<(Self, ControlState), StoreError> {
-        let (mut notes, mut control) = (Self::default(), ControlState::new());
+        let mut notes = Self::default();
+        let mut control = ControlState::new();
         for bytes in saved {
             let count = notes.count;
             notes.replay(&bytes.into(), &mut control).map_err(|error| {
@@ -84,7 +85,8 @@ impl NoteLog {
                 let length = varint(&mut reader)?;
                 Ok(Bytes::copy_from_slice(reader.bytes(length)?))
             };
-            let (entry, outcome) = (part()?, part()?);
+            let entry = part()?;
+            let outcome = part()?;
             if entry.is_empty() {
                 self.window = codec::read(&outcome)?;
                 continue;

@@ -231,8 +231,10 @@ impl Replica {
         let entry = Entry::decode(bytes).ok_or(
             "it is from another program, or from a newer quorate-raft. Upgrade this member",
         )?;
-        let (format, version) = (self.control.format(), self.control.version());
-        let (encoding, is_upgrading) = (self.control.encoding(), self.is_upgrading());
+        let format = self.control.format();
+        let version = self.control.version();
+        let encoding = self.control.encoding();
+        let is_upgrading = self.is_upgrading();
         self.hashes.reach(index);
         // No command has run yet.
         if self.control.token() == 0 && self.control.sessions() == 0 {
@@ -484,7 +486,8 @@ impl<A: Stored> AnyApp for A {
     }
 
     fn write_first(&self, out: &mut Vec<u8>) -> Result<(), String> {
-        let (memory, start) = (A::IN_MEMORY.ok_or(IS_ON_DISK)?, out.len());
+        let memory = A::IN_MEMORY.ok_or(IS_ON_DISK)?;
+        let start = out.len();
         (memory.write)(Encoding::Second, out, self)?;
         (memory.read)(&out[start..], Unknown::Refuse).map(drop)
     }

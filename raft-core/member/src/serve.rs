@@ -113,7 +113,8 @@ pub(crate) fn answer<'a>(
                 [None, _] => Err(CallError::NotSent("it has no cluster yet".to_owned()))?,
             }
         }
-        let (is_old, is_write) = (pin.is_none(), matches!(ask, Ask::Write { .. }));
+        let is_old = pin.is_none();
+        let is_write = matches!(ask, Ask::Write { .. });
         let send = |answer| match answer {
             Reply::Answer(Effect::Settled(outcome)) if is_old => {
                 reply(&settled((local.program.in_first_encoding)(outcome)))
@@ -235,8 +236,10 @@ impl Local {
         patience: Duration,
     ) -> Result<BTreeMap<NodeId, u64>, Missed> {
         debug_assert!(matches!(ask, Ask::Hash(..) | Ask::Snapshot));
-        let (env, (members, places)) = (&self.link.env, self.members());
-        let (deadline, mut numbers) = (env.now().saturating_add(patience), BTreeMap::new());
+        let env = &self.link.env;
+        let (members, places) = self.members();
+        let deadline = env.now().saturating_add(patience);
+        let mut numbers = BTreeMap::new();
         let pinned = Ask::Pinned(self.roster.clusters()[0], Box::new(ask.clone()));
         for &id in members.members() {
             let failed = |why: &str| Missed::NotDone(format!("cannot ask {id}: {why}"));

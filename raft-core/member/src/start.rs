@@ -150,7 +150,8 @@ async fn decide(
 /// Executes the actions for a running node.
 fn follow(local: Arc<Local>, desk: Arc<Desk>, gate: Gate) -> Boxed<'static, ()> {
     Box::pin(async move {
-        let (roster, settings) = (&local.roster, &local.settings);
+        let roster = &local.roster;
+        let settings = &local.settings;
         let address = settings.address().unwrap_or_default();
         let itself = settings.replaces_itself.then_some(settings.id);
         let mut replaces = settings.replaces.or(itself);
@@ -176,7 +177,8 @@ fn follow(local: Arc<Local>, desk: Arc<Desk>, gate: Gate) -> Boxed<'static, ()> 
                 Action::OpenGate => gate.open(),
                 Action::Suggest { id, address } => local.suggest_addresses(&[(id, address)].into()),
                 Action::FinishBootstrap => {
-                    let (env, data) = (&local.link.env, settings.data.clone());
+                    let env = &local.link.env;
+                    let data = settings.data.clone();
                     let files = Arc::clone(env.files());
                     // After a failure, the next start removes the file.
                     let _ = blocking(env, move || end_bootstrap(&*files, &data)).await;

@@ -47,7 +47,8 @@ impl Survey {
         };
         let (sender, mut answers) = mpsc::unbounded_channel();
         for (id, address) in places.into_iter().filter(|(id, _)| *id != me) {
-            let (asker, sender) = (link.clone(), sender.clone());
+            let asker = link.clone();
+            let sender = sender.clone();
             link.env.spawn(Box::pin(async move {
                 let _ = sender.send((id, asker.clock(&address, PATIENCE).await));
             }));
@@ -95,7 +96,9 @@ impl Local {
         &self,
         is_enough: fn(&Survey, &Membership) -> bool,
     ) -> impl Future<Output = (Survey, Membership)> + Send + use<> {
-        let (link, me, (members, recorded)) = (self.link.clone(), self.roster.id(), self.members());
+        let link = self.link.clone();
+        let me = self.roster.id();
+        let (members, recorded) = self.members();
         let is_sole = members.is_quorum(|id| id == me);
         let mut places = BTreeSet::from_iter(self.settings.founders.clone());
         places
@@ -121,12 +124,15 @@ struct Estimate {
 impl Calendar {
     /// The stamp for a command. Begins a survey if one is due, and does not wait for it.
     pub(crate) fn stamp(&self, local: &Local) -> Option<u64> {
-        let (now, mut estimate) = (local.link.env.now(), lock(&self.0));
+        let now = local.link.env.now();
+        let mut estimate = lock(&self.0);
         if now >= estimate.refresh_at {
             estimate.refresh_at = now.saturating_add(REFRESH);
-            let (survey, estimate) = (local.survey(Survey::agrees), Arc::clone(&self.0));
+            let survey = local.survey(Survey::agrees);
+            let estimate = Arc::clone(&self.0);
             local.spawn(Box::pin(async move {
-                let ((survey, members), mut estimate) = (survey.await, lock(&estimate));
+                let (survey, members) = survey.await;
+                let mut estimate = lock(&estimate);
                 match survey.median(&members) {
                     Some(median) => estimate.median_at = Some((median, survey.began)),
                     None => estimate.refresh_at = survey.began.saturating_add(PAUSE),

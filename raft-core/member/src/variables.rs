@@ -189,7 +189,8 @@ fn typos(name: &str, meant: &str) -> Option<usize> {
 /// Whether at most `edits` insertions, deletions, replacements or swaps turn one into the other.
 fn is_within(one: &[u8], other: &[u8], edits: usize) -> bool {
     let common = one.iter().zip(other).take_while(|(a, b)| a == b).count();
-    let (one, other) = (&one[common..], &other[common..]);
+    let one = &one[common..];
+    let other = &other[common..];
     if one.is_empty() || other.is_empty() || edits == 0 {
         return one.len() + other.len() <= edits;
     }

@@ -50,7 +50,8 @@ async fn a_large_first_state_moves_away_and_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_creation_and_a_move_go_on_after_a_restart() {
-    let (mut hosts, first) = (Hosts::<Sum>::start(4).await, tempdir().unwrap());
+    let mut hosts = Hosts::<Sum>::start(4).await;
+    let first = tempdir().unwrap();
     fs::write(hosts.path(2).join(BROKEN), "").unwrap();
     // The call may succeed before the fault.
     tokio::select! {
@@ -96,7 +97,8 @@ async fn a_host_that_was_down_deletes_its_copy_even_if_all_members_are_new() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fault_ends_one_group_on_one_host() {
-    let (mut hosts, other) = (Hosts::<Sum>::start(3).await, GroupId(8));
+    let mut hosts = Hosts::<Sum>::start(3).await;
+    let other = GroupId(8);
     let first = tempdir().unwrap();
     let member = hosts.create(Sum::first(&first, 10)).await;
     let first = tempdir().unwrap();
@@ -136,7 +138,8 @@ async fn only_the_parent_knows_whether_a_command_ran_before_a_split() {
     };
     assert_eq!(write(GROUP, 1, "a").await, Some(1));
     member.write((0, String::new())).await.unwrap();
-    let (mut frozen, child) = (lines(&member).await, GroupId(8));
+    let mut frozen = lines(&member).await;
+    let child = GroupId(8);
     frozen.pop();
     let created = hosts.host(1).create(child, &FIRST, Lines(frozen));
     let member = created.await.unwrap();
@@ -154,7 +157,8 @@ async fn an_id_belongs_to_one_group() {
         let host = hosts.host(on[0].0);
         host.create(GroupId(id), on, one_line("a")).await
     };
-    let (left, right) = ([one, three], [two, three]);
+    let left = [one, three];
+    let right = [two, three];
     let (left, right) = tokio::join!(create(1, &left), create(1, &right));
     assert_ne!(left.is_ok(), right.is_ok());
     assert_refused(left.and(right), "has or had a group with the id 1");
@@ -167,7 +171,8 @@ async fn an_id_belongs_to_one_group() {
     assert_refused(create(9, &[one, NodeId(4)]).await, "n4 has no address");
     let elsewhere = hosts.host(2).create(GroupId(9), &FIRST, one_line("a"));
     assert_refused(elsewhere.await, "not the first");
-    let (member, wrong) = (hosts.member(1), (three, hosts.address(4)));
+    let member = hosts.member(1);
+    let wrong = (three, hosts.address(4));
     assert_refused(member.change(Some(wrong), None).await, "this is n4, not n3");
 
     hosts.host(2).delete(GROUP).await.unwrap();
@@ -260,10 +265,8 @@ async fn an_event_reports_a_removal_only_when_the_copy_is_gone() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_last_handle_stops_the_host_and_events_name_all_groups() {
     let hosts = Hosts::<Lines>::start(0).await;
-    let (host, ids) = (
-        Groups::open(hosts.settings(1)).await.unwrap(),
-        [1, 2].map(GroupId),
-    );
+    let host = Groups::open(hosts.settings(1)).await.unwrap();
+    let ids = [1, 2].map(GroupId);
     let mut members = Vec::new();
     for id in ids {
         members.push(host.create(id, &FIRST[..1], one_line("a")).await.unwrap());

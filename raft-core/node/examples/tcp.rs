@@ -116,7 +116,8 @@ pub(crate) async fn run(id: NodeId, directory: &Path, host: &str) -> Outcome<()>
             // For example, the disk has failed. The other members continue.
             fault = node.failed() => return fault.map_or(Ok(()), |fault| Err(fault.into())),
             client = clients.accept() => {
-                let (node, host) = (node.clone(), host.to_owned());
+                let node = node.clone();
+                let host = host.to_owned();
                 tokio::spawn(serve(node, client?.0, host));
             }
         }

@@ -41,7 +41,8 @@ impl<T: Transport<Message = Message>> Alone<T> {
         };
         let mut inputs = Vec::new();
         loop {
-            let (raft, contacts) = (&mut self.recorder.raft, &mut self.contacts);
+            let raft = &mut self.recorder.raft;
+            let contacts = &mut self.contacts;
             let next = self
                 .member
                 .turn(raft, contacts, &mut self.common, &mut inputs.drain(..));
@@ -75,7 +76,8 @@ impl<T: Transport<Message = Message>> Alone<T> {
     /// Waits until the member needs a turn. One that stops has no `alarm`, and gets no messages and
     /// no time.
     async fn collect(&mut self, mut alarm: Option<&mut Alarm>, inputs: &mut Vec<Input>) {
-        let (common, transport) = (&self.common, &mut self.contacts.transport);
+        let common = &self.common;
+        let transport = &mut self.contacts.transport;
         let mailbox = common.mailbox();
         poll_fn(move |cx| {
             let mut is_due = false;

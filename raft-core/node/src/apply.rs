@@ -198,7 +198,8 @@ impl<S: Replicated> Apply<S> {
             entries = rest;
             self.take_digest();
         }
-        let (index, took) = (self.state.applied().index, self.now().since(begin));
+        let index = self.state.applied().index;
+        let took = self.now().since(begin);
         if self.inbox.published.note_batch(index, took) {
             self.inbox.wake();
         }

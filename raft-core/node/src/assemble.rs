@@ -51,7 +51,8 @@ pub(crate) fn assemble<S: Replicated>(
         max_message_bytes,
         has_repaired,
     } = origin;
-    let (id, env) = (config.id, &pools.env);
+    let id = config.id;
+    let env = &pools.env;
     // The core numbers its requests from the seed. With the seed of an earlier incarnation, it
     // would mistake late answers for answers to new requests.
     let seed = options.seed ^ env.files().random();

@@ -391,8 +391,10 @@ mod loom_tests {
     fn each_arrival_gets_a_turn_and_is_taken_once() {
         model(|| {
             let (inbox, mailbox) = attached();
-            let (caller, worker) = (Arc::clone(&inbox), Arc::clone(&inbox));
-            let (name, panic) = ("worker", None);
+            let caller = Arc::clone(&inbox);
+            let worker = Arc::clone(&inbox);
+            let name = "worker";
+            let panic = None;
             let threads = [
                 spawn(move || {
                     send(&caller).unwrap();
@@ -470,7 +472,8 @@ mod loom_tests {
             let own = OwnInbox(Arc::clone(&inbox));
             let dropping = spawn(move || drop(own));
             let answer = send(&inbox);
-            let (name, panic) = ("worker", None);
+            let name = "worker";
+            let panic = None;
             inbox.report(Ended { name, panic });
             dropping.join().unwrap();
             if let Ok(mut answer) = answer {

@@ -74,7 +74,8 @@ mod loom_tests {
     fn each_delivery_wakes_the_task_and_is_taken_once() {
         model(|| {
             let mailbox = Arc::<Mailbox>::default();
-            let (disk, caller) = (Arc::clone(&mailbox), Arc::clone(&mailbox));
+            let disk = Arc::clone(&mailbox);
+            let caller = Arc::clone(&mailbox);
             let threads = [
                 spawn(move || disk.report(&mut vec![(Slot(1), DiskReport::Purged)])),
                 spawn(move || caller.wake(Slot(7))),

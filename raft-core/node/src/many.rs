@@ -57,7 +57,8 @@ impl<S: Replicated> Node<S> {
     {
         let inbox = self.inbox();
         async move {
-            let (count, (caller, answer)) = (commands.len(), oneshot::channel());
+            let count = commands.len();
+            let (caller, answer) = oneshot::channel();
             let all = |failed: ProposeFailed| (0..count).map(|_| Err(failed.clone())).collect();
             let outcomes = Arc::new(Outcomes {
                 all: Mutex::new(all(ProposeFailed::Unknown)),

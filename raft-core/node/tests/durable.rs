@@ -174,7 +174,8 @@ impl DurableStateMachine for Syncs {
 
 #[tokio::test]
 async fn a_state_is_synced_after_the_chosen_number_of_bytes() {
-    let (directory, id) = (tempfile::tempdir().unwrap(), NodeId(1));
+    let directory = tempfile::tempdir().unwrap();
+    let id = NodeId(1);
     let transport = alone(id);
     let state = Durable::new(|_| Ok(Syncs(0))).sync_every_bytes(10);
     let node = Node::open(directory.path(), Config::new(id, [id]), transport, state).unwrap();

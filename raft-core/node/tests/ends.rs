@@ -341,7 +341,8 @@ async fn local_reads_during_a_shutdown_are_answered() {
         let node = cluster.nodes[0].take().unwrap();
         let (begun, reading) = mpsc::channel();
         let readers = [(); 3].map(|()| {
-            let (node, begun) = (node.clone(), begun.clone());
+            let node = node.clone();
+            let begun = begun.clone();
             std::thread::spawn(move || {
                 let mut context = Context::from_waker(Waker::noop());
                 let mut waiting = Vec::new();

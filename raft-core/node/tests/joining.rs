@@ -37,7 +37,8 @@ impl StateMachine for SnapshotCount {
 #[tokio::test]
 async fn no_snapshot_is_taken_before_the_membership_is_known() {
     let directory = tempfile::tempdir().unwrap();
-    let (founder, joining) = (NodeId(1), NodeId(2));
+    let founder = NodeId(1);
+    let joining = NodeId(2);
     let taken = Arc::new(AtomicUsize::new(0));
     // The founder comes from an earlier release, and the other one never starts. So the log gets no
     // membership with the id of the cluster.

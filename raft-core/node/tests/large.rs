@@ -269,7 +269,8 @@ async fn a_witness_gets_no_snapshot_that_was_meant_for_an_earlier_member() {
     cluster.start_node(away);
     let has_begun = || cluster.tricks.chunks[away].load(Ordering::Relaxed) == 0;
     until("the first chunk", has_begun).await;
-    let (id, leader) = (cluster.node(away).id(), cluster.node(leader).clone());
+    let id = cluster.node(away).id();
+    let leader = cluster.node(leader).clone();
     cluster.stop_node(away).await;
     fs::remove_dir_all(cluster.log_dir(away)).unwrap();
     for step in [MembershipChange::remove, MembershipChange::witness] {
@@ -283,7 +284,8 @@ async fn a_witness_gets_no_snapshot_that_was_meant_for_an_earlier_member() {
     }
     let many = 1_000_000;
     cluster.tricks.chunks[away].store(many, Ordering::Relaxed);
-    let (mut options, transport) = (cluster.options(away), cluster.transport(away));
+    let mut options = cluster.options(away);
+    let transport = cluster.transport(away);
     options.raft.founders = quorate_raft_core::Membership::default();
     let state = crate::common::Ledger::default();
     cluster.nodes[away] =

@@ -24,7 +24,8 @@ async fn concurrent_batches_become_consecutive_entries_in_order() {
     }
     for (batch, results) in soon("all batches", batches.join_all()).await {
         let applied: Vec<_> = results.into_iter().map(Result::unwrap).collect();
-        let (first, last) = (applied[0], applied[149]);
+        let first = applied[0];
+        let last = applied[149];
         assert_eq!(last.position.index.0, first.position.index.0 + 149);
         let ledger = cluster.ledger(1, last.position.index).await;
         let ran = applied.iter().map(|applied| &ledger[applied.response - 1]);

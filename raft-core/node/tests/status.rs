@@ -17,7 +17,8 @@ async fn each_step_of_a_command_is_timed() {
         status.times.commit.count() == 22 && status.times.save.count() > 0
     });
     let status = status.await;
-    let (times, counters) = (status.times, status.counters);
+    let times = status.times;
+    let counters = status.counters;
     assert_eq!(times.log_sync.count(), counters.log_syncs);
     assert!(times.apply.count() > 0);
     assert_eq!((counters.elections_started, counters.elections_won), (1, 1));

@@ -23,7 +23,8 @@ async fn start(
     listener: TcpListener,
     peers: &BTreeMap<NodeId, String>,
 ) -> Node<Ledger> {
-    let (id, address) = (config.id, listener.local_addr().unwrap());
+    let id = config.id;
+    let address = listener.local_addr().unwrap();
     let mut node = NodeOptions::new(config);
     node.address = address.to_string();
     let mut options = TcpOptions::new(id, 77, address, peers.clone());

@@ -80,7 +80,8 @@ async fn a_torn_end_and_a_damaged_snapshot_cause_warnings() {
     // The beginning of a write that was never synced.
     bytes[end + 1] = b'Q';
     fs::write(&log, bytes).unwrap();
-    let (index, term) = (kept.index.0, kept.term.0);
+    let index = kept.index.0;
+    let term = kept.term.0;
     let snapshot = format!("snapshot-{index:020}-{term:020}.snapshot");
     fs::write(directory.path().join(&snapshot), "half").unwrap();
     let snapshot = directory.path().join("damaged-1").join(snapshot);
@@ -100,7 +101,9 @@ async fn a_torn_end_and_a_damaged_snapshot_cause_warnings() {
 
 #[tokio::test]
 async fn a_snapshot_that_hangs_causes_a_warning() {
-    let (_listening, directory, id) = (listen(), tempfile::tempdir().unwrap(), NodeId(1));
+    let _listening = listen();
+    let directory = tempfile::tempdir().unwrap();
+    let id = NodeId(1);
     let mut options = NodeOptions::new(Config::new(id, [id]));
     options.raft.stall_timeout = Duration::from_millis(10);
     options.snapshot_every = 1;

@@ -156,7 +156,8 @@ impl Paxos {
         value: Bytes,
         now: Instant,
     ) -> Result<Ticket, Refused> {
-        let (bytes, limit) = (value.len(), self.config.max_value_bytes);
+        let bytes = value.len();
+        let limit = self.config.max_value_bytes;
         if bytes > limit {
             return Err(Refused::LongValue { bytes, limit });
         }
@@ -181,7 +182,8 @@ impl Paxos {
 
     fn operate(&mut self, key: Bytes, command: Command, now: Instant) -> Result<Ticket, Refused> {
         self.note_time(now);
-        let (bytes, limit) = (key.len(), self.config.max_key_bytes);
+        let bytes = key.len();
+        let limit = self.config.max_key_bytes;
         if bytes == 0 {
             return Err(Refused::EmptyKey);
         }

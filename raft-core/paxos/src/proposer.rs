@@ -105,7 +105,8 @@ impl Paxos {
         let (ballot, phase) = match (&operation.command, slot) {
             (Command::Load(Read::Newest), _) => (None, Phase::Querying(Answers::default())),
             (Command::List(after), _) => {
-                let (after, listed) = (after.clone(), Listed::default());
+                let after = after.clone();
+                let listed = Listed::default();
                 (None, Phase::Listing { after, listed })
             }
             // Another node may be copying the key, too. A query does not interrupt that node, and
@@ -134,7 +135,8 @@ impl Paxos {
             (Command::Change { value, .. }, Some(slot)) if is_first && slot.is_prepared => {
                 // A ballot carries only one value, so use it only once.
                 slot.is_prepared = false;
-                let (ballot, and_next) = (slot.promised, value.is_some() && !slot.is_contended);
+                let ballot = slot.promised;
+                let and_next = value.is_some() && !slot.is_contended;
                 let change = Change::new(ballot, value.clone());
                 operation.proposed = Some(ballot);
                 (Some(ballot), Phase::Proposing { change, and_next })
@@ -146,7 +148,8 @@ impl Paxos {
                     && !task.attempt.is_refused
                     && slot.promised == slot.change.accepted =>
             {
-                let (change, and_next) = (slot.change.clone(), false);
+                let change = slot.change.clone();
+                let and_next = false;
                 (Some(slot.promised), Phase::Proposing { change, and_next })
             }
             _ => (None, Phase::Preparing(Answers::default())),
@@ -194,7 +197,8 @@ impl Paxos {
                     continue;
                 }
                 if let Some(body) = attempt.phase.question() {
-                    let (key, ballot) = (key.clone(), attempt.ballot);
+                    let key = key.clone();
+                    let ballot = attempt.ballot;
                     self.gate
                         .send(Receipt::default(), to, Message { key, ballot, body });
                 }
@@ -333,7 +337,8 @@ impl Paxos {
         let Phase::Preparing(answers) = &task.attempt.phase else {
             return;
         };
-        let (operation, ballot) = (&mut task.operation, task.attempt.ballot);
+        let operation = &mut task.operation;
+        let ballot = task.attempt.ballot;
         debug_assert!(self.members.is_quorum(task.attempt.heard));
         debug_assert!(ballot.node == self.config.id && ballot.life == self.incarnation);
         let newest = answers.highest();
@@ -437,7 +442,8 @@ impl Paxos {
         let Some(task) = self.tasks.get_mut(key) else {
             return;
         };
-        let (asker, next) = (task.operation.asker, task.waiting.pop_front());
+        let asker = task.operation.asker;
+        let next = task.waiting.pop_front();
         self.tell(asker, outcome);
         match next {
             Some(operation) => self.begin(key, operation),

@@ -247,7 +247,8 @@ impl Paxos {
     /// With a quorum of the old and of the new voters, writes the joint epoch (step 2).
     fn finish_ping(&mut self) {
         if let (Some(task), Some(change)) = (self.tasks.get(&MEMBERS), &self.reconfiguration) {
-            let (joint, heard) = (change.joint.clone(), task.attempt.heard);
+            let joint = change.joint.clone();
+            let heard = task.attempt.heard;
             let mut joined = joint.joined().iter().enumerate();
             let has_all = joined.all(|(at, epoch)| *epoch < joint.epoch || heard.contains(at));
             if joint.is_quorum(heard) && (has_all || change.patience == 0) {
@@ -343,7 +344,8 @@ impl Paxos {
         if self.adopt(members) {
             for to in all {
                 let body = Body::Members(Box::new(self.members.clone()));
-                let (key, ballot) = (MEMBERS, Ballot::ZERO);
+                let key = MEMBERS;
+                let ballot = Ballot::ZERO;
                 self.gate
                     .send(Receipt::default(), to, Message { key, ballot, body });
             }

@@ -93,7 +93,8 @@ impl Slots {
         debug_assert_eq!(self.places.len(), self.slots.len());
         // The last slot has taken its place.
         if let Some((moved, _)) = self.slots.get(at) {
-            let (hash, last) = (self.hash_of(moved), self.slots.len());
+            let hash = self.hash_of(moved);
+            let last = self.slots.len();
             if let Some(place) = self.places.find_mut(hash, |place| place.at == last) {
                 place.at = at;
             }
@@ -145,7 +146,8 @@ mod tests {
     #[test]
     fn it_holds_what_a_sorted_map_holds() {
         let mut random = SplitMix64::new(1);
-        let (mut slots, mut map) = (Slots::default(), BTreeMap::new());
+        let mut slots = Slots::default();
+        let mut map = BTreeMap::new();
         for round in 0..20_000 {
             let key = Bytes::from(format!("key {}", random.below(500)));
             if map.contains_key(&key) {

@@ -144,7 +144,8 @@ impl LogStore for RedbLog {
         max_bytes: usize,
     ) -> Result<Vec<Entry>, StoreError> {
         self.run(|transaction| {
-            let (mut found, mut bytes) = (Vec::new(), 0);
+            let mut found = Vec::new();
+            let mut bytes = 0;
             for row in transaction.open_table(ENTRIES)?.range(from.0..=to.0)? {
                 let mut entry = Bytes::copy_from_slice(row?.1.value());
                 bytes += entry.len();

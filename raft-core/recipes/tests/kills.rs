@@ -71,7 +71,8 @@ impl Members {
     /// Returns what is left on the account `from`.
     async fn pay(&self, from: &str, amount: u64) -> u64 {
         let bank = Client::<Bank>::new(self.settings()).unwrap();
-        let (from, to) = (from.into(), "shop".into());
+        let from = from.into();
+        let to = "shop".into();
         let left = bank.write(Transfer { from, to, amount }).await;
         left.unwrap().unwrap()
     }
@@ -94,8 +95,10 @@ async fn customer(bank: Client<Bank>, number: usize, progress: Arc<Progress>) {
     let mut balances = [100_u64, 100];
     for step in 0_u64.. {
         let is_last = progress.is_over.load(Ordering::Relaxed);
-        let (payer, amount) = ((step / 3 % 2) as usize, 1 + step % 7);
-        let (from, to) = (names[payer].clone(), names[1 - payer].clone());
+        let payer = (step / 3 % 2) as usize;
+        let amount = 1 + step % 7;
+        let from = names[payer].clone();
+        let to = names[1 - payer].clone();
         let left = bank.write(Transfer { from, to, amount }).await.unwrap();
         assert_eq!(
             left,
@@ -121,10 +124,8 @@ fn every_transfer_runs_once(program: &'static str) {
         restore: PathBuf::new(),
     };
     members.start(&[1, 2, 3]);
-    let (runtime, progress) = (
-        tokio::runtime::Runtime::new().unwrap(),
-        Arc::<Progress>::default(),
-    );
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let progress = Arc::<Progress>::default();
     let customers = Vec::from_iter((0..8).map(|number| {
         let mut settings = members.settings();
         settings.addresses.rotate_left(number % 3);

@@ -94,7 +94,8 @@ async fn pod() {
     let report = async {
         eventually("a read", async || member.ready().await.ok()).await;
         until("a vote", || {
-            let (id, node) = (member.id(), member.status());
+            let id = member.id();
+            let node = member.status();
             let seat = node.raft.membership.contact(id).and_then(|it| it.disk);
             node.raft.membership.is_voter(id) && seat == node.disk.map(|(disk, _)| disk)
         })

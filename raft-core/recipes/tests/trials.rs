@@ -18,7 +18,8 @@ macro_rules! trial {
                     .input(|random| CounterInput::AddAndGet((random.below(8) == 0).into()))
                     .command(|input| {
                         let amount = (*input == CounterInput::AddAndGet(1)).into();
-                        let (from, to) = ("a".into(), "b".into());
+                        let from = "a".into();
+                        let to = "b".into();
                         Some(Transfer { from, to, amount })
                     })
                     .output(|left, _| CounterOutput::Value(100 - left.unwrap() as i64))

@@ -55,7 +55,8 @@ pub(crate) fn take_step(world: &mut World<Cluster>, turn: u64) {
         let newest = world.ids().chain(founders.iter().copied()).max();
         if let (true, Some(newest)) = (is_settled && voters.len() > 2, newest) {
             let at = draws.below(CHURN, 1, 1, turn, voters.len() as u64);
-            let (old, mut new) = (voters[at as usize], NodeId(newest.0 + 1));
+            let old = voters[at as usize];
+            let mut new = NodeId(newest.0 + 1);
             let has_lost_disk = draws.chance(CHURN, 2, 2, turn, world.process().lost_disks_ppm)
                 && may_lose_disk(world, raft, old);
             if has_lost_disk {
@@ -115,12 +116,14 @@ fn propose(world: &mut World<Cluster>, leader: NodeId, change: &MembershipChange
 
 /// Removes a node that has lost its disk. Once that is committed, adds it again with an empty disk.
 fn bring_back(world: &mut World<Cluster>, replacement: Replacement) {
-    let (id, has_lost_disk) = (replacement.old, replacement.has_lost_disk);
+    let id = replacement.old;
+    let has_lost_disk = replacement.has_lost_disk;
     let Some((leader, raft)) = leading(world) else {
         return;
     };
     let members = raft.membership();
-    let (is_member, votes) = (members.contains(id), members.is_voter(id));
+    let is_member = members.contains(id);
+    let votes = members.is_voter(id);
     if has_lost_disk && !is_member {
         lose_disk(world, id, true);
         world.process_mut().replacement = Some(Replacement {

@@ -121,7 +121,9 @@ pub(crate) fn lease_read(world: &mut World<Cluster>, id: NodeId) {
     };
     let shown = world.process().applied(id);
     if let Some((raft, clock)) = world.machine(id).zip(world.clock(id)) {
-        let (node, term, until) = (id, raft.term(), clock.when(permit.until));
+        let node = id;
+        let term = raft.term();
+        let until = clock.when(permit.until);
         let permitted = Fact::Permitted { node, term, until };
         world.process_mut().record.note(permitted);
     }

@@ -428,7 +428,8 @@ impl Process for Cluster {
                     }
                 }
                 if self.plant == Plant::AppliesUncommitted && role == Role::Leader {
-                    let (from, to) = (application.applied.index.next(), disk.last().index);
+                    let from = application.applied.index.next();
+                    let to = disk.last().index;
                     for entry in disk.load(from, to, usize::MAX) {
                         let known = machine.term();
                         self.record.note(Fact::Applied {

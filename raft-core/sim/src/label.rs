@@ -25,7 +25,9 @@ pub fn label(message: &Message) -> String {
         Message::Append(append) => {
             let payloads = append.entries.iter().map(|entry| payload(entry.payload));
             let entries: Vec<String> = payloads.collect();
-            let (term, previous, commit) = (append.term, append.previous, append.commit);
+            let term = append.term;
+            let previous = append.previous;
+            let commit = append.commit;
             let entries = entries.join(" ");
             format!("append {term} after {previous}: {entries}, commit {commit}")
         }
@@ -38,14 +40,18 @@ pub fn label(message: &Message) -> String {
         },
         Message::Commit(commit) => format!("commit {}, {}", commit.commit, commit.term),
         Message::Heartbeat(beat) => {
-            let (term, commit, round) = (beat.term, beat.commit, beat.round);
+            let term = beat.term;
+            let commit = beat.commit;
+            let round = beat.round;
             format!("heartbeat {round}, {term}, commit {commit}")
         }
         Message::HeartbeatReply(reply) => {
             format!("heartbeat-reply {}, {}", reply.round, reply.term)
         }
         Message::SnapshotChunk(chunk) => {
-            let (position, offset, total) = (chunk.position, chunk.offset, chunk.total);
+            let position = chunk.position;
+            let offset = chunk.offset;
+            let total = chunk.total;
             let end = offset + chunk.data.len() as u64;
             format!(
                 "snapshot {position}, bytes {offset}..{end} of {total}, {}",
@@ -85,7 +91,8 @@ fn request(kind: &str, request: &VoteRequest) -> String {
     } else {
         ""
     };
-    let (term, last) = (request.term, request.last);
+    let term = request.term;
+    let last = request.last;
     format!("{kind}-request, {term}, log ends at {last}{transfer}")
 }
 

@@ -205,7 +205,8 @@ impl LeaderFaults {
         block: Block,
         lasts: Duration,
     ) {
-        let (hears, is_heard) = (block == Block::Outgoing, block == Block::Incoming);
+        let hears = block == Block::Outgoing;
+        let is_heard = block == Block::Incoming;
         for &one in inside {
             let outside = world.ids().filter(|id| !inside.contains(id));
             for other in outside.collect::<Vec<_>>() {

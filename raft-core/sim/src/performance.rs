@@ -125,7 +125,8 @@ impl Load {
         }
         let per_command = |count: u64| count as f64 / took.len().max(1) as f64;
         let stats = world.stats().since(&before);
-        let (messages, bytes) = (per_command(stats.sent), per_command(stats.sent_bytes));
+        let messages = per_command(stats.sent);
+        let bytes = per_command(stats.sent_bytes);
         took.sort_by(f64::total_cmp);
         Commits {
             median_round_trips: percentile(&took, 50),

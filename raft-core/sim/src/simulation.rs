@@ -160,7 +160,8 @@ impl Simulation {
     pub(crate) fn end_turn(&mut self) -> Result<(), Failure> {
         let (first, last) = self.plan.operations;
         if (first..=last).contains(&self.turns) {
-            let (world, turn) = (&mut self.world, self.turns);
+            let world = &mut self.world;
+            let turn = self.turns;
             self.ids.clear();
             self.ids.extend(world.ids());
             client::act(world, &self.ids, turn, self.has_leases);
@@ -303,7 +304,8 @@ impl Simulation {
 
     /// The last `rows` events.
     pub(crate) fn ladder(&self, rows: usize) -> Ladder {
-        let (seed, nodes) = (self.seed, self.plan.nodes);
+        let seed = self.seed;
+        let nodes = self.plan.nodes;
         let ladder = self.world.ladder().last(rows);
         ladder.title(format!("Raft, seed {seed}, {nodes} nodes"))
     }

@@ -37,7 +37,8 @@ pub(crate) fn lose_disk(world: &mut World<Cluster>, id: NodeId, joins: bool) {
 
 /// Sometimes starts a member on one of its replaced disks, or corrects that slip.
 pub(crate) fn confuse_disks(world: &mut World<Cluster>, turn: u64) -> Option<()> {
-    let (cluster, draws) = (world.process(), world.draws());
+    let cluster = world.process();
+    let draws = world.draws();
     let identities = cluster
         .identities
         .as_ref()

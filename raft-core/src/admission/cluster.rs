@@ -38,7 +38,8 @@ impl Raft {
     /// The cluster to which this member belongs. A recovery counts as soon as it is in the log, so
     /// that no lost member can undo it.
     pub(super) fn claim(&self) -> Option<Lineage> {
-        let (adopted, logged) = (self.adopted(), self.membership().records().lineage);
+        let adopted = self.adopted();
+        let logged = self.membership().records().lineage;
         if rank(logged) > rank(adopted).max(1) {
             logged
         } else {
@@ -114,14 +115,16 @@ impl Raft {
         if said.wire < GREETINGS_SINCE {
             return self.too_old(peer);
         }
-        let (ours, theirs) = (self.claim(), said.cluster);
+        let ours = self.claim();
+        let theirs = said.cluster;
         let is_new = ours.is_none() && self.is_new() || said.is_new();
         if id(ours) == id(theirs) || is_new || self.shares_first_id(said) {
             return None;
         }
         // A member may have missed the newest id. The side with that id must then seat its disk.
         // After two recoveries side by side, both sides must.
-        let (we_vouch, they_vouch) = (self.recorded_disk(peer) == Some(said.disk), said.seats_me);
+        let we_vouch = self.recorded_disk(peer) == Some(said.disk);
+        let they_vouch = said.seats_me;
         if may_precede(theirs, ours) && we_vouch
             || may_precede(ours, theirs) && they_vouch
             || rank(ours).min(rank(theirs)) > 1 && we_vouch && they_vouch

@@ -124,7 +124,8 @@ impl Raft {
         if !has_news || !self.may_bind() || self.transferring().is_some() || !self.log.has_room() {
             return;
         }
-        let (current, first_id) = (self.membership(), self.first_id());
+        let current = self.membership();
+        let first_id = self.first_id();
         if !self.seats().records().is_empty() || first_id.is_some() {
             let mut records = self.records(current, None, |id| self.next_seat(id));
             records.lineage = records.lineage.or(first_id);
@@ -144,7 +145,8 @@ impl Raft {
     #[inline(never)]
     pub(crate) fn notice_committed(&mut self, before: Index) {
         self.adopt_committed();
-        let (me, committed) = (self.config.id, self.log.members().at(self.commit));
+        let me = self.config.id;
+        let committed = self.log.members().at(self.commit);
         let (Some(own), Some(committed)) = (self.admission.as_mut(), committed) else {
             return;
         };

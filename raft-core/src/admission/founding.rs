@@ -216,7 +216,8 @@ impl Raft {
         let Some(own) = self.admission.as_ref() else {
             return false;
         };
-        let (founders, timeout) = (&self.config.founders, self.config.election_timeout);
+        let founders = &self.config.founders;
+        let timeout = self.config.election_timeout;
         let waited = self.now.since(own.started);
         let voters = founders.voters().members();
         if voters == [self.config.id] {
@@ -235,7 +236,8 @@ impl Raft {
 
     /// Whether this founder and those that `agrees` names are enough for a founding.
     pub(super) fn are_enough(&self, founding: Founding, agrees: impl Fn(NodeId) -> bool) -> bool {
-        let (me, founders) = (self.config.id, &self.config.founders);
+        let me = self.config.id;
+        let founders = &self.config.founders;
         let is_in = |id: NodeId| id == me || agrees(id);
         let all = || founders.members().iter().copied();
         let others = || all().filter(|id| *id != me && founders.is_voter(*id));
@@ -308,8 +310,10 @@ impl Raft {
     /// Lets the only founder and voter continue on a backup, which lacks the record of its disk.
     /// The cluster may have grown since the backup, so this founds another one.
     fn found_on_restored_disk(&mut self) {
-        let (me, founders) = (self.config.id, self.config.founders.clone());
-        let (members, index) = (self.membership().clone(), self.membership_index());
+        let me = self.config.id;
+        let founders = self.config.founders.clone();
+        let members = self.membership().clone();
+        let index = self.membership_index();
         let is_alone = (founders.voters().members() == [me] || self.has_first_state())
             && self.other_voters().is_empty();
         let Some(disk) = self.disk_of(me).filter(|_| is_alone) else {

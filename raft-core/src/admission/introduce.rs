@@ -122,7 +122,8 @@ impl Raft {
 
     fn greeting(&self, to: NodeId, purpose: Purpose) -> Option<Greeting> {
         let own = self.admission.as_ref()?;
-        let (record, said) = (&own.record, own.peers.said(to));
+        let record = &own.record;
+        let said = own.peers.said(to);
         let (decision, your_disk) = self.decision_for(to);
         // A new leader may not know yet that the receiver was removed, and comes back on a new
         // disk.

@@ -163,7 +163,8 @@ impl Raft {
         let Some(record) = self.disk_record().filter(|_| self.rejection().is_none()) else {
             return;
         };
-        let (me, mine) = (self.config.id, Some(record.disk));
+        let me = self.config.id;
+        let mine = Some(record.disk);
         let knows_founders = !record.founders.members().is_empty();
         let founders = if knows_founders {
             record.founders.clone()

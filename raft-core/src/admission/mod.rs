@@ -217,7 +217,8 @@ impl Raft {
             address,
             client_address,
         } = identity;
-        let (me, founders) = (self.config.id, &self.config.founders);
+        let me = self.config.id;
+        let founders = &self.config.founders;
         // `==` ignores the seats, so a charter stays.
         let differ = !founders.members().is_empty() && record.founders != *founders;
         // A disk keeps the founders of the cluster that it has adopted.

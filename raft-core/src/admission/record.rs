@@ -199,7 +199,8 @@ impl DiskRecord {
         let disk = DiskId(from.u128()?);
         let state = from.u8()?;
         let since = Index(from.u64()?);
-        let (has_cluster, has_lost) = (state & HAS_CLUSTER != 0, state & HAS_LOST != 0);
+        let has_cluster = state & HAS_CLUSTER != 0;
+        let has_lost = state & HAS_LOST != 0;
         let state = match state & !(HAS_CLUSTER | HAS_LOST) {
             NEW => DiskState::New,
             ADMITTED => DiskState::Admitted { since },

@@ -143,7 +143,8 @@ impl Raft {
     /// Invariant: the new leader has every entry that a survivor with commands knows as committed.
     /// An attempt has two phases: the survey, while `vote_in` is zero, and the vote.
     fn judge_attempt(&mut self, attempt: &mut Attempt) -> Result<Option<Recovery>, RecoverError> {
-        let (me, is_over) = (self.config.id, self.now >= attempt.until);
+        let me = self.config.id;
+        let is_over = self.now >= attempt.until;
         let own = self.report(me, attempt.survey);
         let ids = attempt.replies.keys().copied().chain([me]);
         let disks = &ids.filter_map(|id| Some((id, self.disk_of(id)?))).collect();
@@ -163,7 +164,8 @@ impl Raft {
             others: &attempt.replies,
             disks,
         };
-        let (lost, vote_in) = (attempt.lost.as_deref(), attempt.survey.vote_in);
+        let lost = attempt.lost.as_deref();
+        let vote_in = attempt.survey.vote_in;
         // When the survey ends, fix the set of lost members and start the vote. From then on, the
         // attempt fails if one of them answers.
         if vote_in == Term::ZERO && is_over {
@@ -283,12 +285,14 @@ impl Raft {
     }
 
     fn has_vote_for(&self, candidate: NodeId, survey: Survey) -> bool {
-        let (term, vote) = (survey.vote_in, Some(candidate));
+        let term = survey.vote_in;
+        let vote = Some(candidate);
         term > Term::ZERO && self.hard_state == HardState { term, vote }
     }
 
     fn report(&self, candidate: NodeId, to: Survey) -> SurveyReply {
-        let (id, memberships) = (self.config.id, self.log.members());
+        let id = self.config.id;
+        let memberships = self.log.members();
         let is_witness = memberships.has_witness(id);
         // A leader that was about to remove itself may have the newest entries.
         let was_added = self.has_reached_admission()
@@ -366,7 +370,8 @@ impl Raft {
         let lineage = self.next_id(disk);
         let members = self.with_forced_records(&members, Some(lineage));
 
-        let (term, index) = (self.hard_state.term, self.log.last().index);
+        let term = self.hard_state.term;
+        let index = self.log.last().index;
         // Everything that can fail is above, so a failed recovery leaves the log unchanged.
         self.become_follower(term, None, Cause::Recovered);
         self.proposals
@@ -397,7 +402,8 @@ impl Raft {
         &self,
         staying: &[(NodeId, &SurveyReply)],
     ) -> Result<Membership, MembershipError> {
-        let (me, before) = (self.config.id, self.membership());
+        let me = self.config.id;
+        let before = self.membership();
         let votes = |(id, reply): &&(NodeId, &SurveyReply)| {
             *id == me || reply.is_admitted && before.is_voter(*id)
         };

@@ -86,7 +86,8 @@ impl Raft {
         if !self.admission.is_some() {
             return true;
         }
-        let (seats, disk) = (self.or_charter(members), self.disk_of(id));
+        let seats = self.or_charter(members);
+        let disk = self.disk_of(id);
         seats.counts(self.config.id, id, disk)
             || seats.seat(id).is_none() && self.legacy_counts(id, disk)
     }

@@ -57,7 +57,8 @@ impl Raft {
 
 impl Summary {
     fn new(own: &AdmissionState, raft: &Raft) -> Self {
-        let (mut reached, mut count) = ([NodeId::default(); MAX_REACHED], 0);
+        let mut reached = [NodeId::default(); MAX_REACHED];
+        let mut count = 0;
         let mut tags = [Tag::NONE; MAX_REACHED];
         let peers = own.peers.iter().filter(|peer| raft.sends_to(peer));
         for ((id, tag), peer) in reached.iter_mut().zip(&mut tags).zip(peers) {

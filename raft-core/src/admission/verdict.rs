@@ -65,7 +65,8 @@ impl Raft {
 
     /// What this member says to `id` on `disk`, and the disk that it names.
     fn decide(&self, id: NodeId, disk: DiskId) -> (Admission, Option<DiskId>) {
-        let (newest, known) = (self.membership(), self.known_disk(id));
+        let newest = self.membership();
+        let known = self.known_disk(id);
         let is_committed = self.membership_index() <= self.commit;
         let speaks = self.may_bind() || self.leader.is_none() && self.is_in_every_quorum();
         if !newest.contains(id) {
@@ -100,7 +101,8 @@ impl Raft {
         let Some(said) = self.peer(id).and_then(|peer| peer.said.as_ref()) else {
             return;
         };
-        let (question, (decision, disk)) = (said.question, self.decision_for(id));
+        let question = said.question;
+        let (decision, disk) = self.decision_for(id);
         let is_adverse =
             decision == Admission::Removed || disk.is_some_and(|disk| disk != said.disk);
         if self.role != Role::Leader || !is_adverse || said.answer.is_none() {
@@ -194,7 +196,8 @@ impl Raft {
     }
 
     fn is_own_cluster(&self, peer: NodeId, disk: DiskId, theirs: Option<&Credentials>) -> bool {
-        let (ours, theirs) = (self.adopted(), theirs.and_then(Credentials::claim));
+        let ours = self.adopted();
+        let theirs = theirs.and_then(Credentials::claim);
         if ours.is_some() {
             return ours == theirs;
         }

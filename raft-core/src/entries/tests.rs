@@ -22,7 +22,8 @@ fn entry(term: u64, index: u64, len: usize) -> Entry {
 prop_compose! {
     /// Entries of ascending terms, sometimes with a gap.
     fn any_entries()(steps in prop::collection::vec((0_u64..5, 0_u64..6, 0_usize..3), 0..16)) -> Vec<Entry> {
-        let (mut term, mut index) = (1, 0);
+        let mut term = 1;
+        let mut index = 0;
         steps.into_iter().map(|(newer, further, len)| {
             term += newer / 4;
             index += 1 + further / 5;

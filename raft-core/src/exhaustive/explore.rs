@@ -390,7 +390,8 @@ impl Model for World {
     /// Each step may rename the members. Replays the steps, so that a member has one id in all
     /// lines.
     fn trace(&mut self, steps: &[(usize, Step)]) -> String {
-        let (mut state, mut first_names) = (self.first, [0, 1, 2]);
+        let mut state = self.first;
+        let mut first_names = [0, 1, 2];
         let mut lines = String::new();
         for (count, &(at, step)) in (1..).zip(steps) {
             lines += &self.describe(at, step, first_names);

@@ -214,7 +214,8 @@ impl Member {
         if let Some(position) = self.raft.position_at(index)
             && let Some(membership) = self.raft.membership_at(index)
         {
-            let (membership, data) = (membership.clone(), Bytes::from_static(b"state"));
+            let membership = membership.clone();
+            let data = Bytes::from_static(b"state");
             self.disk
                 .entries
                 .retain(|entry| entry.position.index > index);

@@ -109,7 +109,8 @@ fn search_to_the_end(bounds: Bounds) {
         "there are more than {}",
         bounds.most_states
     );
-    let (led, committed) = (explored.most_terms_led, explored.most_committed);
+    let led = explored.most_terms_led;
+    let committed = explored.most_committed;
     assert_eq!(led as u64, bounds.terms, "terms with a leader");
     // The first entry of each leader, and the proposals.
     assert!(

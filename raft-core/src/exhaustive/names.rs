@@ -166,7 +166,8 @@ impl World {
         for (member, step) in runs {
             let after = self.step(member, step)?;
             for to in 1..self.names.all.len() {
-                let (other, its) = (self.rename_member(member, to)?, self.rename_step(step, to));
+                let other = self.rename_member(member, to)?;
+                let its = self.rename_step(step, to);
                 let its = self.step(other, its)?;
                 let mut sent: Vec<u32> = Vec::new();
                 for &message in &after.sent {

@@ -24,7 +24,8 @@ pub(super) struct Summary {
 impl Summary {
     pub(super) fn new(member: &Member) -> Self {
         let raft = &member.raft;
-        let (start, last) = (raft.log.start().index, raft.log.last().index);
+        let start = raft.log.start().index;
+        let last = raft.log.last().index;
         let log = (1..=last.0).map(Index);
         let terms = log.map(|index| raft.log.term_at(index).filter(|_| index > start));
         let disk = &member.disk;

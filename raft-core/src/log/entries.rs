@@ -37,7 +37,8 @@ impl Log {
         let mut left = max_bytes;
         // Returns whether to continue with the next batch.
         let mut take = |batch: &Batch| {
-            let (skip, end) = (batch.count_before(from), batch.count_before(to.next()));
+            let skip = batch.count_before(from);
+            let end = batch.count_before(to.next());
             let at_least = usize::from(taken.is_empty());
             let Some(part) = batch.fitting(skip, end, left, at_least) else {
                 return skip == batch.len();
@@ -80,7 +81,8 @@ impl Log {
     pub(crate) fn keep_loaded(&mut self, entries: Entries) -> bool {
         let mut expected = entries.first().map(|first| first.position.index);
         let is_ours = entries.batches().all(|batch| {
-            let (first, last) = (batch.first(), batch.last());
+            let first = batch.first();
+            let last = batch.last();
             let follows = expected == Some(first.index);
             expected = Some(last.index.next());
             follows && first.index > self.start.index && self.holds(first) && self.holds(last)
@@ -106,7 +108,9 @@ impl Log {
             return None;
         }
         let to = to.min(self.last);
-        let (mut outline, mut next, mut left) = (Entries::new(), from, max_bytes);
+        let mut outline = Entries::new();
+        let mut next = from;
+        let mut left = max_bytes;
         while next <= to {
             let first = self.position_at(next)?;
             let batch = match self.members.next_from(next) {

@@ -81,7 +81,8 @@ fn loaded_entries_are_kept_only_if_they_belong_to_the_log() {
 #[test]
 fn recovery_refuses_a_membership_that_is_only_in_the_entries() {
     let of = |ids: &[u64]| Membership::of_voters(ids.iter().copied().map(NodeId)).unwrap();
-    let (founders, grown) = (of(&[1, 2, 3]), of(&[1, 2, 3, 4]));
+    let founders = of(&[1, 2, 3]);
+    let grown = of(&[1, 2, 3, 4]);
     let position = |index| Position {
         term: Term(1),
         index: Index(index),
@@ -244,7 +245,8 @@ proptest! {
             }
             all.push(entry);
         }
-        let (from, to) = (Index(ends.0), Index(ends.1));
+        let from = Index(ends.0);
+        let to = Index(ends.1);
         let is_wanted = |entry: &Entry| entry.position.index >= from && entry.position.index <= to;
         let expected: Entries = all.into_iter().filter(is_wanted).collect();
         prop_assert_eq!(&log.outline(from, to, usize::MAX).unwrap(), &expected);

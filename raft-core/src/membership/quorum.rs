@@ -289,7 +289,8 @@ impl QuorumSet {
         value: &mut impl FnMut(NodeId) -> T,
     ) -> Option<T> {
         if let [one, two, three] = self.parts.as_slice() {
-            let (one, two) = (one.reached_by(value)?, two.reached_by(value)?);
+            let one = one.reached_by(value)?;
+            let two = two.reached_by(value)?;
             let three = three.reached_by(value)?;
             return Some(one.min(two).max(one.max(two).min(three)));
         }

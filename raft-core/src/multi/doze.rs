@@ -228,7 +228,8 @@ impl DozingLeader {
 
     /// Rebuilds the member as if it had been awake.
     pub(super) fn unpack(self, template: &Config, now: Instant) -> Box<Raft> {
-        let (is_answered, is_whole) = (self.is_answered(), self.stored.is_whole());
+        let is_answered = self.is_answered();
+        let is_whole = self.stored.is_whole();
         let mut raft = self.stored.into_raft(template);
         raft.advance(now);
         raft.counters.0.rounds += self.round - raft.reads.round();
@@ -280,7 +281,8 @@ impl SupportedLeader {
     pub(super) fn unpack(&self, template: &Config, peers: &Peers, now: Instant) -> Raft {
         let mut raft = self.packed.unpack(template);
         raft.advance(now);
-        let (mut confirmed_at, mut missed_since) = (now, now);
+        let mut confirmed_at = now;
+        let mut missed_since = now;
         for (at, peer) in raft.peers.iter_mut().enumerate() {
             if self.absent.has(at) {
                 continue;

@@ -16,7 +16,8 @@ use crate::Role;
 impl MultiRaft {
     /// Lets a member doze if it has no work. It must have sent all its messages.
     pub(super) fn doze_early(&mut self, place: Place) {
-        let (now, config) = (self.now, &self.config.groups);
+        let now = self.now;
+        let config = &self.config.groups;
         let Some(slot) = self.groups.slot_mut(place) else {
             return;
         };
@@ -73,7 +74,8 @@ mod tests {
     const GROUP: GroupId = GroupId(7);
 
     fn node_with(raft: Raft) -> MultiRaft {
-        let (mut config, now) = (MultiConfig::new(raft.config.clone()), raft.now);
+        let mut config = MultiConfig::new(raft.config.clone());
+        let now = raft.now;
         config.hibernate_after = None;
         let mut node = MultiRaft::new(config, 1, now).unwrap();
         node.insert(GROUP, raft, now).unwrap();
@@ -90,7 +92,8 @@ mod tests {
     fn a_member_dozes_between_uses_unless_they_are_frequent() {
         let members = Membership::of_voters([1, 2, 3].map(NodeId)).unwrap();
         for raft in [leader(&[2, 3], 1), follower(&[1], 0, &members, false)] {
-            let (now, interval) = (raft.now, raft.config.heartbeat_interval);
+            let now = raft.now;
+            let interval = raft.config.heartbeat_interval;
             let mut node = node_with(raft);
             for _ in 0..MAX_EARLY_DOZES {
                 assert!(dozes_after_a_loan(&mut node, now));

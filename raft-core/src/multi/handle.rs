@@ -85,7 +85,8 @@ impl MultiRaft {
             is_compacted: false,
         };
         let answer = what(&mut group);
-        let (has_command, is_compacted) = (group.has_command, group.is_compacted);
+        let has_command = group.has_command;
+        let is_compacted = group.is_compacted;
         if has_command {
             awake.note_use(self.now);
         }

@@ -19,14 +19,16 @@ use super::{GroupId, MultiRaft, NOWHERE, Place};
 impl MultiRaft {
     /// Lets a leader doze if its group was not used for an election timeout.
     pub(super) fn doze_as_leader(&mut self, place: Place) {
-        let (now, after) = (self.now, self.config.groups.election_timeout);
+        let now = self.now;
+        let after = self.config.groups.election_timeout;
         let Some(awake) = self.groups.awake(place) else {
             return;
         };
         if awake.sleep_request != SleepRequest::None || now.since(awake.used_at) < after {
             return;
         }
-        let (raft, absent) = (&awake.raft, Absent::new(&awake.raft, &self.peers));
+        let raft = &awake.raft;
+        let absent = Absent::new(&awake.raft, &self.peers);
         if DozingLeader::is_possible(raft, absent, now) {
             for peer in absent.absent(&raft.peers) {
                 self.peers.await_return(peer.id, now);
@@ -82,7 +84,8 @@ impl MultiRaft {
 
     /// Handles the replies of one message.
     pub(super) fn handle_replies(&mut self, from: NodeId, replies: &[GroupReply]) {
-        let (mut before, mut guess) = (NOWHERE, NOWHERE);
+        let mut before = NOWHERE;
+        let mut guess = NOWHERE;
         for beat in replies {
             let mut place = guess;
             let mut next = self.handle_reply_dozing(place, from, beat);
@@ -208,7 +211,8 @@ impl MultiRaft {
 
     /// Handles the heartbeats of one message.
     pub(super) fn handle_heartbeats(&mut self, from: NodeId, heartbeats: &[GroupHeartbeat]) {
-        let (mut before, mut guess) = (NOWHERE, NOWHERE);
+        let mut before = NOWHERE;
+        let mut guess = NOWHERE;
         let mut replies = Vec::new();
         for beat in heartbeats {
             let mut place = guess;
@@ -276,7 +280,8 @@ impl MultiRaft {
 
     /// Wakes dozing followers that have not heard their leader for an election timeout.
     pub(super) fn miss_leaders(&mut self) {
-        let (now, timeout) = (self.now, self.config.groups.election_timeout);
+        let now = self.now;
+        let timeout = self.config.groups.election_timeout;
         for missed in self.peers.take_missed_leaders(timeout, now) {
             self.stop_supporting(missed);
         }

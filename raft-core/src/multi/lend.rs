@@ -194,7 +194,8 @@ mod tests {
 
     #[test]
     fn a_sleeping_member_is_taken_as_it_was_and_can_return() {
-        let (mut node, mut now) = (node(), Instant::ORIGIN);
+        let mut node = node();
+        let mut now = Instant::ORIGIN;
         node.insert(GROUP, member(Config::new(ID, [ID])), now)
             .unwrap();
         while !node.is_asleep(GROUP) {

@@ -346,7 +346,8 @@ fn decode(bytes: &[u8], template: &Config) -> Raft {
     raft.leader_heard = take::<Option<u64>>(from).map(since_now);
     raft.no_vote_until = since_now(take(from));
     raft.term_start = take(from);
-    let (ticket, round) = (take(from), take(from));
+    let ticket = take(from);
+    let round = take(from);
     let confirmed_sent_at = take::<Option<u64>>(from).map(since_now);
     let leases_ended = take(from);
     raft.reads = Reads::resume(config, (ticket, round, confirmed_sent_at, leases_ended));

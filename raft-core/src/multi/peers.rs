@@ -161,7 +161,8 @@ impl Peers {
         heartbeat: GroupHeartbeat,
         now: Instant,
     ) -> Option<Transmit<Parcel>> {
-        let (incarnation, max_beats) = (self.incarnation, self.max_beats);
+        let incarnation = self.incarnation;
+        let max_beats = self.max_beats;
         self.has_out = true;
         let peer = self.get(to, now);
         let heartbeats = &mut peer.out.heartbeats;
@@ -182,7 +183,8 @@ impl Peers {
         reply: GroupReply,
         now: Instant,
     ) -> Option<Transmit<Parcel>> {
-        let (incarnation, max_beats) = (self.incarnation, self.max_beats);
+        let incarnation = self.incarnation;
+        let max_beats = self.max_beats;
         self.has_out = true;
         let peer = self.get(to, now);
         peer.out.replies.push(reply);
@@ -438,7 +440,8 @@ impl Peers {
         reply: SupportReply,
         now: Instant,
     ) -> Option<Transmit<Parcel>> {
-        let (incarnation, max_beats) = (self.incarnation, self.max_beats);
+        let incarnation = self.incarnation;
+        let max_beats = self.max_beats;
         self.has_out = true;
         let peer = self.get(id, now);
         let is_full = peer.out.len() + reply.len() >= max_beats;

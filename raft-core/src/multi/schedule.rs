@@ -45,7 +45,8 @@ impl MultiRaft {
             awake.timer = Some((timer, due));
             self.most_timers = self.most_timers.max(self.wheel.len());
         }
-        let (has_write, has_event) = (awake.raft.has_write(), awake.raft.has_event());
+        let has_write = awake.raft.has_write();
+        let has_event = awake.raft.has_event();
         let is_listed = awake.led_at != NOWHERE;
         if leads && !is_listed {
             awake.led_at = self.led.len() as Place;
@@ -194,7 +195,8 @@ impl MultiRaft {
             };
             self.outbox.extend(full);
         }
-        let (has_write, has_event) = (awake.raft.has_write(), awake.raft.has_event());
+        let has_write = awake.raft.has_write();
+        let has_event = awake.raft.has_event();
         if has_write {
             self.enqueue(place, WRITE);
         }

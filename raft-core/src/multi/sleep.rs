@@ -165,7 +165,8 @@ impl MultiRaft {
 
     /// Handles a heartbeat for an awake group.
     pub(super) fn handle_heartbeat(&mut self, place: Place, from: NodeId, beat: &GroupHeartbeat) {
-        let (heartbeat, tag) = (beat.heartbeat, beat.tag);
+        let heartbeat = beat.heartbeat;
+        let tag = beat.tag;
         let may_sleep = self.config.hibernate_after.is_some();
         let Some(awake) = self.groups.awake(place) else {
             return;
@@ -188,7 +189,8 @@ impl MultiRaft {
 
     /// Handles the reply to a heartbeat for an awake group.
     pub(super) fn handle_reply(&mut self, place: Place, from: NodeId, beat: &GroupReply) {
-        let (reply, tag) = (beat.reply, beat.tag);
+        let reply = beat.reply;
+        let tag = beat.tag;
         let Some(awake) = self.groups.awake(place) else {
             return;
         };
@@ -304,8 +306,10 @@ impl MultiRaft {
                 return;
             }
             State::DozingLeader(leader) => {
-                let (absent, has_requested) = (leader.absent, leader.support_since != 0);
-                let (used_at, led_at) = (leader.used_at, leader.led_at);
+                let absent = leader.absent;
+                let has_requested = leader.support_since != 0;
+                let used_at = leader.used_at;
+                let led_at = leader.led_at;
                 let mut awake = Awake::new(leader.unpack(config, self.now), used_at);
                 awake.led_at = led_at;
                 slot.state = State::Awake(awake);
@@ -315,7 +319,8 @@ impl MultiRaft {
                 }
             }
             State::SupportedLeader(leader) => {
-                let (absent, sleep_timer) = (leader.absent, leader.sleep_timer);
+                let absent = leader.absent;
+                let sleep_timer = leader.sleep_timer;
                 let raft = leader.unpack(config, &self.peers, self.now);
                 slot.state = State::Awake(Awake::new(Box::new(raft), leader.used_at));
                 if let Some(timer) = sleep_timer {
@@ -325,8 +330,10 @@ impl MultiRaft {
                 self.end_support(place, absent);
             }
             State::DozingFollower(follower) => {
-                let (followed_at, leader) = (follower.followed_at, follower.leader);
-                let (group, supports) = (slot.group, follower.support_since != 0);
+                let followed_at = follower.followed_at;
+                let leader = follower.leader;
+                let group = slot.group;
+                let supports = follower.support_since != 0;
                 let used_at = if follower.stored.is_whole() {
                     follower.used_at
                 } else {

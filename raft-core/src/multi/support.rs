@@ -118,7 +118,8 @@ impl RequestedSupport {
     /// Ends the support of a group, starting with `round`.
     pub(super) fn end(&mut self, group: GroupId, round: u64) {
         self.groups = self.groups.saturating_sub(1);
-        let (term, tag) = (Term::ZERO, Tag::NONE);
+        let term = Term::ZERO;
+        let tag = Tag::NONE;
         self.changes.push_back(SupportChange {
             round,
             group,

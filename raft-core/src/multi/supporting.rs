@@ -57,7 +57,8 @@ impl MultiRaft {
         {
             return false;
         }
-        let (absent, used_at) = (leader.absent, leader.used_at);
+        let absent = leader.absent;
+        let used_at = leader.used_at;
         let sleep_timer = config
             .hibernate_after
             .map(|after| self.wheel.insert(used_at + after, place));

@@ -298,7 +298,8 @@ fn take_heartbeat(from: &mut Reader<'_>, last: &mut Last) -> Result<GroupHeartbe
     take_next(from, &mut last.term)?;
     take_next(from, &mut last.commit)?;
     take_next(from, &mut last.round)?;
-    let (mut mark, mut mark_commit) = (0, 0);
+    let mut mark = 0;
+    let mut mark_commit = 0;
     if flags & MARK != 0 {
         mark = from.u64()?;
         mark_commit = last.commit;

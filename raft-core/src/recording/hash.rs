@@ -60,7 +60,8 @@ impl Raft {
         let mut fold = Fold(before);
         let last = self.log.last();
         let vote = self.hard_state.vote.map_or(u64::MAX, |vote| vote.0);
-        let (leader, role) = (self.leader.map_or(u64::MAX, |id| id.0), self.role as u64);
+        let leader = self.leader.map_or(u64::MAX, |id| id.0);
+        let role = self.role as u64;
         for number in [
             self.now.as_nanos(),
             self.hard_state.term.0,

@@ -164,8 +164,10 @@ impl Recording {
     /// If the recorded [`Raft`] panicked, this panics too.
     pub fn replay(&self, mut tell: impl FnMut(Step<'_>)) -> Replayed {
         let mut raft = self.raft.clone();
-        let (mut now, mut folded) = (self.last, self.folded);
-        let (mut steps, mut differs_at) = (0, None);
+        let mut now = self.last;
+        let mut folded = self.folded;
+        let mut steps = 0;
+        let mut differs_at = None;
         let mut calls = self.calls.clone();
         while calls.has_remaining()
             && let Ok((call, made)) = take_call(&mut calls)

@@ -78,7 +78,8 @@ pub(super) fn take_records(bytes: &mut Bytes, count: Option<usize>) -> Result<En
         bytes.advance(ENTRY_HEADER_BYTES);
         let header = &mut Reader::new(&header);
         let position = take_position(header)?;
-        let (kind, len) = (header.u8()?, header.u32()?);
+        let kind = header.u8()?;
+        let len = header.u32()?;
         if kind == EMPTY {
             let is_taken = entries.push_whole_run(position, len);
             if !is_taken {

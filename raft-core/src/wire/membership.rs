@@ -216,7 +216,8 @@ fn take_records(from: &mut Reader<'_>, has_cluster: bool) -> Result<Records, Wir
     for _ in 0..count {
         let id = NodeId(from.u64()?);
         let flags = from.u8()?;
-        let (has_disk, has_joined) = (flags & 1 != 0, flags & 2 != 0);
+        let has_disk = flags & 1 != 0;
+        let has_joined = flags & 2 != 0;
         let disk = DiskId(from.u128()?);
         if flags > 3 || !has_disk && disk != DiskId(0) {
             return Err(invalid(format!(

@@ -458,7 +458,8 @@ fn take_append(
     take_entries: impl Fn(&mut Bytes) -> Result<Entries, WireError>,
 ) -> Result<Append, WireError> {
     let from = &mut Reader::new(body);
-    let (term, previous) = (Term(from.u64()?), take_position(from)?);
+    let term = Term(from.u64()?);
+    let previous = take_position(from)?;
     let commit = Index(from.u64()?);
     let taken = from.position();
     body.advance(taken);

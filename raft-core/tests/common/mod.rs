@@ -250,7 +250,8 @@ impl Cluster {
             return;
         }
         if self.old.contains(&from) || self.old.contains(&to) {
-            let (version, now) = (self.old_version, self.now);
+            let version = self.old_version;
+            let now = self.now;
             if message.since() > version {
                 return self.raft(from).handle_unsupported(NodeId(to), now);
             }

@@ -246,7 +246,8 @@ fn is_covered_by(message: &Message, other: &Message) -> bool {
         }) => Some((*term, *index)),
         _ => None,
     };
-    let (this, other) = (acknowledged(message), acknowledged(other));
+    let this = acknowledged(message);
+    let other = acknowledged(other);
     this.zip(other)
         .is_some_and(|((term, index), (as_term, more))| term == as_term && index < more)
 }
@@ -284,7 +285,8 @@ fn polls_may_come_whenever_they_like() {
             cluster.sync_at_once = false;
             let now = cluster.now;
             for (place, (from, message)) in inputs.iter().enumerate() {
-                let (from, message) = (NodeId(*from), message.clone());
+                let from = NodeId(*from);
+                let message = message.clone();
                 cluster.raft(2).handle_message(from, message, now);
                 if polled >> place & 1 == 1 {
                     cluster.drain(2);

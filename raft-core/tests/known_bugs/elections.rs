@@ -158,7 +158,9 @@ fn a_member_that_cannot_lead_does_not_stand() {
     for id in [4, 5, 6] {
         join(&mut cluster, id);
     }
-    let (learner, witness, gone) = (NodeId(4), NodeId(5), NodeId(6));
+    let learner = NodeId(4);
+    let witness = NodeId(5);
+    let gone = NodeId(6);
     cluster
         .change(1, |change| change.learner(learner).learner(gone))
         .unwrap();

@@ -41,7 +41,8 @@ fn probes_go_back_a_term_at_a_time() {
         let log = |tail: &[u64]| [&[1; 10][..], tail].concat();
         let mut cluster = Cluster::new(3);
         // The follower's extra entries have a later term only if the leader's term is later still.
-        let (mine, theirs) = (log(leaders), log(followers));
+        let mine = log(leaders);
+        let theirs = log(followers);
         cluster.boot(1, disk(9, &[&mine[..], &[9]].concat()));
         cluster.boot(3, disk(9, &[&mine[..], &[9]].concat()));
         cluster.boot(2, disk(8, &theirs));

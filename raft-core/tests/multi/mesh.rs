@@ -139,9 +139,12 @@ impl Mesh {
     }
 
     pub(crate) fn restart(&mut self, id: u64) {
-        let (now, node) = (self.now, self.node(id));
+        let now = self.now;
+        let node = self.node(id);
         node.incarnation += 1;
-        let (id, incarnation, disks) = (node.id, node.incarnation, node.disks.clone());
+        let id = node.id;
+        let incarnation = node.incarnation;
+        let disks = node.disks.clone();
         assert!(now > Instant::ORIGIN);
         let multi = self.start(id, incarnation, &disks);
         let node = self.node(id.0);
@@ -152,7 +155,8 @@ impl Mesh {
 
     /// Cuts a link in both directions.
     pub(crate) fn part(&mut self, one: u64, other: u64) {
-        let (one, other) = (NodeId(one), NodeId(other));
+        let one = NodeId(one);
+        let other = NodeId(other);
         self.cut.extend([(one, other), (other, one)]);
     }
 

@@ -244,7 +244,8 @@ fn invalid_settings_and_founders_are_refused() {
     let others = Membership::of_voters([2, 3].map(NodeId)).unwrap();
     let refused = node.create(GroupId(1), others, Recovered::default(), now);
     let error = StartError::NotAMember { id: NodeId(1) };
-    let (group, error) = (GroupId(1), Box::new(error));
+    let group = GroupId(1);
+    let error = Box::new(error);
     assert_eq!(refused, Err(CreateError::Start { group, error }));
     assert_eq!(node.groups().count(), 0);
 }

@@ -71,7 +71,8 @@ fn scripts(folder: &Path) -> Vec<PathBuf> {
 #[test]
 fn our_scripts_print_the_expected_output() {
     let files = scripts(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts"));
-    let (mut count, mut wrong) = (0, Vec::new());
+    let mut count = 0;
+    let mut wrong = Vec::new();
     for file in &files {
         match script::run(file) {
             Ok((outputs, text)) => {

@@ -346,13 +346,15 @@ impl Node {
     pub(crate) fn state(&self) -> String {
         let (role, leader) = self.role_and_leader();
         let voter = if self.votes() { "Voter" } else { "Non-Voter" };
-        let (id, term) = (self.id, self.raft.term().0);
+        let id = self.id;
+        let term = self.raft.term().0;
         format!("{id}: {role} ({voter}) Term:{term} Lead:{leader}\n")
     }
 
     /// A value as the other library prints it.
     pub(crate) fn value(&self, field: Field) -> String {
-        let (status, (role, leader)) = (self.raft.status(), self.role_and_leader());
+        let status = self.raft.status();
+        let (role, leader) = self.role_and_leader();
         match field {
             Field::Role => role.to_owned(),
             Field::Term => status.term.0.to_string(),
@@ -403,7 +405,8 @@ impl Node {
     /// Whether it leads although it was removed, or demoted where such a leader steps down. It then
     /// accepts no proposals.
     pub(crate) fn is_out(&self) -> bool {
-        let (me, members) = (NodeId(self.id), self.members());
+        let me = NodeId(self.id);
+        let members = self.members();
         let stays = if self.steps_down {
             members.is_voter(me)
         } else {

@@ -18,7 +18,8 @@ struct Tally {
 fn compare(name: &str, text: &str) -> Tally {
     let mut tally = Tally::default();
     let ran = script::parse(text).and_then(|commands| {
-        let (mut world, mut shown) = (World::default(), Shown::default());
+        let mut world = World::default();
+        let mut shown = Shown::default();
         commands.iter().try_for_each(|command| {
             let ran = tally.step(name, command, &mut world, &mut shown);
             ran.map_err(|error| format!("{}: {}: {error}", command.line, command.name))
@@ -73,7 +74,8 @@ fn published_scripts_decide_the_same() {
         "set QUORATE_RAFT_SCRIPTS to a folder with scripts in the language of etcd's rafttest",
     );
     let files = super::scripts(Path::new(&folder));
-    let (mut all, mut comparing) = (Tally::default(), 0);
+    let mut all = Tally::default();
+    let mut comparing = 0;
     for file in &files {
         let name = file.file_name().unwrap().to_string_lossy();
         let tally = compare(&name, &std::fs::read_to_string(file).unwrap());

@@ -161,7 +161,8 @@ pub(crate) fn run(file: &Path) -> Result<(usize, String), String> {
     let commands = parse(&text).map_err(|error| format!("{}: {error}", at(0)))?;
     let lines: Vec<&str> = text.lines().collect();
     let mut world = World::default();
-    let (mut rewritten, mut copied) = (String::new(), 0);
+    let mut rewritten = String::new();
+    let mut copied = 0;
     let mut wrong = String::new();
     for command in &commands {
         let printed = world

@@ -51,7 +51,9 @@ impl World {
             } else {
                 ""
             };
-            let (peer, matched, next) = (peer.0, matched.0, next.0);
+            let peer = peer.0;
+            let matched = matched.0;
+            let next = next.0;
             let _ = writeln!(
                 printed,
                 "{peer}: {name} match={matched} next={next}{learner}{more}"

@@ -56,7 +56,8 @@ impl World {
                 self.propose(command.id(0)?, Parcel::Change(change))
             }
             "transfer-leadership" => {
-                let (from, to) = (command.number("from", 0)?, command.number("to", 0)?);
+                let from = command.number("from", 0)?;
+                let to = command.number("to", 0)?;
                 self.greet(from, to)?;
                 let node = self.node(from)?;
                 let taken = node.raft.transfer_leadership(NodeId(to), node.now);
@@ -192,7 +193,8 @@ impl World {
         let list = |key| -> Result<Vec<NodeId>, String> {
             Ok(command.numbers(key)?.into_iter().map(NodeId).collect())
         };
-        let (voters, learners) = (list("voters")?, list("learners")?);
+        let voters = list("voters")?;
+        let learners = list("learners")?;
         let witnesses = list("witnesses")?;
         let members = Membership::of_voters(voters)
             .and_then(|members| members.with_learners(learners))

@@ -342,7 +342,8 @@ fn a_late_founder_is_seated_when_the_other_founders_have_left() {
 fn a_late_founder_is_admitted_while_a_later_change_waits_for_it() {
     let (mut cluster, leader, follower) = with_a_late_founder();
     cluster.isolate(3);
-    let (said, now) = (introduction(&mut cluster, 3), cluster.now);
+    let said = introduction(&mut cluster, 3);
+    let now = cluster.now;
     cluster
         .raft(leader)
         .handle_message(NodeId(3), Message::Introduction(Box::new(said)), now);
@@ -650,7 +651,8 @@ fn a_new_address_is_told_and_recorded() {
 
 /// The next greeting of `from` for `to`. It asks for an answer.
 fn greeting(cluster: &mut Cluster, from: u64, to: u64) -> Greeting {
-    let (mut raft, mut now) = (cluster.raft(from).clone(), cluster.now);
+    let mut raft = cluster.raft(from).clone();
+    let mut now = cluster.now;
     let vote = VoteReply {
         term: Term::ZERO,
         asked: Term::ZERO,

@@ -10,7 +10,8 @@ use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};
 /// Proposes a command with each heartbeat. A disk with a period syncs once in that many heartbeats,
 /// and then only the writes that it had at the sync before. Returns when the leader changes.
 fn work(cluster: &mut Cluster, periods: [u32; 3], beats: u32) -> Option<Duration> {
-    let (first, mut begun) = (leader(cluster), [0; 3]);
+    let first = leader(cluster);
+    let mut begun = [0; 3];
     cluster.sync_at_once = false;
     for beat in 1..=beats {
         let now = cluster.now;
@@ -24,7 +25,8 @@ fn work(cluster: &mut Cluster, periods: [u32; 3], beats: u32) -> Option<Duration
         }
         for ((id, period), begun) in (1..).zip(periods).zip(&mut begun) {
             if beat.checked_rem(period) == Some(id) {
-                let (now, node) = (cluster.now, cluster.node(id.into()));
+                let now = cluster.now;
+                let node = cluster.node(id.into());
                 let later = node.unsynced.split_off(*begun);
                 node.sync(now);
                 (*begun, node.unsynced) = (later.len(), later);
@@ -56,7 +58,8 @@ fn a_leader_whose_disk_hangs_hands_over_as_soon_each_time() {
         assert_eq!(cluster.raft(1).explain(now).commit, Commitment::DiskStalls);
         cluster.sync_at_once = true;
         cluster.run(TIMEOUT);
-        let (now, next) = (cluster.now, leader(&cluster));
+        let now = cluster.now;
+        let next = leader(&cluster);
         let first = cluster.raft(1).config().id;
         cluster.raft(next).transfer_leadership(first, now).unwrap();
     }

@@ -118,7 +118,9 @@ fn the_id_waits_until_all_members_can_read_it_and_then_keeps_old_ones_out() {
     cluster.boot(4, Disk::default());
     add(&mut cluster, 4);
     assert_eq!(cluster.raft(4).last().index, Index::ZERO);
-    let (leader, peer, now) = (leader(&cluster), NodeId(4), cluster.now);
+    let leader = leader(&cluster);
+    let peer = NodeId(4);
+    let now = cluster.now;
     assert_eq!(
         conflicts(&mut cluster, leader),
         [Conflict::OldVersion { peer }]
@@ -158,7 +160,8 @@ fn an_id_that_is_lost_is_adopted_by_nobody() {
 fn adding_a_member_of_another_cluster_harms_neither() {
     let all = &[1, 2, 3][..];
     for (ours, theirs) in [(all, all), (all, &[1, 2]), (&[1, 2], all)] {
-        let (mut one, mut other) = (founded(ours, 100), founded(theirs, 200));
+        let mut one = founded(ours, 100);
+        let mut other = founded(theirs, 200);
         other.boot(4, Disk::default());
         add(&mut other, 4);
         other.run(TIMEOUT * 2);
@@ -181,7 +184,8 @@ fn adding_a_member_of_another_cluster_harms_neither() {
 fn swapped_addresses_end_nobody_and_carry_no_entries() {
     let all = &[1, 2, 3][..];
     for (ours, theirs) in [(all, all), (all, &[1, 2]), (&[1, 2], &[1, 2])] {
-        let (mut one, mut other) = (founded(ours, 100), founded(theirs, 200));
+        let mut one = founded(ours, 100);
+        let mut other = founded(theirs, 200);
         // So that both have records, and one has a verdict for every id.
         for cluster in [&mut one, &mut other] {
             add(cluster, 4);
@@ -201,7 +205,8 @@ fn swapped_addresses_end_nobody_and_carry_no_entries() {
 #[test]
 fn no_other_cluster_removes_a_member() {
     for running in [&[1, 2, 3][..], &[1, 2]] {
-        let (mut one, mut other) = (founded(running, 100), founded(&[1, 2, 3], 200));
+        let mut one = founded(running, 100);
+        let mut other = founded(&[1, 2, 3], 200);
         let judge = leader(&other);
         let gone = if judge == 1 { 2 } else { 1 };
         other
@@ -326,7 +331,9 @@ fn a_late_verdict_ends_no_member_that_was_added_again() {
 #[test]
 fn an_address_that_cannot_be_recorded_is_refused() {
     let mut cluster = founded(&[1, 2], 100);
-    let (leader, id, member) = (leader(&cluster), NodeId(4), NodeId(3));
+    let leader = leader(&cluster);
+    let id = NodeId(4);
+    let member = NodeId(3);
     let refusal = Err(ChangeError::AddressNotRecorded { id, member });
     let now = cluster.now;
     cluster.raft(leader).handle_unsupported(member, now);
@@ -344,7 +351,8 @@ fn an_address_that_cannot_be_recorded_is_refused() {
 #[test]
 fn a_command_that_waits_for_the_check_of_a_connection_is_refused() {
     let mut cluster = three();
-    let (leader, now) = (leader(&cluster), cluster.now);
+    let leader = leader(&cluster);
+    let now = cluster.now;
     let [follower, _] = others(leader);
     cluster
         .raft(follower)

@@ -12,7 +12,9 @@ fn a_long_link_costs_only_its_round_trips_at_any_rate() {
     for (proposer, round_trips, rate) in [(1, 1, 300), (1, 1, 4_000), (2, 2, 2_000)] {
         let mut cluster = Cluster::new(2);
         cluster.elect(1);
-        let (mut link, mut waiting, mut times) = (VecDeque::new(), VecDeque::new(), Vec::new());
+        let mut link = VecDeque::new();
+        let mut waiting = VecDeque::new();
+        let mut times = Vec::new();
         for step in 0..6 * rate {
             cluster.pass(ROUND_TRIP / rate);
             let now = cluster.now;

@@ -99,7 +99,8 @@ fn a_new_voter_must_have_caught_up() {
         cluster.propose(1, "a");
     }
     cluster.settle();
-    let (matched, last) = (Index::ZERO, Index(6));
+    let matched = Index::ZERO;
+    let last = Index(6);
     assert_eq!(
         cluster.change(1, |change| change.voter(NodeId(4))),
         Err(ChangeError::NotCaughtUp {
@@ -121,7 +122,8 @@ fn a_voter_that_never_answered_is_refused() {
     let mut cluster = Cluster::new(1);
     cluster.elect(1);
     let voter = |change: quorate_raft_core::MembershipChange| change.voter(NodeId(4));
-    let (matched, last) = (Index::ZERO, Index(1));
+    let matched = Index::ZERO;
+    let last = Index(1);
     let id = NodeId(4);
     let behind = ChangeError::NotCaughtUp { id, matched, last };
     assert_eq!(cluster.change(1, voter), Err(behind));

@@ -35,7 +35,9 @@ fn check(raft: &RecordedRaft) -> (u64, bool) {
 /// The test kit for every machine: three members with clients on a faulty network.
 #[test]
 fn a_replay_reaches_the_same_state() {
-    let (checked, steps, forgotten) = (Cell::new(0), Cell::new(0), Cell::new(0));
+    let checked = Cell::new(0);
+    let steps = Cell::new(0);
+    let forgotten = Cell::new(0);
     let user = |raft: &mut RecordedRaft, cue: Cue<Event>, now: Instant| match cue {
         Cue::Command(random) => match random % 16 {
             0..=2 => drop(raft.propose(random.to_le_bytes().to_vec().into(), now)),
@@ -74,7 +76,9 @@ fn a_replay_reaches_the_same_state() {
     for seed in 0..10 {
         contract::check(&Plan::new(seed), recorded, user).unwrap();
     }
-    let (checked, steps, forgotten) = (checked.get(), steps.get(), forgotten.get());
+    let checked = checked.get();
+    let steps = steps.get();
+    let forgotten = forgotten.get();
     assert!(
         checked > 100 && steps > 10 * checked,
         "{checked} replays of {steps} steps"

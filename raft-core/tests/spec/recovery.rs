@@ -36,10 +36,8 @@ fn lose(cluster: &mut Cluster, lost: &[u64]) {
 }
 
 fn begin(cluster: &mut Cluster, id: u64, lost: Option<&[u64]>) {
-    let (lost, now) = (
-        lost.map(|lost| lost.iter().copied().map(NodeId).collect()),
-        cluster.now,
-    );
+    let lost = lost.map(|lost| lost.iter().copied().map(NodeId).collect());
+    let now = cluster.now;
     cluster.node(id).events.clear();
     cluster
         .raft(id)

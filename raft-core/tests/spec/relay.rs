@@ -359,7 +359,8 @@ fn a_command_comes_back_without_a_leader_and_beyond_the_limits() {
     });
     let now = cluster.now;
     let raft = cluster.raft(2);
-    let (leader, command) = (None, Bytes::from("a"));
+    let leader = None;
+    let command = Bytes::from("a");
     let nobody = ProposeError::NotLeader { leader, command };
     assert_eq!(raft.propose_anywhere("a".into(), now), Err(nobody));
     cluster.elect(1);

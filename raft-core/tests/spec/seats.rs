@@ -13,7 +13,8 @@ use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT, disk, encode_state};
 
 /// Removes a member, and adds it again on an empty disk. Returns its old disk.
 fn replace(cluster: &mut Cluster, member: u64) -> Disk {
-    let (leader, id) = (leader(cluster), NodeId(member));
+    let leader = leader(cluster);
+    let id = NodeId(member);
     cluster.crash(member);
     let old = cluster.node(member).disk.clone();
     cluster.change(leader, |change| change.remove(id)).unwrap();
@@ -109,10 +110,12 @@ fn two_empty_founders_wait_unless_founding_is_automatic() {
 fn a_second_cluster_pauses_until_the_third_founder_stops_or_is_removed() {
     for is_removed in [false, true] {
         let mut cluster = two_empty_volumes(Founding::Auto);
-        let (leader, before) = (leader(&cluster), cluster.node(3).disk.entries.clone());
+        let leader = leader(&cluster);
+        let before = cluster.node(3).disk.entries.clone();
         cluster.restart(3);
         cluster.run(TIMEOUT * 20);
-        let (now, raft) = (cluster.now, cluster.raft(leader));
+        let now = cluster.now;
+        let raft = cluster.raft(leader);
         assert_eq!(raft.status().paused_by, Some(NodeId(3)));
         assert!(matches!(
             raft.propose("b".into(), now),
@@ -363,7 +366,8 @@ fn a_sole_founder_continues_on_a_backup_as_another_cluster() {
     cluster.boot(1, Disk::default());
     cluster.run(TIMEOUT * 3);
     cluster.propose(1, "a");
-    let (before, mut backup) = (id(&mut cluster, 1), cluster.node(1).disk.clone());
+    let before = id(&mut cluster, 1);
+    let mut backup = cluster.node(1).disk.clone();
     backup.record = None;
     cluster.boot(1, backup);
     cluster.run(TIMEOUT * 4);
@@ -374,7 +378,8 @@ fn a_sole_founder_continues_on_a_backup_as_another_cluster() {
 
 /// A new disk of the founder 1, with a snapshot that names only that member.
 fn with_first_state() -> Disk {
-    let (term, index) = (Term(1), Index(7));
+    let term = Term(1);
+    let index = Index(7);
     let snapshot = Some(Snapshot {
         position: Position { term, index },
         membership: Membership::of_voters([NodeId(1)]).unwrap(),
@@ -571,7 +576,8 @@ fn a_founder_shows_no_cluster_id_before_it_is_durable() {
 #[test]
 fn a_founder_names_no_cluster_id_in_a_conflict_before_it_is_durable() {
     let mut cluster = grown_from_a_lost_founder();
-    let (now, (from, _, greeting)) = (cluster.now, cluster.escaped.pop().unwrap());
+    let now = cluster.now;
+    let (from, _, greeting) = cluster.escaped.pop().unwrap();
     cluster.raft(1).campaign(now).unwrap();
     cluster.raft(1).handle_message(NodeId(from), greeting, now);
     assert_eq!(cluster.raft(1).status().conflicts, []);
@@ -611,7 +617,8 @@ fn the_only_seated_voter_leads_again_after_it_has_lost_that_change() {
     (1..=2).for_each(|id| cluster.boot(id, Disk::default()));
     cluster.run(TIMEOUT * 15);
     let leader = leader(&cluster);
-    let (other, before) = (NodeId(3 - leader), cluster.node(leader).disk.clone());
+    let other = NodeId(3 - leader);
+    let before = cluster.node(leader).disk.clone();
     cluster.sync_at_once = false;
     cluster.change(leader, |it| it.learner(other)).unwrap();
     cluster.settle();

@@ -64,7 +64,8 @@ fn a_refused_snapshot_changes_nothing() {
     assert_eq!(leads, Err(InstallError::NotFollower));
     let mut later = snapshot.clone();
     later.position.term = Term(9);
-    let (newest, found) = (cluster.raft(3).term(), Term(9));
+    let newest = cluster.raft(3).term();
+    let found = Term(9);
     let unknown = cluster.raft(3).install_snapshot(later, now);
     assert_eq!(unknown, Err(InstallError::UnknownTerm { newest, found }));
     assert_eq!(cluster.raft(3).last().index, Index(1));
@@ -154,7 +155,8 @@ fn no_entries_are_kept_for_a_stopped_follower() {
 fn a_returning_follower_is_not_sent_an_outdated_snapshot() {
     let (mut cluster, _) = wanting();
     cluster.isolate(3);
-    let (now, old) = (cluster.now, cluster.node(1).disk.snapshot.clone());
+    let now = cluster.now;
+    let old = cluster.node(1).disk.snapshot.clone();
     cluster.raft(1).provide_snapshot(NodeId(3), old, now);
     cluster.propose(1, "d");
     cluster.settle();

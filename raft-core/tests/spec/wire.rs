@@ -466,7 +466,8 @@ fn version_4_has_these_bytes() {
     let introduction = "020100000000000000000000000000006003000000000000000900000000000000000000000000000000\
                         0000000000000000000000000000";
     let nonces = "04000000000000000500000000000000";
-    let (starts, backs) = ("0200000007000000", format!("0100000000000000{:0<32}", "09"));
+    let starts = "0200000007000000";
+    let backs = format!("0100000000000000{:0<32}", "09");
     let charter = "0".repeat(26);
     let greeting = format!("{introduction}70{nonces}{starts}{backs}{charter}");
     let commit = "7856341203000000000000000900000000000000";

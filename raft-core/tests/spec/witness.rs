@@ -46,7 +46,8 @@ fn cost(count: usize) -> [usize; 3] {
     cluster.elect(1);
     cluster.run(HEARTBEAT);
     propose_unheard(&mut cluster, count);
-    let (mut sent, mut written) = (0, 0);
+    let mut sent = 0;
+    let mut written = 0;
     // The leader notices the loss, and sends the entries again.
     for _ in 0..10 {
         cluster.pass(HEARTBEAT);
@@ -265,7 +266,8 @@ fn a_member_does_not_stand_as_the_earlier_voter_with_its_id() {
                 payload,
             });
         let recovered = Recovered::from_log(HardState { term, vote: None }, None, entries);
-        let (config, start) = (Config::joining(NodeId(WITNESS)), Instant::ORIGIN);
+        let config = Config::joining(NodeId(WITNESS));
+        let start = Instant::ORIGIN;
         let due = start + config.election_timeout * 3;
         let mut raft = Raft::new(config, recovered, 0, start).unwrap();
         let mut record = DiskRecord::new(DiskId(7));

@@ -61,7 +61,8 @@ async fn main() {
 
 /// Also checks that a job keeps its lease, and that the stall is reported until it ends.
 async fn service() -> Duration {
-    let (raft, http) = (IDS.map(|_| nowhere()), IDS.map(|_| nowhere()));
+    let raft = IDS.map(|_| nowhere());
+    let http = IDS.map(|_| nowhere());
     let cluster = Cluster::start(QUORATE.as_ref(), |node, id| {
         node.args(["serve", "--listen", &raft[id], "--http", &http[id]]);
         node.args([0, 1, 2].map(|id| format!("--founder={id}={},{}", raft[id], http[id])));
@@ -176,7 +177,8 @@ impl Cluster {
         let switch = self.directory.path().join(format!("{first}.hangs"));
         fs::write(&switch, "").unwrap();
         let began = Instant::now();
-        let (mut last, mut gap) = (began, Duration::ZERO);
+        let mut last = began;
+        let mut gap = Duration::ZERO;
         while began.elapsed() < HANG {
             write().await;
             (last, gap) = (Instant::now(), gap.max(last.elapsed()));

@@ -476,7 +476,8 @@ fn what_takes_too_long_is_undecided() {
 #[test]
 fn a_history_is_drawn_with_html() {
     let dir = tempfile::tempdir().unwrap();
-    let (file, page) = (dir.path().join("h.jsonl"), dir.path().join("h.html"));
+    let file = dir.path().join("h.jsonl");
+    let page = dir.path().join("h.html");
     let stale = two(
         (r#"{"put":{"key":"a<b>","value":"1"}}"#, "{}"),
         (r#"{"get":{"key":"a<b>"}}"#, r#"{"value":null}"#),

@@ -81,7 +81,8 @@ fn every_model_with_values_names_the_writer() {
         ("stack", "push", "pop", "6", "6"),
         ("priority-queue", "insert", "delete-min", "6", "6"),
     ] {
-        let (read, write) = (found(1, read, answer), |end| op(7, write, written, end));
+        let read = found(1, read, answer);
+        let write = |end| op(7, write, written, end);
         assert_shows(
             model,
             &[&read],
@@ -134,7 +135,8 @@ fn the_wrong_element_of_a_large_set_is_named() {
         &[&adds, &lost],
         &["missed \"777\". Its writer is: line 1554,"],
     );
-    let (adds, all) = (each("add", 1..50), read_set(1..=50));
+    let adds = each("add", 1..50);
+    let all = read_set(1..=50);
     let last = |end| op(7, "add", 50, end);
     assert_shows(
         "set",
@@ -193,10 +195,8 @@ fn a_few_timeouts_leave_nothing_undecided() {
             .map(|it| op(it, function, it + 10, "info"))
             .collect()
     };
-    let (adds, even) = (
-        each("add", [1]) + &timeouts("add", 30),
-        (12..=40).step_by(2),
-    );
+    let adds = each("add", [1]) + &timeouts("add", 30);
+    let even = (12..=40).step_by(2);
     let writes = each("write", [1, 2, 1, 2]) + &timeouts("write", 30);
     let sums = each("add", [1_000]) + &timeouts("add", 30);
     let queue = each("enqueue", [1]) + &timeouts("enqueue", 12) + &op(99, "dequeue", "nil", "info");

@@ -76,10 +76,8 @@ fn record(data: Data, seed: u64, ends: &[End]) -> Vec<Operation> {
         for _ in 0..count {
             let key = if has_keys { numbers.below(2) } else { 0 };
             let is_write = numbers.one_in(2);
-            let (stored, seen) = (
-                state.entry(key).or_default(),
-                visible.entry(key).or_default(),
-            );
+            let stored = state.entry(key).or_default();
+            let seen = visible.entry(key).or_default();
             let value = if is_write {
                 written += 1;
                 stored.push(written);
@@ -103,10 +101,8 @@ fn record(data: Data, seed: u64, ends: &[End]) -> Vec<Operation> {
         if end == End::Ok || end == End::Info && numbers.one_in(2) {
             states.push(state);
         }
-        let (call, ret) = (
-            moment - 100 * numbers.below(2) + step,
-            moment + 100 * numbers.below(2) + 50 + step,
-        );
+        let call = moment - 100 * numbers.below(2) + step;
+        let ret = moment + 100 * numbers.below(2) + 50 + step;
         history.push(Operation {
             process,
             actions,
@@ -188,7 +184,8 @@ fn own(data: Data, operation: &Operation) -> Value {
         Data::Keys => ["get", "put"],
         Data::Lists => ["read", "append"],
     };
-    let (mut asked, mut told) = (Vec::new(), Vec::new());
+    let mut asked = Vec::new();
+    let mut told = Vec::new();
     for action in &operation.actions {
         let mut arguments = json!({});
         if !matches!(data, Data::Register | Data::Queue) {

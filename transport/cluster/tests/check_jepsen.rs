@@ -123,7 +123,8 @@ fn a_drain_empties_its_queue() {
 
 #[test]
 fn a_test_passes_only_if_a_write_took_effect() {
-    let (write, read) = ("txn [[:w 1 1]]", "txn [[:r 1 nil]] ok");
+    let write = "txn [[:w 1 1]]";
+    let read = "txn [[:r 1 nil]] ok";
     for (options, write, read, seen) in [
         ("--model register", "write 1", "read nil ok", "1"),
         ("--model kv", "write [1 1]", "read [1 nil] ok", "[1 1]"),

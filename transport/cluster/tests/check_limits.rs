@@ -144,15 +144,18 @@ fn a_killed_command_leaves_no_process_behind() {
 fn levels_that_are_not_expected_do_not_use_up_the_time() {
     // A serializable store, listed session by session and without times.
     let mut random = quorate_clocks::SplitMix64::new(1);
-    let (mut values, mut sessions) = (vec![0; 5_000], vec![String::new(); 20]);
+    let mut values = vec![0; 5_000];
+    let mut sessions = vec![String::new(); 20];
     for transaction in 0..2_000 {
         let session = random.index(20);
         for action in 0..8 {
-            let (key, kind) = (random.index(5_000), ["r", "w"][random.index(2)]);
+            let key = random.index(5_000);
+            let kind = ["r", "w"][random.index(2)];
             if kind == "w" {
                 values[key] = transaction * 8 + action + 1;
             }
-            let (text, value) = (&mut sessions[session], values[key]);
+            let text = &mut sessions[session];
+            let value = values[key];
             writeln!(text, "{kind}({key},{value},{session},{transaction})").unwrap();
         }
     }

@@ -60,7 +60,8 @@ fn a_hint_names_options_that_read_the_file() {
         "{}INFO  jepsen.util - 0 :invoke :push 1\nINFO  jepsen.util - 0 :ok :push 1",
         "starting\n".repeat(10_000)
     );
-    let (register, kv) = (["--model", "register"], ["--model", "kv"]);
+    let register = ["--model", "register"];
+    let kv = ["--model", "kv"];
     for (arguments, text, hint, hinted) in [
         (
             &[][..],

@@ -53,7 +53,8 @@ fn leads_somewhere(page: &Path, link: &str) -> bool {
 
 #[test]
 fn every_link_leads_to_a_file_and_a_heading() {
-    let (mut links, mut broken) = (0, Vec::new());
+    let mut links = 0;
+    let mut broken = Vec::new();
     for page in pages(&root()) {
         let text = read(&page);
         let prose: String = text.split("```").step_by(2).collect();
@@ -83,7 +84,8 @@ fn the_code_of_each_guide_is_in_its_example() {
         ("transport/sim", "TESTING.md", "examples/primary_backup.rs"),
     ] {
         let folder = root().join(folder);
-        let (text, code) = (read(&folder.join(guide)), read(&folder.join(example)));
+        let text = read(&folder.join(guide));
+        let code = read(&folder.join(example));
         let code = lines(&code);
         assert!(text.contains("```rust\n"), "{guide} shows no code");
         for block in text.split("```rust\n").skip(1) {

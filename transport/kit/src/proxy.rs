@@ -88,10 +88,12 @@ impl Proxy {
 fn forward(mut client: TcpStream, mut server: TcpStream, plan: &Arc<Plan>) -> io::Result<()> {
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
-    let (mut to_client, mut from_server) = (client.try_clone()?, server.try_clone()?);
+    let mut to_client = client.try_clone()?;
+    let mut from_server = server.try_clone()?;
     // How many bytes of answers the client still sees.
     let visible = Arc::new(AtomicUsize::new(usize::MAX));
-    let (plan, still_visible) = (plan.clone(), visible.clone());
+    let plan = plan.clone();
+    let still_visible = visible.clone();
     let silent = {
         let (plan, before) = (plan.clone(), plan.silences.load(SeqCst));
         move || plan.silences.load(SeqCst) != before

@@ -74,14 +74,17 @@ async fn waiting_in_vain_names_the_condition() {
 #[test]
 fn a_cut_cable_loses_messages_in_both_directions() {
     fn arrives(from: &mut impl Transport<Message = u8>, to: u64, at: &mut impl Transport) -> bool {
-        let (to, lane, message) = (NodeId(to), Lane::Log, 7);
+        let to = NodeId(to);
+        let lane = Lane::Log;
+        let message = 7;
         from.send(Transmit { to, lane, message }).unwrap();
         let received = at.poll_recv(&mut Context::from_waker(Waker::noop()));
         matches!(received, Poll::Ready(_))
     }
     let switch = Switch::default();
     let mut mesh = Memory::mesh([NodeId(1), NodeId(2)], 8);
-    let (mut two, mut one) = (mesh.remove(1), Cable::new(mesh.remove(0), &switch));
+    let mut two = mesh.remove(1);
+    let mut one = Cable::new(mesh.remove(0), &switch);
     switch.cut();
     assert!(!arrives(&mut one, 2, &mut two) && !arrives(&mut two, 1, &mut one));
     switch.mend();

@@ -114,7 +114,8 @@ impl Process for Pair {
 /// The backup has what the client considers safe.
 fn nothing_is_lost(world: &World<Pair>) -> Result<(), String> {
     let at = |id| world.machine(id).cloned().unwrap_or_default();
-    let (safe, stored) = (at(PRIMARY).safe, at(BACKUP).value);
+    let safe = at(PRIMARY).safe;
+    let stored = at(BACKUP).value;
     if stored < safe {
         return Err(format!("the backup has lost value {safe}"));
     }

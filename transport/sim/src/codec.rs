@@ -105,7 +105,8 @@ fn encode<M: Wire>(
     out: &mut bytes::BytesMut,
 ) -> Result<usize, EncodeError> {
     // The lane does not change the encoding of the message.
-    let (channel, lane) = (message.channel(), Lane::Log);
+    let channel = message.channel();
+    let lane = Lane::Log;
     encode_frame(message, version, channel, lane, max_body_bytes, out)
 }
 

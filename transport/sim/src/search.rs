@@ -50,7 +50,8 @@ pub fn least(low: u64, high: u64, mut fails: impl FnMut(u64) -> bool) -> Option<
         return None;
     }
     // `failing` is known to fail.
-    let (mut low, mut failing) = (low, high);
+    let mut low = low;
+    let mut failing = high;
     while low < failing {
         let middle = low + (failing - low) / 2;
         if fails(middle) {
@@ -141,7 +142,8 @@ pub fn explore<R: Clone, K: Ord>(
                 Some(place) => place.seen += 1,
                 None if has_room && goes_on => {
                     let run = next.clone();
-                    let (seen, begun) = (1, 0);
+                    let seen = 1;
+                    let begun = 0;
                     places.insert(key, Place { run, seen, begun });
                 }
                 None => {}
@@ -215,13 +217,16 @@ pub fn check_determinism<P: Process>(
         run(&mut world);
         world
     };
-    let (first, second) = (done(false).trace_hash(), done(false).trace_hash());
+    let first = done(false).trace_hash();
+    let second = done(false).trace_hash();
     if first == second {
         return Ok(first);
     }
     // Run again with a trace, which would slow down the usual case.
-    let (first, second) = (done(true), done(true));
-    let (first, second) = (first.trace(), second.trace());
+    let first = done(true);
+    let second = done(true);
+    let first = first.trace();
+    let second = second.trace();
     let same = first.iter().zip(second).take_while(|(a, b)| a == b).count();
     let line = |lines: &[String]| match lines.get(same) {
         Some(line) => line.clone(),

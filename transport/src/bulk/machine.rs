@@ -365,7 +365,8 @@ impl Bulk {
     }
 
     fn poll_incoming_event(&mut self) -> Option<BulkEvent> {
-        let (patience, now) = (self.config.patience, self.now);
+        let patience = self.config.patience;
+        let now = self.now;
         let (&(from, id), event) = self
             .incoming
             .iter_mut()

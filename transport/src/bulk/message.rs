@@ -237,7 +237,8 @@ impl Wire for BulkMessage {
         Ok(match kind {
             1 => {
                 let attempt = body.get_u64_le();
-                let (length, tag) = (body.get_u64_le(), body.get_u64_le());
+                let length = body.get_u64_le();
+                let tag = body.get_u64_le();
                 Self::Offer {
                     manifest: Manifest { id, length, tag },
                     attempt,

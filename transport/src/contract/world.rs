@@ -153,7 +153,8 @@ where
             }
             _ => {
                 let cue = Cue::Command(self.random.next_u64());
-                let (application, now) = (self.application, self.some_time());
+                let application = self.application;
+                let now = self.some_time();
                 self.with(at, |node| application(&mut node.machine, cue, now));
             }
         }
@@ -325,7 +326,8 @@ where
         let Some(write) = self.with(at, |node| node.machine.poll_write()).flatten() else {
             return Ok(None);
         };
-        let (step, receipt) = (self.step, write.receipt);
+        let step = self.step;
+        let receipt = write.receipt;
         self.report.writes += 1;
         let Some(node) = self.nodes.get_mut(at) else {
             return Ok(None);
@@ -348,7 +350,8 @@ where
     fn poll_event(&mut self, at: usize) -> Option<String> {
         let event = self.with(at, |node| node.machine.poll_event())??;
         let what = format!("event: {event:?}");
-        let (application, now) = (self.application, self.some_time());
+        let application = self.application;
+        let now = self.some_time();
         self.with(at, |node| {
             application(&mut node.machine, Cue::Event(event), now);
         });

@@ -264,7 +264,9 @@ mod tests {
             frame.encode(1 << 20, &mut stream).unwrap();
         }
         let mut decoder = FrameDecoder::new(1 << 20);
-        let (mut moved, mut rest, mut frames) = (0, &stream[..], Vec::new());
+        let mut moved = 0;
+        let mut rest = &stream[..];
+        let mut frames = Vec::new();
         while !rest.is_empty() {
             let before = (decoder.buffer.as_ptr(), decoder.buffer.len());
             let buffer = decoder.read_buffer();

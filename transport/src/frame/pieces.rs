@@ -107,7 +107,8 @@ impl Pieces {
         max_body_bytes: usize,
     ) -> Result<usize, EncodeError> {
         check_length(message.encoded_len(), max_body_bytes)?;
-        let (start, mut shared) = (self.buffer.len(), self.shared.len());
+        let start = self.buffer.len();
+        let mut shared = self.shared.len();
         let body = start + FRAME_HEADER_BYTES;
         let before = body + self.shared_bytes;
         self.buffer.extend_from_slice(&[0; FRAME_HEADER_BYTES]);

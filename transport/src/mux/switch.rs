@@ -136,7 +136,8 @@ impl<T: Transport<Message = Tagged<M>>, M> Switch<T, M> {
 
     pub(super) fn send(&mut self, channel: u8, transmit: Transmit<M>) -> Result<(), Refused<M>> {
         self.send_waiting();
-        let (to, lane) = (transmit.to, transmit.lane);
+        let to = transmit.to;
+        let lane = transmit.lane;
         // A new message must not overtake those that wait for the same queue.
         let transmit = if self.backlogs.contains_key(&(to, lane)) {
             transmit

@@ -208,7 +208,8 @@ impl<M: Wire> Inbound<M> {
         }
         let hello = Hello::decode(&bytes)?;
         setup.identity.check(&mut stream, &hello).await?;
-        let (node, found) = (hello.node, hello.incarnation);
+        let node = hello.node;
+        let found = hello.incarnation;
         // Check the certificate before storing anything about the claimed node.
         setup.security.prove(&stream, node)?;
         let caller = setup.strangers.caller(node, &self.known)?;
@@ -327,7 +328,9 @@ impl<M: Wire> Inbound<M> {
                 });
             }
             let bytes = frame.body.len() + FRAME_HEADER_BYTES;
-            let (channel, version, kind) = (frame.channel, frame.version, frame.kind);
+            let channel = frame.channel;
+            let version = frame.version;
+            let kind = frame.kind;
             match frame.decode() {
                 Ok(message) => arrived.push(Arrived { message, bytes }),
                 Err(error) => self.skip_unknown(channel, version, kind, error)?,

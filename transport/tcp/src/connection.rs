@@ -68,8 +68,10 @@ impl Connection {
             incarnation,
         } = self;
         let _open = Open::new(outbox, version, &stream);
-        let (limit, counters) = (setup.write_timeout, &*setup.counters);
-        let (mut urgent, mut steady) = (Batch::default(), Batch::default());
+        let limit = setup.write_timeout;
+        let counters = &*setup.counters;
+        let mut urgent = Batch::default();
+        let mut steady = Batch::default();
         let mut restarted = pin!(restarts.newer_than(incarnation));
         let mut closing = pin!(closed(closing));
         loop {

@@ -56,7 +56,8 @@ impl Dialer {
 
     /// Connects again and again, until the transport closes. `look_up` resolves `host:port`.
     async fn dial<F: Future<Output = Resolved>>(&mut self, look_up: fn(String) -> F) {
-        let (peer, group) = (self.peer.id, self.group);
+        let peer = self.peer.id;
+        let group = self.group;
         let presence = &self.peer.caller.presence;
         let mut closing = self.setup.closing.clone();
         loop {
@@ -123,7 +124,8 @@ impl Dialer {
         &self,
         look_up: fn(String) -> F,
     ) -> Result<Connection, HandshakeError> {
-        let (setup, peer) = (&self.setup, self.peer.id);
+        let setup = &self.setup;
+        let peer = self.peer.id;
         let attempt = async {
             // The host may have moved since the last attempt.
             let (address, attempts) = self.peer.address_for(self.backoff.attempts());
@@ -221,7 +223,8 @@ mod tests {
     #[tokio::test]
     async fn an_address_that_swallows_everything_does_not_hide_the_next_one() {
         let bind = || std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let (hole, open) = (bind(), bind());
+        let hole = bind();
+        let open = bind();
         let addresses = [&hole, &open].map(|listener| listener.local_addr().unwrap());
         // The backlog has room for one connection. The packets of the next one are dropped.
         rustix::net::listen(&hole, 0).unwrap();

@@ -344,7 +344,8 @@ mod tests {
         let refused = push(&outbox, Lane::Log, 0).unwrap_err();
         assert!(matches!(refused, Refused::Unreachable(_)));
         outbox.open(1, None);
-        let (mut urgent, mut steady) = (Batch::default(), Batch::default());
+        let mut urgent = Batch::default();
+        let mut steady = Batch::default();
         let mut next = || written(&outbox, &mut urgent, &mut steady);
         assert_eq!(next(), []);
 
@@ -407,7 +408,8 @@ mod tests {
         let is_begun = outbox.lock().begun.frames > 0;
         sent.insert(sent.len() - usize::from(!is_begun), 255);
         sent.push(254);
-        let (mut urgent, mut steady) = (Batch::default(), Batch::default());
+        let mut urgent = Batch::default();
+        let mut steady = Batch::default();
         let mut next = || written_after(&mut decoder, &outbox, &mut urgent, &mut steady);
         assert_eq!([next(), next()].concat(), sent);
     }
@@ -415,7 +417,8 @@ mod tests {
     #[test]
     fn an_early_write_overtakes_neither_an_urgent_frame_nor_the_task() {
         let (outbox, _peer) = with_socket();
-        let (mut urgent, mut steady) = (Batch::default(), Batch::default());
+        let mut urgent = Batch::default();
+        let mut steady = Batch::default();
         push(&outbox, Lane::Urgent, 1).unwrap();
         push(&outbox, Lane::Log, 2).unwrap();
         assert_eq!(written(&outbox, &mut urgent, &mut steady), [1, 2]);

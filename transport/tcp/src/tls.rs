@@ -307,7 +307,8 @@ fn shown(stream: &Stream) -> Option<&CertificateDer<'static>> {
 }
 
 fn nameless(options: &TlsOptions) -> String {
-    let (client, domain) = (options.client_name(), &options.domain);
+    let client = options.client_name();
+    let domain = &options.domain;
     format!("a caller's certificate needs the name {client} or node-<id>.{domain}, and has neither")
 }
 

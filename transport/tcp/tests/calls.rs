@@ -68,9 +68,11 @@ async fn open_calls_share_one_connection_and_each_gets_its_own_answer() {
             request
         }
     }));
-    let (client, mut calls) = (TcpCalls::new(CLUSTER), JoinSet::new());
+    let client = TcpCalls::new(CLUSTER);
+    let mut calls = JoinSet::new();
     for number in 0..500 {
-        let (client, address) = (client.clone(), node.local_addr().to_string());
+        let client = client.clone();
+        let address = node.local_addr().to_string();
         let request = Bytes::from(number.to_string().repeat(number * 3));
         calls.spawn(async move { client.call(&address, request.clone()).await == Ok(request) });
     }
@@ -121,7 +123,8 @@ async fn the_largest_messages_pass_and_larger_ones_fail_only_their_call() {
 
 #[tokio::test]
 async fn a_transport_refuses_calls_unless_it_serves_them() {
-    let (node, client) = (Ports::new(1).node(1).await, TcpCalls::new(CLUSTER));
+    let node = Ports::new(1).node(1).await;
+    let client = TcpCalls::new(CLUSTER);
     for _ in 0..2 {
         let refused = call(&client, &node, "ping").await;
         assert!(matches!(refused, Err(CallError::NotSent(why)) if why.contains("does not serve")));
@@ -148,10 +151,12 @@ async fn a_wrong_cluster_or_address_is_refused_and_a_missing_node_may_come() {
 
 #[tokio::test]
 async fn the_end_of_a_server_leaves_open_calls_unanswered_and_never_repeats_them() {
-    let (mut ports, client) = (Ports::new(1), TcpCalls::new(CLUSTER));
+    let mut ports = Ports::new(1);
+    let client = TcpCalls::new(CLUSTER);
     let handled = Arc::new(Semaphore::new(0));
     for (round, end) in ["abort", "close", "drop"].into_iter().enumerate() {
-        let (node, counted) = (ports.node(1).await, Arc::clone(&handled));
+        let node = ports.node(1).await;
+        let counted = Arc::clone(&handled);
         let serving = tokio::spawn(node.calls().serve(move |_, _| {
             counted.add_permits(1);
             pending()
@@ -178,8 +183,10 @@ async fn the_end_of_a_server_leaves_open_calls_unanswered_and_never_repeats_them
 
 #[tokio::test]
 async fn the_late_answer_of_a_dropped_call_reaches_nobody() {
-    let (node, client) = (Ports::new(1).node(1).await, TcpCalls::new(CLUSTER));
-    let (arrived, both_open) = (Arc::new(Semaphore::new(0)), Arc::new(Barrier::new(2)));
+    let node = Ports::new(1).node(1).await;
+    let client = TcpCalls::new(CLUSTER);
+    let arrived = Arc::new(Semaphore::new(0));
+    let both_open = Arc::new(Barrier::new(2));
     let counted = Arc::clone(&arrived);
     tokio::spawn(node.calls().serve(move |_, request| {
         counted.add_permits(1);

@@ -96,7 +96,8 @@ async fn a_full_queue_refuses_and_urgent_overtakes_it() {
     connected(&one, &[2]).await;
 
     // The queue has room again while the kernel accepts more bytes. So wait until it stays full.
-    let (mut taken, mut refused_in_a_row) = (0, 0);
+    let mut taken = 0;
+    let mut refused_in_a_row = 0;
     loop {
         match one.send(filled(2, Lane::Log, taken, 256 << 10)) {
             Ok(()) => (taken, refused_in_a_row) = (taken + 1, 0),
@@ -119,7 +120,8 @@ async fn a_full_queue_refuses_and_urgent_overtakes_it() {
     one.send(note(2, Lane::Urgent, u64::MAX)).unwrap();
     one.send(note(2, Lane::Bulk, u64::MAX - 1)).unwrap();
 
-    let (mut log, mut urgent_after) = (0, None);
+    let mut log = 0;
+    let mut urgent_after = None;
     let mut bulk = 0;
     for _ in 0..taken + 2 {
         match receive(&mut two).await.message.number {
@@ -164,7 +166,8 @@ async fn a_peer_that_floods_is_limited_and_does_not_block_others() {
     until("the other messages", || arrived() >= FIT + 2).await;
     assert_eq!(arrived(), FIT + 2);
 
-    let (mut next, mut others) = (0, Vec::new());
+    let mut next = 0;
+    let mut others = Vec::new();
     for taken in 1..=NOTES + 2 {
         let received = receive(&mut slow).await;
         let others_left = 2 - others.len() as u64;

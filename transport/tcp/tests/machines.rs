@@ -18,10 +18,12 @@ async fn a_machine_that_the_peer_lacks_does_not_disturb_others() {
     let one = bound.unwrap();
     let bound = TcpTransport::<Tagged<Note>>::bind(ports.options(2)).await;
     let two = bound.unwrap();
-    let (stats, peers) = (one.stats(), [NodeId(2)]);
+    let stats = one.stats();
+    let peers = [NodeId(2)];
     until("the connections", || stats.connected() == peers).await;
 
-    let (one, two) = (Mux::new(one), Mux::new(two));
+    let one = Mux::new(one);
+    let two = Mux::new(two);
     let mut of_one: Vec<_> = (0..3).map(|it| one.port(it, 64).unwrap()).collect();
     let mut of_two: Vec<_> = (0..2).map(|it| two.port(it, 64).unwrap()).collect();
     for number in 0..50 {

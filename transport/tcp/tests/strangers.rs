@@ -418,7 +418,8 @@ async fn an_idle_connection_is_watched_by_both_sides() {
             let ip = u32::from_str_radix(ip, 16).unwrap().to_ne_bytes();
             std::net::SocketAddr::from((ip, u16::from_str_radix(port, 16).unwrap()))
         };
-        let (mut accepted, mut dialed) = (0, 0);
+        let mut accepted = 0;
+        let mut dialed = 0;
         for row in table.lines().skip(1) {
             let fields: Vec<_> = row.split_whitespace().collect();
             if fields[3] == "01" && fields[5].starts_with("02:") {

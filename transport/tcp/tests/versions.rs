@@ -169,18 +169,22 @@ async fn real_nodes_of_two_releases_exchange_and_a_third_is_too_new() {
     let mut ports = Ports::new(3);
     let old = TcpTransport::<Memo<1>>::bind(ports.options(1)).await;
     let new = TcpTransport::<Memo<2>>::bind(ports.options(2)).await;
-    let (mut old, mut new) = (old.unwrap(), new.unwrap());
-    let (of_old, of_new) = (old.stats(), new.stats());
+    let mut old = old.unwrap();
+    let mut new = new.unwrap();
+    let of_old = old.stats();
+    let of_new = new.stats();
     until("both connections", || {
         of_old.connected() == [NodeId(2)] && of_new.connected() == [NodeId(1)]
     })
     .await;
     for lane in Lane::ALL {
-        let (to, message) = (NodeId(1), MEMO);
+        let to = NodeId(1);
+        let message = MEMO;
         send(&mut new, Transmit { to, lane, message }).await;
         let received = receive(&mut old).await.message;
         assert_eq!((received.number, received.tag), (7, 0));
-        let (to, message) = (NodeId(2), received);
+        let to = NodeId(2);
+        let message = received;
         send(&mut old, Transmit { to, lane, message }).await;
         assert_eq!(receive(&mut new).await.message, Memo { number: 7, tag: 0 });
     }
@@ -203,7 +207,9 @@ async fn an_old_peer_is_sent_everything_but_new_messages() {
     let old = TcpTransport::<Memo<1>>::bind(ports.options(1)).await;
     let new = TcpTransport::<Memo<2>>::bind(ports.options(2)).await;
     let newer = TcpTransport::<Memo<2>>::bind(ports.options(3)).await;
-    let (mut old, mut new, mut newer) = (old.unwrap(), new.unwrap(), newer.unwrap());
+    let mut old = old.unwrap();
+    let mut new = new.unwrap();
+    let mut newer = newer.unwrap();
     for lane in Lane::ALL {
         let transmit = |to, message| Transmit {
             to: NodeId(to),

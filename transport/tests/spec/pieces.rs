@@ -72,7 +72,8 @@ fn batch() -> impl Strategy<Value = Batch> {
 
 #[test]
 fn a_large_payload_is_not_copied() {
-    let (small, large) = (Bytes::from(vec![1; 100]), Bytes::from(vec![2; 10_000]));
+    let small = Bytes::from(vec![1; 100]);
+    let large = Bytes::from(vec![2; 10_000]);
     let mut out = Pieces::new();
     let batch = Batch(vec![small.clone(), large.clone(), small]);
     let frame = out.put_frame(&batch, 1, Lane::Log, MAX_BODY_BYTES);
@@ -121,7 +122,8 @@ proptest! {
         batches in prop::collection::vec((batch(), 0_u8..2), 0..5),
         takes in prop::collection::vec(1_usize..7_000, 1..20),
     ) {
-        let (mut out, mut expected) = (Pieces::new(), BytesMut::new());
+        let mut out = Pieces::new();
+        let mut expected = BytesMut::new();
         for (batch, version) in &batches {
             let whole = out.put_frame(batch, *version, Lane::Log, MAX_BODY_BYTES);
             let copied = encode_frame(batch, *version, 0, Lane::Log, MAX_BODY_BYTES, &mut expected);

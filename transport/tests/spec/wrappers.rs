@@ -207,10 +207,8 @@ fn a_faulty_transport_holds_a_limited_number_of_messages() {
 #[test]
 fn counts_are_by_peer_and_lane_and_strangers_take_no_memory() {
     let [one, two] = pair(2);
-    let (mut one, mut two) = (
-        Counted::measured_by(one, |bytes: &u64| *bytes as usize),
-        Counted::measured_by(two, |bytes: &u64| *bytes as usize),
-    );
+    let mut one = Counted::measured_by(one, |bytes: &u64| *bytes as usize);
+    let mut two = Counted::measured_by(two, |bytes: &u64| *bytes as usize);
     for bytes in [10, 20, 40] {
         let _ = one.send(to(2, Lane::Bulk, bytes));
     }
@@ -235,7 +233,8 @@ fn counts_are_by_peer_and_lane_and_strangers_take_no_memory() {
 #[test]
 fn a_trace_reads_like_what_happened_and_is_bounded() {
     let [one, two] = pair(1);
-    let (mut one, mut two) = (Recorded::new(one, 3), Recorded::new(two, 3));
+    let mut one = Recorded::new(one, 3);
+    let mut two = Recorded::new(two, 3);
     let long = "ä".repeat(500);
     one.send(to(2, Lane::Log, long)).unwrap();
     let again = to(2, Lane::Log, String::from("again"));
@@ -299,7 +298,9 @@ fn a_machine_that_floods_does_not_starve_another() {
     let mut flood = one.port(1, 8).unwrap();
     let mut calm = one.port(2, 8).unwrap();
     let [mut flooded, mut calmed] = [1, 2].map(|channel| two.port(channel, 64).unwrap());
-    let (mut refused, mut sent, mut got) = (0, 0, 0);
+    let mut refused = 0;
+    let mut sent = 0;
+    let mut got = 0;
     for round in 0..1_000 {
         for number in 0..20 {
             refused += u32::from(flood.send(to(2, Lane::Log, number)).is_err());
@@ -398,7 +399,8 @@ fn a_message_wakes_the_port_that_it_is_for_whoever_polls_first() {
 #[test]
 fn the_last_port_closes_the_transport() {
     let [one, two] = muxes(8);
-    let (mut a, mut b) = (one.port(1, 8).unwrap(), one.port(2, 8).unwrap());
+    let mut a = one.port(1, 8).unwrap();
+    let mut b = one.port(2, 8).unwrap();
     let mut peer = two.port(2, 8).unwrap();
     let mut cx = Context::from_waker(Waker::noop());
     assert!(a.poll_close(&mut cx).is_ready());
@@ -539,7 +541,9 @@ impl Transport for Told {
 
     fn poll_recv(&mut self, _: &mut Context<'_>) -> Poll<Received<Tagged<u64>>> {
         self.received += 1;
-        let (from, channel, message) = (NodeId(self.received), 9, 0);
+        let from = NodeId(self.received);
+        let channel = 9;
+        let message = 0;
         let message = Tagged { channel, message };
         Poll::Ready(Received { from, message })
     }

@@ -21,12 +21,14 @@ pub(crate) async fn tables(server: &Etcd) -> Result<[Table; 3]> {
     let lease = client.lease_client().grant(3_600, None).await?.id();
     let kept = Rc::new(Mutex::new(client.lease_client().keep_alive(lease).await?));
 
-    let (once, mut key) = (layer.clone(), 0);
+    let once = layer.clone();
+    let mut key = 0;
     let locks = client.lock_client();
     let new = Table::new("etcd, a new key")
         .system("quorate", move || {
             key += 1;
-            let (once, key) = (once.clone(), key.to_string());
+            let once = once.clone();
+            let key = key.to_string();
             async move { assert!(!pay(&once, &key).await) }
         })
         .system("etcd itself", move || {

@@ -37,7 +37,8 @@ impl Table {
         for _ in 0..runs {
             for ((_, operation), times) in self.systems.iter_mut().zip(&mut times) {
                 operation().await;
-                let (started, mut calls) = (Instant::now(), 0_u32);
+                let started = Instant::now();
+                let mut calls = 0_u32;
                 while started.elapsed() < span {
                     operation().await;
                     calls += 1;

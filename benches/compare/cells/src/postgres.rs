@@ -32,17 +32,21 @@ pub(crate) async fn tables(server: &Postgres) -> Result<[Table; 4]> {
     request(&pool, "known").await;
     let held = Rc::new(Mutex::new(Held::acquire(store).await));
 
-    let (once, by_hand) = (layer.clone(), pool.clone());
-    let (mut ours, mut theirs) = (0, 0);
+    let once = layer.clone();
+    let by_hand = pool.clone();
+    let mut ours = 0;
+    let mut theirs = 0;
     let new = Table::new("PostgreSQL, a new key")
         .system("quorate", move || {
             ours += 1;
-            let (once, key) = (once.clone(), ours.to_string());
+            let once = once.clone();
+            let key = ours.to_string();
             async move { assert!(!pay(&once, &key).await) }
         })
         .system("by hand", move || {
             theirs += 1;
-            let (pool, key) = (by_hand.clone(), theirs.to_string());
+            let pool = by_hand.clone();
+            let key = theirs.to_string();
             async move { assert!(request(&pool, &key).await.is_none()) }
         });
 

@@ -20,10 +20,12 @@ pub(crate) async fn tables(server: &Redis) -> Result<[Table; 3]> {
     pay(&layer, "known").await;
     let held = Rc::new(Mutex::new(Held::acquire(store).await));
 
-    let (once, mut key) = (layer.clone(), 0);
+    let once = layer.clone();
+    let mut key = 0;
     let new = Table::new("Redis, a new key").system("quorate", move || {
         key += 1;
-        let (once, key) = (once.clone(), key.to_string());
+        let once = once.clone();
+        let key = key.to_string();
         async move { assert!(!pay(&once, &key).await) }
     });
     let replay = Table::new("Redis, a replay").system("quorate", move || {
@@ -66,10 +68,12 @@ async fn with_idempotent(client: Client, new: Table, replay: Table) -> Result<(T
     let layer = IdempotencyLayer::new(store).scope(|_| Some("ann".to_owned()));
     let service = tower::Layer::layer(&layer, crate::ours::handler());
     pay(&service, "known").await;
-    let (once, mut key) = (service.clone(), 0);
+    let once = service.clone();
+    let mut key = 0;
     let new = new.system("idempotent", move || {
         key += 1;
-        let (once, key) = (once.clone(), key.to_string());
+        let once = once.clone();
+        let key = key.to_string();
         async move { assert!(!pay(&once, &key).await) }
     });
     let replay = replay.system("idempotent", move || {

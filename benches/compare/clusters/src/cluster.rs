@@ -47,7 +47,8 @@ pub struct Node {
 
 impl Node {
     fn start(place: Place, arguments: &Arguments) -> Result<Self> {
-        let (this, clients) = (std::env::current_exe()?, place.own().clients);
+        let this = std::env::current_exe()?;
+        let clients = place.own().clients;
         let (mut command, callers) = match place.system {
             System::Service => {
                 let beside = this.with_file_name("quorate");

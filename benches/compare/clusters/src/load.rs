@@ -149,7 +149,8 @@ async fn in_turn(
     let next = Arc::new(AtomicU64::new(numbers.start));
     let mut tasks = JoinSet::new();
     for _ in 0..callers {
-        let (store, next) = (Arc::clone(store), Arc::clone(&next));
+        let store = Arc::clone(store);
+        let next = Arc::clone(&next);
         tasks.spawn(async move {
             let mut calls = 0;
             while Instant::now() < end {
@@ -179,7 +180,8 @@ async fn at_rate(
         let tasks = (0..).zip(numbers).map(|(count, number)| {
             let due = started + Duration::from_secs(count) / rate as u32;
             std::thread::sleep(due.saturating_duration_since(Instant::now()));
-            let (store, open) = (Arc::clone(&store), Arc::clone(&open));
+            let store = Arc::clone(&store);
+            let open = Arc::clone(&open);
             tokio::spawn(async move {
                 let _permit = open.acquire().await?;
                 Box::pin(call.make(&*store, number)).await?;

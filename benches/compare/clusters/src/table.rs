@@ -70,7 +70,8 @@ impl Table<'_> {
         runs: &Runs<T>,
         figure: impl Fn(&[T]) -> f64,
     ) {
-        let (mut systems, mut failed) = (Vec::new(), BTreeMap::new());
+        let mut systems = Vec::new();
+        let mut failed = BTreeMap::new();
         let mut text = format!("{title} ({unit})");
         for (system, runs) in runs {
             let name = system.name();

@@ -122,7 +122,8 @@ fn hlc_gen_system<R>(
     operation: impl Fn(&HlcGenerator<ManualClock>) -> R + Copy + 'static,
 ) -> System<'static> {
     System::new("hlc-gen", move || {
-        let (clock, mut millis) = (hlc_gen(), MILLIS.cast_signed());
+        let clock = hlc_gen();
+        let mut millis = MILLIS.cast_signed();
         move || {
             millis += 1;
             clock.set_current_timestamp(millis);

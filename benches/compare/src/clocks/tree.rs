@@ -29,7 +29,8 @@ fn itc_stamps(members: usize, messages: usize) -> Vec<Stamp> {
         stamps.extend([left, right]);
     }
     for round in 0..messages {
-        let (from, to) = (round * 7 % members, round * 5 % members);
+        let from = round * 7 % members;
+        let to = round * 5 % members;
         let (message, sender) = stamps[from].send();
         stamps[from] = sender;
         stamps[to] = stamps[to].receive(&message);
@@ -53,7 +54,8 @@ fn of_members(members: usize) -> Vec<Table> {
         title: format!("interval tree clock of {members} members: {name}"),
         systems,
     };
-    let (ours, theirs) = ("quorate", "itc");
+    let ours = "quorate";
+    let theirs = "itc";
     vec![
         table(
             "event",

@@ -128,7 +128,8 @@ impl<C: Core> Cluster<C> {
                 self.elect(id)?;
             }
         }
-        let (commands, is_lossy) = (1, false);
+        let commands = 1;
+        let is_lossy = false;
         self.run(&Step::Propose { commands, is_lossy })?;
         let last = format!("c{}", self.last_command);
         let is_last = |entry: &Entry| entry.1 == last;

@@ -115,7 +115,8 @@ fn run(seed: u64, steps: usize) -> Result<Counts, String> {
 
 /// Returns how many members were compared.
 fn compare(ours: &Cluster<Quorate>, theirs: &Cluster<RaftRs>) -> Result<u64, String> {
-    let (our_entries, their_entries) = (&ours.committed, &theirs.committed);
+    let our_entries = &ours.committed;
+    let their_entries = &theirs.committed;
     let mut indexes = our_entries.keys().chain(their_entries.keys());
     if let Some(index) = indexes.find(|at| our_entries.get(at) != their_entries.get(at)) {
         return Err(format!(
@@ -124,7 +125,8 @@ fn compare(ours: &Cluster<Quorate>, theirs: &Cluster<RaftRs>) -> Result<u64, Str
             their_entries.get(index)
         ));
     }
-    let (ours, theirs) = (ours.views(), theirs.views());
+    let ours = ours.views();
+    let theirs = theirs.views();
     for (member, view) in &ours {
         let other = theirs.get(member);
         if !other.is_some_and(|other| is_alike(view, other)) {

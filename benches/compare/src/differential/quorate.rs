@@ -138,7 +138,8 @@ impl Core for Quorate {
     type Message = Message;
 
     fn new(id: u64) -> Self {
-        let (disk, now) = (Disk::default(), Instant::from_millis(1));
+        let disk = Disk::default();
+        let now = Instant::from_millis(1);
         Self {
             id,
             raft: start(id, &disk, now),

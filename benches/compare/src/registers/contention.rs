@@ -170,7 +170,8 @@ impl<M: Writer> World<M> {
     }
 
     fn drain(&mut self, at: usize) {
-        let (id, now) = (NodeId(at as u64), self.now);
+        let id = NodeId(at as u64);
+        let now = self.now;
         let node = &mut self.nodes[at];
         while let Some(write) = node.poll_write() {
             node.handle_written(write.receipt, now);

@@ -37,7 +37,8 @@ pub(crate) fn report(arguments: &Arguments) {
 }
 
 fn tables() -> Vec<Table> {
-    let (log, raft) = ("quorate-raft-core, a log", || RaftCluster::new(3));
+    let log = "quorate-raft-core, a log";
+    let raft = || RaftCluster::new(3);
     let omni_paxos = || OmniPaxosCluster::<OwnBytes>::new(3, 1);
     let write = |writer: &str, nodes: usize| Table {
         title: format!("write: {writer}"),
@@ -79,7 +80,8 @@ impl Registers {
 
     /// Writes the next key. The nodes take turns, each time after all keys.
     fn write(&mut self, nodes: usize) {
-        let (key, node) = (self.next % KEYS, self.next / KEYS % nodes);
+        let key = self.next % KEYS;
+        let node = self.next / KEYS % nodes;
         self.next += 1;
         let value = Bytes::copy_from_slice(&[7; 256]);
         self.cluster.write(node, &self.keys[key], value);

@@ -42,7 +42,9 @@ pub(super) fn draw(out: &mut String, axis: &str, rows: &[Row]) {
         Escaped(&row.unit)
     );
     for &at in &places {
-        let (x, y, at) = (x(at), HEIGHT - 30.0, number(at));
+        let x = x(at);
+        let y = HEIGHT - 30.0;
+        let at = number(at);
         let _ = writeln!(
             out,
             "<text x=\"{x:.1}\" y=\"{y}\" text-anchor=\"middle\">{at}</text>"
@@ -55,7 +57,8 @@ pub(super) fn draw(out: &mut String, axis: &str, rows: &[Row]) {
     );
     let mut power = 10_f64.powf(low.log10().ceil());
     while power <= high {
-        let (height, end) = (y(power), WIDTH - RIGHT);
+        let height = y(power);
+        let end = WIDTH - RIGHT;
         let _ = writeln!(
             out,
             "<path stroke=\"#ddd\" d=\"M{LEFT} {height:.1}H{end}\"/><text x=\"4\" y=\"{:.1}\">{} {}</text>",
@@ -66,7 +69,9 @@ pub(super) fn draw(out: &mut String, axis: &str, rows: &[Row]) {
         power *= 10.0;
     }
     let mut names = Vec::new();
-    let (mut colours, mut colour, mut rivals) = (COLOURS.into_iter().cycle(), "gray", 0);
+    let mut colours = COLOURS.into_iter().cycle();
+    let mut colour = "gray";
+    let mut rivals = 0;
     for system in points.iter().flat_map(|(_, row)| &row.systems) {
         if names.contains(&&system.name) {
             continue;
@@ -88,7 +93,8 @@ pub(super) fn draw(out: &mut String, axis: &str, rows: &[Row]) {
         } else {
             "stroke=\"gray\"".to_owned()
         };
-        let (left, height) = (WIDTH - RIGHT + 12.0, 20 * names.len());
+        let left = WIDTH - RIGHT + 12.0;
+        let height = 20 * names.len();
         let _ = writeln!(
             out,
             "<g fill=\"none\" {style}><polyline points=\"{}\"/><path d=\"M{left} {height}h30\"/></g>\

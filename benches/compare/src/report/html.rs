@@ -109,7 +109,8 @@ fn bars(out: &mut String, row: &Row) {
     let longest = longest.fold(0.0, f64::max);
     let percent = |value: f64| (100.0 * value / longest).clamp(0.0, 100.0);
     for system in &row.systems {
-        let (from, to) = (percent(system.min), percent(system.max));
+        let from = percent(system.min);
+        let to = percent(system.max);
         let lead = if system.is_rival() {
             times(row.lead_over(system))
         } else {
@@ -131,7 +132,8 @@ fn bars(out: &mut String, row: &Row) {
         );
     }
     for (name, why) in &row.failed {
-        let (name, why) = (Escaped(name), Escaped(why));
+        let name = Escaped(name);
+        let why = Escaped(why);
         let _ = writeln!(out, "<tr><th scope=\"row\">{name}<td><td>{why}<td>");
     }
     out.push_str("</table>\n");

@@ -145,7 +145,8 @@ pub(super) fn command_line(section: &Section, build: Build) -> String {
         Program::LargeRivals => "quorate-compare --features idempotent,logs --ignore-rust-version",
         Program::Cells => "quorate-compare-cells --features idempotent --ignore-rust-version",
     };
-    let (name, arguments) = (Target::of(section.program, build).name, section.arguments);
+    let name = Target::of(section.program, build).name;
+    let arguments = section.arguments;
     format!("cargo run --profile {profile} -p {package} --bin {name} -- {arguments}")
 }
 

@@ -74,7 +74,8 @@ impl Results {
             let find = |is_tuned| {
                 let mut rows = rows.iter();
                 let row = rows.find(|row| row.title == headline.row && row.is_tuned == is_tuned)?;
-                let (ours, rival) = (row.systems.first()?, row.best_rival()?);
+                let ours = row.systems.first()?;
+                let rival = row.best_rival()?;
                 let lead = times(row.lead_over(rival));
                 Some((
                     format!("{} {}", number(ours.median), row.unit),

@@ -67,7 +67,8 @@ impl Echo for Quorate {
             options.queue_frames = 4_096;
             options
         };
-        let (one, two) = (options(1, one), options(2, two));
+        let one = options(1, one);
+        let two = options(2, two);
         let responder = Responder::start(move || async move {
             let node = TcpTransport::<Payload>::bind(two).await;
             let mut node = node.expect("the transport starts");

@@ -80,7 +80,8 @@ impl MySqlCells {
     pub async fn delete_expired(&self) -> sqlx::Result<u64> {
         // Deleting by a range of `keep_until` would lock cells that have not expired, and the gaps
         // between them.
-        let (mut deleted, mut skipped) = (0, 0);
+        let mut deleted = 0;
+        let mut skipped = 0;
         loop {
             let find = format!(
                 "select cell_key from quorate_cell where keep_until < {NOW} order by keep_until, cell_key limit {skipped}, {BATCH}"
@@ -163,7 +164,8 @@ impl MySqlCells {
             Some(_) => "",
         };
         let foreign_value = format!("if(write_id = {}, null, value)", id(swap.write.0));
-        let (write, select) = (write(swap), select(&swap.key, &foreign_value));
+        let write = write(swap);
+        let select = select(&swap.key, &foreign_value);
         let statements = format!("{write} {on_duplicate}; {select}");
         let rows = lent.transact(&statements).await;
         Ok(rows::outcome(swap, rows.and_then(seen).map_err(classify)?))
@@ -264,7 +266,9 @@ fn seen(rows: Vec<CellRow>) -> sqlx::Result<Seen> {
 }
 
 fn write(swap: &Swap) -> String {
-    let (key, write, value) = (literal(&swap.key), id(swap.write.0), literal(&swap.value));
+    let key = literal(&swap.key);
+    let write = id(swap.write.0);
+    let value = literal(&swap.value);
     let until =
         rows::keep_micros(swap).map_or_else(|| "null".into(), |keep| format!("{NOW} + {keep}"));
     let columns = format!("write_id = {write}, value = {value}, keep_until = {until}");
@@ -282,7 +286,8 @@ fn write(swap: &Swap) -> String {
 fn write_unless_locked(swap: &Swap) -> String {
     // MySQL's test locks a gap if the row is missing. Two inserts into that gap would deadlock.
     let free_gap = swap.expected.map_or("commit and chain no release;", |_| "");
-    let (key, write) = (literal(&swap.key), write(swap));
+    let key = literal(&swap.key);
+    let write = write(swap);
     format!(
         "set @quorate = 0 /*!80001 + (select count(*) from quorate_cell where cell_key = {key} for update nowait) */; \
          {free_gap} /*M!100300 set statement innodb_lock_wait_timeout = 0 for */ {write}"

@@ -159,10 +159,12 @@ impl MySqlFence {
 
     async fn raise(&self) -> Result<(), FenceError> {
         let Self { pool, holder, .. } = self;
-        let (select, token) = (select(holder), holder.token);
+        let select = select(holder);
+        let token = holder.token;
         let mut fence = transact(pool, &select).await?.pop();
         if holder.is_above(fence.as_ref()) {
-            let (resource, grant) = (literal(&*holder.resource), literal(holder.grant));
+            let resource = literal(&*holder.resource);
+            let grant = literal(holder.grant);
             // The second assignment changes `newest`, so the one that compares it must come first.
             let raise = format!(
                 "insert into quorate_fence (resource, newest, grant_id) values ({resource}, {token}, {grant}) on duplicate key update \
@@ -183,7 +185,8 @@ impl MySqlFence {
 /// Moves a fence past the tokens of deleted fences, in the transaction of its raise. The snapshot
 /// begins here, after the insert, so it has the floor of each deletion that made room for it.
 fn lift_above_floors(resource: &str) -> String {
-    let (first, end) = (literal(FLOOR), literal(AFTER_FLOORS));
+    let first = literal(FLOOR);
+    let end = literal(AFTER_FLOORS);
     format!(
         "select max(newest) into @quorate_floor from quorate_fence \
          where resource >= {first} and resource < {end} and instr(concat({first}, {resource}), resource) = 1 limit 1; \

@@ -77,13 +77,12 @@ pub(crate) fn list(
     now: WallTime,
 ) -> Result<Page, Error> {
     let table = transaction.open_table(CELLS)?;
-    let (mut cells, mut next) = (Vec::new(), None);
+    let mut cells = Vec::new();
+    let mut next = None;
     for (count, found) in (1..=Page::MAX_CELLS).zip(table.range(from..below)?) {
         let (key, content) = found?;
-        let (key, cell) = (
-            Bytes::copy_from_slice(key.value()),
-            Cell::parse(content.value())?,
-        );
+        let key = Bytes::copy_from_slice(key.value());
+        let cell = Cell::parse(content.value())?;
         if count == Page::MAX_CELLS {
             next = Some(key.clone());
         }

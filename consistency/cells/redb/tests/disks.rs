@@ -81,7 +81,8 @@ impl StorageBackend for Disk {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
-        let (mut state, start) = (self.state(), offset as usize);
+        let mut state = self.state();
+        let start = offset as usize;
         let pages = start / PAGE..(start + data.len()).div_ceil(PAGE);
         if state.is_full && pages.clone().any(|page| !state.allocated.contains(&page)) {
             return Err(io::Error::from(ErrorKind::StorageFull).into());

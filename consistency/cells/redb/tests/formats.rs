@@ -13,7 +13,8 @@ use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
 fn write_format_1(path: &Path) -> Result<(), redb::Error> {
     // The time until which the cell is kept, the write id 258, and the value.
     let cell = |until: [u8; 8]| [&until[..], &[0; 14], &[1, 2], b"ann"].concat();
-    let (forever, expired) = (cell([0xff; 8]), cell([0, 0, 0, 0, 0, 0, 0, 0xff]));
+    let forever = cell([0xff; 8]);
+    let expired = cell([0, 0, 0, 0, 0, 0, 0, 0xff]);
     let database = Database::create(path)?;
     let transaction = database.begin_write()?;
     for (table, key, value) in [

@@ -113,7 +113,8 @@ impl Check {
     }
 
     fn start_if_due(&self) -> bool {
-        let (mut latest, now) = (lock(&self.latest), self.clock.now());
+        let mut latest = lock(&self.latest);
+        let now = self.clock.now();
         let is_due = now.since(latest.asked) >= INTERVAL;
         if is_due {
             latest.asked = now;

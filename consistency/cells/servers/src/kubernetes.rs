@@ -30,7 +30,8 @@ impl Kubernetes {
     pub fn start_with(flags: &[&str]) -> Option<Self> {
         let program = find("kube-apiserver")?;
         let etcd = Etcd::start()?;
-        let (home, port) = (Home::of_this_user(), free_address().port());
+        let home = Home::of_this_user();
+        let port = free_address().port();
         let users = format!("{},admin,admin,system:masters\n", Self::ADMIN_TOKEN);
         fs::write(home.path().join("users"), users).expect("the directory can be written");
         let arguments: Vec<_> = [

@@ -51,10 +51,13 @@ impl MariaDb {
 
     /// The server is ready when it listens, and has logged `awaited`.
     fn start_with(settings: &[&str], awaited: &str) -> Option<Self> {
-        let (install, mariadbd) = (find("mariadb-install-db")?, find("mariadbd")?);
-        let (home, port) = (Home::new(), free_address().port());
+        let install = find("mariadb-install-db")?;
+        let mariadbd = find("mariadbd")?;
+        let home = Home::new();
+        let port = free_address().port();
         let path = home.path().display();
-        let (data, temporary) = (format!("--datadir={path}/data"), format!("--tmpdir={path}"));
+        let data = format!("--datadir={path}/data");
+        let temporary = format!("--tmpdir={path}");
         // `--no-defaults` must be the first argument.
         let common = [&["--no-defaults", &data, &temporary][..], &SETTINGS].concat();
         let accounts = [

@@ -23,7 +23,8 @@ pub struct Postgres {
 impl Postgres {
     /// Starts a server with an empty database, whose superuser needs no password.
     pub fn start() -> Option<Self> {
-        let (initdb, postgres) = (find("initdb")?, find("postgres")?);
+        let initdb = find("initdb")?;
+        let postgres = find("postgres")?;
         let home = Home::new();
         let data = home.path().join("data").display().to_string();
         let encoding = ["-E", "UTF8", "--locale=C"];
@@ -36,7 +37,8 @@ impl Postgres {
 
     /// Starts a hot standby, which replays what this server writes.
     pub fn standby(&self) -> Option<Self> {
-        let (copy, postgres) = (find("pg_basebackup")?, find("postgres")?);
+        let copy = find("pg_basebackup")?;
+        let postgres = find("postgres")?;
         let home = Home::new();
         let data = home.path().join("data").display().to_string();
         let from = self.url();

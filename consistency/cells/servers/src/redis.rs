@@ -54,7 +54,8 @@ impl Redis {
     /// Stops the server, and starts it on the same port with a file from [`save`](Self::save).
     #[must_use]
     pub fn restart_from(self, saved: &[u8]) -> Self {
-        let (home, port) = (Home::new(), self.port);
+        let home = Home::new();
+        let port = self.port;
         fs::write(home.path().join(FILE), saved).expect("the directory can be written");
         drop(self);
         Self::start_in(home, port, &[]).expect("the program has run before")

@@ -16,7 +16,8 @@ pub struct Sentinel {
 impl Sentinel {
     /// Starts a Sentinel that knows `primary` as `name`.
     pub fn start(name: &str, primary: &Redis) -> Option<Self> {
-        let (home, port) = (Home::new(), free_address().port());
+        let home = Home::new();
+        let port = free_address().port();
         let settings = format!(
             "sentinel monitor {name} 127.0.0.1 {} 1\nsentinel down-after-milliseconds {name} 600000\n",
             primary.port()

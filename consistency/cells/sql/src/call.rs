@@ -297,7 +297,8 @@ pub fn unless_locked(statement: String) -> String {
 /// table, who could also run code in a trigger. That holds for every function with this name,
 /// because a call has no types and may choose any of them.
 pub fn find_function(schema: &Schema) -> String {
-    let (prefix, function) = (schema.prefix(), schema.function());
+    let prefix = schema.prefix();
+    let function = schema.function();
     let serializable = serializable!();
     format!(
         "select format('%s.%I %s', pronamespace::regnamespace, proname, ({serializable})::text) \

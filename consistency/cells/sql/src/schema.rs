@@ -136,8 +136,10 @@ impl Schema {
     /// See [`list`](crate::list).
     pub fn list(&self, prefix: &[u8], cursor: Option<&[u8]>) -> String {
         let (from, below) = Page::range(prefix, cursor);
-        let (from, below) = (bytes(&from), bytes(&below));
-        let (most, largest) = (Page::MAX_CELLS, Page::MAX_VALUE_BYTES);
+        let from = bytes(&from);
+        let below = bytes(&below);
+        let most = Page::MAX_CELLS;
+        let largest = Page::MAX_VALUE_BYTES;
         format!(
             "select concat_ws(' ', encode(key, 'hex'), case when length(value) <= {largest} then encode(value, 'hex') end) \
              from {}quorate_cell where key >= {from} and key < {below} order by key limit {most}",
@@ -184,7 +186,8 @@ impl Schema {
         // `changes` is tested twice. The first test, on the snapshot, skips the locks for a raise
         // that would change nothing. The second one, on the locked row, keeps the fence from going
         // back if another raise came first.
-        let (table, lock) = (self.fences(), self.lock_key(resource));
+        let table = self.fences();
+        let lock = self.lock_key(resource);
         let select = self.select_fence("", resource);
         format!(
             "set transaction isolation level read committed; \
@@ -200,7 +203,8 @@ impl Schema {
     /// after the insert, so at READ COMMITTED it sees the floor of each deletion that made room for
     /// that insert.
     fn lift_above_floors(&self, resource: &str) -> String {
-        let (table, floor) = (self.fences(), text(FLOOR));
+        let table = self.fences();
+        let floor = text(FLOOR);
         let length = resource.chars().count();
         let resource = text(resource);
         format!(
@@ -226,13 +230,15 @@ impl Schema {
 
     /// The same for all clients of a table, whether they name its schema or not.
     fn lock_key(&self, resource: &str) -> String {
-        let (table, resource) = (self.fences(), text(resource));
+        let table = self.fences();
+        let resource = text(resource);
         format!("'{table}'::regclass::oid::int, hashtext({resource})")
     }
 
     #[doc(hidden)]
     pub fn select_fence(&self, columns: &str, resource: &str) -> String {
-        let (table, resource) = (self.fences(), text(resource));
+        let table = self.fences();
+        let resource = text(resource);
         format!("select {columns} from {table} as fence where resource = {resource}")
     }
 

@@ -35,7 +35,8 @@ impl Notice {
 
     /// Runs `raise`, and shows the notice while it waits.
     pub(crate) async fn show_during<T>(&self, raise: impl Future<Output = T>) -> T {
-        let (mut raise, mut shown) = (pin!(raise), None);
+        let mut raise = pin!(raise);
+        let mut shown = None;
         loop {
             if let Ok(raised) = timeout(PERIOD, &mut raise).await {
                 return raised;

@@ -221,7 +221,8 @@ impl PgFence {
     }
 
     async fn raise(self) -> Result<Self, FenceError> {
-        let (resource, token) = (&*self.resource, self.token);
+        let resource = &*self.resource;
+        let token = self.token;
         let raise = match self.grant {
             Some(grant) => self.schema.raise_fence_for(resource, token, grant),
             None => self.schema.raise_fence(resource, token),
@@ -254,7 +255,8 @@ impl PgFence {
         match connection.first_text(statements).await {
             Ok(answer) if answer == Some(self.token.to_string()) => Ok(()),
             Ok(_) => {
-                let (resource, token) = (Arc::clone(&self.resource), self.token);
+                let resource = Arc::clone(&self.resource);
+                let token = self.token;
                 // The refusal stands, also if its cause cannot be read.
                 let read = refusal::read_fence(&self.schema, &resource);
                 if let Ok(Some(fence)) = connection.first_text(read).await {

@@ -118,14 +118,16 @@ async fn exists(kit: &Kit, cell: &Written) -> Result<bool, Violation> {
 }
 
 async fn create(kit: &Kit, key: Bytes, keep: Option<Duration>) -> Result<Written, Violation> {
-    let (what, expected) = (WHAT, None);
+    let what = WHAT;
+    let expected = None;
     let written = write(kit, key, expected, keep).await?;
     written.ok_or(Violation::Refused { what, expected })
 }
 
 /// Creates the cell again if it has expired before this write.
 async fn replace(kit: &Kit, old: Written, keep: Option<Duration>) -> Result<Written, Violation> {
-    let (what, expected) = (WHAT, Some(old.version));
+    let what = WHAT;
+    let expected = Some(old.version);
     match write(kit, old.key.clone(), expected, keep).await? {
         Some(written) => Ok(written),
         None if exists(kit, &old).await? => Err(Violation::Refused { what, expected }),

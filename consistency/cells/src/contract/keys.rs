@@ -75,7 +75,8 @@ pub(super) async fn every_key(kit: &Kit) -> Result<(), Violation> {
 async fn every_last_byte(kit: &Kit, what: &'static str, run: &[u8]) -> Result<(), Violation> {
     let mut writers = JoinSet::new();
     for first in (0..=u8::MAX).step_by(16) {
-        let (kit, run) = (kit.clone(), run.to_vec());
+        let kit = kit.clone();
+        let run = run.to_vec();
         writers.spawn(async move {
             for byte in first..=first + 15 {
                 let swap = Swap::new([&run[..], &[byte]].concat(), None, "value");

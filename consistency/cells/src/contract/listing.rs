@@ -73,7 +73,8 @@ async fn create(kit: &Kit, cells: &BTreeMap<Bytes, Bytes>) -> Result<(), Violati
         .map(|(key, value)| Swap::new(key.clone(), None, value.clone()));
     let mut writers = JoinSet::new();
     for swaps in swaps.collect::<Vec<_>>().chunks(64) {
-        let (kit, swaps) = (kit.clone(), swaps.to_vec());
+        let kit = kit.clone();
+        let swaps = swaps.to_vec();
         writers.spawn(async move {
             for swap in &swaps {
                 // A refused write shows as a cell that the listing lacks.

@@ -19,7 +19,9 @@ pub(super) async fn count_together(kit: &Kit) -> Result<(), Violation> {
     let written = Arc::new(AtomicU64::new(0));
     let mut writers = JoinSet::new();
     for _ in 0..WRITERS {
-        let (kit, key, written) = (kit.clone(), key.clone(), written.clone());
+        let kit = kit.clone();
+        let key = key.clone();
+        let written = written.clone();
         writers.spawn(async move {
             for _ in 0..WRITES_EACH {
                 add_one(&kit, &key, &written).await?;

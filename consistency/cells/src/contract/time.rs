@@ -61,7 +61,8 @@ fn note(
     let received = Instant::now();
     let Some(later) = time else { return Ok(()) };
     for earlier in &*readings {
-        let (least, most) = (sent - earlier.received, received - earlier.sent);
+        let least = sent - earlier.received;
+        let most = received - earlier.sent;
         let soonest = earlier
             .time
             .saturating_add(least)

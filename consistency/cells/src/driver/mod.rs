@@ -300,7 +300,8 @@ impl Driver {
     fn open<M: Machine>(&self, machine: &M, known: &Known) -> Result<(M::State, Time), M::Error> {
         let key = machine.key();
         let mut state = machine.restore(known.0.as_ref().map(|entry| &entry.value))?;
-        let (own, wall) = (self.shared.own.now(), self.shared.own.wall());
+        let own = self.shared.own.now();
+        let wall = self.shared.own.wall();
         // One lock for both calls: another task may observe another version of this cell, whose
         // time does not fit this state.
         let mut times = self.times();

@@ -42,7 +42,8 @@ impl<'a> Scan<'a> {
     ///
     /// Fails if the store does not answer for 30 s, or at once if its error is permanent.
     pub async fn current(&mut self) -> Result<Option<(Bytes, Bytes)>, CellError> {
-        let (store, prefix) = (self.store, self.prefix);
+        let store = self.store;
+        let prefix = self.prefix;
         loop {
             match self.unread.front_mut() {
                 Some((key, Some(value))) => return Ok(Some((key.clone(), value.clone()))),

@@ -54,7 +54,8 @@ impl History {
         let shown_version = shown.entry.as_ref().map(|entry| entry.version);
         let mut swap = swap.clone();
         if self.earlier.contains_key(&swap.key) {
-            let (version, time) = (Version(swap.write.0), shown.time);
+            let version = Version(swap.write.0);
+            let time = shown.time;
             if shown_version == Some(version) {
                 return Ok(Swapped::Done { version, time });
             }

@@ -159,7 +159,8 @@ mod tests {
     #[test]
     fn a_position_is_followed_through_any_number_of_failovers() {
         let primaries = Vec::from_iter((2..30).map(|n| promoted(n, n, n * 100, false)));
-        let (first, last) = (primaries[0].epoch, &primaries[27]);
+        let first = primaries[0].epoch;
+        let last = &primaries[27];
         let known = lineage(&primaries);
         assert_eq!(known.place(last, first.at(300)), Ok(300));
         assert_eq!(known.place(last, first.at(301)), Err(Loss::Certain));
@@ -193,7 +194,8 @@ mod tests {
         let seen = second.epoch.at(120);
         assert_eq!(known.place(&sibling, seen), Err(Loss::Possible));
 
-        let (twin, third) = (promoted(3, 2, 100, false), promoted(4, 3, 300, false));
+        let twin = promoted(3, 2, 100, false);
+        let third = promoted(4, 3, 300, false);
         let known = lineage(&[twin, third]);
         assert_eq!(known.place(&third, seen), Err(Loss::Possible));
         assert_eq!(known.place(&third, twin.epoch.at(120)), Ok(120));

@@ -37,7 +37,9 @@ impl Drop for Loan {
         let Some(mut link) = self.link.take().filter(|_| !self.reached.is_closed()) else {
             return;
         };
-        let (op, epoch, timeout) = (self.op, self.epoch, self.timeout);
+        let op = self.op;
+        let epoch = self.epoch;
+        let timeout = self.timeout;
         let reached = self.reached.clone();
         reached.send_replace(None);
         tokio::spawn(async move {

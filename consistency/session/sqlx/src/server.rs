@@ -170,7 +170,8 @@ impl Server {
             && !self.down.swap(true, Relaxed)
         {
             let options = self.pool.connect_options();
-            let (host, port) = (options.get_host(), options.get_port());
+            let host = options.get_host();
+            let port = options.get_port();
             tracing::warn!(host, port, %error, "passing over this server until it answers");
             tokio::spawn(Self::revive(Arc::downgrade(self), limit));
         }

@@ -148,7 +148,8 @@ mod tests {
     fn a_primary_accepts_only_positions_of_its_own_history() {
         let now = Epoch::new(1, Some(9), 3);
         let earlier = |timeline| Epoch::new(1, Some(8), timeline);
-        let (lost, possibly) = ("Err(Certain)", "Err(Possible)");
+        let lost = "Err(Certain)";
+        let possibly = "Err(Possible)";
         for (seen, streamed, followed, expected) in [
             (now.at(200), true, false, "Ok(200)"),
             (now.at(201), true, false, lost),

@@ -147,7 +147,8 @@ async fn traffic(customers: &mut [Customer], processes: &[PgReplicas; 2], random
     let mut requests = JoinSet::new();
     for customer in customers.iter() {
         let mut random = SplitMix64::new(random.next_u64());
-        let (mut customer, processes) = (customer.clone(), processes.clone());
+        let mut customer = customer.clone();
+        let processes = processes.clone();
         requests.spawn(async move {
             for _ in 0..random.next_u64() % 2 * 8 {
                 let number = random.next_u64();

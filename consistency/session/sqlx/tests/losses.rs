@@ -18,7 +18,8 @@ async fn is_told_once(mut user: User, replicas: &PgReplicas, error: &str, name: 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_loss_is_reported_once() {
     let Some(old) = start().await else { return };
-    let (new, follower) = (old.standby().unwrap(), old.standby().unwrap());
+    let new = old.standby().unwrap();
+    let follower = old.standby().unwrap();
     let address = Proxy::start(old.port());
     // Each of these processes first hears of the failover through a read.
     let [one, other] = [&follower, &new].map(|it| replicas(address.port(), &[it.port()]));
@@ -54,7 +55,8 @@ async fn a_loss_is_reported_once() {
     let mut writing = lost.clone();
     writing.run(&one, "select").await.unwrap();
     is_told_once(writing, &one, "PossiblyLost", "Ann@").await;
-    let (causal, mut writing) = (one.clone().with_guarantees(Guarantees::CAUSAL), lost);
+    let causal = one.clone().with_guarantees(Guarantees::CAUSAL);
+    let mut writing = lost;
     assert!(matches!(
         writing.run(&causal, "select").await,
         Err(SessionError::Lost)
@@ -91,7 +93,8 @@ async fn crash_before_the_log_is_written(primary: &Postgres) {
     let hasty = "set local synchronous_commit = off; update person set name = 'Ed'";
     // The server can write its log just before the crash.
     let (mut kept, lost) = eventually("a lost commit", async || {
-        let (kept, mut lost) = (User::named(&replicas, "Di").await, User::default());
+        let kept = User::named(&replicas, "Di").await;
+        let mut lost = User::default();
         sql(primary, ADVANCE).await;
         lost.run(&replicas, hasty).await.unwrap();
         crash(primary).await;

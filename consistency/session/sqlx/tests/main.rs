@@ -95,7 +95,8 @@ async fn disconnect(standby: &Postgres) {
 
 /// Kills one process of the server. The server then ends the others, and recovers from its disk.
 async fn crash(server: &Postgres) {
-    let (mut victim, mut witness) = (superuser(server).await, superuser(server).await);
+    let mut victim = superuser(server).await;
+    let mut witness = superuser(server).await;
     let id: String = victim
         .fetch_one("select pg_backend_pid()::text")
         .await

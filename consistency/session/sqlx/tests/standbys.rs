@@ -54,7 +54,8 @@ async fn write_just_after_an_outage(primary: &Postgres) {
 async fn counting(server: &Postgres, count: &Arc<AtomicUsize>) -> PgPool {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = url(listener.local_addr().unwrap().port()) + "?sslmode=disable";
-    let (port, count) = (server.port(), count.clone());
+    let port = server.port();
+    let count = count.clone();
     let forward = async move |client: TcpStream| {
         client.set_nodelay(true).unwrap();
         let (mut requests, mut to_client) = client.into_split();

@@ -67,7 +67,8 @@ impl Latencies {
     /// The probability that the next answer arrives within `latency`: the share of recent answers
     /// that did, with one success and one failure added (Laplace's rule of succession).
     pub fn chance_within(&self, latency: Duration, now: Instant) -> f64 {
-        let (mut answers, mut in_time) = (2_u32, 1_u32);
+        let mut answers = 2_u32;
+        let mut in_time = 1_u32;
         for &(at, took) in &self.answers {
             if now.since(at) <= self.window {
                 answers += 1;

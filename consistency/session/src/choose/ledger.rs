@@ -267,7 +267,8 @@ impl fmt::Display for Pacelc {
             _ if lowered > consistent => if_lowered,
             _ => 'C',
         };
-        let (p, e) = (&self.partition, &self.otherwise);
+        let p = &self.partition;
+        let e = &self.otherwise;
         let partition = choice(p.lowered, p.redirected.saturating_add(p.refused), 'A');
         let slow = e.redirected.saturating_add(e.refused).max(self.slowed());
         let otherwise = choice(e.lowered, slow, 'L');

@@ -118,7 +118,8 @@ const fn highest_of(bucket: usize) -> u64 {
     if bucket < EXACT {
         return bucket;
     }
-    let (power, step) = ((bucket - EXACT) / STEPS, (bucket - EXACT) % STEPS);
+    let power = (bucket - EXACT) / STEPS;
+    let step = (bucket - EXACT) % STEPS;
     // `power` 0 has steps of two.
     let shift = power as u32 + 1;
     ((STEPS + step) << shift) + ((1 << shift) - 1)

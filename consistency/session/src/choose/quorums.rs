@@ -169,7 +169,9 @@ impl Quorums {
             missing_one *=
                 f64::from(without.saturating_sub(asked)) / f64::from(self.replicas - asked);
         }
-        let (mut chance, mut square, mut left) = (1.0, missing_one, versions);
+        let mut chance = 1.0;
+        let mut square = missing_one;
+        let mut left = versions;
         while left > 0 {
             if left % 2 == 1 {
                 chance *= square;

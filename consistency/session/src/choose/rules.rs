@@ -106,7 +106,8 @@ impl Rules {
     ///
     /// Fails if bounded staleness is not weaker than the declared model.
     pub const fn nearest_within(self, bound: Duration) -> Result<Self, RulesError> {
-        let (declared, to) = (self.declared, ConsistencyModel::BoundedStaleness);
+        let declared = self.declared;
+        let to = ConsistencyModel::BoundedStaleness;
         if matches!(declared, ConsistencyModel::BoundedStaleness) || !declared.implies(to) {
             return Err(RulesError::NotWeaker { declared, to });
         }

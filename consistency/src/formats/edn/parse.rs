@@ -419,7 +419,8 @@ impl<R: BufRead> Parser<R> {
         let place = self.input.place();
         let word = self.word()?;
         let mut bytes = word.bytes();
-        let (first, second) = (bytes.next(), bytes.next());
+        let first = bytes.next();
+        let second = bytes.next();
         let is_number = match first {
             Some(b'+' | b'-') => second.is_some_and(|byte| byte.is_ascii_digit()),
             first => first.is_some_and(|byte| byte.is_ascii_digit()),

@@ -127,7 +127,8 @@ static DIGITS: LazyLock<Vec<[u8; 5]>> = LazyLock::new(|| {
 /// The reads of a set test repeat small numbers millions of times. These share [`DIGITS`], and are
 /// sorted by their place and length there, which is the order of their texts.
 fn elements(all: &[Edn]) -> Result<BTreeSet<Bytes>, String> {
-    let (mut small, mut others) = (Vec::new(), Vec::new());
+    let mut small = Vec::new();
+    let mut others = Vec::new();
     for element in all {
         if let Edn::Integer(number @ 1..100_000) = *element {
             let len = number.ilog10() + 1;

@@ -131,7 +131,8 @@ impl<R: BufRead> Transacted<R> {
 
     /// Reads the map that begins with the next byte. Builds no values, as files have millions.
     fn fields(&mut self, place: Place) -> Result<Fields, FormatError> {
-        let (parser, name) = (&mut self.parser, &mut self.field);
+        let parser = &mut self.parser;
+        let name = &mut self.field;
         let mut fields = Fields::default();
         let mut has_value = false;
         parser.input.next()?;

@@ -203,7 +203,8 @@ impl Open {
             Some(number) => Bytes::copy_from_slice(format!("{number}").as_bytes()),
             None => Bytes::copy_from_slice(text.as_bytes()),
         };
-        let (key, value) = (bytes(key), bytes(value));
+        let key = bytes(key);
+        let value = bytes(value);
         let (action, seen) = match kind {
             "r" => (Action::Read { key }, Seen::Value(Some(value))),
             "w" => (Action::Write { key, value }, Seen::Done),

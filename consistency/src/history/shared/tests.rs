@@ -130,7 +130,8 @@ fn operations_across_the_cut_become_unknown() {
 #[test]
 fn precedence_and_concurrency_are_recorded() {
     let recorder = SharedRecorder::<u8, u8>::new(10);
-    let (mut one, mut other) = (recorder.lane(), recorder.lane());
+    let mut one = recorder.lane();
+    let mut other = recorder.lane();
     one.call(1).ok(1);
     let first = one.call(2);
     let second = other.call(3);
@@ -158,7 +159,8 @@ fn times_follow_the_clock() {
     let elapsed = begun.elapsed();
     let operations = recorder.history().history.operations;
     let at = |time| std::time::Duration::from_nanos(time);
-    let (call, ret) = (at(operations[0].call), at(operations[0].ret));
+    let call = at(operations[0].call);
+    let ret = at(operations[0].ret);
     assert!(call >= pause, "{call:?}");
     assert!(
         ret >= call + pause - at(super::LAG_NS),

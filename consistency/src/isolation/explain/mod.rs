@@ -269,7 +269,8 @@ impl<'a> Story<'a> {
             return None;
         };
         let key = name_of(self.cast.key(missed.to, write)?);
-        let (late, early) = (self.cast.name(missed.from), self.cast.name(missed.to));
+        let late = self.cast.name(missed.from);
+        let early = self.cast.name(missed.to);
         (write == same).then(|| {
             format!("{late} read {key} before {early} wrote it, and wrote {key} after {early}.")
         })
@@ -277,7 +278,8 @@ impl<'a> Story<'a> {
 
     /// Returns the sentence for an edge. Adds to `notes` how the order of its writes is known.
     fn edge(&mut self, edge: Edge, notes: &mut Vec<String>) -> String {
-        let (from, to) = (self.cast.name(edge.from), self.cast.name(edge.to));
+        let from = self.cast.name(edge.from);
+        let to = self.cast.name(edge.to);
         let key = match edge.because {
             Because::Session => return format!("The same process ran {from} before {to}."),
             Because::RealTime => return format!("{from} had returned before {to} was called."),
@@ -324,7 +326,8 @@ impl<'a> Story<'a> {
             return self.chain(key, first.0, later.0);
         };
         let reader = self.cast.read(reader, read);
-        let (first, later) = (self.cast.name(first.0), self.cast.name(later.0));
+        let first = self.cast.name(first.0);
+        let later = self.cast.name(later.0);
         let key = name_of(key);
         Some(format!(
             "The read of {reader} shows that {first} wrote {key} before {later}."
@@ -365,7 +368,8 @@ impl<'a> Story<'a> {
         } else {
             "That follows from their reads and from this case"
         };
-        let (key, names) = (name_of(key), names.join(", "));
+        let key = name_of(key);
+        let names = names.join(", ");
         Some(format!(
             "The writers of {key} came in the order {names}. {why}."
         ))
@@ -382,10 +386,8 @@ impl<'a> Story<'a> {
             let Some(((reader, read), write)) = self.witnesses.reader_of(writer, shown) else {
                 continue;
             };
-            let (reader, writer) = (
-                self.cast.read(reader, read),
-                self.cast.action(writer, write),
-            );
+            let reader = self.cast.read(reader, read);
+            let writer = self.cast.action(writer, write);
             let sentence = format!("{writer} took effect, because {reader} read its write.");
             self.reasons.insert(0, sentence);
         }

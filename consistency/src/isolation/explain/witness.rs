@@ -77,7 +77,8 @@ impl<'a> Witnesses<'a> {
 
     /// Returns the write of each value of a key. Prefers writes that did not fail.
     pub(super) fn writers(&mut self, key: &'a Bytes) -> &BTreeMap<&'a Bytes, At> {
-        let (history, actions) = (self.history, self.actions());
+        let history = self.history;
+        let actions = self.actions();
         self.writers.entry(key).or_insert_with(|| {
             let mut writers = BTreeMap::new();
             for (at, action) in actions.filter(|(_, action)| action.key() == key) {

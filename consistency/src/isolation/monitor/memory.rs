@@ -234,7 +234,8 @@ impl Memory {
                     .insert(*number);
             }
         }
-        let (mut needed, mut unclear) = (BTreeSet::new(), Vec::new());
+        let mut needed = BTreeSet::new();
+        let mut unclear = Vec::new();
         for (key, numbers) in &users {
             let open = self.uses(key, numbers).examine(options, &mut needed);
             let is_unused = || {

@@ -152,7 +152,8 @@ impl Choices {
             .filter(|level| *level > 0)?;
         // Each assumption of the last level is replaced by those that forced it, from the latest
         // one back, until one is left.
-        let (mut latest, mut earlier) = (BTreeSet::new(), BTreeSet::new());
+        let mut latest = BTreeSet::new();
+        let mut earlier = BTreeSet::new();
         let mut parents = vec![conflict];
         let mut place = self.guesses.get(level).copied().unwrap_or(self.trail.len());
         let mut replaced = None;
@@ -210,7 +211,8 @@ impl Choices {
     /// The cycles behind a conflict that depends on no guess. Each order of the versions has one of
     /// them.
     pub(super) fn cycles_behind(&self, conflict: ConflictId) -> Vec<&Conflict> {
-        let (mut found, mut next) = (BTreeSet::new(), vec![conflict]);
+        let mut found = BTreeSet::new();
+        let mut next = vec![conflict];
         while let Some(id) = next.pop() {
             if !found.insert(id) {
                 continue;

@@ -197,7 +197,8 @@ impl<'a> Schedule<'a> {
     /// Adds the edges that follow from the order of two versions, or returns a cycle that one of
     /// them would close.
     pub(super) fn link(&mut self, pair: Pair, basis: Basis) -> Result<(), Vec<Step>> {
-        let (first, later) = (pair.first.0, pair.later.0);
+        let first = pair.first.0;
+        let later = pair.later.0;
         let target = self
             .writer(pair.later)
             .expect("only an initial state has no writer");
@@ -355,12 +356,14 @@ impl<'a> Schedule<'a> {
 
     /// Follows all edges from an event. `descendants` handles those of sessions and time.
     fn follow_edges(&mut self, event: Event, cost: u32) {
-        let (facts, transaction) = (self.facts, event.transaction());
+        let facts = self.facts;
+        let transaction = event.transaction();
         if event == Event::start(transaction) {
             self.reach(event, self.commit(transaction), cost, None);
             let reads_current = self.constraints[transaction].reads_current;
             for read in facts.reads(transaction.0).iter().filter(|_| reads_current) {
-                let (action, seen) = (read.action, read.version);
+                let action = read.action;
+                let seen = read.version;
                 for at in 0..self.later[VersionId(seen)].len() {
                     let (later, more) = self.later[VersionId(seen)][at];
                     let writer = TransactionId(facts.versions[later].writer);
@@ -378,7 +381,8 @@ impl<'a> Schedule<'a> {
         let has_reads = self.has_reads();
         for first in self.written_at(event) {
             for read in facts.readers(first.0).filter(|_| has_reads) {
-                let (reader, action) = (TransactionId(read.operation), read.action);
+                let reader = TransactionId(read.operation);
+                let action = read.action;
                 let why = Why::Read { action };
                 self.reach(event, Event::start(reader), cost + COST_OF_FACT, Some(why));
             }
@@ -398,7 +402,8 @@ impl<'a> Schedule<'a> {
     /// not been added yet.
     fn reach(&mut self, from: Event, to: Event, cost: u32, why: Option<Why>) {
         self.steps += 1;
-        let (known, scan) = (&mut self.reached[to], self.scan);
+        let known = &mut self.reached[to];
+        let scan = self.scan;
         if self.place[from] < self.place[to] && (known.scan != scan || cost < known.cost) {
             *known = Reached {
                 scan,

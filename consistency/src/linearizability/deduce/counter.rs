@@ -13,12 +13,14 @@ pub(crate) fn counter(operations: Vec<Timed<Growth>>) -> Quick {
     let unit = operations.iter().map(|it| it.action.0).fold(0, divisor);
     // The units that have not taken effect yet, by their deadline.
     let mut open = BTreeMap::new();
-    let (mut sum, mut starts) = (0, BTreeSet::new());
+    let mut sum = 0;
+    let mut starts = BTreeSet::new();
     // Each operation after the sum that it finds. Reads come before the addition that ends it.
     let mut order = Vec::new();
     for (_, is_return, at) in events(&operations) {
         let operation = &operations[at];
-        let (adds, found) = (i128::from(operation.action.0), operation.action.1);
+        let adds = i128::from(operation.action.0);
+        let found = operation.action.1;
         let due = (operation.ret.map_or(u128::MAX, u128::from), at);
         if !is_return {
             if let Some(found) = found
@@ -58,7 +60,8 @@ pub(crate) fn counter(operations: Vec<Timed<Growth>>) -> Quick {
 /// operation has its addition, and the sum of all additions that it has returned.
 pub(crate) fn bounds(operations: &[Timed<(i64, Option<i128>)>]) -> Quick {
     // The sums of the positive and of the negative additions.
-    let (mut called, mut returned) = ([0; 2], [0; 2]);
+    let mut called = [0; 2];
+    let mut returned = [0; 2];
     let mut before = alloc::vec![returned; operations.len()];
     for (_, is_return, at) in events(operations) {
         let (adds, sum) = operations[at].action;

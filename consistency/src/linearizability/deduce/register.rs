@@ -44,7 +44,8 @@ pub(crate) fn register<V, C: Eq + Hash>(
             RegisterAction::CompareAndSet {
                 expected, value, ..
             } => {
-                let (found, written) = (number(expected), number(Some(value)));
+                let found = number(expected);
+                let written = number(Some(value));
                 (found, written.filter(|_| written != found))
             }
         }))

@@ -42,7 +42,8 @@ pub(crate) fn set<V: Ord>(operations: &[Asked<'_, In<V>, Out<V>>]) -> Quick {
 /// Of the reads of the whole set, a value gets only those where it comes or goes, and the first one
 /// after each of its operations. All of them would take quadratic time.
 fn refute_removed<V: Ord>(operations: &[Asked<'_, In<V>, Out<V>>]) -> Option<Quick> {
-    let (mut registers, mut reads) = (BTreeMap::new(), Vec::new());
+    let mut registers = BTreeMap::new();
+    let mut reads = Vec::new();
     for operation in operations {
         match operation.action {
             (In::Remove(value), _) => registers.extend([(value, Vec::new())]),
@@ -93,7 +94,9 @@ fn schedule<V: Ord>(
     operations: &[Asked<'_, In<V>, Out<V>>],
 ) -> Result<Schedule, Vec<Option<usize>>> {
     let mut elements = BTreeMap::<&V, Element>::new();
-    let (mut removed, mut reads, mut order) = (BTreeSet::new(), Vec::new(), Vec::new());
+    let mut removed = BTreeSet::new();
+    let mut reads = Vec::new();
+    let mut order = Vec::new();
     for operation in operations {
         let called = (operation.call, operation.position);
         match operation.action {
@@ -117,9 +120,12 @@ fn schedule<V: Ord>(
     let stays = |value: &&V| !removed.contains(value);
     let size = |all: &BTreeSet<V>| all.iter().filter(stays).count();
     reads.sort_by_cached_key(|read| (size(read.action), read.call));
-    let (mut now, mut before, mut earlier) = (Bound::default(), &BTreeSet::new(), None);
+    let mut now = Bound::default();
+    let mut before = &BTreeSet::new();
+    let mut earlier = None;
     for read in reads {
-        let (floor, this) = (now, Some(read.position));
+        let floor = now;
+        let this = Some(read.position);
         if before.difference(read.action).any(|value| stays(&value)) {
             return Err([earlier, this].into());
         }

@@ -52,7 +52,8 @@ struct Piece<'a> {
 
 impl<'a> Splitter<'a> {
     fn new(operations: &'a [Asked<'a>]) -> Self {
-        let (mut pieces, mut puts) = (Vec::new(), Vec::new());
+        let mut pieces = Vec::new();
+        let mut puts = Vec::new();
         for (write, operation) in operations.iter().enumerate() {
             let call = operation.call;
             pieces.extend(written(operation).map(|bytes| Piece {
@@ -135,7 +136,8 @@ impl<'a> Splitter<'a> {
         // Whatever returned before this time was overwritten before the read.
         let returned = self.puts.partition_point(|&(ret, _)| ret < read.call);
         let floor = self.puts[..returned].last().map(|&(_, call)| call);
-        let (mut first, mut writes) = (None, Vec::new());
+        let mut first = None;
+        let mut writes = Vec::new();
         let mut steps = (found.len() + 100) * STEPS_PER_BYTE;
         let mut choices = vec![(0, None, found, floor.unwrap_or(0))];
         while let Some((place, write, rest, last_call)) = choices.pop() {
@@ -151,7 +153,8 @@ impl<'a> Splitter<'a> {
                 }
                 first = Some(writes.clone());
             }
-            let (end, old) = (self.search(rest, write.unwrap_or(reader)), choices.len());
+            let end = self.search(rest, write.unwrap_or(reader));
+            let old = choices.len();
             for piece in chain(&self.pieces, end).map(|at| &self.pieces[at]) {
                 steps -= 1;
                 if steps == 0 {

@@ -92,7 +92,8 @@ impl PartialEq for Text {
             return false;
         }
         // The parts of the current pieces that are not compared yet.
-        let (mut ours, mut theirs) = (&self.pieces, &other.pieces);
+        let mut ours = &self.pieces;
+        let mut theirs = &other.pieces;
         let (mut one, mut another): (&[u8], &[u8]) = (&[], &[]);
         loop {
             if one.is_empty() && another.is_empty() && ours.is_same(theirs) {

@@ -113,7 +113,8 @@ impl<K: Clone + Ord + Hash, V: Clone + Hash> Tree<K, V> {
         let Some(node) = self.0.as_deref() else {
             return Self::node(Self::new(), entry, Self::new());
         };
-        let (left, right) = (node.left.clone(), node.right.clone());
+        let left = node.left.clone();
+        let right = node.right.clone();
         match entry.key.cmp(&node.entry.key) {
             Ordering::Less => {
                 Self::balanced(left.with_entry(entry), Arc::clone(&node.entry), right)
@@ -129,7 +130,8 @@ impl<K: Clone + Ord + Hash, V: Clone + Hash> Tree<K, V> {
         let Some(node) = self.0.as_deref() else {
             return Self::new();
         };
-        let (left, right) = (node.left.clone(), node.right.clone());
+        let left = node.left.clone();
+        let right = node.right.clone();
         match key.cmp(&node.entry.key) {
             Ordering::Less => Self::balanced(left.without(key), Arc::clone(&node.entry), right),
             Ordering::Greater => Self::balanced(left, Arc::clone(&node.entry), right.without(key)),
@@ -145,7 +147,8 @@ impl<K: Clone + Ord + Hash, V: Clone + Hash> Tree<K, V> {
         if right.weight() > 3 * left.weight()
             && let Some(heavy) = right.0.as_deref()
         {
-            let (inner, outer) = (&heavy.left, heavy.right.clone());
+            let inner = &heavy.left;
+            let outer = heavy.right.clone();
             if inner.weight() < 2 * outer.weight() {
                 let left = Self::node(left, entry, inner.clone());
                 return Self::node(left, Arc::clone(&heavy.entry), outer);
@@ -159,7 +162,8 @@ impl<K: Clone + Ord + Hash, V: Clone + Hash> Tree<K, V> {
         if left.weight() > 3 * right.weight()
             && let Some(heavy) = left.0.as_deref()
         {
-            let (outer, inner) = (heavy.left.clone(), &heavy.right);
+            let outer = heavy.left.clone();
+            let inner = &heavy.right;
             if inner.weight() < 2 * outer.weight() {
                 let right = Self::node(inner.clone(), entry, right);
                 return Self::node(outer, Arc::clone(&heavy.entry), right);
@@ -257,7 +261,8 @@ impl<K: PartialEq, V: PartialEq> PartialEq for Tree<K, V> {
         if let Some(equal) = self.eq_in_shape(other) {
             return equal;
         }
-        let (mut ours, mut theirs) = (Walk::new(self), Walk::new(other));
+        let mut ours = Walk::new(self);
+        let mut theirs = Walk::new(other);
         loop {
             match (ours.next_part(), theirs.next_part()) {
                 // Shared subtrees are equal.
@@ -304,7 +309,8 @@ mod tests {
     /// The depth, and that every node is balanced and counts right.
     fn depth<K, V>(tree: &Tree<K, V>) -> usize {
         let Some(node) = &tree.0 else { return 0 };
-        let (left, right) = (&node.left, &node.right);
+        let left = &node.left;
+        let right = &node.right;
         assert!(left.weight() <= 3 * right.weight() && right.weight() <= 3 * left.weight());
         assert_eq!(node.size, left.len() + right.len() + 1);
         1 + depth(left).max(depth(right))

@@ -108,7 +108,8 @@ impl<T: PartialEq> PartialEq for Window<T> {
         if (self.len, self.hash) != (other.len, other.hash) {
             return false;
         }
-        let (mut ours, mut theirs) = (&self.values, &other.values);
+        let mut ours = &self.values;
+        let mut theirs = &other.values;
         for _ in 0..self.len {
             if ours.is_same(theirs) {
                 return true;

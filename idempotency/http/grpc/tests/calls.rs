@@ -260,14 +260,17 @@ async fn the_clients_of_methods_that_are_not_listed_may_pause() {
 
 #[tokio::test(start_paused = true)]
 async fn a_method_commits_its_work_and_its_answer_together() {
-    let (store, runs) = (Store::default(), Runs::default());
+    let store = Store::default();
+    let runs = Runs::default();
     let layer = layer(store.clone()).repeatable();
     let layer = layer.keep_headers(["x-order-id".parse().unwrap()]);
     let client = Client::with_unary(layer, move |request| {
-        let (store, run) = (store.clone(), runs.next());
+        let store = store.clone();
+        let run = runs.next();
         Box::pin(async move {
             let attempt = request.extensions().get::<Attempt>().unwrap();
-            let (mut transaction, mut metadata) = (Transaction::default(), MetadataMap::new());
+            let mut transaction = Transaction::default();
+            let mut metadata = MetadataMap::new();
             metadata.insert("x-order-id", "7".parse().unwrap());
             let text = format!("run {run}");
             let recording = attempt.record_grpc_in(

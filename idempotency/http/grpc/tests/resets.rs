@@ -11,7 +11,8 @@ use crate::world::{layer, post};
 
 #[tokio::test]
 async fn a_request_goes_on_when_its_http_2_stream_is_reset() {
-    let (work, layer) = (Work::default(), layer(MemoryCells::new()));
+    let work = Work::default();
+    let layer = layer(MemoryCells::new());
     let app = work.app().layer(layer.clone());
     let stream = TcpStream::connect(serve(app.clone()).await).await.unwrap();
     let connecting = handshake(TokioExecutor::new(), TokioIo::new(stream));

@@ -176,10 +176,14 @@ async fn a_broken_answer_is_in_doubt() {
 /// The store goes down when all handlers are at work, so their answers wait in memory.
 #[tokio::test(start_paused = true)]
 async fn the_answers_in_memory_are_limited() {
-    let (store, runs, large) = (Store::default(), Runs::default(), "x".repeat(1 << 20));
+    let store = Store::default();
+    let runs = Runs::default();
+    let large = "x".repeat(1 << 20);
     let all_run = Arc::new(Barrier::new(70));
     let run = {
-        let (store, runs, large) = (store.clone(), runs.clone(), large.clone());
+        let store = store.clone();
+        let runs = runs.clone();
+        let large = large.clone();
         async move || {
             runs.next();
             all_run.wait().await;

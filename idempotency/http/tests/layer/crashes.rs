@@ -87,7 +87,8 @@ const SLOW: Duration = Duration::from_secs(45);
 /// A server with the process `process`. The steps of the handler count, too.
 fn server(process: &Process, effects: &Arc<AtomicUsize>, is_transactional: bool) -> Router {
     let layer = layer(process.clone());
-    let (process, effects) = (process.clone(), Arc::clone(effects));
+    let process = process.clone();
+    let effects = Arc::clone(effects);
     let pay = async move |attempt: Attempt| -> Result<Response, Failure> {
         process.step().await;
         let answer = format!("paid by {}", attempt.token()).into_response();
@@ -117,7 +118,8 @@ fn server(process: &Process, effects: &Arc<AtomicUsize>, is_transactional: bool)
 /// Sends a request to a process that stops at a step, and then retries at a second one. Returns how
 /// often the request took effect, the last status, and whether the first process stopped.
 async fn trial(stops_at: usize, pause: Duration, is_transactional: bool) -> (usize, u16, bool) {
-    let (store, effects) = (Store::default(), Arc::default());
+    let store = Store::default();
+    let effects = Arc::default();
     let process = |stops_at| Process {
         cells: Arc::new(store.clone()),
         store: store.clone(),
@@ -176,7 +178,8 @@ async fn other_work_never_happens_twice_wherever_a_process_stops() {
 /// random times.
 async fn chaos(seed: u64, is_transactional: bool) {
     let mut random = SplitMix64::new(seed);
-    let (store, effects) = (Store::default(), Arc::default());
+    let store = Store::default();
+    let effects = Arc::default();
     let faulty = FaultyCells::new(store.clone(), Faults::COMMON, random.next_u64());
     let cells: Arc<dyn CellStore> = Arc::new(faulty);
     let mut servers = Vec::new();
@@ -193,7 +196,8 @@ async fn chaos(seed: u64, is_transactional: bool) {
     }
     let mut clients = JoinSet::new();
     for client in 0..4 {
-        let (servers, mut random) = (servers.clone(), SplitMix64::new(seed ^ client << 32));
+        let servers = servers.clone();
+        let mut random = SplitMix64::new(seed ^ client << 32);
         clients.spawn(async move {
             let mut paid = BTreeSet::new();
             for _ in 0..12 {

@@ -12,7 +12,8 @@ use crate::world::{layer, post, send};
 
 #[tokio::test(start_paused = true)]
 async fn keys_that_a_burst_of_timeouts_left_in_doubt_are_listed_and_resolved() {
-    let (cells, is_overloaded) = (MemoryCells::new(), Arc::new(AtomicBool::new(false)));
+    let cells = MemoryCells::new();
+    let is_overloaded = Arc::new(AtomicBool::new(false));
     let overloaded = Arc::clone(&is_overloaded);
     let pay = async move || -> Result<&str, Failure> {
         if overloaded.load(Ordering::SeqCst) {
@@ -31,7 +32,8 @@ async fn keys_that_a_burst_of_timeouts_left_in_doubt_are_listed_and_resolved() {
     }
     assert_eq!(pay(0).await.problem(), "InDoubt");
 
-    let (tool, mut listed) = (Once::new(cells.clone()), Vec::new());
+    let tool = Once::new(cells.clone());
+    let mut listed = Vec::new();
     let mut doubts = layer.once().in_doubt(&cells);
     while let Some((key, token)) = doubts.next().await.unwrap() {
         assert_eq!(key.scope(), "ann");

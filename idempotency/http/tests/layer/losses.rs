@@ -201,7 +201,8 @@ async fn work_in_a_transaction_is_there_once_after_any_failovers() {
         let servers = [(); 3].map(|()| server(&database, Faults::COMMON, random.next_u64()));
         let mut clients = JoinSet::new();
         for key in KEYS.repeat(2) {
-            let (servers, mut random) = (servers.clone(), SplitMix64::new(random.next_u64()));
+            let servers = servers.clone();
+            let mut random = SplitMix64::new(random.next_u64());
             clients.spawn(async move {
                 for _ in 0..10 {
                     sleep(Duration::from_millis(random.below(20_000))).await;

@@ -65,9 +65,12 @@ async fn retry(app: &Router, plan: &'static str) -> String {
 /// Clients that give up after a second and retry, and transactions that each need one of the
 /// `connections`. Returns the numbers of runs and of commits when all clients have their answers.
 async fn crowd(store: Store, clients: usize, connections: usize, work: Duration) -> (usize, usize) {
-    let (runs, effects) = (Runs::default(), Arc::<AtomicUsize>::default());
+    let runs = Runs::default();
+    let effects = Arc::<AtomicUsize>::default();
     let pay = {
-        let (store, runs, effects) = (store.clone(), runs.clone(), Arc::clone(&effects));
+        let store = store.clone();
+        let runs = runs.clone();
+        let effects = Arc::clone(&effects);
         let pool = Arc::new(Semaphore::new(connections));
         async move |attempt: Attempt| -> Result<Response, Failure> {
             runs.next();
@@ -120,7 +123,8 @@ async fn requests_that_wait_for_a_connection_keep_their_leases() {
 /// within its lease.
 #[tokio::test(start_paused = true)]
 async fn a_server_does_not_replace_its_own_requests_when_renewals_fail() {
-    let (store, work) = (Store::default(), Duration::from_millis(300));
+    let store = Store::default();
+    let work = Duration::from_millis(300);
     store.refuse_renewals();
     assert_eq!(crowd(store, 80, 4, work).await, (80, 80));
 }
@@ -145,10 +149,12 @@ async fn a_server_replaces_its_own_blocked_request_only_after_the_longest_run() 
 
 #[tokio::test(start_paused = true)]
 async fn a_server_replaces_the_request_of_another_only_when_its_own_has_ended() {
-    let (store, runs) = (Store::default(), Runs::default());
+    let store = Store::default();
+    let runs = Runs::default();
     store.refuse_renewals();
     let here = app(short_lease(store.clone()).repeatable(), &runs);
-    let (started, _first) = (Instant::now(), start(&here, "20000 200"));
+    let started = Instant::now();
+    let _first = start(&here, "20000 200");
     sleep(LEASE * 2).await;
     let hangs = route_post(std::future::pending::<()>);
     let there = Router::new().route("/pay", hangs);
@@ -165,10 +171,8 @@ async fn another_server_finds_a_slow_request_in_progress_on_any_store_and_route(
     };
     for seed in seeds(0..12) {
         let cells = [MemoryCells::new, MemoryCells::without_clock][seed as usize % 2]();
-        let (store, runs) = (
-            Arc::new(FaultyCells::new(cells, faults, seed)),
-            Runs::default(),
-        );
+        let store = Arc::new(FaultyCells::new(cells, faults, seed));
+        let runs = Runs::default();
         let server = || {
             let layer = short_lease(Arc::clone(&store));
             let layer = match seed % 3 {
@@ -202,7 +206,8 @@ async fn only_a_request_that_outlasts_a_third_of_its_lease_costs_more_calls() {
 /// The lease began when the claim was sent.
 #[tokio::test(start_paused = true)]
 async fn a_claim_that_was_slow_is_renewed_at_once() {
-    let (store, runs) = (Store::default(), Runs::default());
+    let store = Store::default();
+    let runs = Runs::default();
     let app = app(short_lease(store.clone()).repeatable(), &runs);
     store.lose_answers(true);
     let first = start(&app, "5000 200");
@@ -246,7 +251,8 @@ async fn a_hung_request_is_replaced_after_the_longest_run() {
         ),
     ] {
         let app = app(layer, &Runs::default());
-        let (started, _hung) = (Instant::now(), start(&app, "999999999 200"));
+        let started = Instant::now();
+        let _hung = start(&app, "999999999 200");
         assert_eq!(retry(&app, "999999999 200").await, "run 2");
         let after = started.elapsed().as_secs();
         assert!((seconds + 2..=seconds + 3).contains(&after), "{after} s");
@@ -255,7 +261,8 @@ async fn a_hung_request_is_replaced_after_the_longest_run() {
 
 #[tokio::test(start_paused = true)]
 async fn a_request_whose_server_is_cut_off_is_replaced_after_one_lease() {
-    let (store, runs) = (Store::default(), Runs::default());
+    let store = Store::default();
+    let runs = Runs::default();
     let _first = start(&app(short_lease(store.clone()), &runs), "60000 200");
     sleep(Duration::from_millis(10_100)).await;
     store.set_down(true);

@@ -20,7 +20,8 @@ use crate::world::{Answer, layer, post, send};
 /// dropshot #701: the handler was dropped in the middle of its work.
 #[tokio::test]
 async fn a_request_goes_on_when_its_client_hangs_up() {
-    let (work, layer) = (Work::default(), layer(MemoryCells::new()));
+    let work = Work::default();
+    let layer = layer(MemoryCells::new());
     let app = work.app().layer(layer.clone());
     let address = serve(app.clone()).await;
 

@@ -149,7 +149,8 @@ async fn a_retry_that_has_waited_does_not_run_without_protection() {
         }
     }
 
-    let (cells, long) = (MemoryCells::new(), Duration::from_secs(3_600));
+    let cells = MemoryCells::new();
+    let long = Duration::from_secs(3_600);
     let (frozen, _) = app(layer(cells.clone()).longest_run(Duration::ZERO), long);
     tokio::spawn(async move { send(&frozen, post("/pay", "a", "")).await });
     tokio::time::sleep(Duration::from_millis(100)).await;
@@ -273,7 +274,8 @@ async fn a_first_run_takes_two_writes_and_a_replay_none() {
     let store = Store::default();
     let (app, _) = app(layer(store.clone()), Duration::ZERO);
     send(&app, post("/pay", "teaches-the-time-of-the-store", "")).await;
-    let (loads, swaps) = (store.loads(), store.swaps());
+    let loads = store.loads();
+    let swaps = store.swaps();
     send(&app, post("/pay", "a", "")).await;
     assert_eq!((store.loads() - loads, store.swaps() - swaps), (0, 2));
     send(&app, post("/pay", "a", "")).await;

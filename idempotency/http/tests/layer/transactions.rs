@@ -28,9 +28,13 @@ enum Commit {
 
 /// The runs end in this order, and then with [`Commit::Done`].
 fn app(commits: &'static [Commit]) -> (Router, Runs, Arc<AtomicUsize>) {
-    let (store, runs, effects) = (Store::default(), Runs::default(), Arc::default());
+    let store = Store::default();
+    let runs = Runs::default();
+    let effects = Arc::default();
     let pay = {
-        let (store, runs, effects) = (store.clone(), runs.clone(), Arc::clone(&effects));
+        let store = store.clone();
+        let runs = runs.clone();
+        let effects = Arc::clone(&effects);
         async move |attempt: Attempt| -> Result<Response, Failure> {
             let run = runs.next();
             let mut transaction = Transaction::default();
@@ -117,13 +121,13 @@ async fn a_success_that_was_not_committed_is_a_failure() {
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_attempt_cannot_commit_after_another_one() {
-    let (store, runs, effects) = (
-        Store::default(),
-        Runs::default(),
-        Arc::new(AtomicUsize::new(0)),
-    );
+    let store = Store::default();
+    let runs = Runs::default();
+    let effects = Arc::new(AtomicUsize::new(0));
     let pay = {
-        let (store, runs, effects) = (store.clone(), runs.clone(), Arc::clone(&effects));
+        let store = store.clone();
+        let runs = runs.clone();
+        let effects = Arc::clone(&effects);
         async move |attempt: Attempt| -> Result<Response, Failure> {
             let run = runs.next();
             let mut transaction = Transaction::default();
@@ -153,11 +157,14 @@ async fn a_slow_attempt_cannot_commit_after_another_one() {
 /// The limit of the layer can be above that of the store. The work must not fail for that.
 #[tokio::test(start_paused = true)]
 async fn an_answer_that_is_too_large_for_the_store_does_not_undo_the_work() {
-    let (store, large) = (Store::default(), "x".repeat(20_000));
+    let store = Store::default();
+    let large = "x".repeat(20_000);
     store.refuse_above(10_000);
     let effects = Arc::new(AtomicUsize::new(0));
     let pay = {
-        let (store, large, effects) = (store.clone(), large.clone(), Arc::clone(&effects));
+        let store = store.clone();
+        let large = large.clone();
+        let effects = Arc::clone(&effects);
         async move |attempt: Attempt| -> Result<Response, Failure> {
             let mut transaction = Transaction::default();
             transaction.effects += 1;
@@ -180,7 +187,8 @@ async fn an_answer_that_is_too_large_for_the_store_does_not_undo_the_work() {
 #[tokio::test(start_paused = true)]
 async fn a_record_in_another_store_is_refused_with_that_reason() {
     let pay = async |attempt: Attempt| {
-        let (other, mut transaction) = (Store::default(), Transaction::default());
+        let other = Store::default();
+        let mut transaction = Transaction::default();
         let recording = attempt.record_in(&other, &mut transaction, "paid".into_response());
         recording.await.unwrap_err().to_string()
     };
@@ -215,8 +223,10 @@ async fn a_grpc_answer_whose_trailers_are_not_recorded_is_replayed_with_a_code()
 #[tokio::test(start_paused = true)]
 async fn a_committed_redirect_or_refusal_of_headers_is_replayed() {
     for status in [307, 308, 412] {
-        let (store, effects) = (Store::default(), Arc::new(AtomicUsize::new(0)));
-        let (database, counted) = (store.clone(), Arc::clone(&effects));
+        let store = Store::default();
+        let effects = Arc::new(AtomicUsize::new(0));
+        let database = store.clone();
+        let counted = Arc::clone(&effects);
         let pay = async move |attempt: Attempt| -> Result<Response, Failure> {
             let mut transaction = Transaction::default();
             transaction.effects += 1;

@@ -79,7 +79,8 @@ async fn the_path_can_be_the_key() {
 
 #[tokio::test]
 async fn a_request_without_an_id_passes_with_its_body_unless_one_is_required() {
-    let (lenient, strict) = (app(by_body()), app(by_body().required()));
+    let lenient = app(by_body());
+    let strict = app(by_body().required());
     for (run, body) in (1..).zip(["ping", "ping", ":empty", ":empty"]) {
         assert_eq!(
             send(&lenient, post("/", "a", body)).await.body,

@@ -70,7 +70,8 @@ impl Store {
     }
 
     fn check_size(&self, swap: &Swap) -> Result<(), CellError> {
-        let (size, most) = (swap.value.len(), *self.0.most_bytes.lock().unwrap());
+        let size = swap.value.len();
+        let most = *self.0.most_bytes.lock().unwrap();
         match most {
             Some(most) if size > most => Err(CellError::TooLarge { size, most }),
             _ => Ok(()),

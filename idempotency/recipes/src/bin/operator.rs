@@ -8,7 +8,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let cells = quorate_cells_sqlx::PgCells::new(sqlx::PgPool::connect(&url).await?);
     let leases = quorate_leases_tokio::Leases::new(cells.clone());
     let once = Once::new(cells.clone());
-    let (mut held, mut doubts) = (leases.list(&cells), once.in_doubt(&cells));
+    let mut held = leases.list(&cells);
+    let mut doubts = once.in_doubt(&cells);
     while let Some((name, holder)) = held.next().await? {
         println!("{name}: {holder}");
         if is_target(&name, holder.token.0) {

@@ -49,7 +49,8 @@ async fn locked_keys_get_409_and_new_keys_are_served() {
     };
     let without_renewals = layer(cells.clone()).longest_run(Duration::ZERO);
     let transaction = Arc::new(Mutex::new(pool.begin().await.unwrap()));
-    let (shared, (recorded, mut records)) = (transaction.clone(), mpsc::unbounded_channel());
+    let shared = transaction.clone();
+    let (recorded, mut records) = mpsc::unbounded_channel();
     let freeze = async move |attempt: Attempt| {
         let mut open = shared.lock().await;
         let answer = attempt.record_in(&cells, &mut **open, ().into_response());

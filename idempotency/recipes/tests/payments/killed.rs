@@ -72,10 +72,13 @@ async fn each_order_is_paid_once_although_servers_are_killed() {
     sqlx::query(table).execute(&pool).await.unwrap();
 
     let servers = [(); 2].map(|()| Mutex::new(Server::start(&database)));
-    let (servers, paid) = (Arc::new(servers), Arc::new(AtomicUsize::new(0)));
+    let servers = Arc::new(servers);
+    let paid = Arc::new(AtomicUsize::new(0));
     let mut clients = JoinSet::new();
     for number in 0..CLIENTS {
-        let (servers, paid, database) = (Arc::clone(&servers), Arc::clone(&paid), database.clone());
+        let servers = Arc::clone(&servers);
+        let paid = Arc::clone(&paid);
+        let database = database.clone();
         clients.spawn(async move {
             let client = Client::builder(TokioExecutor::new()).build_http();
             let mut tries = number;

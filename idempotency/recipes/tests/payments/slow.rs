@@ -27,7 +27,8 @@ async fn pool(server: &Postgres) -> PgPool {
 /// The number of runs is checked with paused time, in the tests of the layer: on a busy machine, a
 /// renewal can be late.
 async fn pay_all(server: &Postgres, clients: usize, work: Duration) -> i64 {
-    let (cells, pool) = (PgCells::new(pool(server).await), pool(server).await);
+    let cells = PgCells::new(pool(server).await);
+    let pool = pool(server).await;
     cells.create_tables().await.unwrap();
     let table = sqlx::query("create table payment ()");
     table.execute(&pool).await.unwrap();

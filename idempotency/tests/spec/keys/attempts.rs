@@ -10,7 +10,8 @@ use super::*;
 
 #[test]
 fn crash_of_the_owner() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let first = run(&mut store, 0, &k);
     assert_eq!((first.number, first.takeover), (1, false));
     for now in [0, 1, 99] {
@@ -23,7 +24,8 @@ fn crash_of_the_owner() {
 
 #[test]
 fn completion_after_takeover() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let slow = run(&mut store, 0, &k);
     let second = run(&mut store, 100, &k);
     for done in [false, true] {
@@ -55,7 +57,8 @@ fn completion_after_takeover() {
 
 #[test]
 fn late_completion() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let slow = run(&mut store, 0, &k);
     complete(&mut store, 5_000, &k, slow.token, body("late")).unwrap();
     assert_eq!(begin(&mut store, 5_001, &k), Claim::Replay(body("late")));
@@ -63,7 +66,8 @@ fn late_completion() {
 
 #[test]
 fn same_key_other_request() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let first = run(&mut store, 0, &k);
     let mismatch = |store: &mut KeyStore, now, completed| {
         let before = store.clone();
@@ -96,7 +100,8 @@ fn same_key_other_request() {
 
 #[test]
 fn no_lease_is_for_ever() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let limit = store.limits().lease;
     let lease = limit + Duration::from_nanos(1);
     assert_eq!(
@@ -117,7 +122,8 @@ fn no_lease_is_for_ever() {
 
 #[test]
 fn a_span_of_zero() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     assert_eq!(
         claim(&mut store, 0, &k, PRINT, Duration::ZERO),
         Err(ClaimError::ZeroLease)
@@ -158,7 +164,8 @@ fn a_span_of_zero() {
 #[test]
 fn every_deadline_to_the_nanosecond() {
     for (now, holds) in [(99, true), (100, false), (101, false)] {
-        let (mut store, k) = (store(), key("k"));
+        let mut store = store();
+        let k = key("k");
         run(&mut store, 0, &k);
         let answer = begin(&mut store, now, &k);
         assert_eq!(
@@ -168,7 +175,8 @@ fn every_deadline_to_the_nanosecond() {
         );
     }
     for (now, holds) in [(1_009, true), (1_010, false), (1_011, false)] {
-        let (mut store, k) = (store(), key("k"));
+        let mut store = store();
+        let k = key("k");
         let attempt = run(&mut store, 0, &k);
         complete(&mut store, 10, &k, attempt.token, body("x")).unwrap();
         let mut expired = store.clone();
@@ -196,7 +204,8 @@ fn every_deadline_to_the_nanosecond() {
 
 #[test]
 fn retention_starts_at_completion() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let slow = run(&mut store, 0, &k);
     // The attempt runs for longer than the retention.
     for now in (50..5_000).step_by(50) {
@@ -209,7 +218,8 @@ fn retention_starts_at_completion() {
 
 #[test]
 fn clock_goes_backwards() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let first = run(&mut store, 1_000, &k);
     // The time goes back: the lease neither expires nor gets longer.
     in_progress(&mut store, 0, &k, 1_100);
@@ -265,7 +275,8 @@ fn clock_jumps_forward() {
 
 #[test]
 fn recovery_points() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let first = run(&mut store, 0, &k);
     assert_eq!((first.reached, first.takeover), (0, false));
     store.step(at(1), &k, first.token, 1).unwrap();
@@ -307,7 +318,8 @@ fn recovery_points() {
 
 #[test]
 fn a_failure_without_effect_frees_the_key() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let first = run(&mut store, 0, &k);
     store.fail(at(1), &k, first.token).unwrap();
     assert!(store.is_empty());
@@ -322,7 +334,8 @@ fn a_failure_without_effect_frees_the_key() {
 
 #[test]
 fn a_failure_after_a_takeover_leaves_the_doubt() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let vanished = run(&mut store, 0, &k);
     let second = run(&mut store, 100, &k);
     store.fail(at(101), &k, second.token).unwrap();
@@ -346,7 +359,8 @@ fn a_failure_after_a_takeover_leaves_the_doubt() {
 
 #[test]
 fn a_failure_after_a_step_leaves_the_step() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let first = run(&mut store, 0, &k);
     store.step(at(1), &k, first.token, 1).unwrap();
     store.fail(at(2), &k, first.token).unwrap();
@@ -365,7 +379,8 @@ fn a_failure_after_a_step_leaves_the_step() {
 
 #[test]
 fn completing_twice_changes_nothing() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let attempt = run(&mut store, 0, &k);
     complete(&mut store, 1, &k, attempt.token, body("first")).unwrap();
     let too_long = Bytes::from(vec![0; 1 << 20]);
@@ -389,7 +404,8 @@ fn completing_twice_changes_nothing() {
 
 #[test]
 fn a_token_of_another_key_is_unknown() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let other = run(&mut store, 0, &key("other"));
     for token in [AttemptToken(0), other.token, AttemptToken(u64::MAX)] {
         assert_eq!(
@@ -408,7 +424,8 @@ fn a_token_of_another_key_is_unknown() {
 
 #[test]
 fn an_abandoned_key_is_forgotten_in_the_end() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let lost = run(&mut store, 0, &k);
     assert!(store.next_expiry().is_some_and(|end| end <= at(10_100)));
     let mut later = store.clone();
@@ -444,7 +461,8 @@ fn tokens_end_in_a_refusal() {
 
 #[test]
 fn time_at_its_end() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     run(&mut store, u64::MAX, &k);
     // At `Instant::MAX` every lease has expired.
     assert!(!run(&mut store, u64::MAX, &k).takeover);
@@ -498,7 +516,8 @@ fn tombstones_at_the_end_of_time() {
 /// Powertools TypeScript #5678 took over an attempt without a deadline at once, and #53 never did.
 #[test]
 fn no_lease_given() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let request = Request::new(&k, PRINT);
     let lease = store.policy().lease;
     assert!(matches!(store.claim(at(0), request), Ok(Claim::Run(_))));
@@ -525,7 +544,8 @@ fn no_lease_given() {
 /// To extend a lease never makes it shorter.
 #[test]
 fn extending_never_shortens() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let attempt = run(&mut store, 0, &k);
     let until = store.extend(at(50), &k, attempt.token, LEASE).unwrap();
     assert_eq!(until, at(150));

@@ -75,7 +75,8 @@ fn tombstones_say_that_it_was_applied() {
         ..Limits::default()
     };
     let mut store = start(0, limits, dropping());
-    let (a, b) = (key("a"), key("b"));
+    let a = key("a");
+    let b = key("b");
     let token = apply(&mut store, 0, &a, "x");
     run(&mut store, 10, &b);
     assert_eq!((store.len(), store.tombstones()), (1, 1));
@@ -309,7 +310,8 @@ fn a_key_of_the_future() {
 
 #[test]
 fn acknowledging_again() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     apply(&mut store, 0, &k, "x");
     let other = store.acknowledge(at(1), &k, OTHER);
     assert_eq!(other, Err(AcknowledgeError::Mismatch));
@@ -324,7 +326,8 @@ fn acknowledging_again() {
 
 #[test]
 fn acknowledged_before_it_completed() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let unknown = Err(AcknowledgeError::Unknown);
     assert_eq!(store.acknowledge(at(0), &k, PRINT), unknown);
     let attempt = run(&mut store, 0, &k);

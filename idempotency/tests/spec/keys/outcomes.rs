@@ -20,7 +20,8 @@ fn settle(
 
 #[test]
 fn what_a_retry_could_change_is_not_replayed() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let first = run(&mut store, 0, &k);
     let resumes = settle(&mut store, 1, &k, first.token, Class::Transient);
     assert_eq!(resumes, Completion::Resumes);
@@ -40,7 +41,8 @@ fn what_a_retry_could_change_is_not_replayed() {
 /// After an indeterminate outcome the next request takes over at once.
 #[test]
 fn an_indeterminate_outcome_is_in_doubt() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let first = run(&mut store, 0, &k);
     store.step(at(1), &k, first.token, 1).unwrap();
     let in_doubt = settle(&mut store, 2, &k, first.token, Class::Indeterminate);
@@ -102,7 +104,8 @@ fn each_class_is_remembered_as_the_policy_says() {
 
 #[test]
 fn a_new_policy_leaves_what_is_stored() {
-    let (mut store, k) = (store(), key("k"));
+    let mut store = store();
+    let k = key("k");
     let token = run(&mut store, 0, &k).token;
     settle(&mut store, 0, &k, token, Class::Success);
     let retain = Duration::from_nanos(10);

@@ -179,7 +179,8 @@ fn restore_at_every_prefix() {
             let answers: Vec<_> = replicas
                 .iter_mut()
                 .map(|store| {
-                    let (done, token) = (&chosen.0, chosen.1);
+                    let done = &chosen.0;
+                    let token = chosen.1;
                     let request = Request::new(&k, PRINT).lease(Duration::from_nanos(30));
                     match kind {
                         0..3 => format!("{:?}", store.claim(at(now), request)),

@@ -39,7 +39,9 @@ fn room_for_the_response_is_reserved() {
         all_response_bytes: 10,
         ..Limits::default()
     });
-    let (a, b, c) = (key("a"), key("b"), key("c"));
+    let a = key("a");
+    let b = key("b");
+    let c = key("c");
     let first = run(&mut store, 0, &a);
     let second = run(&mut store, 0, &b);
     assert_eq!(

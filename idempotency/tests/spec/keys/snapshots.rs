@@ -58,7 +58,8 @@ fn sample() -> KeyStore {
     run(&mut store, 1, &key("1", "taken-over"), None);
     let doubtful = key("2", "doubtful");
     run(&mut store, 1, &doubtful, None);
-    let (replayable, applied) = (key("", "replayable"), key("4", "applied"));
+    let replayable = key("", "replayable");
+    let applied = key("4", "applied");
     let attempt = run(&mut store, 2, &replayable, None);
     complete(&mut store, 3, &replayable, attempt, Class::Success);
     let attempt = run(&mut store, 2, &applied, Some(2));
@@ -419,10 +420,8 @@ fn the_secret_and_the_order_do_not_show_in_the_bytes() {
         }
         store
     };
-    let (one, other) = (
-        fill([1, 2], &mut names.iter()),
-        fill([3, 4], &mut names.iter()),
-    );
+    let one = fill([1, 2], &mut names.iter());
+    let other = fill([3, 4], &mut names.iter());
     assert_eq!(one.snapshot(), other.snapshot());
     assert_eq!(one, other);
     let restored = KeyStore::restore(&one.snapshot()).unwrap();

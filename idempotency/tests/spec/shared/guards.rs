@@ -24,7 +24,8 @@ fn a_panic_does_not_free_the_key() {
     let store = store();
     let key = key("k");
     let handler = {
-        let (store, key) = (store.clone(), key.clone());
+        let store = store.clone();
+        let key = key.clone();
         std::thread::spawn(move || {
             let _running = run(&store, 0, &key);
             panic!("in the handler, as is planned");

@@ -456,7 +456,9 @@ fn history(seed: u64) -> (Vec<Event>, Vec<Told>, Vec<Waiter>, SharedStore) {
     assert_eq!(store.shards(), 4);
     let ticks = AtomicU64::new(0);
     let barrier = Barrier::new(THREADS as usize);
-    let (mut events, mut told, mut waiters) = (Vec::new(), Vec::new(), Vec::new());
+    let mut events = Vec::new();
+    let mut told = Vec::new();
+    let mut waiters = Vec::new();
     let run = |number: u64| {
         let mut thread = Thread {
             store: store.clone(),
@@ -498,7 +500,8 @@ fn history(seed: u64) -> (Vec<Event>, Vec<Told>, Vec<Waiter>, SharedStore) {
 
 #[test]
 fn the_answers_to_threads_are_linearizable() {
-    let (mut attempts, mut overlaps) = (0, 0);
+    let mut attempts = 0;
+    let mut overlaps = 0;
     for seed in 0..12 {
         let (events, ..) = history(seed);
         for number in 0..KEYS {

@@ -171,7 +171,8 @@ fn the_number_of_waiting_tasks_is_limited() {
         ..SharedOptions::default()
     };
     let store = start(Limits::default(), Policy::default(), options);
-    let (one, two) = (key("one"), key("two"));
+    let one = key("one");
+    let two = key("two");
     let running = (run(&store, 0, &one), run(&store, 0, &two));
     let first = Task::new(wait(&store, 0, &one));
     let mut second = Task::new(wait(&store, 0, &two));

@@ -188,7 +188,8 @@ impl Job<'_> {
         }
         if self.is_hopeless(seen, due.start, now) {
             if self.close(seen).await? {
-                let (slot, attempts) = (key.name(), seen.tries);
+                let slot = key.name();
+                let attempts = seen.tries;
                 tracing::warn!(slot, attempts, "the job gives up a slot that is not done");
             }
             return Ok(Duration::ZERO);

@@ -217,7 +217,8 @@ impl Restoring {
         }
         let main = self.table.records.add_name(name);
         let asked = FencingToken(input.bytes.u64()?);
-        let (until, number) = (input.bytes.instant()?, input.bytes.u64()?);
+        let until = input.bytes.instant()?;
+        let number = input.bytes.u64()?;
         if number != 0 {
             self.use_number(input, number)?;
             self.table.records.contention_mut(main).delayed = Some((until, number));
@@ -254,7 +255,9 @@ impl Restoring {
             count: input.bytes.u32()?,
             ..Grants::default()
         };
-        let (mut last, mut exclusive, mut held) = (FencingToken::NONE, 0, 0);
+        let mut last = FencingToken::NONE;
+        let mut exclusive = 0;
+        let mut held = 0;
         for _ in 0..grants.count {
             let owner = input.text()?;
             let request = input.bytes.u128()?;
@@ -264,7 +267,9 @@ impl Restoring {
             }
             last = token;
             let kind = input.bytes.u8()?;
-            let (phase, is_shared, is_beside) = (kind & 3, kind & 4 != 0, kind & 8 != 0);
+            let phase = kind & 3;
+            let is_shared = kind & 4 != 0;
+            let is_beside = kind & 8 != 0;
             if kind > 15 || (is_beside && !is_shared) {
                 return input.invalid("the kind of the grant is unknown");
             }
@@ -333,7 +338,8 @@ impl Restoring {
         } else {
             Lifetime::Session(self.find_session(input, lifetime)?)
         };
-        let (lock_delay, until) = (input.bytes.duration()?, input.bytes.instant()?);
+        let lock_delay = input.bytes.duration()?;
+        let until = input.bytes.instant()?;
         let records = &mut self.table.records;
         if records.request_state(main, owner, request).is_some() {
             return input.invalid("a request waits twice");
@@ -370,7 +376,8 @@ impl Restoring {
         let mut last = FencingToken::NONE;
         self.grants.sort_unstable_by_key(|grant| grant.new.token);
         for grant in core::mem::take(&mut self.grants) {
-            let (record, token) = (grant.record, grant.new.token);
+            let record = grant.record;
+            let token = grant.new.token;
             let invalid = |what| Err(RestoreError::Invalid { record, what });
             if token == last {
                 return invalid("two grants have the same token");

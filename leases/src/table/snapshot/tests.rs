@@ -29,7 +29,8 @@ fn sample() -> LeaseTable {
 /// yield.
 fn crowded() -> LeaseTable {
     let mut table = LeaseTable::new(Limits::default());
-    let (at, ttl) = (Instant::from_millis, Duration::from_secs(10));
+    let at = Instant::from_millis;
+    let ttl = Duration::from_secs(10);
     let closed = table.open_session(at(0), ttl).unwrap().session;
     let session = table.open_session(at(0), ttl * 2).unwrap().session;
     table.watch(at(0), "d", session).unwrap();
@@ -212,7 +213,8 @@ fn a_grant_that_lasts_no_time_at_all_is_not_held_beside_the_next() {
         ..Limits::default()
     };
     let mut table = LeaseTable::new(limits);
-    let (at, ttl) = (Instant::from_millis, Duration::from_secs(10));
+    let at = Instant::from_millis;
+    let ttl = Duration::from_secs(10);
     table.acquire(at(0), "a", "ann", ttl).unwrap();
     let bob = Acquire::new("a", "bob", Duration::ZERO).wait(ttl * 2);
     assert_eq!(table.acquire_with(at(1), &bob).unwrap().grant(), None);

@@ -432,7 +432,8 @@ fn a_waiting_candidate_campaigns_when_it_learns_that_there_is_no_leader() {
 /// observers.
 #[test]
 fn random_elections() {
-    let (mut terms, mut refused) = (0, 0);
+    let mut terms = 0;
+    let mut refused = 0;
     for seed in seeds(0..bound(3, 30)) {
         let (these, late) = world::run(seed);
         terms += these;

@@ -186,7 +186,8 @@ impl State {
 
     fn deliver(&mut self, Message { request, answer }: Message) {
         let now = self.now();
-        let (ticket, ask) = (request.ticket, request.ask);
+        let ticket = request.ticket;
+        let ask = request.ask;
         let Some(answer) = answer else {
             let answer = Some(self.decide(ask));
             return self.in_flight.push(Message { request, answer });

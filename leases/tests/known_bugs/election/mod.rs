@@ -54,14 +54,17 @@ proptest! {
         config.holder.progress_within = Some(Duration::from_secs(4));
         let mut candidate = Candidate::new(config, Incarnation(1), 7).unwrap();
         let mut now = cases::at(0);
-        let (mut leads, mut newest, mut last) = (None, FencingToken::NONE, FencingToken::NONE);
+        let mut leads = None;
+        let mut newest = FencingToken::NONE;
+        let mut last = FencingToken::NONE;
         for (call, time, number, term) in calls {
             now = if far {
                 Instant::from_nanos(time)
             } else {
                 now + Duration::from_millis(time % 3_000)
             };
-            let (ticket, term) = (Ticket(number % 40), FencingToken(term));
+            let ticket = Ticket(number % 40);
+            let term = FencingToken(term);
             let remaining = Duration::from_nanos(number);
             let name = ["ann", "bob"][number as usize % 2];
             match call {

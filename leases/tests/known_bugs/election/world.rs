@@ -299,7 +299,8 @@ impl World {
             self.on_the_way.insert((at, self.sent), (to, message));
             return;
         }
-        let (candidate, own) = (&mut player.candidate, player.incarnation);
+        let candidate = &mut player.candidate;
+        let own = player.incarnation;
         match message {
             Message::Granted(incarnation, request, term, remaining) if incarnation == own => {
                 let ticket = request.ticket;

@@ -85,7 +85,8 @@ fn a_renewal_after_a_takeover_ends_the_stretch_immediately() {
 
 /// The first true time after `after` from which on `is_so` holds. It must hold a minute later.
 fn first(after: Truth, is_so: impl Fn(Truth) -> bool) -> Truth {
-    let (mut not_yet, mut so) = (after, after + 60 * SECOND);
+    let mut not_yet = after;
+    let mut so = after + 60 * SECOND;
     assert!(!is_so(not_yet) && is_so(so));
     while so - not_yet > 1 {
         let middle = not_yet + (so - not_yet) / 2;
@@ -112,10 +113,8 @@ fn overlaps(bound: Drift, holders: u64, grantors: u64) -> bool {
         margin: Duration::from_nanos(3),
         ..HolderConfig::new(TTL)
     };
-    let (slow, fast) = (
-        clock(900 * SECOND, -(holders as i32)),
-        clock(7 * SECOND, grantors as i32),
-    );
+    let slow = clock(900 * SECOND, -(holders as i32));
+    let fast = clock(7 * SECOND, grantors as i32);
     let holder = granted(config, read(&slow, 0));
     let last = last_belief(&holder, &slow);
     let counted = read(&fast, last).since(read(&fast, 0));
@@ -147,7 +146,8 @@ fn an_observer_counts_from_the_last_change_and_adds_the_drift() {
         let ppb = ppm as i32 * 1_000;
         // The holder counts the whole time to live on a slow clock, from when it sends its write.
         // The observer's clock is fast, and is an hour ahead.
-        let (holders, observers) = (clock(0, -ppb), clock(3_600 * SECOND, ppb));
+        let holders = clock(0, -ppb);
+        let observers = clock(3_600 * SECOND, ppb);
         let written = read(&holders, SECOND);
         let mut observer = Observer::new(drift);
         assert!(!observer.is_over(read(&observers, SECOND)));
@@ -234,7 +234,8 @@ fn a_check_is_good_for_the_margin_and_no_longer() {
 
     // A pause is longer than any margin: the write comes after that of the successor.
     assert!(safe.is_safe(at(9_000)));
-    let (mut fence, successor) = (Fence::new(), FencingToken(34));
+    let mut fence = Fence::new();
+    let successor = FencingToken(34);
     fence.raise(successor).unwrap();
     assert!(fence.check_and_raise(TOKEN).is_err());
 }
@@ -563,7 +564,8 @@ pub(crate) fn random_schedule(seed: u64, seconds: u64) -> usize {
         let ppb = [ppb, -ppb, 0][(seed as usize + player) % 3];
         world.players[number].other = Some(clock(other, ppb));
     }
-    let (mut held, mut cut) = (0, 0_u32);
+    let mut held = 0;
+    let mut cut = 0_u32;
     for _ in 0..seconds * 10 {
         cut = cut.saturating_sub(1);
         world.network.loses = if cut > 0 { 1 } else { loses };

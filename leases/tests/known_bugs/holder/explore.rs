@@ -173,7 +173,8 @@ impl State {
     fn deliver(&mut self, message: Message) {
         let now = self.now();
         let Message { request, answer } = message;
-        let (holder, ticket) = (&mut self.holder, request.ticket);
+        let holder = &mut self.holder;
+        let ticket = request.ticket;
         match (answer, request.ask) {
             (None, ask) => {
                 let grantor_now = self.grantor_now();

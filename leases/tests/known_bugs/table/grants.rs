@@ -486,7 +486,8 @@ fn a_million_leases_that_expire_together_end_in_slices() {
     // A renewal arrives when all other leases have expired, but were not ended yet.
     let renewed = table.renew(at(10), "other", other.token, TTL).unwrap();
     assert_eq!(table.leases(at(10)).count(), 1);
-    let (mut slices, mut last) = (0, 0);
+    let mut slices = 0;
+    let mut last = 0;
     while table.sort_ended(1_000) {
         slices += 1;
     }
@@ -584,7 +585,8 @@ fn a_full_table_refuses_new_names_until_one_has_ended() {
 fn a_request_over_a_limit_is_refused_with_the_limit_and_changes_nothing() {
     let mut table = table();
     let long = "x".repeat(256);
-    let (short_ttl, long_ttl) = (Duration::from_millis(999), Duration::from_secs(3_601));
+    let short_ttl = Duration::from_millis(999);
+    let long_ttl = Duration::from_secs(3_601);
     let before = table.clone();
     for (refused, says) in [
         (

@@ -407,7 +407,8 @@ fn events_beyond_the_bound_are_counted_and_change_no_answer() {
         }
     }
     assert_eq!(few.snapshot(), many.snapshot());
-    let (few, many) = (events(&mut few), events(&mut many));
+    let few = events(&mut few);
+    let many = events(&mut many);
     assert_eq!(few[..3], many[..3]);
     assert_eq!(few[3..], [LeaseEvent::Missed { count: 5 }]);
     assert_eq!(many.len(), 8);

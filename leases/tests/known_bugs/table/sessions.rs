@@ -196,7 +196,8 @@ fn leases_of_a_closed_session_count_as_released_immediately() {
     for is_freed in [false, true] {
         let (mut table, session) = with_leases(Limits::default(), 1);
         let lease = table.leases(at(1)).next().unwrap();
-        let (name, token) = (std::string::String::from(lease.name), lease.token);
+        let name = std::string::String::from(lease.name);
+        let token = lease.token;
         table.close_session(at(2), session).unwrap();
         if is_freed {
             table.expire(at(2));

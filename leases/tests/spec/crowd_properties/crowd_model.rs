@@ -274,7 +274,8 @@ impl Model {
         let Some(term) = self.term(now, ask, session) else {
             return Said::No;
         };
-        let (name, who) = (ask.name, (ask.owner, ask.request));
+        let name = ask.name;
+        let who = (ask.owner, ask.request);
         self.settle(name, now);
         let place = |model: &Self| {
             let mut queue = model.names[name].queue.iter();
@@ -327,7 +328,8 @@ impl Model {
         let Some(term) = self.term(now, ask, session) else {
             return Said::No;
         };
-        let (name, who) = (ask.name, (ask.owner, ask.request));
+        let name = ask.name;
+        let who = (ask.owner, ask.request);
         self.settle(name, now);
         let mut all = self.names[name].holders.clone();
         all.sort_unstable_by_key(|holder| holder.token);

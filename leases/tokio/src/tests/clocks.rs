@@ -73,7 +73,8 @@ async fn no_wall_clock_gets_a_living_lease_and_a_try_waits_for_one_renewal_at_mo
         let living = process(cells.clone(), 0).acquire("job").await.unwrap();
         for _ in 0..10 {
             sleep(Duration::from_secs(1)).await;
-            let (called, seconds) = (Instant::now(), started.elapsed().as_secs().cast_signed());
+            let called = Instant::now();
+            let seconds = started.elapsed().as_secs().cast_signed();
             let lease = process(cells.clone(), seconds + skew)
                 .try_acquire("job")
                 .await;

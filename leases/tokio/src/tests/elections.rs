@@ -19,7 +19,8 @@ async fn the_lease_is_free_after_a_stop_at_any_moment() {
         let other = process(&BreakableCells::new(store.inner.clone()));
         store.set(State::Slow(SECOND));
         for tenths in 0..70 {
-            let (leases, stop) = (process(&store), sleep(SECOND * tenths / 10));
+            let leases = process(&store);
+            let stop = sleep(SECOND * tenths / 10);
             let led = leases.lead_until("job", stop, |_| pending::<()>()).await;
             assert_eq!(led.unwrap(), None);
             assert_eq!(other.holder("job").await.unwrap(), None);
@@ -33,7 +34,8 @@ async fn the_lease_is_free_after_a_stop_at_any_moment() {
 #[tokio::test(start_paused = true)]
 async fn a_stop_waits_for_a_hanging_store_for_one_time_to_live() {
     for store in stores() {
-        let (leases, started) = (process(&store), Instant::now());
+        let leases = process(&store);
+        let started = Instant::now();
         let led = leases.lead_until("job", sleep(TTL / 2), async |_| {
             store.set(State::Hangs);
             pending::<()>().await;
@@ -46,7 +48,9 @@ async fn a_stop_waits_for_a_hanging_store_for_one_time_to_live() {
 #[tokio::test(start_paused = true)]
 async fn failed_work_lets_another_process_lead_and_then_starts_again() {
     for store in stores() {
-        let (ann, bob, leaders) = (process(&store), process(&store), Mutex::new(String::new()));
+        let ann = process(&store);
+        let bob = process(&store);
+        let leaders = Mutex::new(String::new());
         let work = async |name| {
             sleep(SECOND).await;
             let mut leaders = leaders.lock().unwrap();
@@ -72,7 +76,9 @@ async fn an_election_in_a_method_can_be_spawned() {
         }
 
         async fn run(self: &Arc<Self>) -> Result<[Option<usize>; 4], LeaseError> {
-            let (leases, stop, owned) = (&self.0, pending::<()>, Arc::clone(self));
+            let leases = &self.0;
+            let stop = pending::<()>;
+            let owned = Arc::clone(self);
             Ok([
                 leases.lead_until("a", stop(), |_| self.work()).await?,
                 leases
@@ -96,7 +102,8 @@ async fn an_election_in_a_method_can_be_spawned() {
 async fn a_missing_right_ends_calls_that_have_not_led() {
     for store in stores() {
         let other = process(&BreakableCells::new(store.inner.clone()));
-        let (leases, held) = (process(&store), other.acquire("job").await.unwrap());
+        let leases = process(&store);
+        let held = other.acquire("job").await.unwrap();
         let (waited, ()) = tokio::join!(timeout(TTL, leases.acquire("job")), async {
             sleep(TTL / 2).await;
             store.set(State::Forbids);
@@ -125,7 +132,8 @@ async fn a_missing_right_ends_calls_that_have_not_led() {
 async fn a_missing_right_ends_neither_a_term_nor_a_call_that_has_led() {
     for (outage, expected) in [(TTL * 7 / 10, 1), (TTL * 5, 2)] {
         let [store, _] = stores();
-        let (leases, terms) = (process(&store), Mutex::new(0));
+        let leases = process(&store);
+        let terms = Mutex::new(0);
         let stop = async {
             sleep(SECOND).await;
             store.set(State::Forbids);
@@ -146,7 +154,8 @@ async fn a_missing_right_ends_neither_a_term_nor_a_call_that_has_led() {
 async fn a_standby_outlasts_the_rotation_of_a_password() {
     for store in stores() {
         let other = process(&BreakableCells::new(store.inner.clone()));
-        let (leases, held) = (process(&store), other.acquire("job").await.unwrap());
+        let leases = process(&store);
+        let held = other.acquire("job").await.unwrap();
         let (led, ()) = tokio::join!(leases.lead("job", async |_| 7), async {
             for state in [State::Works, State::Forbids, State::Works] {
                 store.set(state);
@@ -163,7 +172,8 @@ async fn a_standby_outlasts_the_rotation_of_a_password() {
 async fn a_missing_right_still_ends_a_call_soon_after_one_time_to_live() {
     let [store, _] = stores();
     let other = process(&BreakableCells::new(store.inner.clone()));
-    let (leases, _held) = (process(&store), other.acquire("job").await.unwrap());
+    let leases = process(&store);
+    let _held = other.acquire("job").await.unwrap();
     let (waited, ()) = tokio::join!(timeout(TTL * 3, leases.acquire("job")), async {
         sleep(TTL * 5 / 4).await;
         store.set(State::Forbids);

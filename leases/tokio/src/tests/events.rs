@@ -182,7 +182,8 @@ async fn each_call_of_the_store_is_timed_with_its_result() {
         ann.holder("job").await.unwrap_err();
     }
 
-    let (mut lines, mut calls) = (Vec::new(), 0);
+    let mut lines = Vec::new();
+    let mut calls = 0;
     for (key, _, _, value) in recorder.snapshotter().snapshot().into_vec() {
         if let DebugValue::Histogram(seconds) = value {
             let labels = key.key().labels();

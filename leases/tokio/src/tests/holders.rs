@@ -114,7 +114,8 @@ async fn a_revoked_holder_stops_at_its_next_renewal_and_its_release_frees_nothin
 async fn a_revocation_lasts_as_long_as_the_grant_would_have() {
     for after in [Duration::ZERO, TTL / 2, TTL - Duration::from_millis(1)] {
         for store in stores() {
-            let (cut, operator) = (BreakableCells::new(store.inner.clone()), process(&store));
+            let cut = BreakableCells::new(store.inner.clone());
+            let operator = process(&store);
             let lease = process(&cut).acquire("job").await.unwrap();
             cut.set(State::Hangs);
             operator.holder("job").await.unwrap();

@@ -43,7 +43,8 @@ async fn acquire_soon(leases: &Leases) -> Lease {
 #[tokio::test(start_paused = true)]
 async fn one_process_holds_the_lease_and_the_next_gets_it_with_a_larger_token() {
     for store in stores() {
-        let (ann, bob) = (process(&store), process(&store));
+        let ann = process(&store);
+        let bob = process(&store);
         let first = ann.acquire("job").await.unwrap();
         assert!(first.is_held());
         assert!(bob.try_acquire("job").await.unwrap().is_none());
@@ -112,7 +113,8 @@ async fn slow_answers_do_not_make_the_holder_believe_in_a_longer_lease() {
 #[tokio::test(start_paused = true)]
 async fn a_repeated_request_does_not_make_the_holder_believe_in_a_longer_lease() {
     for store in stores() {
-        let (ann, other) = (process(&store), BreakableCells::new(store.inner.clone()));
+        let ann = process(&store);
+        let other = BreakableCells::new(store.inner.clone());
         store.set(State::LosesAnswers);
         let watching = async {
             while store.inner.is_empty() {
@@ -179,7 +181,8 @@ async fn errors_do_not_end_the_renewals() {
 #[tokio::test(start_paused = true)]
 async fn work_is_dropped_before_somebody_else_can_hold_the_lease() {
     for store in stores() {
-        let (ann, bob) = (process(&store), BreakableCells::new(store.inner.clone()));
+        let ann = process(&store);
+        let bob = BreakableCells::new(store.inner.clone());
         let lease = ann.acquire("job").await.unwrap();
         store.set(State::Hangs);
         let is_dropped = Arc::new(AtomicBool::new(false));
@@ -206,7 +209,8 @@ async fn work_is_dropped_before_somebody_else_can_hold_the_lease() {
 #[tokio::test(start_paused = true)]
 async fn a_release_during_a_renewal_frees_the_lease() {
     for store in stores() {
-        let (ann, bob) = (process(&store), process(&store));
+        let ann = process(&store);
+        let bob = process(&store);
         let lease = ann.acquire("job").await.unwrap();
         store.set(State::Slow(Duration::from_secs(1)));
         let calls = store.calls();
@@ -298,7 +302,8 @@ async fn the_record_says_how_long_the_lease_lasts() {
 #[tokio::test(start_paused = true)]
 async fn a_lease_that_is_renewed_is_never_taken_over() {
     for store in stores() {
-        let (ann, bob) = (process(&store), process(&store));
+        let ann = process(&store);
+        let bob = process(&store);
         let lease = ann.acquire("job").await.unwrap();
         assert!(timeout(20 * TTL, bob.acquire("job")).await.is_err());
         assert!(lease.is_held());
@@ -327,7 +332,8 @@ async fn callers_that_never_wait_get_a_dead_lease() {
 #[tokio::test(start_paused = true)]
 async fn one_release_is_enough_and_cancelled_requests_leave_nothing() {
     for store in stores() {
-        let (ann, bob) = (process(&store), process(&store));
+        let ann = process(&store);
+        let bob = process(&store);
         let lease = ann.acquire("job").await.unwrap();
         sleep(5 * TTL).await;
         lease.release().await;
@@ -389,7 +395,8 @@ async fn a_hundred_that_wait_ask_about_once_a_second_and_all_get_their_turn() {
     let turns = Arc::new(Mutex::new(Vec::new()));
     let mut tasks = tokio::task::JoinSet::new();
     for _ in 0..100 {
-        let (leases, turns) = (process(&store), Arc::clone(&turns));
+        let leases = process(&store);
+        let turns = Arc::clone(&turns);
         tasks.spawn(async move {
             let lease = leases.acquire("job").await.unwrap();
             turns.lock().unwrap().push(lease.token());

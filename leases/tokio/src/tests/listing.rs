@@ -118,7 +118,8 @@ impl Generated {
 
 impl CellStore for Generated {
     fn load<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<Seen, CellError>> {
-        let (version, value) = (Version(1), self.held(key));
+        let version = Version(1);
+        let value = self.held(key);
         let entry = Some(Entry { version, value });
         Box::pin(async { Ok(Seen { entry, time: None }) })
     }
@@ -158,7 +159,8 @@ fn a_listing_of_a_million_cells_has_bounded_memory() {
         .start_paused(true)
         .build()
         .unwrap();
-    let (cells, mut count) = (Generated::new(), 0);
+    let cells = Generated::new();
+    let mut count = 0;
     let memory = allocation_counter::measure(|| {
         runtime.block_on(async {
             let leases = Leases::on_this_runtime(cells.clone());

@@ -33,10 +33,14 @@ async fn waiter(leases: Leases) -> JoinHandle<Lease> {
 async fn tasks_get_the_lock_in_order_without_a_pause_or_a_herd() {
     for store in stores() {
         store.set(State::Slow(CALL));
-        let (leases, order) = (process(&store), Arc::new(Mutex::new(Vec::new())));
-        let (first, mut tasks) = (leases.acquire("job").await.unwrap(), JoinSet::new());
+        let leases = process(&store);
+        let order = Arc::new(Mutex::new(Vec::new()));
+        let first = leases.acquire("job").await.unwrap();
+        let mut tasks = JoinSet::new();
         for task in 0..20 {
-            let (leases, store, order) = (leases.clone(), store.clone(), Arc::clone(&order));
+            let leases = leases.clone();
+            let store = store.clone();
+            let order = Arc::clone(&order);
             tasks.spawn(async move {
                 for _ in 0..3 {
                     let lease = beside(&leases, &store).acquire("job").await.unwrap();
@@ -50,7 +54,8 @@ async fn tasks_get_the_lock_in_order_without_a_pause_or_a_herd() {
             sleep(CALL * 2).await;
         }
         first.release().await;
-        let (started, calls) = (Instant::now(), store.calls());
+        let started = Instant::now();
+        let calls = store.calls();
         tasks.join_all().await;
         assert_eq!(*order.lock().unwrap(), Vec::from_iter(0..20).repeat(3));
         assert!(started.elapsed() <= (WORK + CALL * 3) * 60);
@@ -62,7 +67,8 @@ async fn tasks_get_the_lock_in_order_without_a_pause_or_a_herd() {
 async fn a_release_wakes_a_request_of_another_leases_value() {
     let [store, _] = stores();
     let leases = || Leases::new(store.clone()).with_ttl(HOUR);
-    let (first, other) = (leases().acquire("woken").await.unwrap(), leases());
+    let first = leases().acquire("woken").await.unwrap();
+    let other = leases();
     let calls = store.calls();
     let (second, ()) = tokio::join!(soon("the lease", other.acquire("woken")), async {
         until("a refusal", || store.calls() > calls).await;
@@ -74,7 +80,8 @@ async fn a_release_wakes_a_request_of_another_leases_value() {
 #[tokio::test(start_paused = true)]
 async fn a_release_while_a_refusal_is_on_its_way_is_not_missed() {
     let [store, _] = stores();
-    let (leases, slow) = (process(&store), BreakableCells::new(store.inner.clone()));
+    let leases = process(&store);
+    let slow = BreakableCells::new(store.inner.clone());
     let first = leases.acquire("job").await.unwrap();
     slow.set(State::Slow(CALL * 3));
     let second = waiter(beside(&leases, &slow)).await;
@@ -102,7 +109,8 @@ async fn requests_that_are_cancelled_or_hang_or_use_another_store_are_passed_ove
 #[tokio::test(start_paused = true)]
 async fn busy_tasks_do_not_starve_another_process() {
     for store in stores() {
-        let (busy, mut tasks) = (process(&store), JoinSet::new());
+        let busy = process(&store);
+        let mut tasks = JoinSet::new();
         for leases in [busy.clone(), busy.clone(), busy] {
             tasks.spawn(async move {
                 while let Ok(_lease) = leases.acquire("job").await {
@@ -143,7 +151,8 @@ async fn with_the_preset_no_caller_of_two_processes_waits_long() {
 #[tokio::test(start_paused = true)]
 async fn try_acquire_succeeds_right_after_a_drop() {
     for store in stores() {
-        let (leases, fast) = (process(&store), BreakableCells::new(store.inner.clone()));
+        let leases = process(&store);
+        let fast = BreakableCells::new(store.inner.clone());
         store.set(State::Slow(WORK));
         drop(leases.acquire("job").await.unwrap());
         let again = beside(&leases, &fast).try_acquire("job").await;

@@ -280,7 +280,8 @@ async fn release(world: &World, lease: Lease, process: u64) {
     let input = In::Release {
         token: lease.token().0,
     };
-    let (called, was_held) = (world.now(), lease.is_held());
+    let called = world.now();
+    let was_held = lease.is_held();
     lease.release().await;
     let returned = world.now();
     // Later than the margin of the lease, it may have expired instead.

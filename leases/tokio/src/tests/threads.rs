@@ -68,7 +68,9 @@ async fn a_thread_is_reused_only_after_its_tasks_have_ended() {
 
 #[tokio::test]
 async fn users_share_a_thread_only_at_the_limit() {
-    let (threads, mut users, mut seen) = (Threads::new(), Vec::new(), HashSet::new());
+    let threads = Threads::new();
+    let mut users = Vec::new();
+    let mut seen = HashSet::new();
     for count in 1..100 {
         let user = threads.take();
         seen.insert(thread_of(&user).await);

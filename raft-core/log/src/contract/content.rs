@@ -84,11 +84,13 @@ impl Content {
     /// store with this content must not return.
     pub(super) fn differences(&self, found: &Self) -> [Option<String>; 4] {
         let hard_state = || {
-            let (found, expected) = (vote(found.hard_state), vote(self.hard_state));
+            let found = vote(found.hard_state);
+            let expected = vote(self.hard_state);
             instead(&found, &expected)
         };
         let snapshot = || {
-            let (found, expected) = (found.newest_snapshot(), self.newest_snapshot());
+            let found = found.newest_snapshot();
+            let expected = self.newest_snapshot();
             instead(&format!("the snapshot at {found}"), &expected.to_string())
         };
         let entries = || instead(&outline(&found.entries), &self.outline());

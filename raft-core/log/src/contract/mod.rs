@@ -55,7 +55,8 @@ where
     S: LogStore,
     E: Into<StoreError>,
 {
-    let (mut random, mut open) = (SplitMix64::new(seed), opener(open));
+    let mut random = SplitMix64::new(seed);
+    let mut open = opener(open);
     let mut history = begin(&mut open()?)?;
     let mut store = open()?;
     for _ in 0..STEPS {
@@ -89,7 +90,8 @@ where
     S: LogStore,
     E: Into<StoreError>,
 {
-    let (mut random, mut open) = (SplitMix64::new(seed), opener(open));
+    let mut random = SplitMix64::new(seed);
+    let mut open = opener(open);
     let mut history = begin(&mut open()?)?;
     for _ in 0..FAILURES {
         let mut store = open()?;

@@ -26,7 +26,8 @@ impl Step {
     /// A call that is legal for a store with this content. Depends only on `random`, the hard
     /// state, the snapshot and the entries after it.
     pub(super) fn draw(content: &Content, random: &mut SplitMix64) -> Self {
-        let (last, snapshot) = (content.last().index, content.newest_snapshot().index);
+        let last = content.last().index;
+        let snapshot = content.newest_snapshot().index;
         let after_snapshot = last.0.saturating_sub(snapshot.0);
         let term = content.hard_state.term;
         let next_term = HardState {

@@ -180,7 +180,8 @@ impl Content {
             let bytes = self.snapshot_bytes;
             return Some(Piece::Snapshot { place, bytes });
         }
-        let (mut spans, mut bytes) = (Vec::new(), 0);
+        let mut spans = Vec::new();
+        let mut bytes = 0;
         for span in self.spans.iter().skip_while(|span| span.place > through) {
             bytes += span.bytes as u64;
             if span.place > through || bytes > max_bytes && !spans.is_empty() {

@@ -135,7 +135,8 @@ impl SharedLog {
         folder: &Path,
         damage: String,
     ) -> Result<Option<Repair>, StoreError> {
-        let (mut log, disk) = (self.group(group)?, &self.0.disk);
+        let mut log = self.group(group)?;
+        let disk = &self.0.disk;
         let mut identity = Identity::decode(&log.identity()?)?;
         let Some(record) = identity.disk.as_mut().filter(|record| record.has_peers()) else {
             return Ok(None);
@@ -209,7 +210,9 @@ impl LogStore for GroupLog {
         max_bytes: usize,
     ) -> Result<Vec<Entry>, StoreError> {
         let mut next = from.max(self.content(|content| content.purged.next()));
-        let (mut back, mut found, mut left) = (None, Vec::new(), max_bytes);
+        let mut back = None;
+        let mut found = Vec::new();
+        let mut left = max_bytes;
         let find = |content: &Content, next| {
             let span = content.span_from(next)?;
             let wanted = span.first.max(next)..=span.last.min(to);

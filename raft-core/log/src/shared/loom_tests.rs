@@ -45,7 +45,8 @@ fn a_write_is_durable_when_its_sync_returns() {
         let disk = Arc::new(TestDisk::default());
         let log = open_shared(&disk).unwrap();
         let threads = [1, 2].map(|id| {
-            let (disk, mut group) = (Arc::clone(&disk), group(&log, id));
+            let disk = Arc::clone(&disk);
+            let mut group = group(&log, id);
             spawn(move || {
                 group.write(&entries(id, 1..=2)).unwrap();
                 group.sync().unwrap();
@@ -97,7 +98,8 @@ fn during_a_compaction(meanwhile: fn(&mut GroupLog) -> Vec<Entry>) {
     model(move || {
         let disk = prepared.copy();
         let log = open_shared(&disk).unwrap();
-        let (mut quiet, mut busy) = (group(&log, 1), group(&log, 2));
+        let mut quiet = group(&log, 1);
+        let mut busy = group(&log, 2);
         // After a sync, reads use the files.
         quiet.sync().unwrap();
         assert!(busy.free_space().unwrap());

@@ -176,7 +176,8 @@ impl SharedLog {
                 return Err(Malformed::MissingEntry(next).into());
             }
             for frame in frames {
-                let (place, encoded) = (frame.position.index, frame_of(frame)?);
+                let place = frame.position.index;
+                let encoded = frame_of(frame)?;
                 let (group, frame) = Frame::decode(encoded.clone())?;
                 let key = groups.find_or_add(group);
                 let slot = &mut groups[key];
@@ -507,7 +508,8 @@ mod tests {
     #[test]
     fn heads_have_version_2_only_with_metadata() {
         let heads = |version: u8, metadata: &[u8]| {
-            let (group, length) = (7_u64.to_le_bytes(), 29 + metadata.len() as u32);
+            let group = 7_u64.to_le_bytes();
+            let length = 29 + metadata.len() as u32;
             let parts = [
                 &[version][..],
                 &group,

@@ -63,7 +63,8 @@ mod tests {
     fn groups_keep_their_newest_frames_while_there_is_room() {
         let mut room = 5;
         let kept = [(); 3].map(|()| {
-            let (mut group, places) = (Preloaded::default(), [1, 2, 3, 4].map(Index));
+            let mut group = Preloaded::default();
+            let places = [1, 2, 3, 4].map(Index);
             for place in places {
                 group.push(place, "x".into(), 3, &mut room);
             }

@@ -146,7 +146,8 @@ impl Model {
 #[test]
 fn compactions_between_writes_and_crashes_lose_nothing() {
     for seed in seeds(0..bound(1, 12)) {
-        let (disk, mut random) = (TestDisk::default(), SplitMix64::new(seed));
+        let disk = TestDisk::default();
+        let mut random = SplitMix64::new(seed);
         let log = open_shared(&disk).unwrap();
         let model = |id| Model {
             log: log.group(GroupId(id)).unwrap(),

@@ -337,7 +337,8 @@ impl Run {
     }
 
     fn check_reads(&self, random: &mut SplitMix64) {
-        let (start, last) = (self.log.start().index.0, self.log.last().index.0);
+        let start = self.log.start().index.0;
+        let last = self.log.last().index.0;
         assert_eq!(self.log.last(), self.now().last());
         let from = start + 1 + random.below(last - start + 1);
         let to = from + random.below(20);

@@ -15,7 +15,8 @@ fn voters(ids: impl IntoIterator<Item = u64>) -> Membership {
 fn the_first_claim_fixes_the_owner_and_the_founders() {
     let disk = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
-    let (founders, grown) = (voters(1..=3), voters(1..=5));
+    let founders = voters(1..=3);
+    let grown = voters(1..=5);
     // `founders` does not claim the log.
     assert_eq!(log.founders(NodeId(9), &grown).unwrap(), grown);
     assert_eq!(log.claim(NodeId(1), &founders).unwrap(), founders);
@@ -52,9 +53,11 @@ fn a_member_that_joined_never_has_founders() {
 
 #[test]
 fn the_record_of_the_disk_has_the_founders_if_the_owner_is_lost() {
-    let (founders, nobody) = (voters(1..=2), Membership::default());
+    let founders = voters(1..=2);
+    let nobody = Membership::default();
     for (id, since, own) in [(1, 0, &founders), (3, 7, &nobody), (2, 7, &nobody)] {
-        let (disk, id) = (TestDisk::default(), NodeId(id));
+        let disk = TestDisk::default();
+        let id = NodeId(id);
         let (mut log, _) = open(&disk).unwrap();
         let mut record = DiskRecord::new(DiskId(1));
         record.state = DiskState::Admitted {
@@ -78,7 +81,8 @@ fn the_record_of_the_disk_has_the_founders_if_the_owner_is_lost() {
 
 #[test]
 fn a_first_start_that_crashed_can_be_repeated() {
-    let (mine, others) = (voters(1..=3), voters(1..=5));
+    let mine = voters(1..=3);
+    let others = voters(1..=5);
     let start = |disk: &TestDisk| -> Option<()> {
         open(disk).ok()?.0.claim(NodeId(1), &mine).ok().map(drop)
     };

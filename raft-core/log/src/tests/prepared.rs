@@ -16,7 +16,8 @@ fn the_log_can_be_used_while_a_snapshot_is_written() {
     log.sync().unwrap();
     assert_eq!(log.latest_snapshot().unwrap(), None);
     // Saving only renames the file and syncs the directory, whatever the size of the snapshot.
-    let (before, changes) = (disk.writes_and_syncs(), disk.operations());
+    let before = disk.writes_and_syncs();
+    let changes = disk.operations();
     log.save_prepared(prepared).unwrap();
     assert_eq!(disk.writes_and_syncs(), before);
     assert!(disk.operations() <= changes + 3);
@@ -57,7 +58,8 @@ fn a_snapshot_that_is_not_saved_leaves_no_file() {
     let writer = log.snapshot_writer();
     let taken = snapshot(at(1, 5), 9);
     // Two snapshots at the same position do not conflict.
-    let (first, second) = (writer.write(&taken), writer.write(&taken));
+    let first = writer.write(&taken);
+    let second = writer.write(&taken);
     assert_eq!(disk.files().len(), 4);
     drop(first);
     log.save_prepared(second.unwrap()).unwrap();
@@ -76,7 +78,8 @@ fn a_snapshot_that_is_not_saved_leaves_no_file() {
 
 #[test]
 fn a_prepared_snapshot_of_another_log_is_refused() {
-    let (disk, other) = (TestDisk::default(), TestDisk::default());
+    let disk = TestDisk::default();
+    let other = TestDisk::default();
     let (mut log, _) = open(&disk).unwrap();
     log.write(&entries(1, 1..=9)).unwrap();
     let (of_other, _) = open(&other).unwrap();

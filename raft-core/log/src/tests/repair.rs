@@ -197,7 +197,8 @@ fn a_log_that_was_set_aside_with_a_state_that_its_cluster_has_dropped_stays() {
     for has_state in [false, true] {
         let disk = filled(true);
         open(&disk).unwrap().0.remember(&record_in(7)).unwrap();
-        let (files, directory) = (disk.start(), Path::new(DIRECTORY));
+        let files = disk.start();
+        let directory = Path::new(DIRECTORY);
         if has_state {
             files.establish(&directory.join("set-aside")).unwrap();
         }
@@ -210,7 +211,8 @@ fn a_log_that_was_set_aside_with_a_state_that_its_cluster_has_dropped_stays() {
 #[test]
 fn the_snapshots_that_a_group_has_given_up_go_only_when_it_has_its_entries_again() {
     let disk = TestDisk::default();
-    let (group, folder) = (GroupId(1), Path::new(DIRECTORY).join("snapshots"));
+    let group = GroupId(1);
+    let folder = Path::new(DIRECTORY).join("snapshots");
     let identity = Identity {
         owner: None,
         disk: Some(record_in(7)),
@@ -297,7 +299,8 @@ fn a_power_failure_at_any_step_of_a_repair_changes_nothing_about_its_result() {
 #[test]
 fn a_damaged_snapshot_is_kept_whether_the_log_needs_it_or_not() {
     for (purged, intact) in [(0, at(2, LAST)), (50, Position::ZERO)] {
-        let (disk, name) = (filled(true), crate::snapshot::name(at(2, 50)));
+        let disk = filled(true);
+        let name = crate::snapshot::name(at(2, 50));
         let (mut log, _) = open(&disk).unwrap();
         log.save_snapshot(&snapshot(at(2, 50), 30)).unwrap();
         log.purge(Index(purged)).unwrap();
@@ -339,7 +342,8 @@ fn a_log_without_a_write_is_repaired() {
 }
 
 fn written_on(disk: &TestDisk) -> &TestDisk {
-    let (end, (mut log, _)) = (disk.bytes("end"), open(disk).unwrap());
+    let end = disk.bytes("end");
+    let (mut log, _) = open(disk).unwrap();
     (61..=62).for_each(|index| write(&mut log, &entries(2, index..=index)));
     disk.damage("end", |bytes| *bytes = end);
     disk

@@ -23,7 +23,8 @@ fn at_every_operation<T: Debug + PartialEq>(
     start: impl Fn(&TestDisk) -> Result<(u64, T), StoreError>,
 ) {
     for first in 0.. {
-        let (killed, mut acknowledged) = (TestDisk::new(first), 0);
+        let killed = TestDisk::new(first);
+        let mut acknowledged = 0;
         killed.fail_after(first);
         if work(&killed, &mut acknowledged).is_ok() {
             assert!(first > 40, "only {first} operations");
@@ -94,7 +95,8 @@ fn a_log_relies_only_on_what_is_durable() {
 fn a_shared_log_relies_only_on_what_is_durable() {
     let work = |disk: &TestDisk, acknowledged: &mut u64| {
         let log = open_shared(disk)?;
-        let (mut quiet, mut busy) = (log.group(GroupId(1))?, log.group(GroupId(2))?);
+        let mut quiet = log.group(GroupId(1))?;
+        let mut busy = log.group(GroupId(2))?;
         quiet.write(&entries(1, 1..=3))?;
         for last in (40..=280).step_by(40) {
             busy.write(&entries(1, last - 39..=last))?;
@@ -113,7 +115,8 @@ fn a_shared_log_relies_only_on_what_is_durable() {
     at_every_operation(work, |disk| {
         let log = open_shared(disk)?;
         let recover = |id| <dyn LogStore>::recover(&mut log.group(GroupId(id))?);
-        let (quiet, busy) = (recover(1)?, recover(2)?);
+        let quiet = recover(1)?;
+        let busy = recover(2)?;
         let last = busy.recovered.last.0;
         assert!(last == 0 || quiet.recovered.tail == entries(1, 1..=3).entries);
         Ok((last, (quiet, busy)))

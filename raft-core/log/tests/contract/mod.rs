@@ -65,7 +65,8 @@ fn the_log_in_memory_frees_purged_entries_and_opens_only_once() {
     let mut log = disk.open().unwrap();
     for index in [1, 2, 3].map(Index) {
         let term = Term(1);
-        let (position, payload) = (Position { term, index }, Payload::Empty);
+        let position = Position { term, index };
+        let payload = Payload::Empty;
         let persist = Persist {
             entries: vec![Entry { position, payload }].into(),
             ..Persist::default()

@@ -44,7 +44,8 @@ async fn main() -> Outcome {
     let root = hosts[0].create(ROOT, &ids[..3], Range::default()).await?;
 
     let store = Client::<Range>::new(ClientSettings::new(addresses.values()))?;
-    let (recorder, mut clients) = (SharedRecorder::new(10_000_000), JoinSet::new());
+    let recorder = SharedRecorder::new(10_000_000);
+    let mut clients = JoinSet::new();
     let (count, mut counted) = watch::channel(0);
     let count = Arc::new(count);
     for seed in 0..8 {
@@ -140,7 +141,8 @@ async fn client(
     count: Arc<watch::Sender<u64>>,
 ) {
     let mut random = SplitMix64::new(seed);
-    let (mut ranges, mut routes) = (BTreeMap::new(), BTreeMap::new());
+    let mut ranges = BTreeMap::new();
+    let mut routes = BTreeMap::new();
     while !count.is_closed() {
         let key = char::from(b'a' + random.below(26) as u8).to_string();
         let put = (random.below(2) == 0).then(|| random.next_u64().to_string());

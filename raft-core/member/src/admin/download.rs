@@ -89,8 +89,10 @@ impl Download<'_> {
 
     /// The next bytes of the file, unchecked. `None` at its end.
     pub async fn chunk(&mut self) -> Result<Option<Bytes>, Error> {
-        let (link, (address, key)) = (&self.admin.link, &self.source);
-        let (mut heard_at, mut wait) = (link.env.now(), MAX_RTT);
+        let link = &self.admin.link;
+        let (address, key) = &self.source;
+        let mut heard_at = link.env.now();
+        let mut wait = MAX_RTT;
         let why = loop {
             let ask = Ask::Chunk(*key, self.received + 1);
             match self.admin.call(address, None, ask, wait).await {
@@ -135,7 +137,8 @@ pub(super) fn begin(local: &Arc<Local>, is_current: bool) -> Result<u64, Error> 
         let why = format!("it sends {MAX_OPEN} backups already. Retry later");
         return Err(Error::NotDone(why));
     }
-    let (key, (orders, ordered)) = (local.link.env.files().random(), mpsc::channel(1));
+    let key = local.link.env.files().random();
+    let (orders, ordered) = mpsc::channel(1);
     open.insert(key, orders);
     local.spawn(Box::pin(feed(Arc::clone(local), is_current, ordered)));
     Ok(key)
@@ -157,7 +160,8 @@ pub(super) async fn chunk(local: &Local, key: u64, number: u64) -> Chunk {
 async fn feed(local: Arc<Local>, is_current: bool, mut orders: mpsc::Receiver<Order>) {
     let idle = local.link.timeout.max(MIN_IDLE);
     let mut source = local.begin_backup(is_current, local.link.timeout).await;
-    let (mut newest, mut chunk) = (0, Chunk::NotYet);
+    let mut newest = 0;
+    let mut chunk = Chunk::NotYet;
     while let Ok(Some((number, reply))) = local.link.env.timeout(idle, orders.recv()).await {
         if number == newest + 1 {
             let next = async { source.as_mut().map_err(|error| error.clone())?.next().await };

@@ -252,15 +252,18 @@ impl Admin {
 
     /// Repeats a request at each member in turn. Returns the answer, and its sender's address.
     async fn retry<R: DeserializeOwned>(&self, ask: Ask) -> Result<(String, R), Error> {
-        let (env, timeout) = (&self.link.env, self.link.timeout);
+        let env = &self.link.env;
+        let timeout = self.link.timeout;
         let deadline = env.now().saturating_add(timeout);
         let mut is_in_doubt = false;
         loop {
-            let (mut failures, mut may_succeed) = (Vec::new(), is_in_doubt);
+            let mut failures = Vec::new();
+            let mut may_succeed = is_in_doubt;
             for address in self.addresses() {
                 // A request may take long, so it goes to a member that has just answered.
                 let met = self.meet(&address).await;
-                let (has_met, wait) = (met.is_ok(), deadline.since(env.now()).max(MAX_RTT / 2));
+                let has_met = met.is_ok();
+                let wait = deadline.since(env.now()).max(MAX_RTT / 2);
                 let answer = async {
                     self.call(&address, met?.cluster_id, ask.clone(), wait)
                         .await
@@ -295,7 +298,8 @@ impl Admin {
 
     /// The named addresses come first, because the members' own may not work from here.
     fn addresses(&self) -> Vec<String> {
-        let (mut all, mut listed) = (self.settings.addresses.clone(), BTreeSet::new());
+        let mut all = self.settings.addresses.clone();
+        let mut listed = BTreeSet::new();
         let last = lock(&self.last);
         let seats = last.iter().flat_map(|last| &last.members);
         all.extend(seats.filter_map(|seat| seat.address.clone()));
@@ -334,10 +338,8 @@ impl Admin {
         ask: Ask,
         wait: Duration,
     ) -> Result<R, Error> {
-        let (envelope, patience) = (
-            Envelope { cluster, wait, ask },
-            wait.saturating_add(MAX_RTT),
-        );
+        let envelope = Envelope { cluster, wait, ask };
+        let patience = wait.saturating_add(MAX_RTT);
         let answer = self.link.ask(address, Topic::Admin, &envelope, patience);
         answer.await.map_err(|error| match error {
             // Each other request follows one for the status.

@@ -23,7 +23,8 @@ pub(crate) struct Scratch {
 impl Scratch {
     /// Chooses a random path that begins with `prefix`, and creates nothing.
     pub(crate) fn new(env: &dyn Env, prefix: &Path) -> Self {
-        let (files, mut path) = (Arc::clone(env.files()), prefix.to_owned());
+        let files = Arc::clone(env.files());
+        let mut path = prefix.to_owned();
         let suffix = format!(".unfinished-{}", files.random());
         path.as_mut_os_string().push(suffix);
         Self { files, path }

@@ -125,7 +125,8 @@ pub(crate) struct Saved {
 impl Saved {
     pub(crate) fn open(files: &dyn FileSystem, path: &Path) -> Result<Self, StoreError> {
         let file: Arc<dyn OpenFile> = files.open(path, Mode::Read)?.into();
-        let (size, mut check) = (file.size()?, BackupCheck::default());
+        let size = file.size()?;
+        let mut check = BackupCheck::default();
         for chunk in chunks(Arc::clone(&file), 0..size) {
             check.add(&chunk?);
         }

@@ -49,7 +49,8 @@ impl Saved {
         }
         self.unpack(&*folder.files, &folder.path)?;
         let replica = Replica::open::<A>(&folder.path, handles)?;
-        let (found, index) = (replica.notes.applied.index, self.head.backup.index);
+        let found = replica.notes.applied.index;
+        let index = self.head.backup.index;
         if found < index {
             Err(format!(
                 "it reaches entry {index}, but `Stored::open` finds a state at entry {found}. Use the program that saved it, and check \
@@ -69,10 +70,8 @@ impl Saved {
         if self.has_kind_of::<A>() && !self.has_kind_of::<Old>() {
             return self.load::<A>(folder, handles);
         }
-        let (old, directory) = (
-            self.load::<Old>(folder, handles)?,
-            folder.path.join("converted"),
-        );
+        let old = self.load::<Old>(folder, handles)?;
+        let directory = folder.path.join("converted");
         folder.files.create_directory(&directory)?;
         let mut app = open::<A>(&directory, handles)?;
         convert(old.app(), &mut app)?;

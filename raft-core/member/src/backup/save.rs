@@ -31,7 +31,8 @@ pub(crate) async fn save(
         let path = path.display();
         Error::Refused(format!("cannot save a backup as {path}: {error}"))
     };
-    let (unfinished, path) = (Scratch::new(&**env, path), Path::new(".").join(path));
+    let unfinished = Scratch::new(&**env, path);
+    let path = Path::new(".").join(path);
     let created = blocking(env, || Sink::create(unfinished, path));
     let mut sink = created.await.map_err(failed)?;
     while let Some(chunk) = from.next().await? {
@@ -68,7 +69,9 @@ impl Sink {
     }
 
     fn publish(self) -> Result<Backup, StoreError> {
-        let (new, files, path) = (self.check.finish()?, &*self.unfinished.files, &self.path);
+        let new = self.check.finish()?;
+        let files = &*self.unfinished.files;
+        let path = &self.path;
         // The file may have appeared while the backup arrived.
         files.check_backup_target(path, MAGIC)?;
         let may_be_ahead =
@@ -110,7 +113,8 @@ fn keep_copy(beside: &Scratch, path: &Path, index: Index) -> io::Result<()> {
         kept.as_mut_os_string().push("+");
     }
     let old = files.open(path, Mode::Read)?;
-    let (all, copy) = (0..old.size()?, files.create_private(&unfinished.path)?);
+    let all = 0..old.size()?;
+    let copy = files.create_private(&unfinished.path)?;
     for chunk in chunks(old.into(), all) {
         copy.write_all_at(&chunk?, copy.size()?)?;
         copy.sync()?;

@@ -65,7 +65,8 @@ impl Local {
 
     async fn copy_state(&self, is_current: bool) -> Result<Source, StoreError> {
         let is_in_memory = matches!(self.node, AnyNode::InMemory(_));
-        let (env, data) = (Arc::clone(&self.link.env), self.settings.data.clone());
+        let env = Arc::clone(&self.link.env);
+        let data = self.settings.data.clone();
         let fix = move |replica: &mut Replica, at: ReadAt| -> Result<_, StoreError> {
             if at.applied == Index::ZERO {
                 Err(

@@ -30,7 +30,8 @@ impl<A: Stored> Table<A> {
     ) -> Result<Member<A>, Error> {
         let deadline = self.link.env.now().saturating_add(self.link.timeout);
         let me = self.host.id();
-        let (existing, is_first) = (self.get(id), hosts.first() == Some(&me));
+        let existing = self.get(id);
+        let is_first = hosts.first() == Some(&me);
         if existing.is_none() && !is_first {
             return Err(Error::Refused(format!(
                 "{me} is not the first of the hosts of {id}. Create the group on that host"
@@ -106,7 +107,8 @@ impl<A: Stored> Table<A> {
             places.push((host, self.address_of(host)?));
         }
         places.sort_unstable();
-        let (link, founder) = (self.link_of(id), self.host.id());
+        let link = self.link_of(id);
+        let founder = self.host.id();
         for (host, address) in places {
             let ask = || HostRequest::Reserve {
                 host,
@@ -173,7 +175,9 @@ impl<A: Stored> Table<A> {
             is_creating: true,
             joins_at: Vec::new(),
         };
-        let (host, mut first, metadata) = (&self.host, Replica::first(first), record.encode());
+        let host = &self.host;
+        let mut first = Replica::first(first);
+        let metadata = record.encode();
         let version = self.settings.version::<A>();
         (first.become_first(version, &self.settings.handles)).map_err(Error::of_handles)?;
         if is_format_2 {
@@ -260,7 +264,8 @@ impl<A: Stored> Table<A> {
 
     /// Tries each missing host once. Returns whether none is left.
     async fn add_hosts(&self, group: &Group<A>, member: &Member<A>) -> bool {
-        let (hosts, mut is_complete) = (&group.birth.hosts, true);
+        let hosts = &group.birth.hosts;
+        let mut is_complete = true;
         for &host in &hosts[1..] {
             let Some(raft) = member.current(self.link.timeout).await else {
                 return false;

@@ -87,7 +87,8 @@ mod tests {
 
     #[test]
     fn only_groups_that_came_and_went_unseen_are_forgotten() {
-        let (events, [seen, stays]) = (Events::default(), [0, 1].map(GroupId));
+        let events = Events::default();
+        let [seen, stays] = [0, 1].map(GroupId);
         events.changed(seen);
         assert_eq!(events.pop(), Some(seen));
         for id in (2..5_000).map(GroupId) {

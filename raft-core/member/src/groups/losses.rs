@@ -46,7 +46,8 @@ impl<A: Stored> Table<A> {
         }
         for ((host, address), mut ids) in expected {
             ids.dedup();
-            let (link, ask) = (self.link_of(ids[0]), HostRequest::Missing { host, ids });
+            let link = self.link_of(ids[0]);
+            let ask = HostRequest::Missing { host, ids };
             let missing = link.ask::<_, Vec<GroupId>>(&address, Topic::Groups, &ask, PATIENCE);
             for id in missing.await.unwrap_or_default() {
                 self.tell_loss(id, host, &address).await;
@@ -56,7 +57,8 @@ impl<A: Stored> Table<A> {
 
     async fn tell_loss(&self, id: GroupId, host: NodeId, address: &str) {
         let Ok(member) = self.member(id) else { return };
-        let (link, raft) = (self.link_of(id), member.status().raft);
+        let link = self.link_of(id);
+        let raft = member.status().raft;
         // The host may have left the group since it was asked.
         if !raft.membership.contains(host) {
             return;

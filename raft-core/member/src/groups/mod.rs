@@ -82,7 +82,8 @@ impl<A: Stored> Groups<A> {
         options: HostOptions,
         settings: Settings,
     ) -> Result<Self, Error> {
-        let (thread, env) = (port.thread, Arc::clone(&port.link.env));
+        let thread = port.thread;
+        let env = Arc::clone(&port.link.env);
         let of_groups = options.groups.clone();
         let host = {
             let _inside = thread.runtime().enter();

@@ -116,10 +116,8 @@ impl<A: Stored> Table<A> {
         addresses: &[String],
         silent: &mut BTreeSet<String>,
     ) -> Option<Standing> {
-        let (link, ask) = (
-            self.link_of(id),
-            HostRequest::Standing { of: self.host.id() },
-        );
+        let link = self.link_of(id);
+        let ask = HostRequest::Standing { of: self.host.id() };
         for address in addresses {
             if !silent.contains(address) {
                 match link
@@ -145,7 +143,8 @@ impl<A: Stored> Table<A> {
         let old = self.get(id);
         let last = old.as_deref().and_then(last_entry);
         let standing = self.standing_to_join(id, addresses).await?;
-        let (me, now) = (self.host.id(), self.link.env.now());
+        let me = self.host.id();
+        let now = self.link.env.now();
         let repair = format!("Remove {me} from the group, and then add it again");
         match old {
             Some(old) if old.birth != standing.birth => Err(Error::Refused(format!(
@@ -255,7 +254,8 @@ impl<A: Stored> Table<A> {
             let waited = self.link.env.now().since(group.phase.borrow().invited_at);
             (waited < self.link.timeout || group.is_replacement) && is_empty(group)
         };
-        let (mut addresses, mut cluster) = (Vec::new(), None);
+        let mut addresses = Vec::new();
+        let mut cluster = None;
         if let Ok(member) = &group.started {
             let status = member.status();
             let raft = &status.raft;

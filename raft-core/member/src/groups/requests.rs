@@ -51,7 +51,8 @@ pub(super) enum HostRequest {
 impl<A: Stored> Table<A> {
     /// An older host would become a voter, and then stop at the group's state.
     pub(super) fn check_version(&self, id: GroupId, needed: u32) -> Result<(), Error> {
-        let (me, own) = (self.host.id(), self.settings.version::<A>());
+        let me = self.host.id();
+        let own = self.settings.version::<A>();
         if needed > own {
             return Err(Error::Refused(format!(
                 "{id} needs `App::VERSION` {needed}, but {me} has {own}. {RAISE_VERSION}"

@@ -146,7 +146,8 @@ impl<A: Stored> Table<A> {
         work: impl FnOnce(&Arc<Self>) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
         let guard = Arc::clone(&self.locks[id.0 as usize % LOCKS]).lock_owned();
-        let (guard, table) = (guard.await, Arc::clone(self));
+        let guard = guard.await;
+        let table = Arc::clone(self);
         // The simulator has no tokio runtime, and its files never block.
         if !self.link.env.has_tokio_timers() {
             return work(&table);
@@ -183,7 +184,8 @@ impl<A: Stored> Table<A> {
             contacts.extend(record.joins_at);
             contacts.extend(self.settings.founders.values().cloned());
         }
-        let (link, settings) = (self.link_of(id), Arc::clone(&self.settings));
+        let link = self.link_of(id);
+        let settings = Arc::clone(&self.settings);
         let limits = SessionLimits::default();
         let phase = Phase {
             end: None,
@@ -204,9 +206,11 @@ impl<A: Stored> Table<A> {
             member.local().suggest_addresses(&self.settings.founders);
             if is_replacement {
                 member.local().roster.want_vote();
-                let (local, address) = (Arc::clone(member.local()), self.options.address.clone());
+                let local = Arc::clone(member.local());
+                let address = self.options.address.clone();
                 member.local().spawn(Box::pin(async move {
-                    let (me, gate) = (Some(local.roster.id()), Gate::new(true));
+                    let me = Some(local.roster.id());
+                    let gate = Gate::new(true);
                     let version = local.announced_version();
                     local.roster.join(&address, version, me, &gate).await;
                 }));
@@ -251,7 +255,8 @@ impl<A: Stored> Table<A> {
 
     /// Stops a member, and deletes its copy.
     pub(super) async fn delete(self: &Arc<Self>, group: &Arc<Group<A>>) -> Result<(), Error> {
-        let (id, group) = (group.id, Arc::clone(group));
+        let id = group.id;
+        let group = Arc::clone(group);
         group
             .phase
             .send_modify(|phase| phase.end = Some(Error::Removed));

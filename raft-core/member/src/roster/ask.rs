@@ -95,7 +95,8 @@ impl Roster {
                 return Err(search.into_error());
             };
             if asked.insert(address.clone()) {
-                let (change, wait) = (change.clone(), wait());
+                let change = change.clone();
+                let wait = wait();
                 let wait_ms = wait.as_millis() as u64;
                 let content = Content::Change { change, wait_ms };
                 match self.call(&address, content, wait + MAX_RTT).await {

@@ -125,7 +125,8 @@ impl Roster {
 
     /// Keeps the reason for the errors of calls, and logs it now and then.
     pub(crate) fn note_delay(&self, why: String) {
-        let (now, mut delay) = (self.link.env.now(), lock(&self.delay));
+        let now = self.link.env.now();
+        let mut delay = lock(&self.delay);
         let mut warn_at = delay.as_ref().map_or(now, |delay| delay.warn_at);
         if now >= warn_at {
             tracing::warn!(id = self.id().0, why, "cannot join the cluster yet");
@@ -146,7 +147,9 @@ impl Roster {
             replaces,
             is_read_replica,
         } = applicant;
-        let (id, raft, members) = (self.id(), &node.raft, &node.raft.membership);
+        let id = self.id();
+        let raft = &node.raft;
+        let members = &node.raft.membership;
         let own = node.disk.map(|(disk, _)| disk);
         // While this member catches up, its log can name an earlier voter with the same id.
         let is_mine = members.contact(id).is_some_and(|told| told.disk == own);

@@ -124,7 +124,8 @@ impl Roster {
     /// A member that joins by itself is ready only when it votes, or is a read replica. One that
     /// [stalls](NodeStatus::stall) is not ready.
     pub async fn ready(&self) -> Result<(), Error> {
-        let (env, timeout) = (&*self.link.env, self.link.timeout);
+        let env = &*self.link.env;
+        let timeout = self.link.timeout;
         let deadline = env.now().saturating_add(timeout);
         let attempts = async {
             loop {
@@ -217,7 +218,8 @@ impl Roster {
             let members = || self.addresses(&self.status().raft);
             invite(&self.link, (id, &address), members, deadline).await?;
         }
-        let (disk, replaces) = (None, remove);
+        let disk = None;
+        let replaces = remove;
         let add = MemberChange::Add {
             id,
             address: address.clone(),
@@ -311,7 +313,8 @@ impl Roster {
 
     /// Why this member serves no call, if it knows more than that no leader answers.
     pub(crate) fn hindrance(&self) -> Option<String> {
-        let (id, node) = (self.id(), self.status());
+        let id = self.id();
+        let node = self.status();
         if let Some(by) = node.raft.paused_by {
             let advice = if node.raft.membership.contains(by) {
                 format!("Stop the wrong cluster, or remove {by}")

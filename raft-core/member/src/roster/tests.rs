@@ -97,7 +97,8 @@ impl Seat {
             timeout: PATIENCE,
         };
         let roster = Arc::new(Roster::new(&node, link, self.join.clone()));
-        let (served, is_old) = (roster.clone(), self.is_old);
+        let served = roster.clone();
+        let is_old = self.is_old;
         tokio::spawn(calls.serve(move |origin, bytes| {
             let roster = served.clone();
             let is_new = bytes[1] > 2 || bytes.windows(8).any(|word| word == b"Transfer");
@@ -384,7 +385,8 @@ async fn the_leader_gives_no_vote_to_a_learner_below_the_version_of_the_cluster(
     let needed = &members[0].needed_version;
     needed.store(2, std::sync::atomic::Ordering::Relaxed);
     let seat = Seat::joining(2, &seats[0], None);
-    let ((second, gate), address) = (seat.open().await, seat.address.to_string());
+    let (second, gate) = seat.open().await;
+    let address = seat.address.to_string();
     let is_told = |delay: &Delay| delay.why.contains("has not announced `App::VERSION` 2");
     tokio::select! {
         () = second.join(&address, 1, None, &gate) => panic!("the join has ended"),
@@ -432,7 +434,10 @@ async fn a_cluster_in_format_2_neither_adds_nor_promotes_an_old_process() {
     assert_eq!(members_of(&members[0]).await, "voters n1");
 
     // It is added while it does not run.
-    let (id, address, disk, replaces) = (seat.id, seat.address.to_string(), None, None);
+    let id = seat.id;
+    let address = seat.address.to_string();
+    let disk = None;
+    let replaces = None;
     let deadline = members[0].link.env.now().saturating_add(PATIENCE);
     let add = MemberChange::Add {
         id,

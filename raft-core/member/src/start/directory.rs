@@ -80,7 +80,8 @@ impl Directory {
     }
 
     fn open(&mut self) -> Result<Disk, Error> {
-        let (files, data) = (self.env.files(), &self.settings.data);
+        let files = self.env.files();
+        let data = &self.settings.data;
         // A start that is refused anyway leaves no directory behind.
         if self.plan.is_isolated() && files.kind(data).is_ok_and(|it| it != Some(Kind::Directory)) {
             return Ok(Disk::Sound(Content::default()));
@@ -246,7 +247,8 @@ impl Directory {
 
 /// Says why a member does not start or stops, in the terms of its settings.
 pub(super) fn advice(settings: &Settings, refusal: Refusal) -> String {
-    let (id, data) = (settings.id, settings.data.display());
+    let id = settings.id;
+    let data = settings.data.display();
     match refusal {
         Refusal::Damaged => format!("the log in {data} is damaged"),
         Refusal::OtherList => format!("{data} has other initial members than `founders`"),

@@ -148,7 +148,8 @@ impl Chunks for std::slice::Chunks<'static, u8> {
 
 #[tokio::test]
 async fn a_crash_leaves_the_old_or_the_new_backup() {
-    let (path, mut completed) = (Path::new("/backup"), 0);
+    let path = Path::new("/backup");
+    let mut completed = 0;
     let old = &BACKUP[..20];
     for seed in 0..300 {
         let disk = disk_with(old).fork(seed);

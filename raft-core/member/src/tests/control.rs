@@ -101,7 +101,8 @@ fn a_numbered_command_runs_once_across_sessions() {
 #[test]
 fn a_writer_over_the_limit_is_refused_and_the_known_ones_go_on() {
     let mut ledger = Ledger::new();
-    let (session, limit) = (ledger.open(1), MAX_WRITERS as u64);
+    let session = ledger.open(1);
+    let limit = MAX_WRITERS as u64;
     for writer in 0..limit {
         ledger.write(session, writer, numbered(writer, 1, 0));
     }
@@ -114,7 +115,8 @@ fn a_writer_over_the_limit_is_refused_and_the_known_ones_go_on() {
 #[test]
 fn a_large_response_reaches_its_call_but_is_not_kept_for_its_writer() {
     let mut ledger = Ledger::new();
-    let (session, large) = (ledger.open(1), outcome(&"x".repeat(4 << 10)));
+    let session = ledger.open(1);
+    let large = outcome(&"x".repeat(4 << 10));
     let first = write(session, 0, numbered(1, 1, 0));
     let answer = ledger
         .control

@@ -31,13 +31,15 @@ pub(super) fn stamped(stamp: u64) -> Command {
 #[test]
 fn a_session_that_writes_outlives_any_number_of_newer_ones() {
     for sessions in [2, 200] {
-        let (mut ledger, idle) = (Ledger::new(), Duration::from_secs(60));
+        let mut ledger = Ledger::new();
+        let idle = Duration::from_secs(60);
         ledger.apply(&switch(Encoding::First));
         ledger.apply(&Entry::Lead {
             floor: 1,
             limits: SessionLimits { sessions, idle },
         });
-        let (busy, silent) = (ledger.open(0), ledger.open(1));
+        let busy = ledger.open(0);
+        let silent = ledger.open(1);
         for sequence in 0..1_000 {
             assert_eq!(
                 ledger.write(busy, sequence, stamped(0)),
@@ -159,7 +161,8 @@ async fn only_a_migration_ends_the_changes_and_none_runs_in_format_1() {
 
 #[test]
 fn a_window_with_a_command_of_an_open_upgrade_has_no_digest() {
-    let (mut replica, session) = (Replica::first(Migrating(0)), Ledger::new().open(7));
+    let mut replica = Replica::first(Migrating(0));
+    let session = Ledger::new().open(7);
     let has_digest = [
         (1, Entry::Open { key: 7 }),
         (2, write(session, 0, plain())),

@@ -33,7 +33,8 @@ fn show(items: impl IntoIterator<Item: AsRef<[u8]>>) -> String {
 
 /// One entry of each kind. The last one is a write.
 fn entries() -> [Entry; 6] {
-    let (session, limits) = (Ledger::new().open(7), SessionLimits::default());
+    let session = Ledger::new().open(7);
+    let limits = SessionLimits::default();
     let elapsed = Duration::from_secs(75);
     let fenced = Command {
         token: Some(300),
@@ -133,7 +134,8 @@ async fn calls_keep_their_bytes() {
     let [.., Entry::Write(ticket, _)] = entries() else {
         unreachable!();
     };
-    let (since, command) = (1, plain().bytes);
+    let since = 1;
+    let command = plain().bytes;
     let write = Ask::Write {
         ticket,
         since,

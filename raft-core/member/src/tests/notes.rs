@@ -25,7 +25,8 @@ impl Disk {
 
     pub(super) fn apply(&mut self, entry: &Entry) -> Effect {
         let runs = self.ledger.runs;
-        let (answer, bytes) = (self.ledger.apply(entry), entry.encode());
+        let answer = self.ledger.apply(entry);
+        let bytes = entry.encode();
         let ran = (self.ledger.runs > runs).then(|| outcome(&self.ledger.runs));
         let head = &bytes[..bytes.len() - entry.command_bytes()];
         self.notes.add(head, ran.as_ref());
@@ -65,7 +66,8 @@ fn sessions_commit_with_the_state_so_a_retry_after_a_restart_does_not_run() {
 fn notes_replay_to_the_same_book_and_are_replaced_when_they_outgrow_it() {
     let mut disk = Disk::new();
     let session = disk.ledger.open(1);
-    let (limits, elapsed) = (SessionLimits::default(), Duration::from_secs(50));
+    let limits = SessionLimits::default();
+    let elapsed = Duration::from_secs(50);
     for step in 0..1_500 {
         disk.apply(&match step % 7 {
             0 => Entry::Open { key: step },

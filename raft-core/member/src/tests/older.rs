@@ -35,7 +35,8 @@ impl Calls for OldMember {
 
 #[tokio::test]
 async fn a_client_does_not_repeat_its_pin_to_an_old_member() {
-    let (member, mut link) = (Arc::new(OldMember::default()), link());
+    let member = Arc::new(OldMember::default());
+    let mut link = link();
     link.calls = member.clone();
     let client = client::<Counter>(vec!["n1:1".to_owned()], link);
     for _ in 0..20 {

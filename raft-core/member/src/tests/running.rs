@@ -55,7 +55,8 @@ fn report_tasks(members: &[Member<Counter>]) -> mpsc::UnboundedReceiver<Task> {
     for member in members {
         let sender = sender.clone();
         member.while_leading(move |member, token| {
-            let (member, (running, dropped)) = (member.id(), oneshot::channel());
+            let member = member.id();
+            let (running, dropped) = oneshot::channel();
             let _ = sender.send(Task {
                 member,
                 token,
@@ -72,7 +73,8 @@ fn report_tasks(members: &[Member<Counter>]) -> mpsc::UnboundedReceiver<Task> {
 
 #[test]
 fn a_task_starts_again_if_the_leadership_ends_and_returns_between_two_looks() {
-    let (directory, paused) = (tempdir().unwrap(), runtime());
+    let directory = tempdir().unwrap();
+    let paused = runtime();
     let start = |settings| paused.block_on(Member::<Counter>::start(settings)).unwrap();
     let members = founders::<2>(&directory).map(start);
     let mut tasks = report_tasks(&members);
@@ -82,7 +84,8 @@ fn a_task_starts_again_if_the_leadership_ends_and_returns_between_two_looks() {
     let at = old.member.0 as usize - 1;
     runtime().block_on(async {
         for (from, to) in [(at, 1 - at), (1 - at, at)] {
-            let (from, to) = (&members[from].local().node, &members[to]);
+            let from = &members[from].local().node;
+            let to = &members[to];
             eventually("a transfer", async || {
                 let _ = on_node!(from, |node| node.transfer_leadership(to.id()).await);
                 led_term(to)
@@ -150,7 +153,8 @@ fn reader(
     };
     let address = of.listen.clone();
     move |bytes| {
-        let (link, address) = (link.clone(), address.clone());
+        let link = link.clone();
+        let address = address.clone();
         let command = crate::codec::write_own(Vec::new(), &Bytes::from(vec![0; bytes])).into();
         Box::pin(async move {
             let ask = Ask::Read { since: 1, command };
@@ -183,7 +187,8 @@ fn a_flood_of_calls_is_refused_while_the_leader_keeps_its_term_and_commits() {
     let is_busy =
         |error| matches!(error, CallError::NotSent(why) if why.contains("the node is busy"));
     without_election::<Held>(|leader, follower| {
-        let (held, runtime) = (QUERIES.lock().unwrap(), runtime());
+        let held = QUERIES.lock().unwrap();
+        let runtime = runtime();
         runtime.block_on(async {
             // A small call counts as 32 KiB. Each client stays below its own 64 MiB, and together
             // they exceed the member's 256 MiB.

@@ -159,7 +159,8 @@ async fn a_snapshot_in_a_file_replaces_the_log_only_if_it_can_be_read() {
     ];
     for mut state in states {
         state.filler = vec!["x".repeat(1_000); 1_200];
-        let (id, directory) = (NodeId(1), tempfile::tempdir().unwrap());
+        let id = NodeId(1);
+        let directory = tempfile::tempdir().unwrap();
         let open = |state| {
             let mut options = NodeOptions::new(quorate_raft_node::Config::new(id, [id]));
             options.snapshot_every = 1;

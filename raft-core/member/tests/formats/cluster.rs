@@ -107,7 +107,8 @@ pub(super) async fn check_hosts(cluster: &Cluster, ids: Ids) {
     let own = tempfile::tempdir().unwrap();
     let dropped = || OnDisk::open(own.path()).unwrap();
     for _ in 0..2 {
-        let (mut hosts, mut members) = (Vec::new(), Vec::new());
+        let mut hosts = Vec::new();
+        let mut members = Vec::new();
         for id in IDS {
             let host = Groups::<OnDisk>::open(cluster.settings(id)).await.unwrap();
             assert_eq!(host.ids(), [GROUP]);

@@ -72,7 +72,8 @@ async fn hosts_keep_their_groups_sessions_and_ids() {
 
 #[tokio::test]
 async fn an_admin_switches_the_encoding() {
-    let (cluster, mut members) = (Cluster::copy_of("0.1.0", "memory"), Vec::new());
+    let cluster = Cluster::copy_of("0.1.0", "memory");
+    let mut members = Vec::new();
     for id in IDS {
         members.push(
             Member::<InMemory>::start(cluster.settings(id))

@@ -16,7 +16,8 @@ async fn a_move_to_a_host_that_has_the_group_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hosts_replace_lost_copies_but_no_deleted_ones() {
-    let (mut hosts, deleted) = (Hosts::start(3).await, GroupId(6));
+    let mut hosts = Hosts::start(3).await;
+    let deleted = GroupId(6);
     hosts.create(one_line("a")).await;
     for id in [1, 2, 3] {
         hosts.wipe(id).await;
@@ -34,7 +35,8 @@ async fn hosts_replace_lost_copies_but_no_deleted_ones() {
         let member = hosts.member(id);
         assert_eq!(lines(&member).await, ["a"]);
         until("a vote", || {
-            let (id, node) = (member.id(), member.status());
+            let id = member.id();
+            let node = member.status();
             let seat = node.raft.membership.contact(id).and_then(|it| it.disk);
             node.raft.membership.is_voter(id) && seat == node.disk.map(|(disk, _)| disk)
         })
@@ -56,7 +58,8 @@ async fn another_host_repeats_a_creation_after_the_first_one_is_lost() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn after_all_its_hosts_have_moved_the_old_addresses_of_a_group_disturb_no_other_one() {
-    let (mut hosts, other) = (Hosts::start(4).await, GroupId(8));
+    let mut hosts = Hosts::start(4).await;
+    let other = GroupId(8);
     hosts.create(one_line("a")).await;
     let on = [4, 1].map(NodeId);
     let other = hosts
@@ -79,8 +82,10 @@ async fn after_all_its_hosts_have_moved_the_old_addresses_of_a_group_disturb_no_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_that_does_not_open_is_deleted_after_its_removal_but_not_after_a_recovery() {
-    let (mut hosts, removed) = (Hosts::<Sum>::start(2).await, GroupId(8));
-    let (mut members, lost) = (Vec::new(), NodeId(2));
+    let mut hosts = Hosts::<Sum>::start(2).await;
+    let removed = GroupId(8);
+    let mut members = Vec::new();
+    let lost = NodeId(2);
     hosts.open(3).await;
     for (id, on) in [(GROUP, &FIRST[..2]), (removed, &FIRST)] {
         let first = tempdir().unwrap();

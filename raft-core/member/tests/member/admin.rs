@@ -87,7 +87,8 @@ async fn an_admin_hands_over_and_removes_the_only_member_that_it_was_told() {
 async fn a_survivor_reports_and_recovers() {
     let cluster = Cluster::of(2);
     let first = Member::<Counter>::start(cluster.insecure(1)).await.unwrap();
-    let (second, admin) = (cluster.start::<Counter>(2).await, cluster.admin_at(1));
+    let second = cluster.start::<Counter>(2).await;
+    let admin = cluster.admin_at(1);
     first.write(Command::Add(5)).await.unwrap();
     assert_refused(admin.recover(None).await, "quorum");
     stop(&second).await;
@@ -105,14 +106,13 @@ async fn a_survivor_reports_and_recovers() {
 #[tokio::test]
 async fn the_certificate_of_a_client_only_permits_the_status() {
     let cluster = Cluster::of(1);
-    let (mut settings, mut of_admin) = (cluster.settings(1), cluster.client_settings());
+    let mut settings = cluster.settings(1);
+    let mut of_admin = cluster.client_settings();
     [settings.tls, of_admin.tls] = issue(&cluster, ["node-1", "client"], 2100);
     let client = Admin::new(of_admin.clone()).unwrap();
     of_admin.tls.clone_from(&settings.tls);
-    let (node, file) = (
-        Admin::new(of_admin).unwrap(),
-        cluster.directory.path().join("backup"),
-    );
+    let node = Admin::new(of_admin).unwrap();
+    let file = cluster.directory.path().join("backup");
     for is_insecure in [false, true] {
         settings.insecure_admin = is_insecure;
         let member = Member::<Counter>::start(settings.clone()).await.unwrap();
@@ -141,7 +141,8 @@ async fn the_certificate_of_a_client_only_permits_the_status() {
 #[tokio::test]
 async fn without_tls_backup_and_recovery_are_disabled() {
     let cluster = Cluster::of(1);
-    let (member, admin) = (cluster.start::<Counter>(1).await, cluster.admin_at(1));
+    let member = cluster.start::<Counter>(1).await;
+    let admin = cluster.admin_at(1);
     member.write(Command::Add(1)).await.unwrap();
     assert_refused(admin.download().await, "insecure_admin");
     assert_refused(admin.download_stale().await, "insecure_admin");
@@ -153,7 +154,8 @@ async fn a_backup_survives_lost_chunks_and_notices_damaged_ones() {
     let cluster = Cluster::of(1);
     let member = Member::<Text>::start(cluster.insecure(1)).await.unwrap();
     member.write(2_500_000).await.unwrap();
-    let (file, chunks) = (cluster.directory.path().join("backup"), AtomicU32::new(0));
+    let file = cluster.directory.path().join("backup");
+    let chunks = AtomicU32::new(0);
     let lossy = cluster.altered_admin(move |_, answer| {
         if answer.len() > 100_000 && chunks.fetch_add(1, Ordering::Relaxed) % 8 == 1 {
             return Err(CallError::Unanswered("lost".to_owned()));

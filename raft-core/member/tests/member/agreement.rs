@@ -283,7 +283,8 @@ async fn a_marked_member_leads_if_no_other_can_but_sends_no_snapshot() {
         settings
     };
     let start = async |id| Even::start(settings(id)).await.unwrap();
-    let (behind, sound) = (start(1).await, start(2).await);
+    let behind = start(1).await;
+    let sound = start(2).await;
     let odd = Odd::start(settings(3)).await.unwrap();
     odd.write(Do::SetBonus).await.unwrap();
     assert_eq!(odd.verify().await.unwrap(), [odd.id()]);
@@ -319,7 +320,8 @@ async fn the_leader_compares_the_states_periodically_also_in_a_group_and_marks_a
     let open = async |id| Groups::<Names<false>>::open(settings(id)).await.unwrap();
     let even = [open(1).await, open(2).await];
     let odd = Groups::<Names<true>>::open(settings(3)).await.unwrap();
-    let (group, ids) = (GroupId(1), [1, 2, 3].map(NodeId));
+    let group = GroupId(1);
+    let ids = [1, 2, 3].map(NodeId);
     let member = even[0].create(group, &ids, Names::default()).await.unwrap();
     member.write(Do::SetBonus).await.unwrap();
     lists(&eventually("a copy", async || odd.get(group)).await, &[3]).await;

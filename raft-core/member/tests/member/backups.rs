@@ -78,7 +78,8 @@ impl Stored for OnDisk {
 
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError> {
         fs::copy(&self.file, directory.join("sum"))?;
-        let (file, sum) = (directory.join("padding"), self.sum.0);
+        let file = directory.join("padding");
+        let sum = self.sum.0;
         Ok(Rest::new(move |_| match sum {
             13 => Err("the disk is full".into()),
             _ => Ok(fs::write(file, padding(sum))?),
@@ -165,7 +166,8 @@ async fn a_restore_is_a_new_cluster<A: Sum>() {
     const LARGE: u64 = 1_100_000;
     let cluster = Cluster::of(3);
     let mut members = cluster.found::<A>().await;
-    let (client, follower) = (cluster.client::<A>(), (leader(&members).await + 1) % 3);
+    let client = cluster.client::<A>();
+    let follower = (leader(&members).await + 1) % 3;
     client.write(LARGE).await.unwrap();
     let backup = members[follower]
         .backup(cluster.file("backup"))
@@ -173,7 +175,8 @@ async fn a_restore_is_a_new_cluster<A: Sum>() {
         .unwrap();
     client.write(2 * LARGE).await.unwrap();
     for _ in 0..2 {
-        let (old_token, old_id) = (token(&members).await, members[0].status().raft.cluster);
+        let old_token = token(&members).await;
+        let old_id = members[0].status().raft.cluster;
         for member in &members {
             cluster.lose(member).await;
         }
@@ -330,8 +333,10 @@ async fn a_survivor_is_saved_and_must_go_before_the_restore() {
 
 #[tokio::test]
 async fn the_backup_of_a_cluster_that_went_back_keeps_the_old_one() {
-    let (cluster, empty) = (Cluster::of(1), Member::for_test(InMemory::<1>(0)).await);
-    let (member, file) = (cluster.start::<InMemory>(1).await, cluster.file("backup"));
+    let cluster = Cluster::of(1);
+    let empty = Member::for_test(InMemory::<1>(0)).await;
+    let member = cluster.start::<InMemory>(1).await;
+    let file = cluster.file("backup");
     for _ in 0..20 {
         member.write(0).await.unwrap();
     }
@@ -347,8 +352,10 @@ async fn the_backup_of_a_cluster_that_went_back_keeps_the_old_one() {
 
 #[tokio::test]
 async fn a_failed_or_older_backup_keeps_the_file() {
-    let (cluster, other) = (Cluster::of(1), Member::for_test(InMemory::<1>(0)).await);
-    let (member, file) = (cluster.start::<OnDisk>(1).await, cluster.file("backup"));
+    let cluster = Cluster::of(1);
+    let other = Member::for_test(InMemory::<1>(0)).await;
+    let member = cluster.start::<OnDisk>(1).await;
+    let file = cluster.file("backup");
     for _ in 0..20 {
         member.write(0).await.unwrap();
     }
@@ -401,7 +408,8 @@ async fn a_backup_opens_one_file_at_a_time() {
     let member = Member::<OnDisk>::start(settings).await.unwrap();
     member.write(5).await.unwrap();
     let admin = quorate_raft::Admin::new(cluster.client_settings()).unwrap();
-    let (mut download, mut most) = (admin.download().await.unwrap(), 0);
+    let mut download = admin.download().await.unwrap();
+    let mut most = 0;
     while download.chunk().await.unwrap().is_some() {
         let copies = cluster.file("1/unfinished-copies").canonicalize().unwrap();
         let open = fs::read_dir("/proc/self/fd").unwrap().flatten();
@@ -468,7 +476,8 @@ async fn an_unusable_file_is_refused_with_its_reason() {
 
 #[tokio::test]
 async fn a_member_that_holds_an_earlier_version_neither_restores_nor_joins() {
-    let (cluster, running) = (Cluster::of(1), Member::for_test(InMemory::<2>(0)).await);
+    let cluster = Cluster::of(1);
+    let running = Member::for_test(InMemory::<2>(0)).await;
     running.backup(cluster.file("backup")).await.unwrap();
     let start = |mut settings: Settings| {
         settings.hold_version = Some(1);
@@ -516,7 +525,8 @@ async fn backups_in_format_1_are_restored_and_converted() {
 
 #[tokio::test]
 async fn all_members_get_the_first_state_of_the_lowest_founder() {
-    let (cluster, mut members) = (Cluster::of(3), Vec::new());
+    let cluster = Cluster::of(3);
+    let mut members = Vec::new();
     for id in [3, 1, 2] {
         let found = Member::found(cluster.settings(id), InMemory::<1>(id));
         members.push(found.await.unwrap());
@@ -565,7 +575,8 @@ async fn the_member_of_a_test_starts_with_paused_time() {
 
 #[tokio::test]
 async fn the_backup_of_a_group_is_restored_only_in_a_member() {
-    let (cluster, hosts) = (Cluster::of(1), Cluster::of(1));
+    let cluster = Cluster::of(1);
+    let hosts = Cluster::of(1);
     let refused = Groups::<InMemory>::open(hosts.restoring(1, "backup")).await;
     assert_fails(refused, "restores no backup");
     let settings = Settings::new(NodeId(1), hosts.file("1"), "127.0.0.1:0");

@@ -8,7 +8,8 @@ use super::*;
 async fn every_member_and_a_client_write_and_read_before_and_after_the_leader_stops() {
     use ReadLevel::{Anywhere, Lease, Linearizable, Local};
     let cluster = Cluster::of(3);
-    let (mut members, client) = (cluster.found().await, cluster.client::<Counter>());
+    let mut members = cluster.found().await;
+    let client = cluster.client::<Counter>();
     let mut expected = 0;
     for _ in 0..2 {
         for member in &members {
@@ -38,13 +39,12 @@ async fn every_member_and_a_client_write_and_read_before_and_after_the_leader_st
 async fn open_writes_run_once_and_changes_have_no_gap_while_the_leader_stops() {
     let cluster = Cluster::of(3);
     let mut members = cluster.found::<Counter>().await;
-    let (old, client) = (
-        members.remove(leader(&members).await),
-        cluster.client::<Counter>(),
-    );
+    let old = members.remove(leader(&members).await);
+    let client = cluster.client::<Counter>();
     let mut writers = JoinSet::new();
     for member in members.iter().cycle().take(10) {
-        let (member, client) = (member.clone(), client.clone());
+        let member = member.clone();
+        let client = client.clone();
         writers.spawn(async move {
             for _ in 0..10 {
                 member.write(Command::Add(1)).await.unwrap();
@@ -94,7 +94,8 @@ async fn an_unreadable_or_too_large_command_is_refused_before_it_is_proposed() {
 
     let cluster = Cluster::of(1);
     let member = cluster.start::<Counter>(1).await;
-    let (client, other) = (cluster.client::<Counter>(), cluster.client::<Other>());
+    let client = cluster.client::<Counter>();
+    let other = cluster.client::<Other>();
     let unreadable = "cannot keep the command";
     assert_refused(member.write(Command::Unreadable).await, unreadable);
     assert_refused(client.write(Command::Unreadable).await, unreadable);

@@ -38,8 +38,10 @@ pub(super) fn issue<const N: usize>(
 /// Under a new authority, the old certificates are as useless as expired ones.
 #[tokio::test]
 async fn a_restarted_member_and_a_client_reach_a_member_whose_certificate_was_renewed() {
-    let (cluster, names) = (Cluster::of(2), ["node-1", "node-2", "client"]);
-    let (mut one, mut two) = (cluster.settings(1), cluster.settings(2));
+    let cluster = Cluster::of(2);
+    let names = ["node-1", "node-2", "client"];
+    let mut one = cluster.settings(1);
+    let mut two = cluster.settings(2);
     let mut of_client = cluster.client_settings();
     [one.tls, two.tls, of_client.tls] = issue(&cluster, names, 2100);
     let client = Client::<Counter>::new(of_client).unwrap();
@@ -58,7 +60,8 @@ async fn a_restarted_member_and_a_client_reach_a_member_whose_certificate_was_re
 #[tokio::test]
 async fn a_host_of_groups_renews_its_certificate() {
     let cluster = Cluster::of(1);
-    let (mut of_host, mut of_client) = (cluster.settings(1), cluster.client_settings());
+    let mut of_host = cluster.settings(1);
+    let mut of_client = cluster.client_settings();
     [of_host.tls] = issue(&cluster, ["node-1"], 2100);
     let host = Groups::open(of_host).await.unwrap();
     host.create(GroupId(1), &[NodeId(1)], Counter(7))

@@ -32,7 +32,8 @@ impl App for Blobs {
 #[tokio::test]
 async fn what_cannot_succeed_is_not_retried() {
     let cluster = Cluster::of(1);
-    let (_member, client) = (cluster.start::<Blobs>(1).await, cluster.client::<Blobs>());
+    let _member = cluster.start::<Blobs>(1).await;
+    let client = cluster.client::<Blobs>();
     assert_eq!(client.read(17).await.unwrap().len(), 17 << 20);
     for (command, why) in [
         (0, "panicked: nothing"),
@@ -56,7 +57,8 @@ async fn what_cannot_succeed_is_not_retried() {
 
 #[tokio::test]
 async fn an_address_that_refuses_is_passed_over_unless_all_do() {
-    let (ours, theirs) = (Cluster::of(1), Cluster::of(1));
+    let ours = Cluster::of(1);
+    let theirs = Cluster::of(1);
     let mut settings = theirs.settings(1);
     settings.cluster = "other".to_owned();
     let _stranger = Member::<Counter>::start(settings).await.unwrap();
@@ -73,7 +75,8 @@ async fn an_address_that_refuses_is_passed_over_unless_all_do() {
 
 #[tokio::test]
 async fn each_call_obeys_the_timeout_of_its_handle() {
-    let (cluster, timeout) = (Cluster::of(3), Duration::from_millis(70));
+    let cluster = Cluster::of(3);
+    let timeout = Duration::from_millis(70);
     let member = cluster.start::<Counter>(1).await.with_timeout(timeout);
     let client = cluster.client::<Counter>().with_timeout(timeout);
     for result in [
@@ -96,10 +99,8 @@ async fn each_call_obeys_the_timeout_of_its_handle() {
 #[tokio::test]
 async fn a_client_follows_the_changes_without_a_gap_while_each_member_stops() {
     let cluster = Cluster::of(3);
-    let (mut members, client) = (
-        cluster.found::<Counter>().await,
-        cluster.client::<Counter>(),
-    );
+    let mut members = cluster.found::<Counter>().await;
+    let client = cluster.client::<Counter>();
     client.write(Command::Add(5)).await.unwrap();
     let (first, mut changes) = client.changes(Command::Get).await.unwrap();
     assert_eq!(first, 5);
@@ -124,7 +125,8 @@ async fn a_client_follows_the_changes_without_a_gap_while_each_member_stops() {
 #[tokio::test]
 async fn a_slow_client_gets_an_end_instead_of_a_gap() {
     let cluster = Cluster::of(1);
-    let (member, client) = (cluster.start::<Blobs>(1).await, cluster.client::<Blobs>());
+    let member = cluster.start::<Blobs>(1).await;
+    let client = cluster.client::<Blobs>();
     let mut slow = client.changes_after(None).await.unwrap();
     let mut fast = client.changes_after(None).await.unwrap();
     for mebibytes in [1, 5, 0] {

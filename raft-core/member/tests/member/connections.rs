@@ -53,7 +53,8 @@ impl Pipes {
 
 #[tokio::test]
 async fn a_cluster_is_created_and_operated_with_the_permissions_that_the_program_grants() {
-    let (cluster, pipes) = (Cluster::of(0), Pipes::default());
+    let cluster = Cluster::of(0);
+    let pipes = Pipes::default();
     let settings = [1, 2, 3].map(|id| {
         let mut settings = pipes.settings(&cluster, id);
         settings.init = InitMode::Manual;
@@ -93,7 +94,8 @@ async fn a_cluster_is_created_and_operated_with_the_permissions_that_the_program
 
 #[tokio::test]
 async fn a_member_joins_only_as_a_node() {
-    let (cluster, pipes) = (Cluster::of(0), Pipes::default());
+    let cluster = Cluster::of(0);
+    let pipes = Pipes::default();
     let mut settings = pipes.settings(&cluster, 1);
     settings.founders = [(NodeId(1), name(1))].into();
     let first = Member::<Counter>::start(settings).await.unwrap();
@@ -111,7 +113,8 @@ async fn a_member_joins_only_as_a_node() {
 
 #[tokio::test]
 async fn groups_run_on_them() {
-    let (cluster, pipes) = (Cluster::of(0), Pipes::default());
+    let cluster = Cluster::of(0);
+    let pipes = Pipes::default();
     let ids = [1, 2].map(NodeId);
     let mut hosts = Vec::new();
     for id in ids {
@@ -128,7 +131,8 @@ async fn groups_run_on_them() {
 
 #[tokio::test]
 async fn they_exclude_tls() {
-    let (cluster, pipes) = (Cluster::of(1), Pipes::default());
+    let cluster = Cluster::of(1);
+    let pipes = Pipes::default();
     let mut settings = pipes.settings(&cluster, 1);
     [settings.tls] = super::certificates::issue(&cluster, ["node-1"], 2100);
     let mut of_client = pipes.client_settings(None);

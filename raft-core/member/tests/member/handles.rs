@@ -183,7 +183,8 @@ async fn awaits_its_engine() {
     let host = Groups::<AsyncSum>::open(cluster.with_runtime())
         .await
         .unwrap();
-    let (handles, own) = (cluster.with_runtime().handles, tempfile::tempdir().unwrap());
+    let handles = cluster.with_runtime().handles;
+    let own = tempfile::tempdir().unwrap();
     let path = own.path().to_owned();
     let first = tokio::task::spawn_blocking(move || AsyncSum::open_with(&path, &handles));
     let first = first.await.unwrap().unwrap();

@@ -50,7 +50,8 @@ async fn a_task_starts_after_the_commands_of_earlier_terms_and_with_a_higher_tok
         }
     }
 
-    let (cluster, mut last_token) = (Cluster::of(1), 0);
+    let cluster = Cluster::of(1);
+    let mut last_token = 0;
     for round in 0..3 {
         APPLIED.store(0, SeqCst);
         let member = cluster.start::<Slow>(1).await;
@@ -70,7 +71,8 @@ async fn a_task_starts_after_the_commands_of_earlier_terms_and_with_a_higher_tok
 
 #[tokio::test]
 async fn a_task_ends_with_its_term_and_its_handle_is_fenced_by_the_next_one() {
-    let (cluster, (sender, mut tasks)) = (Cluster::of(2), mpsc::unbounded_channel());
+    let cluster = Cluster::of(2);
+    let (sender, mut tasks) = mpsc::unbounded_channel();
     let mut members = cluster.found::<Counter>().await;
     for member in &members {
         report_tasks(member, &sender);
@@ -93,7 +95,8 @@ async fn a_task_ends_with_its_term_and_its_handle_is_fenced_by_the_next_one() {
 
 #[tokio::test]
 async fn a_task_with_a_handle_prevents_neither_a_shutdown_nor_the_stop_at_the_last_drop() {
-    let (cluster, (sender, mut tasks)) = (Cluster::of(1), mpsc::unbounded_channel());
+    let cluster = Cluster::of(1);
+    let (sender, mut tasks) = mpsc::unbounded_channel();
     let member = cluster.start(1).await;
     report_tasks(&member, &sender);
     let task = soon("a task", tasks.recv()).await.unwrap();
@@ -136,8 +139,10 @@ fn a_caller_that_blocks_the_runtime_of_the_leader_causes_no_election() {
 
 #[tokio::test]
 async fn a_task_that_panics_starts_again_in_the_same_term() {
-    let (cluster, (sender, mut tokens)) = (Cluster::of(1), mpsc::unbounded_channel());
-    let (member, mut runs) = (cluster.start::<Counter>(1).await, 0);
+    let cluster = Cluster::of(1);
+    let (sender, mut tokens) = mpsc::unbounded_channel();
+    let member = cluster.start::<Counter>(1).await;
+    let mut runs = 0;
     member.while_leading(move |_, token| {
         sender.send(token).unwrap();
         runs += 1;

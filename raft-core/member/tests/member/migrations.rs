@@ -152,7 +152,8 @@ async fn a_command_that_stops_a_member_is_named_and_a_check_keeps_the_next_one_o
         assert!(why.contains(part), "{why}");
     }
 
-    let (mended, unchecked) = (cluster.start::<New>(1).await, cluster.client::<Old>());
+    let mended = cluster.start::<New>(1).await;
+    let unchecked = cluster.client::<Old>();
     assert_refused(mended.write(400).await, "400 is too much");
     assert_refused(
         certain(async || unchecked.write(500).await).await,
@@ -180,7 +181,8 @@ async fn a_context_is_the_same_on_all_members_and_after_a_restart() {
         read.await.unwrap()
     };
 
-    let (cluster, began) = (Cluster::of(3), SystemTime::now());
+    let cluster = Cluster::of(3);
+    let began = SystemTime::now();
     let members = cluster.found::<Contexts>().await;
     for member in members.iter().cycle().take(30) {
         member.write(()).await.unwrap();
@@ -208,7 +210,8 @@ async fn no_command_runs_with_the_time_from_before_an_outage() {
     }
 
     let cluster = Cluster::of(2);
-    let (members, client) = (cluster.found::<Clock>().await, cluster.client::<Clock>());
+    let members = cluster.found::<Clock>().await;
+    let client = cluster.client::<Clock>();
     let before = client.write(()).await.unwrap();
     // With its snapshot, a member knows the format while it is alone.
     members[0].upgrade_encoding().await.unwrap();

@@ -175,7 +175,8 @@ async fn a_sole_founder_on_an_empty_volume_or_a_backup_pauses_when_its_old_clust
 #[tokio::test]
 async fn two_empty_founders_wait_for_a_recovery_which_a_client_follows() {
     let cluster = Cluster::of(3);
-    let (mut members, client) = (cluster.found_all().await, cluster.client::<Counter>());
+    let mut members = cluster.found_all().await;
+    let client = cluster.client::<Counter>();
     assert_eq!(client.read(Command::Get).await.unwrap(), 100);
     for expected in [101, 102] {
         cluster.wipe(&members[0]).await;
@@ -226,7 +227,8 @@ async fn no_voter_leaves_in_favour_of_another_voter_or_just_after_another_one_ha
     for member in &members {
         eventually("a read", async || member.ready().await.ok()).await;
     }
-    let (leader, first) = (members.remove(leader(&members).await), cluster.address(1));
+    let leader = members.remove(leader(&members).await);
+    let first = cluster.address(1);
     let replace = async || {
         leader
             .change(Some((NodeId(1), &first)), Some(NodeId(2)))
@@ -319,7 +321,8 @@ async fn founders_that_are_wiped_one_after_the_other_found_again() {
 async fn a_member_that_has_joined_by_itself_can_still_replace_another() {
     let cluster = Cluster::of(3);
     let members = cluster.found_all().await;
-    let (new, address) = (join(&cluster, 4, 1, None).await, cluster.address(4));
+    let new = join(&cluster, 4, 1, None).await;
+    let address = cluster.address(4);
     await_voters(&new, &[1, 2, 3, 4]).await;
     let replace = |old| members[0].change(Some((NodeId(4), &address)), Some(NodeId(old)));
     replace(2).await.unwrap();
@@ -382,7 +385,8 @@ async fn a_founder_completes_its_replacement_with_its_usual_settings_before_it_i
     let cluster = Cluster::of(3);
     let members = cluster.found_all().await;
     cluster.wipe(&members[2]).await;
-    let (id, address) = (NodeId(3), cluster.address(3));
+    let id = NodeId(3);
+    let address = cluster.address(3);
     members[0].change(None, Some(id)).await.unwrap();
     eventually("a learner", async || {
         let first = members[0].with_timeout(SHORT);

@@ -133,7 +133,8 @@ async fn with_a_forgotten_version_an_old_member_stops_at_an_unknown_variant_and_
 
 #[tokio::test]
 async fn with_a_forgotten_version_an_old_member_stops_at_an_unknown_field_and_skips_nothing() {
-    let (times, more) = (Some(2), 3);
+    let times = Some(2);
+    let more = 3;
     stops_an_old_member(New::Add { times, more }, "unknown field").await;
 }
 
@@ -186,7 +187,8 @@ async fn a_newcomer_that_fails_late_in_the_log_gets_no_vote() {
     let cluster = Cluster::of(1);
     let first = cluster.start::<First>(1).await;
     first.write(Old::Add { more: 3 }).await.unwrap();
-    let (mut settings, address) = (cluster.settings(2), cluster.address(2));
+    let mut settings = cluster.settings(2);
+    let address = cluster.address(2);
     settings.join = vec![cluster.address(1)];
     let second = Member::<Failing>::start(settings).await.unwrap();
     tokio::select! {

@@ -45,11 +45,13 @@ impl<S: Replicated> Driver<'_, S> {
     /// Removes most of the log, after a snapshot if that takes one. Does nothing while it would
     /// free little. The host asks again when its log has grown.
     pub(super) fn cut(&mut self) {
-        let (member, raft) = (&mut *self.member, &self.raft);
+        let member = &mut *self.member;
+        let raft = &self.raft;
         if !member.snapshots.is_idle() {
             return;
         }
-        let (start, last) = (raft.compacted(), raft.last().index);
+        let start = raft.compacted();
+        let last = raft.last().index;
         // A follower whose transfer has not begun will get the new snapshot.
         member.snapshots.followers.retain(|&follower| {
             !raft.awaits_snapshot(follower)

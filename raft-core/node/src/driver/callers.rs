@@ -106,7 +106,8 @@ mod tests {
         };
         for seed in 0..200 {
             let mut random = SplitMix64::new(seed);
-            let (mut callers, mut map) = (Callers::default(), BTreeMap::new());
+            let mut callers = Callers::default();
+            let mut map = BTreeMap::new();
             let mut unused: Vec<_> = (0..60).map(|n| at(1 + n / 20, 1 + n % 20)).collect();
             for step in 0..100 {
                 let position = at(1 + random.below(3), 1 + random.below(20));

@@ -177,7 +177,8 @@ impl<S: Replicated> Driver<'_, S> {
 
     /// Answers the open handover when there is a leader in a later term.
     pub(super) fn settle_handover(&mut self) {
-        let (term, leader) = (self.raft.term(), self.raft.leader());
+        let term = self.raft.term();
+        let leader = self.raft.leader();
         if let Some(leader) = leader
             && let Some(open) = self
                 .member

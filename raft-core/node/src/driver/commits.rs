@@ -104,15 +104,19 @@ mod tests {
 
     #[test]
     fn a_commit_waits_only_while_appends_follow_soon_and_no_follower_has_callers() {
-        let (term, commit, mut commits) = (Term(1), Index(1), Commits::default());
-        let (previous, entries) = (Position::ZERO, Entries::new());
+        let term = Term(1);
+        let commit = Index(1);
+        let mut commits = Commits::default();
+        let previous = Position::ZERO;
+        let entries = Entries::new();
         let append = Message::Append(Append {
             term,
             previous,
             commit,
             entries,
         });
-        let (number, index) = (1, Some(commit));
+        let number = 1;
+        let index = Some(commit);
         let read = Message::ReadReply(ReadReply {
             term,
             number,
@@ -133,7 +137,9 @@ mod tests {
             (6_000, &append, false),
             (1_005_700, &commit, true),
         ] {
-            let (to, lane, message) = (NodeId(2), Lane::Log, message.clone());
+            let to = NodeId(2);
+            let lane = Lane::Log;
+            let message = message.clone();
             let now = Instant::from_nanos(1_000 * micros);
             let passed = commits.pass(Transmit { to, lane, message }, 1, now);
             assert_eq!(passed.is_none(), is_held, "at {micros}");

@@ -12,11 +12,13 @@ impl<S: Replicated> Driver<'_, S> {
     /// Safety only needs the limit `covered`. The other limits are our own, and keep entries that
     /// spare a follower a snapshot.
     pub(super) fn compact_behind(&mut self, covered: Index) {
-        let (options, sizes) = (&self.common.options, &self.member.snapshots.sizes);
+        let options = &self.common.options;
+        let sizes = &self.member.snapshots.sizes;
         let mut kept = Index(covered.0.saturating_sub(options.keep_entries));
         let mut kept_bytes = sizes.before(options.keep_bytes);
         // By default, entries stay while sending them costs less than sending the state.
-        let (growth, state_bytes) = (&options.growth, self.member.snapshots.state_bytes);
+        let growth = &options.growth;
+        let state_bytes = self.member.snapshots.state_bytes;
         let cheaper = sizes.about_before(state_bytes.min(self.member.snapshots.growth_bytes));
         if options.keep_entries == growth.keep_entries {
             kept = kept.min(cheaper);
@@ -53,7 +55,8 @@ impl<S: Replicated> Driver<'_, S> {
 
     /// The last entry, at most `through`, that all followers with a recent snapshot have.
     pub(super) fn passed_by_followers(&mut self, through: Index) -> Index {
-        let (raft, newest) = (&self.raft, self.member.snapshots.durable);
+        let raft = &self.raft;
+        let newest = self.member.snapshots.durable;
         let mut passed = through;
         self.member.snapshots.followers.retain(|&follower| {
             let Some(index) = raft.passed_by(follower) else {

@@ -200,7 +200,8 @@ impl<S: Replicated> Driver<'_, S> {
         let Some(to) = to.filter(|to| self.raft.reaches(*to)) else {
             return false;
         };
-        let (lane, message) = (Lane::Urgent, self.raft.seal(to, Message::Digest(digest)));
+        let lane = Lane::Urgent;
+        let message = self.raft.seal(to, Message::Digest(digest));
         if let Err(Refused::Unreachable(_)) =
             self.outlet.send(Transmit { to, lane, message }, self.now)
         {

@@ -109,7 +109,8 @@ impl<S: Replicated> Driver<'_, S> {
 
     /// Marks this member, or clears its mark. An older mark keeps its index.
     pub(super) fn set_mark(&mut self, found_at: Option<Index>, reply: Option<MarkReply>) {
-        let (id, now) = (self.member.id.0, self.now);
+        let id = self.member.id.0;
+        let now = self.now;
         let marks = self.marks();
         match (marks.own, found_at) {
             (None, Some(index)) => tracing::error!(
@@ -156,7 +157,8 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     pub(super) fn take_mark_of(&mut self, follower: NodeId, mark: Index) {
-        let (seat, at) = (seat(self.raft, follower), self.now);
+        let seat = seat(self.raft, follower);
+        let at = self.now;
         let digests = self.member.digests();
         digests.marks.outvoted.remove(&seat);
         if mark == Index::ZERO {
@@ -170,7 +172,8 @@ impl<S: Replicated> Driver<'_, S> {
     /// Handles a follower that has told its version. A mark that it no longer tells was cleared,
     /// and a verdict that it has not confirmed was lost.
     pub(super) fn review_mark_of(&mut self, follower: NodeId, applied: Index) {
-        let (seat, now) = (seat(self.raft, follower), self.now);
+        let seat = seat(self.raft, follower);
+        let now = self.now;
         let marks = self.marks();
         marks.applied.insert(follower, applied);
         if (marks.told.get(&seat)).is_some_and(|told| now.since(told.at) >= NEWS_ARRIVES) {
@@ -241,10 +244,8 @@ impl<S: Replicated> Driver<'_, S> {
             return;
         }
         let config = self.raft.config();
-        let (soon, later) = (
-            config.heartbeat_interval,
-            config.election_timeout * HANDOVER_PATIENCE,
-        );
+        let soon = config.heartbeat_interval;
+        let later = config.election_timeout * HANDOVER_PATIENCE;
         let last = self.raft.status().last.index;
         self.marks().goal.get_or_insert(last);
         let successor = self.unmarked_successor();
@@ -269,7 +270,8 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     fn unmarked_successor(&self) -> Option<NodeId> {
-        let (digests, status) = (self.member.digests.as_ref()?, self.raft.status());
+        let digests = self.member.digests.as_ref()?;
+        let status = self.raft.status();
         let caught_up = (status.peers.iter()).filter(|it| it.active && it.matched >= status.commit);
         caught_up.map(|peer| peer.id).find(|&id| {
             status.membership.can_lead(id) && digests.marks.keeps_up(id) && !self.is_marked(id)

@@ -264,7 +264,8 @@ impl<S: Replicated> AnyMember for MemberState<S> {
             driver.continue_stopping()
         } else {
             driver.publish_when_due();
-            let (due, now) = (driver.due(), driver.now);
+            let due = driver.due();
+            let now = driver.now;
             Next::Runs { due, now }
         };
         driver.await_batches();
@@ -330,7 +331,8 @@ impl<S: Replicated> Driver<'_, S> {
     /// Decides whether the state machine wakes the driver after its next batch. Usually the driver
     /// has nothing to do then, and skipping the wake-up saves one turn in four.
     fn await_batches(&self) {
-        let (member, inbox) = (&self.member, &self.member.inbox.0);
+        let member = &self.member;
+        let inbox = &self.member.inbox.0;
         let batches = member.apply.batches();
         if batches == 0 {
             return;

@@ -120,7 +120,8 @@ impl<S: Replicated> Driver<'_, S> {
 
     /// Writes the driver's part of the status. Returns whether somebody subscribes.
     pub(super) fn update_status(&self) -> bool {
-        let (member, raft) = (&self.member, &self.raft);
+        let member = &self.member;
+        let raft = &self.raft;
         let of_core = raft.counters();
         member.inbox.0.published.update(|status| {
             raft.update_status(&mut status.raft);

@@ -40,7 +40,8 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     pub(super) fn recovery_began(&mut self, recovery: Recovery) {
-        let (id, Recovery { lost, dropped, .. }) = (self.member.id.0, &recovery);
+        let id = self.member.id.0;
+        let Recovery { lost, dropped, .. } = &recovery;
         tracing::warn!(
             id,
             ?lost,

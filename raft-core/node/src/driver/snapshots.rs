@@ -159,7 +159,8 @@ impl Snapshots {
 impl<S: Replicated> Driver<'_, S> {
     /// Whether to take a snapshot when the state has reached `applied`.
     pub(super) fn is_snapshot_due(&self, applied: Index) -> bool {
-        let (snapshots, options) = (&self.member.snapshots, &self.common.options);
+        let snapshots = &self.member.snapshots;
+        let options = &self.common.options;
         if !snapshots.is_idle() || applied <= snapshots.newest {
             return false;
         }
@@ -200,14 +201,15 @@ impl<S: Replicated> Driver<'_, S> {
 
     /// Drops the job if the member stops.
     pub(super) fn ask_save(&mut self, job: SaveJob) {
-        let (Snapshots { files, save, .. }, inbox) =
-            (&mut self.member.snapshots, &self.member.inbox.0);
+        let Snapshots { files, save, .. } = &mut self.member.snapshots;
+        let inbox = &self.member.inbox.0;
         let Some(files) = files else {
             return;
         };
         let pools = &self.common.pools;
         let worker = save.get_or_insert_with(|| {
-            let ((folder, pace), done) = (files.for_worker(pools), Arc::clone(inbox) as _);
+            let (folder, pace) = files.for_worker(pools);
+            let done = Arc::clone(inbox) as _;
             Worker::start(
                 Save { folder, pace, done },
                 &pools.save,

@@ -158,7 +158,8 @@ impl<S: Replicated> Driver<'_, S> {
 
     #[cold]
     fn check_workers(&mut self) {
-        let (stalls, config) = (&mut self.member.stalls, self.raft.config());
+        let stalls = &mut self.member.stalls;
+        let config = self.raft.config();
         let applies = self.now.since(stalls.apply_at) / APPLY_PATIENCE < config.stall_timeout;
         let found = if self.now.since(stalls.disk_at) >= config.stall_timeout {
             Some(Stall::Disk)

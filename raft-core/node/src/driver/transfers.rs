@@ -107,7 +107,8 @@ impl<S: Replicated> MemberState<S> {
             };
             let window = u64::from(config.window_chunks) * u64::from(config.chunk_bytes);
             let files = self.snapshots.files.as_mut().map(|files| {
-                let ((folder, pace), inbox) = (files.for_worker(&common.pools), &self.inbox.0);
+                let (folder, pace) = files.for_worker(&common.pools);
+                let inbox = &self.inbox.0;
                 let files = TransferFiles::new(folder, pace, window, Arc::clone(inbox) as _);
                 Worker::start(files, &common.pools.transfer, Arc::clone(inbox) as _)
             });
@@ -329,7 +330,8 @@ impl<S: Replicated> Driver<'_, S> {
     /// Only the leader's offer counts. A former leader may have stopped, or may not know that this
     /// id has returned as a witness.
     fn refuse_needless_offers(&mut self) {
-        let (commit, leader) = (self.raft.commit(), self.raft.leader());
+        let commit = self.raft.commit();
+        let leader = self.raft.leader();
         let is_needless = |(from, offer): &mut (NodeId, Manifest)| {
             offer.id.0 <= commit.0 || Some(*from) != leader
         };

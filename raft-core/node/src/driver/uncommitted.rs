@@ -23,7 +23,8 @@ impl Uncommitted {
         now: Instant,
         mut record: impl FnMut(Duration, u64),
     ) {
-        let (last, commit) = (raft.last().index, raft.commit());
+        let last = raft.last().index;
+        let commit = raft.commit();
         if raft.role() != Role::Leader {
             self.appended.clear();
             self.before = last;
@@ -59,7 +60,8 @@ mod tests {
         let id = NodeId(1);
         let start = Instant::ORIGIN;
         let mut raft = Raft::new(Config::new(id, [id]), Recovered::default(), 0, start).unwrap();
-        let (mut uncommitted, mut times) = (Uncommitted::default(), Histogram::default());
+        let mut uncommitted = Uncommitted::default();
+        let mut times = Histogram::default();
         let mut at = |raft: &Raft, millis| {
             let now = start + Duration::from_millis(millis);
             uncommitted.update(raft, now, |took, entries| times.record(took, entries));

@@ -57,7 +57,8 @@ impl dyn Env {
         deadline: Instant,
         future: F,
     ) -> Result<F::Output, Elapsed> {
-        let (mut future, mut sleep) = (pin!(future), pin!(self.sleep_until(deadline)));
+        let mut future = pin!(future);
+        let mut sleep = pin!(self.sleep_until(deadline));
         poll_fn(|cx| match future.as_mut().poll(cx) {
             Poll::Ready(output) => Poll::Ready(Ok(output)),
             Poll::Pending => sleep.as_mut().poll(cx).map(|()| Err(Elapsed)),

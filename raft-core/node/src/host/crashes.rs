@@ -60,7 +60,8 @@ fn on_disk(files: &Arc<dyn FileSystem>) -> Durable<OnDisk> {
         let file = files.open(&file_in(directory), Mode::Read)?;
         let mut content = vec![0; file.size()? as usize];
         file.read_exact_at(&mut content, 0)?;
-        let (term, index) = (Term(1), Index(1));
+        let term = Term(1);
+        let index = Index(1);
         Ok(OnDisk {
             files: Arc::clone(&files),
             content: content.into(),
@@ -180,13 +181,15 @@ async fn a_member_that_joins_deletes_the_files_of_an_unfinished_founding() {
 
 #[tokio::test]
 async fn one_sync_makes_all_started_groups_durable() {
-    let (disk, syncs) = (Simulated::new(0), Arc::new(AtomicUsize::new(0)));
+    let disk = Simulated::new(0);
+    let syncs = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&syncs);
     let host = open(disk.start(move |operation, _| {
         counted.fetch_add((operation == Operation::Sync).into(), Ordering::Relaxed);
         Fate::Succeeds
     }));
-    let (host, before) = (host.unwrap(), syncs.load(Ordering::Relaxed));
+    let host = host.unwrap();
+    let before = syncs.load(Ordering::Relaxed);
     // The task of the host does not run before this one waits, so no member writes by itself.
     let join = |id| host.group(GroupId(id), [], InMemory::default()).unwrap();
     let _members: Vec<_> = (0..100).map(join).collect();

@@ -77,7 +77,8 @@ impl Folders {
         if has_run {
             self.tombstones.add(group)?;
         }
-        let (own, removed) = (place(&self.groups, group), place(&self.removed, group));
+        let own = place(&self.groups, group);
+        let removed = place(&self.removed, group);
         if self.exists(&own)? {
             self.files().establish(&self.removed)?;
             self.files().rename(&own, &removed).map_err(about(&own))?;

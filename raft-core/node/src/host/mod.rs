@@ -368,7 +368,8 @@ impl Open {
             && self.folders.has_tombstone(group)
             && log.identity().map_err(StartError::Store)?.is_empty()
         {
-            let (id, directory) = (self.options.raft.id, log.location());
+            let id = self.options.raft.id;
+            let directory = log.location();
             return Err(StartError::Removed { id, directory });
         }
         let mut opened = log.recover().map_err(StartError::Store)?;

@@ -73,7 +73,8 @@ impl HostOptions {
     }
 
     pub(super) fn log_bytes(&self) -> u64 {
-        let (given, usual) = (&self.groups, Self::new(NodeId(0)).groups);
+        let given = &self.groups;
+        let usual = Self::new(NodeId(0)).groups;
         let agrees = (1..=usual.snapshot_every).contains(&given.snapshot_every)
             && (1..=usual.snapshot_every_bytes).contains(&given.snapshot_every_bytes)
             && given.keep_bytes <= usual.keep_bytes

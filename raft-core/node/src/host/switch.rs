@@ -86,7 +86,8 @@ impl Switch {
         transmit: Transmit<Parcel>,
         now: Instant,
     ) -> Result<(), Refused<Parcel>> {
-        let (to, is_beat) = (transmit.to, matches!(transmit.message, Parcel::Beats(_)));
+        let to = transmit.to;
+        let is_beat = matches!(transmit.message, Parcel::Beats(_));
         let sent = self.send_or_queue(transmit);
         match sent {
             Err(Refused::Unreachable(_) | Refused::UnknownPeer(_)) => {
@@ -105,7 +106,8 @@ impl Switch {
     }
 
     fn send_or_queue(&mut self, transmit: Transmit<Parcel>) -> Result<(), Refused<Parcel>> {
-        let (kind, to) = (Kind::of(&transmit), transmit.to);
+        let kind = Kind::of(&transmit);
+        let to = transmit.to;
         let waiting = self.backlog.get(&(kind, to));
         let (count, bytes) =
             waiting.map_or((0, 0), |waiting| (waiting.messages.len(), waiting.bytes));
@@ -209,8 +211,10 @@ mod tests {
     const TO: NodeId = NodeId(2);
 
     fn of_group(group: u64, lane: Lane) -> Transmit<Parcel> {
-        let (term, commit) = (Term(1), Index(1));
-        let (group, message) = (GroupId(group), Message::Commit(Commit { term, commit }));
+        let term = Term(1);
+        let commit = Index(1);
+        let group = GroupId(group);
+        let message = Message::Commit(Commit { term, commit });
         let message = Parcel::Group { group, message };
         Transmit {
             to: TO,
@@ -224,14 +228,16 @@ mod tests {
         let mut mesh = Memory::mesh([NodeId(1), TO], 1)
             .into_iter()
             .map(|transport| Switch::new(transport, Duration::ZERO));
-        let (mut sender, _receiver) = (mesh.next().unwrap(), mesh.next().unwrap());
+        let mut sender = mesh.next().unwrap();
+        let _receiver = mesh.next().unwrap();
         let message = Message::ProposeRequest(ProposeRequest {
             term: Term(1),
             session: 1,
             number: 1,
             command: vec![7; 1 << 20].into(),
         });
-        let (group, lane) = (GroupId(1), Lane::Log);
+        let group = GroupId(1);
+        let lane = Lane::Log;
         let large = Transmit {
             to: TO,
             lane,
@@ -246,7 +252,8 @@ mod tests {
         let mut mesh = Memory::mesh([NodeId(1), TO], 1)
             .into_iter()
             .map(|transport| Switch::new(transport, Duration::ZERO));
-        let (mut sender, mut receiver) = (mesh.next().unwrap(), mesh.next().unwrap());
+        let mut sender = mesh.next().unwrap();
+        let mut receiver = mesh.next().unwrap();
         let lane = Lane::Urgent;
         let accepted =
             (0..).take_while(|group| sender.send_or_queue(of_group(*group, lane)).is_ok());

@@ -193,7 +193,8 @@ impl Task {
     }
 
     fn start(&mut self, mut start: Start) {
-        let (id, now) = (start.group, self.common.env().now());
+        let id = start.group;
+        let now = self.common.env().now();
         if self.spread.is_some() {
             hasten_first_election(id, &mut start.raft, now);
         }
@@ -367,7 +368,8 @@ impl Task {
         let Some(group) = &mut self.groups[slot.index()] else {
             return (self.budget).note(slot, &mut Share::default(), Usage::default());
         };
-        let (id, entered) = (group.id, group.span.enter());
+        let id = group.id;
+        let entered = group.span.enter();
         let mut port = Port::new(&mut self.switch, id);
         let mut turn = |raft: &mut RecordedRaft| {
             let next = group.member.turn(raft, &mut port, &mut self.common, inputs);

@@ -130,12 +130,14 @@ fn crash_everywhere(
         }
     };
     for first in 0.. {
-        let (disk, mut promised) = (Simulated::new(first as u64), Promised::default());
+        let disk = Simulated::new(first as u64);
+        let mut promised = Promised::default();
         let is_done = work(&start(&disk, first), &mut promised).is_ok();
         assert_ne!(is_done, disk.is_dead());
         check_after_power_failure(&disk, &promised);
         for second in 0.. {
-            let (disk, mut promised) = (disk.fork(second as u64), promised.clone());
+            let disk = disk.fork(second as u64);
+            let mut promised = promised.clone();
             let is_done = work(&start(&disk, second), &mut promised).is_ok();
             assert_ne!(is_done, disk.is_dead());
             check_after_power_failure(&disk, &promised);
@@ -187,7 +189,8 @@ fn a_received_snapshot_opens_once_the_log_has_it() {
 fn chunks_whose_sync_has_failed_are_written_again() {
     let sent = send();
     for seed in 0..20 {
-        let (disk, mut promised) = (Simulated::new(seed), Promised::default());
+        let disk = Simulated::new(seed);
+        let mut promised = Promised::default();
         let failing = disk.start(|operation, _| match operation {
             Operation::Sync => Fate::Fails,
             _ => Fate::Succeeds,
@@ -244,8 +247,10 @@ fn an_own_snapshot_opens_once_the_log_has_it() {
 
 #[test]
 fn a_snapshot_without_room_for_its_copies_is_not_installed_and_not_sent_again() {
-    let (sent, disk) = (send(), Simulated::new(0));
-    let (folder, mut promised) = (start(&disk, usize::MAX), Promised::default());
+    let sent = send();
+    let disk = Simulated::new(0);
+    let folder = start(&disk, usize::MAX);
+    let mut promised = Promised::default();
     disk.set_capacity(sent.2.length + 299);
     let refused = receive(&folder, &mut promised, &sent).unwrap_err();
     assert_eq!(refused.kind(), io::ErrorKind::StorageFull);

@@ -206,7 +206,8 @@ impl TransferFiles {
                 installed,
             } => {
                 let have = self.receive(from, manifest, &installed);
-                let (id, have) = (manifest.id, self.noted(have));
+                let id = manifest.id;
+                let have = self.noted(have);
                 self.done.report(TransferReport::Ready { from, id, have });
             }
             TransferJob::Check { from } => {

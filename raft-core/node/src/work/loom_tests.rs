@@ -176,7 +176,8 @@ fn a_job_that_races_with_a_hold_runs_after_the_release() {
 fn a_blocked_worker_leaves_the_other_thread_to_the_next_one() {
     model(|| {
         let pool = threads(2);
-        let ((blocked, _), (other, journal)) = (start::<true>(&pool), start::<true>(&pool));
+        let (blocked, _) = start::<true>(&pool);
+        let (other, journal) = start::<true>(&pool);
         let hold = pool.hold();
         blocked.send(Job::Await(1, Arc::clone(&journal)));
         other.send(Job::Do(1));

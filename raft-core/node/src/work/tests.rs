@@ -46,7 +46,8 @@ fn threads(count: usize) -> Pool {
 fn speakers<const N: usize>(
     pool: &Pool,
 ) -> ([Worker<Job>; N], Receiver<&'static str>, Receiver<Ended>) {
-    let ((say, said), (end, ended)) = (channel(), channel());
+    let (say, said) = channel();
+    let (end, ended) = channel();
     let start = |()| Worker::start(Speaker(say.clone()), pool, Arc::new(end.clone()));
     ([(); N].map(start), said, ended)
 }

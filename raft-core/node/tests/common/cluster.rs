@@ -127,7 +127,8 @@ impl<S: Replicated> Cluster<S> {
 
     pub(crate) fn start_node(&mut self, at: usize) {
         let (log, opened) = Log::open(&self.log_dir(at), self.log_options.clone()).unwrap();
-        let (options, state) = (self.options(at), (self.state)(at));
+        let options = self.options(at);
+        let state = (self.state)(at);
         let node = Node::start(options, log, opened, self.transport(at), state);
         self.nodes[at] = Some(node.unwrap());
     }

@@ -43,7 +43,8 @@ impl Lines {
     }
 
     fn content(&self) -> String {
-        let (term, index) = (self.at.term.0, self.at.index.0);
+        let term = self.at.term.0;
+        let index = self.at.index.0;
         format!("{term} {index}\n{}", self.lines.join("\n"))
     }
 }
@@ -74,7 +75,8 @@ impl DurableStateMachine for Lines {
     }
 
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError> {
-        let (content, place) = (self.content(), directory.join("lines"));
+        let content = self.content();
+        let place = directory.join("lines");
         fs::write(directory.join("name"), "lines")?;
         Ok(Rest::new(move |pace: &Pace| {
             fs::write(place, &content)?;

@@ -153,7 +153,8 @@ async fn a_killed_host_has_every_command_once_and_no_removed_group() {
     .await;
 
     let mut random = SplitMix64::new(1);
-    let (mut count, mut removals) = (0, 0);
+    let mut count = 0;
+    let mut removals = 0;
     for _ in 0..bound(4, KILLS) {
         let steps = run_and_kill(&place(KILLED), &killed, &addresses, 1 + random.index(14));
         // The step in which the last process was killed may have happened without being printed.

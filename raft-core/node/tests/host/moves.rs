@@ -54,7 +54,8 @@ async fn fill<S: Replicated>(members: &[Node<S>], command: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_state_on_disk_moves_away_and_back() {
     let cluster = Cluster::start(short_logs);
-    let (group, state) = (GroupId(7), || Durable::new(durable::Ledger::open));
+    let group = GroupId(7);
+    let state = || Durable::new(durable::Ledger::open);
     let mut members = cluster.group_of(group.0, state);
     for (from, to) in [(FOUNDERS[0], SPARE), (SPARE, FOUNDERS[0])] {
         fill(&members, "x").await;
@@ -99,7 +100,8 @@ async fn a_state_on_disk_moves_away_and_back() {
 /// Founds a group with `first`, and returns a member that joins later.
 async fn later_member<S: Replicated>(first: S::View, state: impl Fn() -> S) -> (Cluster, Node<S>) {
     let mut cluster = Cluster::start(|_| {});
-    let (group, id) = (GroupId(7), FOUNDERS[0]);
+    let group = GroupId(7);
+    let id = FOUNDERS[0];
     cluster.host(id).found(group, first, state()).unwrap();
     soon("a shutdown", cluster.host(id).shutdown()).await;
     cluster.open(id);

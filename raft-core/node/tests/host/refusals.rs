@@ -46,7 +46,8 @@ async fn settings_that_cannot_work_are_named() {
         "max_open_reads",
     );
     let records = |options: &mut HostOptions| {
-        let (path, max_bytes) = ("flight".into(), 1);
+        let path = "flight".into();
+        let max_bytes = 1;
         options.groups.flight_recorder = Some(FlightRecorder { path, max_bytes });
     };
     assert_says(with(records), "only a single node can record");

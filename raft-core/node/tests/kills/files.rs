@@ -63,7 +63,8 @@ pub(crate) async fn wait(place: &Path, what: &str, mut is: impl FnMut(&Files) ->
 
 /// Waits until the files have changed `times` times.
 pub(crate) async fn wait_changes(place: &Path, times: u64) {
-    let (mut last, mut seen) = (None, 0);
+    let mut last = None;
+    let mut seen = 0;
     wait(place, "changes of the files", |files| {
         if last.as_ref() != Some(files) {
             last = Some(files.clone());

@@ -130,9 +130,11 @@ async fn a_killed_member_has_every_command_once_and_in_order() {
         steady.spawn(Arc::clone(&client).propose_steadily());
     }
 
-    let (listener, place) = (&listeners[2], place(KILLED));
+    let listener = &listeners[2];
+    let place = place(KILLED);
     let mut random = SplitMix64::new(1);
-    let (mut transfers, mut installations) = (0, 0);
+    let mut transfers = 0;
+    let mut installations = 0;
     for kill in 0..bound(8, KILLS) {
         let moment = Moment::of(kill, &mut random);
         let installs = moment != Moment::Installation;
@@ -177,7 +179,8 @@ async fn a_killed_member_has_every_command_once_and_in_order() {
 
     nodes.push(start(KILLED, &place, listener, &addresses, Ledger::open).await);
     let last = client.propose_surely().await;
-    let (index, count) = (last.position.index, last.response);
+    let index = last.position.index;
+    let count = last.response;
     let killed = commands(&nodes[2], index, count).await;
     for node in &nodes[..2] {
         let others = commands(node, index, count).await;

@@ -70,10 +70,12 @@ impl Input<'_> {
     }
 
     fn members(&mut self) -> Members {
-        let (voters, next) = (self.voters(), self.voters());
+        let voters = self.voters();
+        let next = self.voters();
         let next = (self.below(2) > 0).then_some(next);
         let joined = (0..self.below(6)).map(|_| self.number()).collect();
-        let (epoch, floor) = (self.number(), self.number());
+        let epoch = self.number();
+        let floor = self.number();
         Members::from_parts(epoch, voters, next, floor, joined).unwrap_or_default()
     }
 
@@ -132,11 +134,14 @@ fn call(paxos: &mut Paxos, input: &mut Input<'_>, now: Instant, newest: Receipt)
             return i32::from(paxos.load(input.key(), read, now).is_ok());
         }
         12 => {
-            let (key, expected, value) = (input.key(), input.expected(), input.value());
+            let key = input.key();
+            let expected = input.expected();
+            let value = input.value();
             return i32::from(paxos.swap(key, expected, value, now).is_ok());
         }
         13 => {
-            let (key, expected) = (input.key(), input.expected());
+            let key = input.key();
+            let expected = input.expected();
             return i32::from(paxos.delete(key, expected, now).is_ok());
         }
         14 => {

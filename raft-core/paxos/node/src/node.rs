@@ -146,8 +146,10 @@ impl Node {
     where
         T: Transport<Message = Message> + Send + 'static,
     {
-        let (id, max_value_bytes) = (config.id, config.max_value_bytes);
-        let (needed, limit) = (config.max_message_bytes(), transport.max_message_bytes());
+        let id = config.id;
+        let max_value_bytes = config.max_value_bytes;
+        let needed = config.max_message_bytes();
+        let limit = transport.max_message_bytes();
         if needed > limit {
             return Err(OpenError::SmallMessages { needed, limit });
         }
@@ -250,7 +252,8 @@ impl Node {
         value: impl Into<Bytes>,
         within: Duration,
     ) -> Result<Changed, Failed> {
-        let (key, value) = (key.into(), value.into());
+        let key = key.into();
+        let value = value.into();
         let swap = Operation::Swap {
             key,
             expected,

@@ -126,7 +126,8 @@ impl Peers {
             }
             Body::Members(members) if self.admission.refuses(members) => self.is_dirty = true,
             Body::Introduction(introduction) => {
-                let (changes, needed) = (self.admission.changes(), self.admission.needs(from));
+                let changes = self.admission.changes();
+                let needed = self.admission.needs(from);
                 self.admission.hear(from, introduction, paxos.members());
                 if !self.admission.is_kin(from) {
                     // Otherwise they would pass when the peer returns to its right directory.
@@ -239,8 +240,9 @@ impl Peers {
         paxos.set_disk(self.tag().disk, is_quorum && self.admission.is_new());
         let changes = self.admission.changes();
         if let Some(charter) = self.admission.found(&self.heard, has_waited) {
-            let (key, ballot, body) =
-                (Bytes::new(), Ballot::ZERO, Body::Members(Box::new(charter)));
+            let key = Bytes::new();
+            let ballot = Ballot::ZERO;
+            let body = Body::Members(Box::new(charter));
             paxos.handle_message(self.id, Message { key, ballot, body }, now);
         } else if self.admission.changes() > changes {
             // Tells the founders whom this one backs.

@@ -39,7 +39,8 @@ pub(crate) fn begin(
     directory: &Path,
     id: NodeId,
 ) -> Result<Option<(Identity, Commits)>, OpenError> {
-    let (files, path) = (&**env.files(), directory.join(FILE));
+    let files = &**env.files();
+    let path = directory.join(FILE);
     let failed = |source| OpenError::File {
         path: path.clone(),
         source,

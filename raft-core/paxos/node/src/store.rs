@@ -241,7 +241,8 @@ fn recover_disks(database: &Database) -> Result<Disks, Error> {
     };
     for entry in transaction.open_table(DISKS)?.iter()? {
         let (node, known) = entry?;
-        let (node, (joined, disk, incarnation)) = (NodeId(node.value()), known.value());
+        let node = NodeId(node.value());
+        let (joined, disk, incarnation) = known.value();
         let known = KnownDisk::new(node, joined, disk, Incarnation(incarnation));
         disks.known.insert(node, known);
     }

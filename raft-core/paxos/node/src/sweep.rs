@@ -51,7 +51,8 @@ impl Sweep {
         // This channel ends with the last deletion.
         let (running, mut ended) = mpsc::channel::<Infallible>(1);
         for (key, write) in found.expired {
-            let (sweep, running) = (self.clone(), running.clone());
+            let sweep = self.clone();
+            let running = running.clone();
             self.env.spawn(Box::pin(async move {
                 sweep.delete(key, write).await;
                 drop(running);

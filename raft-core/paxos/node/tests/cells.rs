@@ -45,7 +45,8 @@ async fn cells_keep_the_contract_while_a_member_is_killed_and_restarted() {
     let is_over = Arc::new(AtomicBool::new(false));
     let kills = Arc::new(AtomicUsize::new(0));
     let killer = spawn_blocking({
-        let (is_over, kills) = (is_over.clone(), kills.clone());
+        let is_over = is_over.clone();
+        let kills = kills.clone();
         move || {
             while !is_over.load(SeqCst) {
                 let mut third = places.start("cells::member", 3);

@@ -62,7 +62,8 @@ impl Cluster {
     /// Starts the founders so that each remembers the disks of the others. Returns nodes 2 and 3;
     /// node 1 is down.
     pub(crate) async fn found(&self) -> [Node; 2] {
-        let (one, two) = (self.open(1).await, self.open(2).await);
+        let one = self.open(1).await;
+        let two = self.open(2).await;
         create(&one, "first").await;
         let three = self.open(3).await;
         // Node 3 needs both others to take its seat.

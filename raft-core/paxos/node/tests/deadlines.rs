@@ -97,7 +97,8 @@ fn a_full_disk_ends_the_node_and_the_fault_says_what_to_do() {
 #[tokio::test]
 #[ignore = "needs the limit that the previous test sets"]
 async fn fill_the_disk() {
-    let (directory, id) = (tempfile::tempdir().unwrap(), NodeId(1));
+    let directory = tempfile::tempdir().unwrap();
+    let id = NodeId(1);
     let open = || {
         let mut config = Config::new(id, [id]);
         config.max_value_bytes = 4 << 20;

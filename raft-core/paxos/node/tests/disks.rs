@@ -54,7 +54,8 @@ async fn a_wiped_member_is_stopped() {
     stop(cluster.found().await).await;
     choose_owner(&cluster).await;
     fs::remove_dir_all(cluster.directory(2)).unwrap();
-    let (two, three) = (cluster.open(2).await, cluster.open(3).await);
+    let two = cluster.open(2).await;
+    let three = cluster.open(3).await;
     let second = two.swap("owner", Expected::Missing, "second", PATIENCE);
     second.await.unwrap_err();
     assert_lost(&two).await;
@@ -70,12 +71,14 @@ async fn a_wiped_member_does_not_make_a_second_owner() {
     stop(cluster.found().await).await;
     choose_owner(&cluster).await;
     fs::remove_dir_all(cluster.directory(2)).unwrap();
-    let (two, three) = (cluster.open(2).await, cluster.open(3).await);
+    let two = cluster.open(2).await;
+    let three = cluster.open(3).await;
     assert_lost(&two).await;
     assert_no_second_owner(&three).await;
 
     // The advice of the fault works.
-    let (one, four) = (cluster.open(1).await, cluster.open(4).await);
+    let one = cluster.open(1).await;
+    let four = cluster.open(4).await;
     change(&three, [1, 3, 4]).await;
     assert!(exists(&four, "owner").await);
     stop([one]).await;
@@ -201,7 +204,8 @@ async fn a_removed_member_can_be_added_again_with_a_new_disk() {
 
 #[tokio::test]
 async fn a_node_of_another_cluster_ends_no_admitted_member() {
-    let (ours, theirs) = (Cluster::new(), Cluster::new());
+    let ours = Cluster::new();
+    let theirs = Cluster::new();
     let [two, three] = ours.found().await;
     stop(theirs.found().await).await;
     copy_directory(&theirs.directory(1), &ours.directory(1));
@@ -218,7 +222,8 @@ async fn a_node_of_another_cluster_ends_no_admitted_member() {
 #[tokio::test]
 async fn a_node_of_another_cluster_with_a_later_epoch_changes_nothing() {
     for changes in [&[[3, 4, 5]][..], &[[3, 4, 5], [1, 2, 3]]] {
-        let (ours, theirs) = (Cluster::new(), Cluster::new());
+        let ours = Cluster::new();
+        let theirs = Cluster::new();
         let [two, three] = theirs.found().await;
         let others = [
             two,
@@ -262,7 +267,9 @@ async fn the_backup_of_a_sole_voter_does_not_vote_after_the_cluster_has_grown() 
     stop([one]).await;
     let backup = fs::read(&path).unwrap();
 
-    let (one, four, five) = (open().await, cluster.open(4).await, cluster.open(5).await);
+    let one = open().await;
+    let four = cluster.open(4).await;
+    let five = cluster.open(5).await;
     change(&one, [1, 4, 5]).await;
     assert!(exists(&four, "before").await && exists(&five, "before").await);
     stop([four]).await;
@@ -275,7 +282,8 @@ async fn the_backup_of_a_sole_voter_does_not_vote_after_the_cluster_has_grown() 
 
     fs::write(&path, backup).unwrap();
     fs::remove_file(cluster.directory(1).join("disk")).unwrap();
-    let (five, _one) = (cluster.open(5).await, open().await);
+    let five = cluster.open(5).await;
+    let _one = open().await;
     for _ in 0..20 {
         assert_no_second_owner(&five).await;
     }
@@ -287,20 +295,23 @@ async fn a_joiner_recognises_the_older_copy_of_a_member_that_it_has_never_met() 
     stop(cluster.found().await).await;
     let copy = cluster.directory(9);
     copy_directory(&cluster.directory(1), &copy);
-    let (one, two) = (cluster.open(1).await, cluster.open(2).await);
+    let one = cluster.open(1).await;
+    let two = cluster.open(2).await;
     create(&one, "met by 2").await;
     stop([two]).await;
     let three = cluster.open(3).await;
     create(&one, "met by 3").await;
     stop([one]).await;
 
-    let (two, four) = (cluster.open(2).await, cluster.open(4).await);
+    let two = cluster.open(2).await;
+    let four = cluster.open(4).await;
     change(&two, [1, 2, 4]).await;
     create(&four, "joined").await;
     stop([two, three, four]).await;
     choose_owner(&cluster).await;
     copy_directory(&copy, &cluster.directory(1));
-    let (four, _one) = (cluster.open(4).await, cluster.open(1).await);
+    let four = cluster.open(4).await;
+    let _one = cluster.open(1).await;
     for _ in 0..20 {
         assert_no_second_owner(&four).await;
     }

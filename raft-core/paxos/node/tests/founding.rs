@@ -21,13 +21,15 @@ async fn assert_waits(node: &Node, words: &str) {
 async fn all_waits_for_the_last_founder_and_then_any_two_suffice_at_new_addresses() {
     let mut cluster = Cluster::new();
     let open = |id| cluster.open_founding(config(id), Founding::All);
-    let (one, two) = (open(1).await, open(2).await);
+    let one = open(1).await;
+    let two = open(2).await;
     assert_waits(&one, "founding: all").await;
     let three = open(3).await;
     create(&two, "owner").await;
     stop([one, two, three]).await;
     cluster.change_addresses();
-    let (_two, three) = (cluster.open(2).await, cluster.open(3).await);
+    let _two = cluster.open(2).await;
+    let three = cluster.open(3).await;
     assert!(exists(&three, "owner").await);
 }
 
@@ -47,7 +49,8 @@ async fn never_keeps_a_sole_founder_from_beginning_again() {
 #[tokio::test]
 async fn a_late_founder_counts_once_a_quorum_has_seated_it() {
     let cluster = Cluster::new();
-    let (one, two) = (cluster.open(1).await, cluster.open(2).await);
+    let one = cluster.open(1).await;
+    let two = cluster.open(2).await;
     create(&one, "owner").await;
     stop([one]).await;
     let three = cluster.open_founding(config(3), Founding::Never).await;

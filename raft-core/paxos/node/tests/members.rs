@@ -26,7 +26,8 @@ async fn start(directory: &Path, config: Config, others: &[Member]) -> Member {
     let listen = "127.0.0.1:0".parse().unwrap();
     let options = TcpOptions::new(id, 27, listen, known.collect());
     let transport = TcpTransport::<Message>::bind(options).await.unwrap();
-    let (address, peers) = (transport.local_addr().to_string(), transport.peers());
+    let address = transport.local_addr().to_string();
+    let peers = transport.peers();
     for other in others {
         other.peers.set(id, &address[..]).unwrap();
     }

@@ -29,7 +29,8 @@ impl Places {
 
     /// Runs the ignored `test` as member `id`. The test begins with [`Self::of_this_process`].
     pub(crate) fn start(&self, test: &str, id: u64) -> Process {
-        let ([one, two, three], directory) = (self.addresses, self.directory.display());
+        let [one, two, three] = self.addresses;
+        let directory = self.directory.display();
         let member = format!("{id} {one} {two} {three} {directory}");
         Process::start(this_test(test).env(MEMBER, member).stdout(Stdio::piped()))
     }

@@ -55,7 +55,8 @@ async fn found_and_join_with<const NEWEST: u8>() {
     let cluster = Cluster::new();
     let transport = TcpTransport::bind(cluster.tcp(1)).await.unwrap();
     tokio::spawn(answer::<NEWEST>(transport));
-    let (two, four) = (cluster.open(2).await, cluster.open(4).await);
+    let two = cluster.open(2).await;
+    let four = cluster.open(4).await;
     create(&two, "key").await;
     change(&two, [1, 4]).await;
     stop([two]).await;
@@ -76,7 +77,8 @@ async fn a_peer_with_another_driver_is_a_part_of_quorums() {
 #[tokio::test]
 async fn a_peer_without_tags_can_join_a_cluster_with_seats() {
     let cluster = Cluster::new();
-    let (two, three) = (cluster.open(2).await, cluster.open(3).await);
+    let two = cluster.open(2).await;
+    let three = cluster.open(3).await;
     create(&two, "key").await;
     let transport = TcpTransport::bind(cluster.tcp(1)).await.unwrap();
     tokio::spawn(answer::<2>(transport));

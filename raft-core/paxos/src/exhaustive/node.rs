@@ -143,7 +143,8 @@ impl Node {
                 for _ in 0..written {
                     next.write_one()?;
                 }
-                let (id, incarnation) = (next.paxos.config.id, next.paxos.incarnation);
+                let id = next.paxos.config.id;
+                let incarnation = next.paxos.incarnation;
                 return Ok((
                     Self::start(id, next.disk, Incarnation(incarnation.0 + 1)),
                     noticed,

@@ -225,7 +225,8 @@ fn the_writes_that_wait_for_a_disk_have_a_limit_in_bytes() {
     for rounds in [1..2_000, 2_000..4_000] {
         for ballot in rounds.map(ballot) {
             let change = crate::Change::new(ballot, Some(value.clone()));
-            let (key, and_next) = ("key".into(), false);
+            let key = "key".into();
+            let and_next = false;
             let body = Body::Accept { change, and_next };
             node.handle_message(NodeId(2), Message { key, ballot, body }, now);
         }

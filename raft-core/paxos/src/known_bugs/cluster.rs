@@ -153,8 +153,10 @@ impl Cluster {
     }
 
     pub(super) fn crash(&mut self, id: u64) {
-        let (at, now) = (id as usize - 1, self.now);
-        let (config, incarnation) = (self.nodes[at].config.clone(), self.nodes[at].incarnation);
+        let at = id as usize - 1;
+        let now = self.now;
+        let config = self.nodes[at].config.clone();
+        let incarnation = self.nodes[at].incarnation;
         let disk = self.disks[at].clone();
         self.nodes[at] = Paxos::new(config, disk, Incarnation(incarnation.0 + 1), now).unwrap();
     }

@@ -39,7 +39,8 @@ fn write(cluster: &mut Cluster, value: &'static str, connected: &[u64]) {
 }
 
 fn read(cluster: &mut Cluster, key: &Bytes, connected: &[u64]) -> Option<Bytes> {
-    let (id, now) = (connected[0], cluster.now);
+    let id = connected[0];
+    let now = cluster.now;
     let ticket = cluster.node(id).load(key.clone(), Read::Newest, now);
     cluster.settle(connected);
     match cluster.outcome(id, ticket.unwrap()) {
@@ -245,7 +246,8 @@ fn only_one_of_two_changes_at_the_same_time_happens() {
     let mut cluster = Cluster::new(3);
     let changes = [(1, [1, 2]), (3, [2, 3])];
     let tickets = changes.map(|(id, voters)| (id, change(&mut cluster, id, &voters)));
-    let (other, now) = (QuorumSet::majority([NodeId(2)]).unwrap(), cluster.now);
+    let other = QuorumSet::majority([NodeId(2)]).unwrap();
+    let now = cluster.now;
     let refused = cluster.node(1).change_members(other, now);
     assert!(matches!(refused, Err(MembersRefused::Busy { .. })));
     cluster.settle(ALL);

@@ -119,7 +119,8 @@ fn a_key_is_removed_although_a_proposer_is_away() {
 fn the_floor_does_not_fall() {
     let mut cluster = Cluster::new(3);
     let mut ask = |key: &'static str, round, body| {
-        let (key, ballot) = (key.into(), ballot(round));
+        let key = key.into();
+        let ballot = ballot(round);
         cluster.deliver(2, 1, Message { key, ballot, body });
         cluster.node(1).floor
     };

@@ -48,7 +48,8 @@ pub(super) fn put_change_header(change: &Change, out: &mut BytesMut) {
 
 /// Takes a change, which ends the message or record. Copies the value like [`take_key`].
 pub(super) fn take_change(from: &mut Reader<'_>) -> Result<Change, WireError> {
-    let (accepted, origin) = (take_ballot(from)?, take_ballot(from)?);
+    let accepted = take_ballot(from)?;
+    let origin = take_ballot(from)?;
     let value = if take_flag(from)? {
         let len = from.rest().len() as u64;
         Some(Bytes::copy_from_slice(from.bytes(len)?))

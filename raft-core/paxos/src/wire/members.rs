@@ -51,7 +51,8 @@ impl Members {
     pub fn decode(bytes: &mut Bytes) -> Result<Self, WireError> {
         let all = bytes.clone();
         let mut from = Reader::new(&all);
-        let (epoch, floor) = (from.u64()?, from.u64()?);
+        let epoch = from.u64()?;
+        let floor = from.u64()?;
         let is_joint = take_flag(&mut from)?;
         bytes.advance(from.position());
         let voters = take_voters(bytes)?;

@@ -220,7 +220,8 @@ fn put_listed(listed: &Listed, out: &mut BytesMut) {
 }
 
 fn take_listed(from: &mut Reader<'_>) -> Result<Listed, WireError> {
-    let (floor, has_more) = (from.u64()?, take_flag(from)?);
+    let floor = from.u64()?;
+    let has_more = take_flag(from)?;
     let keys = (0..take_count(from, 4)?).map(|_| take_key(from));
     let keys = keys.collect::<Result<Vec<_>, _>>()?;
     if !keys.is_sorted_by(|one, other| one < other) {

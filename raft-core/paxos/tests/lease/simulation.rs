@@ -90,7 +90,8 @@ fn at_most_one(world: &World<Leases>) -> Result<(), String> {
 
 #[test]
 fn one_node_at_a_time_holds_the_lease_and_one_gets_it_after_all_faults() {
-    let (mut acquired, mut released) = (0, 0);
+    let mut acquired = 0;
+    let mut released = 0;
     for seed in seeds(0..bound(15, 300)) {
         let mut world = world(seed, Faults::swarm(seed));
         world.run_until(END, at_most_one).unwrap();

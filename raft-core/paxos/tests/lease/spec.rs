@@ -21,7 +21,8 @@ fn node(id: u64, voters: u64) -> PaxosLease {
 }
 
 fn ballot(round: u64, node: u64) -> Ballot {
-    let (node, life) = (NodeId(node), Incarnation(1));
+    let node = NodeId(node);
+    let life = Incarnation(1);
     Ballot { round, node, life }
 }
 
@@ -166,7 +167,8 @@ fn a_restarted_node_is_silent_for_a_term() {
 #[test]
 fn a_late_release_does_not_end_the_next_lease() {
     let mut node = node(3, 3);
-    let (first, second) = (ballot(1, 1), ballot(2, 1));
+    let first = ballot(1, 1);
+    let second = ballot(2, 1);
     ask(&mut node, Message::Accept { ballot: first }, START);
     ask(&mut node, Message::Release { ballot: first }, START);
     assert_eq!(node.holder(START), None);

@@ -7,7 +7,8 @@ use quorate_paxos::lease::{Ballot, Message};
 use quorate_transport::{Wire, WireError};
 
 fn ballot(round: u64, node: u64, life: u64) -> Ballot {
-    let (node, life) = (NodeId(node), Incarnation(life));
+    let node = NodeId(node);
+    let life = Incarnation(life);
     Ballot { round, node, life }
 }
 

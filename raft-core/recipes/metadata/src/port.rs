@@ -49,7 +49,8 @@ impl Port {
                     sleep(Duration::from_millis(100)).await;
                     continue;
                 };
-                let (port, grpc) = (Arc::clone(&port), grpc.clone());
+                let port = Arc::clone(&port);
+                let grpc = grpc.clone();
                 tokio::spawn(timeout(Duration::from_secs(5), async move {
                     if let Ok(Some(socket)) = port.sort(socket).await {
                         let _ = grpc.send(Ok(socket)).await;

@@ -35,7 +35,8 @@ impl App for Bank {
 
 impl Stored for Bank {
     fn open(directory: &Path) -> Result<Self, StoreError> {
-        let (path, new) = (directory.join("bank.redb"), directory.join("new"));
+        let path = directory.join("bank.redb");
+        let new = directory.join("new");
         if !path.exists() {
             // redb cannot open a half-created file, so the file gets its name when it is complete.
             fs::File::create(&new)?;
@@ -70,7 +71,8 @@ impl Stored for Bank {
     }
 
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError> {
-        let (view, copy) = (self.1.begin_read()?, Self::open(directory)?.1);
+        let view = self.1.begin_read()?;
+        let copy = Self::open(directory)?.1;
         Ok(Rest::new(move |pace| {
             let open = copy.begin_write()?;
             for row in view.open_table(BALANCES)?.iter()? {
@@ -90,7 +92,9 @@ impl Stored for Bank {
 #[tokio::main]
 async fn main() -> Result<(), Error> {
     let bank = Member::<Bank>::start(Settings::from_env()?).await?;
-    let (from, to, amount) = ("ann".into(), "bob".into(), 5);
+    let from = "ann".into();
+    let to = "bob".into();
+    let amount = 5;
     println!("{:?}", bank.write(Transfer { from, to, amount }).await?);
     bank.run_until(tokio::signal::ctrl_c()).await
 }

@@ -60,7 +60,9 @@ impl Stored for Bank {
 #[tokio::main]
 async fn main() -> Result<(), Error> {
     let bank = Member::<Bank>::start(Settings::from_env()?).await?;
-    let (from, to, amount) = ("ann".into(), "bob".into(), 5);
+    let from = "ann".into();
+    let to = "bob".into();
+    let amount = 5;
     println!("{:?}", bank.write(Transfer { from, to, amount }).await?);
     bank.run_until(tokio::signal::ctrl_c()).await
 }

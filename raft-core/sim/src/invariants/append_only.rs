@@ -22,7 +22,8 @@ impl Invariant for AppendOnly {
             *self.lasts.of(id) = None;
             return Ok(());
         }
-        let (term, last) = (raft.term(), raft.last());
+        let term = raft.term();
+        let last = raft.last();
         let before = self.lasts.of(id).replace((term, last));
         let Some((_, before)) = before.filter(|(led, _)| *led == term) else {
             return Ok(());

@@ -25,7 +25,8 @@ impl Invariant for ConfigurationSafety {
         let Some((id, raft)) = step.touched else {
             return Ok(());
         };
-        let (index, new) = (raft.membership_index(), raft.membership());
+        let index = raft.membership_index();
+        let new = raft.membership();
         let newest = self.newest.of(id);
         let is_known = |(at, known): &(Index, Membership)| *at == index && known == new;
         if newest.as_ref().is_some_and(is_known) {

@@ -45,7 +45,8 @@ impl Roster {
     }
 
     fn learn_of(&mut self, id: NodeId, raft: &Raft) {
-        let (index, membership) = (raft.membership_index(), raft.membership());
+        let index = raft.membership_index();
+        let membership = raft.membership();
         // An unchanged membership is the same value, so the comparison is fast.
         let is_known = |(at, known, _): &(Index, Membership, _)| {
             *at == index && known.is_identical(membership)
@@ -148,7 +149,8 @@ impl Decided {
 /// Whether the seated disk of a member stores an entry. A lost disk counts until an operator
 /// replaces the node: nobody may decide without the other holders until then.
 fn holds(world: &World<Cluster>, members: &Membership, id: NodeId, position: Position) -> bool {
-    let (cluster, has_it) = (world.process(), |disk: &Disk| disk.holds(position));
+    let cluster = world.process();
+    let has_it = |disk: &Disk| disk.holds(position);
     match members.contact(id).and_then(|contact| contact.disk) {
         Some(seat) => {
             let lost = cluster

@@ -38,7 +38,8 @@ impl Invariant for LogMatching {
             else {
                 continue;
             };
-            let (previous, position) = (*previous, entry.position);
+            let previous = *previous;
+            let position = entry.position;
             if previous.index.next() != position.index || previous.term > position.term {
                 return Err(format!(
                     "{node} wrote entry {position} directly after {previous}"

@@ -18,7 +18,8 @@ impl Invariant for OwnTerm {
         let Some((id, raft)) = step.touched.filter(|(_, raft)| raft.role() == Role::Leader) else {
             return Ok(());
         };
-        let (term, commit) = (raft.term(), raft.commit());
+        let term = raft.term();
+        let commit = raft.commit();
         let before = core::mem::replace(self.before.of(id), (term, commit));
         let grew = before.0 == term && before.1 < commit;
         let Some(last) = raft.position_at(commit).filter(|last| last.term != term) else {

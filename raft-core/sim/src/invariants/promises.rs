@@ -35,7 +35,8 @@ impl Invariant for Promises {
                 _ => true,
             };
             if !is_durable {
-                let (state, last) = (vote(&disk.hard_state), disk.last());
+                let state = vote(&disk.hard_state);
+                let last = disk.last();
                 return Err(format!(
                     "{node} sent \"{}\" to {to} before storing it: its disk has {state} and a log up to {last}",
                     label(message)

@@ -37,7 +37,8 @@ impl<P: Program> Lab<P> {
         let bytes = disk.bytes(&path);
         let used = 1 + bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0);
         let reach = [used, used.min(60)][self.random.index(2)];
-        let (at, bit) = (used - 1 - self.random.index(reach), self.random.index(8));
+        let at = used - 1 - self.random.index(reach);
+        let bit = self.random.index(8);
         let block = at - at % BLOCK_BYTES..bytes.len().min((at + 1).next_multiple_of(BLOCK_BYTES));
         let kind = match self.random.index(4) {
             1 if bit < 4 => 4,

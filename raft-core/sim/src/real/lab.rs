@@ -297,7 +297,8 @@ impl<P: Program> Lab<P> {
     /// Handles the requests, notes and failure that the last step left in the shared state.
     fn attend(&mut self) -> Result<(), Failure> {
         let mut shared = lock(&self.shared);
-        let (requests, failure) = (mem::take(&mut shared.requests), shared.failure.take());
+        let requests = mem::take(&mut shared.requests);
+        let failure = shared.failure.take();
         let notes = shared.notes.as_mut().map(mem::take);
         drop(shared);
         for note in notes.into_iter().flatten() {

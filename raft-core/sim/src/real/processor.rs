@@ -80,7 +80,8 @@ impl Processor {
             return drop(task);
         }
         state.number += 1;
-        let (number, ready) = (state.number, Arc::clone(&self.ready));
+        let number = state.number;
+        let ready = Arc::clone(&self.ready);
         lock(&ready).insert(number);
         // Inside a runtime, tokio would make its channels wait for that runtime after some polls.
         let task: Task = Box::pin(tokio::task::coop::unconstrained(task));

@@ -77,7 +77,8 @@ impl Cluster {
 
     /// Whether all members run, and have applied the whole log of a leader.
     pub(super) fn has_caught_up(&self) -> bool {
-        let (ids, leaders) = (self.lab.ids(), self.members(true));
+        let ids = self.lab.ids();
+        let leaders = self.members(true);
         with(|board| {
             let Some(leader) = leaders.first() else {
                 return false;

@@ -47,7 +47,8 @@ pub(super) fn erase<R: Send + 'static>(responses: Vec<R>) -> Vec<Response> {
 /// Applies a batch, and checks that each command has a response.
 pub(super) fn apply(machine: &mut Machine, batch: Batch<'_>) -> Result<Vec<Response>, String> {
     let responses = machine.apply(batch)?;
-    let (found, commands) = (responses.len(), batch.commands().count());
+    let found = responses.len();
+    let commands = batch.commands().count();
     if found != commands {
         return Err(format!(
             "batches: a batch got {found} responses instead of {commands}"

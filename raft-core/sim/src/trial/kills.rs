@@ -82,7 +82,8 @@ pub(super) fn check<S: Replicated, M: Specification>(
         let mut both = steps.iter().zip(&outputs);
         if let Some((step, found)) = both.find(|(step, found)| expected[**step] != **found) {
             let mistake = Way::Crashed.mistake(false, false);
-            let (input, expected) = (&script.steps[*step].input, &expected[*step]);
+            let input = &script.steps[*step].input;
+            let expected = &expected[*step];
             return Err(format!(
                 "{mistake}\n\n  a process was killed, and its state says that it ends at {applied}\n    entry {}: {input:?} -> {found:?}, \
                  expected {expected:?}\n",

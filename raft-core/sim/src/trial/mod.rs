@@ -198,7 +198,8 @@ where
             output: Box::new(|response, _| {
                 let response: Box<dyn Any> = Box::new(response);
                 *response.downcast().unwrap_or_else(|_| {
-                    let (from, to) = (type_name::<S::Response>(), type_name::<M::Output>());
+                    let from = type_name::<S::Response>();
+                    let to = type_name::<M::Output>();
                     panic!("call `Trial::output`, which turns a {from} into a {to}")
                 })
             }),

@@ -165,7 +165,8 @@ impl DurableStateMachine for Proxy {
     }
 
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError> {
-        let (computer, directory) = (self.0.clone(), directory.to_owned());
+        let computer = self.0.clone();
+        let directory = directory.to_owned();
         let finish = self.begin_snapshot();
         Ok(Rest::new(move |pace| {
             let (position, snapshot) = finish()?;
@@ -197,7 +198,8 @@ pub(super) fn read_copy(
     computer: &Computer,
     directory: &Path,
 ) -> io::Result<(Option<Position>, Files)> {
-    let (mut position, mut files) = (None, Vec::new());
+    let mut position = None;
+    let mut files = Vec::new();
     for name in computer.files().list(directory)? {
         let file = computer.files().open(&directory.join(&name), Mode::Read)?;
         let mut content = vec![0; file.size()? as usize];

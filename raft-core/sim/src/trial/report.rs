@@ -85,7 +85,8 @@ fn describe<'a, S: Replicated, M: Specification>(
     } else {
         trial.app.as_ref().map_or("", |_| advice(what))
     };
-    let (nodes, faults) = (small.plan.nodes, &small.failure.faults);
+    let nodes = small.plan.nodes;
+    let faults = &small.failure.faults;
     let mut text = format!(
         "{what}\n{advice}\nSeed {seed}. Run it alone with `.seeds([{seed}])`.\nNodes: {nodes}. Faults: {faults}. The last events:\n\n{}",
         draw(ROWS)

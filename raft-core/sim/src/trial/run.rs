@@ -122,7 +122,8 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
             // The last requests must meet the new version.
             self.clients.limit(LAST_REQUESTS);
         }
-        let (safety, liveness) = (self.plan.safety, self.plan.liveness);
+        let safety = self.plan.safety;
+        let liveness = self.plan.liveness;
         if now >= Instant::ORIGIN + safety + liveness {
             let what = format!(
                 "{liveness:?} after all faults ended, clients still wait for answers, or a member is behind."
@@ -156,7 +157,8 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
     }
 
     fn take(&mut self, news: News) -> Result<(), String> {
-        let (trial, now) = (self.trial, self.cluster.lab.now());
+        let trial = self.trial;
+        let now = self.cluster.lab.now();
         match news {
             News::Applied(request, response) => {
                 let output = trial.output_of(response, &self.history().operations[request].input);

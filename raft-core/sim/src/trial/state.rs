@@ -68,7 +68,8 @@ impl State {
         let both = self.snapshot.iter().zip(&other.snapshot);
         let same = both.take_while(|(one, other)| one == other).count();
         let len = self.snapshot.len();
-        let (from, to) = (same.saturating_sub(SHOWN), len.min(same + SHOWN));
+        let from = same.saturating_sub(SHOWN);
+        let to = len.min(same + SHOWN);
         let shown = self.snapshot.slice(from..to);
         let digest = self.digest.map(|digest| format!("digest {digest:#x}, "));
         let digest = digest.unwrap_or_default();

@@ -211,7 +211,8 @@ impl Seat {
 
     pub(super) fn check(&self, check: impl FnOnce(&mut Book) -> Result<(), String>) {
         if let Err(what) = check(&mut self.book()) {
-            let (id, directory) = (self.computer.id(), self.directory.display());
+            let id = self.computer.id();
+            let directory = self.directory.display();
             self.computer.fail(format!("{what} ({id}, {directory})"));
         }
     }

@@ -77,7 +77,8 @@ pub(super) fn propose<S: State>(
         Box::pin(node.propose(command))
     };
     async move {
-        let (computer, seen) = (&seat.computer, seat.book().seen);
+        let computer = &seat.computer;
+        let seen = seat.book().seen;
         computer.note(|| format!("proposes {number}"));
         let answer = answer.await;
         computer.note(|| format!("{number}: {answer:?}"));
@@ -100,7 +101,8 @@ pub(super) fn propose<S: State>(
 }
 
 fn read<S: State>(node: &Node<S>, seat: &Seat, level: ReadLevel) {
-    let (seen, computer) = (seat.book().seen, seat.computer.clone());
+    let seen = seat.book().seen;
+    let computer = seat.computer.clone();
     let is_inline = computer.below(2) == 0;
     let view = move |view: &S::View, at| (S::hash(view), at, computer.true_now());
     let answer: std::pin::Pin<Box<dyn Future<Output = _> + Send>> = if is_inline {

@@ -60,7 +60,8 @@ impl Program for Hosts {
 }
 
 async fn main(seats: Vec<Seat>, network: Network<Parcel>) {
-    let (first, computer) = (&seats[0], &seats[0].computer);
+    let first = &seats[0];
+    let computer = &seats[0].computer;
     first.settings.await_start(computer).await;
     let mut may_be_locked = false;
     loop {
@@ -108,7 +109,9 @@ async fn pause(computer: &Computer) {
 /// Ends when an operator wants to stop the host.
 async fn run_groups(host: &Host, seats: &[Seat]) {
     let group = |(place, seat): (usize, &Seat)| -> Task {
-        let (host, group, seat) = (host.clone(), GroupId(place as u64), seat.clone());
+        let host = host.clone();
+        let group = GroupId(place as u64);
+        let seat = seat.clone();
         if place == DURABLE {
             Box::pin(run_group::<Durable<Engine>>(host, group, seat))
         } else {
@@ -179,7 +182,8 @@ async fn run_group<S: State>(host: Host, group: GroupId, seat: Seat) {
 
 /// A program that founds its groups at each start does so after they have moved away, too.
 fn found_again<S: State>(host: &Host, group: GroupId, seat: &Seat) {
-    let (computer, founders) = (&seat.computer, seat.settings.founders.members());
+    let computer = &seat.computer;
+    let founders = seat.settings.founders.members();
     let id = computer.id();
     if !seat.book().deleted.contains(&id)
         || !founders.contains(&id)

@@ -65,10 +65,8 @@ fn nodes_of<S: State>(
     plan: &Plan,
     trace: Option<&mut Vec<String>>,
 ) -> Result<Report, Failure> {
-    let (book, settings) = (
-        Book::founded_by(plan.nodes),
-        Arc::new(Settings::new(seed, plan)),
-    );
+    let book = Book::founded_by(plan.nodes);
+    let settings = Arc::new(Settings::new(seed, plan));
     let script = Script {
         seed,
         plan,
@@ -91,7 +89,8 @@ fn hosts(seed: u64, plan: &Plan, trace: Option<&mut Vec<String>>) -> Result<Repo
     let books = vec![(); 3]
         .into_iter()
         .map(|()| Book::founded_by(plan.nodes));
-    let (books, settings) = (Vec::from_iter(books), Arc::new(Settings::new(seed, plan)));
+    let books = Vec::from_iter(books);
+    let settings = Arc::new(Settings::new(seed, plan));
     let mut groups = Vec::from_iter(books.iter().cloned().zip((0..).map(host::directory)));
     groups.rotate_left((seed / 8 % 3) as usize);
     let script = Script {
@@ -501,7 +500,8 @@ fn a_seed_repeats_each_message_and_file_operation() {
     .cycle()
     .zip(seeds(0..bound(7, 12)))
     {
-        let (mut first, mut second) = (Vec::new(), Vec::new());
+        let mut first = Vec::new();
+        let mut second = Vec::new();
         let reports = [&mut first, &mut second].map(|trace| run(seed, &plan_of(seed), Some(trace)));
         let difference = first.iter().zip(&second).find(|(one, other)| one != other);
         assert_eq!(difference, None, "seed {seed}");
@@ -532,7 +532,8 @@ fn print_a_trace() {
         Ok("groups") => groups,
         _ => nodes,
     };
-    let (seed, mut trace) = (seeds(0..1).start, Vec::new());
+    let seed = seeds(0..1).start;
+    let mut trace = Vec::new();
     let ran = run(seed, &plan_of(seed), Some(&mut trace));
     println!("{}", trace.join("\n"));
     ran.unwrap_or_else(|failure| panic!("{}", failure.what));

@@ -38,7 +38,8 @@ pub(super) async fn attend<S: State>(node: &Node<S>, seat: &Seat) -> End {
             ))
         });
     }
-    let (mut failed, mut used) = (pin!(node.failed()), pin!(use_node(node, seat)));
+    let mut failed = pin!(node.failed());
+    let mut used = pin!(use_node(node, seat));
     poll_fn(|cx| match failed.as_mut().poll(cx) {
         Poll::Ready(fault) => Poll::Ready(judge_fault(seat, fault)),
         Poll::Pending => used.as_mut().poll(cx),
@@ -47,7 +48,8 @@ pub(super) async fn attend<S: State>(node: &Node<S>, seat: &Seat) -> End {
 }
 
 async fn use_node<S: State>(node: &Node<S>, seat: &Seat) -> End {
-    let (computer, settings) = (&seat.computer, &seat.settings);
+    let computer = &seat.computer;
+    let settings = &seat.settings;
     let restart_at = computer.true_now() + computer.up_to(settings.uptime);
     let mut look_at = computer.true_now();
     let mut arriving = incoming(seat);
@@ -127,7 +129,8 @@ async fn forward_as_wanted<S: State>(node: &Node<S>, seat: &Seat) {
 
 /// `arriving` are the transfers that had a folder at the last look.
 fn examine(seat: &Seat, status: &NodeStatus, arriving: &mut BTreeSet<(Index, String)>) {
-    let (raft, computer) = (&status.raft, &seat.computer);
+    let raft = &status.raft;
+    let computer = &seat.computer;
     operator::observe(seat, raft);
     seat.member(|member| member.has_entries |= raft.durable > Index::ZERO);
     if let Some(by) = raft.paused_by {

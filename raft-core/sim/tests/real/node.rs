@@ -72,7 +72,8 @@ async fn main<S: State>(seat: Seat, network: Network<Message>) {
 }
 
 fn open<S: State>(seat: &Seat, network: &Network<Message>) -> Result<Node<S>, StartError> {
-    let (env, settings) = (seat.computer.env(), &seat.settings);
+    let env = seat.computer.env();
+    let settings = &seat.settings;
     let mut options = settings.options(seat.computer.id());
     if seat.member(|member| member.is_founder) == Some(true) {
         options.raft.founders = settings.founders.clone();

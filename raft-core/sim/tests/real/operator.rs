@@ -11,7 +11,8 @@ use super::state::State;
 const MAX_NEW: u64 = 3;
 
 pub(super) fn act<S: State>(node: &Node<S>, seat: &Seat) {
-    let (status, computer) = (node.status().raft, &seat.computer);
+    let status = node.status().raft;
+    let computer = &seat.computer;
     let members = status.membership.members();
     let anybody = members
         .get(computer.below(members.len() as u64) as usize)
@@ -39,7 +40,8 @@ pub(super) fn act<S: State>(node: &Node<S>, seat: &Seat) {
         _ if remove_refused(node, seat, &status) => {}
         (_, Some(member)) => {
             if let Some((change, path)) = choose(seat, &status, member) {
-                let (changed, computer) = (node.change_membership(change), computer.clone());
+                let changed = node.change_membership(change);
+                let computer = computer.clone();
                 begin(seat, "a change of the members", async move {
                     let changed = changed.await;
                     computer.note(|| format!("{path}: {changed:?}"));
@@ -80,7 +82,8 @@ fn choose(
     status: &Status,
     member: NodeId,
 ) -> Option<(MembershipChange, &'static str)> {
-    let (membership, computer) = (&status.membership, &seat.computer);
+    let membership = &status.membership;
+    let computer = &seat.computer;
     let transitions = [
         Transition::Shortest,
         Transition::Shortest,

@@ -159,7 +159,8 @@ impl Script<'_> {
                     .sizes()
                     .into_keys()
                     .filter(|path| path.to_string_lossy().contains("/segment-"));
-                let (segments, place) = (logs.count(), directory.display());
+                let segments = logs.count();
+                let place = directory.display();
                 if snapshots.len() > most || !snapshots.iter().all(is_whole) || states.len() > most
                 {
                     return Err(format!(
@@ -245,7 +246,8 @@ fn has_settled(
     (book, directory): &(SharedBook, PathBuf),
     off: &BTreeSet<NodeId>,
 ) -> Result<(), String> {
-    let (book, place) = (lock(book), directory.display());
+    let book = lock(book);
+    let place = directory.display();
     let Some((_, membership)) = book
         .last_leader
         .as_ref()

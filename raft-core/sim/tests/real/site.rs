@@ -283,7 +283,8 @@ impl Hands<'_> {
             return Ok(None);
         };
         let result = Arc::new(Mutex::new(None));
-        let (place, own) = (Arc::clone(&result), process.clone());
+        let place = Arc::clone(&result);
+        let own = process.clone();
         process.spawn(async move {
             let done = own.timeout(TIMEOUT + TIMEOUT / 4, call).await;
             own.note(|| format!("answers the operator: {done:?}"));

@@ -118,7 +118,8 @@ struct Record {
 
 impl Record {
     fn encode(self) -> Vec<u8> {
-        let (term, index) = (self.position.term.0, self.position.index.0);
+        let term = self.position.term.0;
+        let index = self.position.index.0;
         let mut bytes = Vec::new();
         for field in [term, index, self.hash, mix(mix(term, index), self.hash)] {
             bytes.put_u64_le(field);
@@ -129,7 +130,8 @@ impl Record {
     /// `None` if it is torn.
     fn decode(bytes: &[u8]) -> Option<Self> {
         let mut fields = bytes;
-        let (term, index) = (Term(fields.get_u64_le()), Index(fields.get_u64_le()));
+        let term = Term(fields.get_u64_le());
+        let index = Index(fields.get_u64_le());
         let record = Self {
             position: Position { term, index },
             hash: fields.get_u64_le(),
@@ -231,7 +233,9 @@ impl DurableStateMachine for Engine {
     }
 
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError> {
-        let (files, directory, newest) = (files(&self.seat), directory.to_owned(), self.newest);
+        let files = files(&self.seat);
+        let directory = directory.to_owned();
+        let newest = self.newest;
         let filler_bytes = self.seat.settings.filler_bytes;
         let records = files.open(&directory.join(RECORDS), Mode::Create)?;
         records.write_all_at(&newest.encode(), 0)?;

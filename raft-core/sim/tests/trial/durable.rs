@@ -71,7 +71,8 @@ impl Store {
     }
 
     fn content(&self, map: &Map) -> Vec<u8> {
-        let (term, index) = (self.at.term.0, self.at.index.0);
+        let term = self.at.term.0;
+        let index = self.at.index.0;
         let first = format!("{term} {index} {}\n", self.syncs);
         [first.as_bytes(), &map.snapshot()].concat()
     }
@@ -129,7 +130,8 @@ impl DurableStateMachine for Store {
         if self.mistake == Mistake::DirectoryInCopy {
             fs::create_dir(directory.join("tables"))?;
         }
-        let (file, content) = (directory.join("state"), self.content(&self.map));
+        let file = directory.join("state");
+        let content = self.content(&self.map);
         Ok(Rest::new(move |pace| {
             fs::write(file, &content)?;
             Ok(pace.wrote(content.len() as u64)?)

@@ -68,7 +68,8 @@ impl Disk {
     /// The same disks greet again at once.
     pub(super) fn restart(&mut self) {
         let durable = self.stalled.as_deref().unwrap_or(self);
-        let (raft, own) = (&durable.raft, durable.raft.admission.as_ref().unwrap());
+        let raft = &durable.raft;
+        let own = durable.raft.admission.as_ref().unwrap();
         let recovered = Recovered::from_log(raft.hard_state, None, durable.entries());
         let mut next = Self::start(raft.config.clone(), recovered, own.record.clone());
         next.raft.admission.as_mut().unwrap().peers = own.peers.clone();
@@ -99,7 +100,8 @@ impl Disk {
         let Message::Greeting(mut greeting) = raft.gate.poll_transmit()?.message else {
             return None;
         };
-        let (told, credentials) = (&mut greeting.introduction, &mut greeting.credentials);
+        let told = &mut greeting.introduction;
+        let credentials = &mut greeting.credentials;
         if raft.is_admitted() {
             (told.decision, told.your_disk) = (Admission::Member, other.raft.disk_of(other.id()));
         }
@@ -111,10 +113,12 @@ impl Disk {
     /// A candidate's request, or a leader's append with the first entry that `other` lacks. It is
     /// also sent to a disk that cannot count.
     pub(super) fn request_for(&self, other: &Self) -> Option<Message> {
-        let (raft, term) = (&self.raft, self.raft.term());
+        let raft = &self.raft;
+        let term = self.raft.term();
         let message = match raft.role {
             Role::Candidate if raft.gate.is_durable(raft.hard_state_gate) => {
-                let (last, is_transfer) = (raft.last(), false);
+                let last = raft.last();
+                let is_transfer = false;
                 Message::Vote(VoteRequest {
                     term,
                     last,
@@ -149,7 +153,8 @@ impl Disk {
 
     /// Does what the core asks for. Returns its answer to a request.
     pub(super) fn drive(&mut self) -> Option<Message> {
-        let (raft, mut answer) = (&mut self.raft, None);
+        let raft = &mut self.raft;
+        let mut answer = None;
         while raft.has_event() || raft.has_write() {
             while let Some(event) = raft.poll_event() {
                 match event {
@@ -188,7 +193,8 @@ impl Disk {
     /// All that decides the future of this disk in the search. Timers, nonces and flow control do
     /// not.
     pub(super) fn key(&self) -> (String, Vec<u8>) {
-        let (raft, own) = (&self.raft, self.raft.admission.as_ref().unwrap());
+        let raft = &self.raft;
+        let own = self.raft.admission.as_ref().unwrap();
         let mut record = own.record.clone();
         record.others.clear();
         let mut bytes = BytesMut::new();

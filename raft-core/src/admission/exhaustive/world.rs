@@ -263,11 +263,14 @@ impl Model for World {
     }
 
     fn steps(&self, state: &State) -> Vec<Step> {
-        let (ids, budget, mut steps) = (self.scene.ids, state.budget, Vec::new());
+        let ids = self.scene.ids;
+        let budget = state.budget;
+        let mut steps = Vec::new();
         let may_delay = budget.delays > 0 && state.delayed.is_none();
         for (at, id) in (0..).zip(ids) {
             let Disk { raft, stalled } = self.disk(state.disks[usize::from(at)]);
-            let (leads, calls) = (raft.role == Role::Leader, raft.role != Role::Follower);
+            let leads = raft.role == Role::Leader;
+            let calls = raft.role != Role::Follower;
             let mut add = |is_possible: bool, step| steps.extend(is_possible.then_some(step));
             for (to, _) in (0..).zip(ids).filter(|(_, other)| *other != id) {
                 add(true, Step::Greet(at, to, Fate::Arrives));
@@ -300,7 +303,8 @@ impl Model for World {
     }
 
     fn next(&mut self, state: &State, step: Step) -> Result<Option<State>, String> {
-        let (ids, mut next) = (self.scene.ids, state.clone());
+        let ids = self.scene.ids;
+        let mut next = state.clone();
         let id = |at: u8| ids[usize::from(at)];
         let (from, to, message, fate) = match step {
             Step::Greet(from, to, fate) => (id(from), to, self.send(state, from, to, true), fate),

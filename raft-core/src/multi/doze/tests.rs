@@ -30,7 +30,8 @@ fn beats(dozing: &mut DozingLeader, now: Instant) -> Vec<(NodeId, Heartbeat)> {
 }
 
 fn dozing_leader(raft: &Raft, now: Instant) -> Option<DozingLeader> {
-    let (awake, absent) = (Awake::new(raft.clone().into(), now), Absent::default());
+    let awake = Awake::new(raft.clone().into(), now);
+    let absent = Absent::default();
     DozingLeader::is_possible(raft, absent, now).then(|| DozingLeader::new(*awake, absent))
 }
 
@@ -44,7 +45,8 @@ fn leaders() -> (Raft, DozingLeader, Instant) {
     let mut awake = leader(&[2, 3], 4);
     let now = Instant::from_millis(3_100);
     for (from, heartbeat) in beat(&mut awake, now) {
-        let (term, round) = (heartbeat.term, heartbeat.round);
+        let term = heartbeat.term;
+        let round = heartbeat.round;
         let reply = HeartbeatReply {
             term,
             round,
@@ -159,7 +161,8 @@ proptest! {
                     _ => awake.commit,
                 },
             };
-            let (one, two) = (heartbeat(mark), heartbeat(other));
+            let one = heartbeat(mark);
+            let two = heartbeat(other);
             awake.handle_message(NodeId(2), Message::Heartbeat(one), now);
             let answer = awake.poll_transmit().map(|transmit| transmit.message);
             let Some(Message::HeartbeatReply(expected)) = answer else {
@@ -213,7 +216,8 @@ fn only_plain_heartbeats_and_replies_are_handled_while_dozing() {
         round,
         mark: 1,
     };
-    let (term, round) = (awake.term(), awake.reads.round());
+    let term = awake.term();
+    let round = awake.reads.round();
     assert!(
         dozing
             .handle_reply(NodeId(2), Tag::NONE, &reply(term, round))
@@ -250,7 +254,8 @@ fn only_plain_heartbeats_and_replies_are_handled_while_dozing() {
         let answer = dozing.answer(NodeId(from), &heartbeat, &mut random, raft.now);
         answer.is_some()
     };
-    let (term, commit) = (raft.hard_state.term, raft.commit);
+    let term = raft.hard_state.term;
+    let commit = raft.commit;
     // It lacks an entry that is proved to be committed, so it must not count as current.
     assert!(!proves(2, term, commit, commit.next()));
     let mut answer = |from, term, commit| proves(from, term, commit, Index::ZERO);

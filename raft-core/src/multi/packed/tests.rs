@@ -23,7 +23,8 @@ fn packed_and_unpacked(raft: &Raft) -> (Raft, Raft, usize) {
 }
 
 fn entry(index: u64, term: u64, payload: Payload) -> Entry {
-    let (term, index) = (Term(term), Index(index));
+    let term = Term(term);
+    let index = Index(index);
     let position = Position { term, index };
     Entry { position, payload }
 }

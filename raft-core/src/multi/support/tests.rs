@@ -156,7 +156,8 @@ impl World {
 
     fn drain(&mut self, id: NodeId) {
         let at = id.0 as usize;
-        let (node, disks) = (&mut self.nodes[at], &mut self.disks[at]);
+        let node = &mut self.nodes[at];
+        let disks = &mut self.disks[at];
         while let Some(write) = node.poll_write() {
             let disk = disks.entry(write.what.group).or_default();
             disk.write(write.what.persist);
@@ -233,7 +234,8 @@ impl World {
             Plant::ForgetsEpochs => {
                 // The incarnation and the epoch stay the same.
                 *incarnation = from.0;
-                let (now, one) = (self.now, &mut self.nodes[to.0 as usize]);
+                let now = self.now;
+                let one = &mut self.nodes[to.0 as usize];
                 if let Some(supports) = support_reply {
                     supports.epoch = one.peers.get(from, now).requested.epoch;
                     supports.round = supports.round.max(one.peers.next_round() - 1);
@@ -288,7 +290,8 @@ impl World {
 
     /// A random command or fault.
     fn disturb(&mut self) {
-        let (id, group) = (NodeId(self.below(NODES)), GroupId(self.below(GROUPS)));
+        let id = NodeId(self.below(NODES));
+        let group = GroupId(self.below(GROUPS));
         match self.below(12) {
             0..4 => {
                 let proposed = Bytes::from_static(b"x");
@@ -367,7 +370,8 @@ fn run(seed: u64, plant: Plant) -> Result<(u64, u64), String> {
 
 #[test]
 fn leases_are_safe_and_groups_recover_despite_faults() {
-    let (mut supported, mut restarts) = (0, 0);
+    let mut supported = 0;
+    let mut restarts = 0;
     for seed in seeds(0..bound(1, 6)) {
         let outcome = run(seed, Plant::Nothing);
         let (more, again) = outcome.unwrap_or_else(|error| panic!("seed {seed}: {error}"));

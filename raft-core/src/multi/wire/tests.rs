@@ -92,7 +92,8 @@ fn parcel() -> impl Strategy<Value = Parcel> {
         },
     );
     let group = (number(), number(), number()).prop_map(|(group, term, commit)| {
-        let (term, commit) = (Term(term), Index(commit));
+        let term = Term(term);
+        let commit = Index(commit);
         Parcel::Group {
             group: GroupId(group),
             message: Message::Commit(crate::Commit { term, commit }),

@@ -271,7 +271,8 @@ impl Client {
     /// Asks the next node from now on, which knows the new leader or is it.
     pub fn leave_node(&mut self) {
         if let (Some(learned), Some(current)) = (&self.learned, self.nodes.get(self.leader)) {
-            let (learned, current) = (learned.borrow().clone(), current.clone());
+            let learned = learned.borrow().clone();
+            let current = current.clone();
             for (node, is_member) in learned {
                 let is_current = node == current;
                 let position = self.position(node);

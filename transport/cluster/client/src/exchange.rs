@@ -140,7 +140,8 @@ impl Client {
             Route::Leader => self.leader,
             Route::Node(node) | Route::Only(node) => node,
         };
-        let (mut redirects, mut redirected_by) = (0, None);
+        let mut redirects = 0;
+        let mut redirected_by = None;
         loop {
             let node = self.nodes.get(at).cloned().unwrap_or_default();
             let mut request = self.request(&node, call)?;
@@ -152,7 +153,8 @@ impl Client {
                 .body(call.body.clone())
                 .map_err(Failure::Unsendable)?;
             let mut answer = Answer::new(node.clone(), self.env.send(node.clone(), request).await?);
-            let (status, headers) = (answer.status, &answer.headers);
+            let status = answer.status;
+            let headers = &answer.headers;
             if let Some(id) = headers
                 .get(names::CLUSTER_ID)
                 .filter(|id| Some(*id) != pinned.as_ref())

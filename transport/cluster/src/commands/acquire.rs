@@ -135,7 +135,8 @@ impl Request<'_> {
     async fn withdraw(&self, client: &mut Client) {
         let granted = client.acquire(self.name, &self.asked, &self.options).await;
         if let Outcome::Ok(LeaseGranted { token, .. }) = granted {
-            let (asked, options) = (ReleaseLease { token }, WriteOptions::default());
+            let asked = ReleaseLease { token };
+            let options = WriteOptions::default();
             let _ = client.release(self.name, &asked, &options).await;
         }
     }

@@ -26,7 +26,8 @@ pub(super) async fn run(args: KvArgs) -> Result<ExitCode, CommandError> {
                 return Err(CommandError::Refused(format!("there is no key {key:?}")));
             };
             if json {
-                let (revision, value) = (found.revision, Some(found.value));
+                let revision = found.revision;
+                let value = Some(found.value);
                 print(line(&KeyEntry {
                     key,
                     revision,

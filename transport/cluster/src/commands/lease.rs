@@ -66,7 +66,8 @@ pub(super) async fn run(args: LeaseArgs) -> Result<ExitCode, CommandError> {
             print_answer(json, &renewed, &text)?;
         }
         LeaseCommand::Release { lease } => {
-            let (asked, options) = (ReleaseLease { token: lease.token }, once());
+            let asked = ReleaseLease { token: lease.token };
+            let options = once();
             let released = answer(client.release(&lease.lease, &asked, &options).await)?;
             print_answer(json, &released, "released\n")?;
         }

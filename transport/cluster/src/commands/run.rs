@@ -125,12 +125,10 @@ async fn hold(
     };
     client.patience = Some(patience.min(ttl));
     // A repeated release is harmless, so it needs no idempotency key.
-    let (asked, options) = (
-        ReleaseLease {
-            token: granted.token,
-        },
-        WriteOptions::default(),
-    );
+    let asked = ReleaseLease {
+        token: granted.token,
+    };
+    let options = WriteOptions::default();
     let released = tokio::select! {
         released = client.release(&granted.name, &asked, &options) => released,
         _ = interrupts.next() => return exit,

@@ -188,7 +188,8 @@ mod tests {
         raft: &str,
         http: &str,
     ) -> Result<(String, String), String> {
-        let (raft, http) = (raft.parse().unwrap(), http.parse().unwrap());
+        let raft = raft.parse().unwrap();
+        let http = http.parse().unwrap();
         let told = Advertised::new(advertise, advertise_http, raft, http, true)?;
         Ok((told.raft, told.http))
     }

@@ -57,7 +57,9 @@ async fn run_until_signal(
         _ = terminate.recv() => return Ok(()),
         _ = interrupt.recv() => return Ok(()),
     };
-    let (id, raft, http) = (server.id().0, server.raft_address(), server.http_address());
+    let id = server.id().0;
+    let raft = server.raft_address();
+    let http = server.http_address();
     let line = if is_json {
         json!({ "level": "INFO", "message": "ready", "id": id, "raft": raft, "http": http })
             .to_string()

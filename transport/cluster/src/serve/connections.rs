@@ -93,7 +93,9 @@ pub(super) async fn serve(
             _ = &mut stop => break,
         };
         let client = Arc::new(Client::new(waiting.clone()));
-        let (tls, router, stopping) = (tls(), router.clone(), stopping.clone());
+        let tls = tls();
+        let router = router.clone();
+        let stopping = stopping.clone();
         tokio::spawn(async move {
             serve_connection(stream, tls, router, buffer_bytes, client, stopping).await;
             drop(permit);

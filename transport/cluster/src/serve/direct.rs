@@ -32,7 +32,8 @@ struct Candidates {
 /// `GET /v1/direct`: where the leader may listen for clients, the most likely address first.
 pub(super) async fn candidates(State(app): State<Arc<App>>) -> Answered {
     let raft = app.node.status().raft;
-    let (known, hints) = (&app.addresses, &app.hints);
+    let known = &app.addresses;
+    let hints = &app.hints;
     let scheme = if known.is_https { "https" } else { "http" };
     let of_peer = raft
         .leader

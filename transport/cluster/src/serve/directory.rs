@@ -151,7 +151,8 @@ impl Directory {
 
     /// Moves the files of the log aside, and begins one for a node that has joined.
     fn set_aside(&self) -> Result<(), ServeError> {
-        let (files, path) = (self.env.files(), self.log_directory());
+        let files = self.env.files();
+        let path = self.log_directory();
         let dir = || path.clone();
         let unopened = |source| ServeError::Log { dir: dir(), source };
         let unwritten = |source| ServeError::Begin { dir: dir(), source };
@@ -228,7 +229,8 @@ impl Directory {
             begin(&mut open.log, first).map_err(|source| ServeError::Begin { dir, source })?;
             open.opened.recovered.hard_state = first;
         }
-        let (data, cluster) = (&settings.options.data, &settings.options.cluster);
+        let data = &settings.options.data;
+        let cluster = &settings.options.cluster;
         let files = &**env.files();
         let identity = if is_init {
             Identity::defer(files, data, cluster)?
@@ -464,7 +466,8 @@ mod tests {
     /// Its log has only a membership without addresses.
     #[tokio::test]
     async fn a_node_that_is_killed_while_it_joins_starts_again() {
-        let (data, address) = (tempfile::tempdir().unwrap(), "127.0.0.1:1".parse().unwrap());
+        let data = tempfile::tempdir().unwrap();
+        let address = "127.0.0.1:1".parse().unwrap();
         let mut options = MemberOptions::from(ServeOptions::new(4, data.path()));
         options.join = Some("127.0.0.1:2".to_owned());
         let mut settings = Settings::new(options, address, address).unwrap();

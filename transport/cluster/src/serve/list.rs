@@ -66,7 +66,8 @@ pub(super) async fn list_leases(State(app): State<Arc<App>>, head: Head) -> Answ
 /// Each entry comes with its name and the size of its value.
 fn page<'a, T>(found: impl Iterator<Item = (&'a str, usize, T)>, limit: usize) -> Page<T> {
     let mut entries = Vec::new();
-    let (mut bytes, mut last) = (0, "");
+    let mut bytes = 0;
+    let mut last = "";
     for (name, value_bytes, entry) in found {
         bytes += name.len() + value_bytes;
         if entries.len() == limit || (bytes > MAX_PAGE_BYTES && !entries.is_empty()) {

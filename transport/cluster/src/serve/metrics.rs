@@ -24,7 +24,8 @@ pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
     let name = "quorate_build_info";
     let help = "The version of this node, and a hash of its sources.";
     text.head(name, "gauge", help);
-    let (version, build) = (env!("CARGO_PKG_VERSION"), env!("QUORATE_BUILD"));
+    let version = env!("CARGO_PKG_VERSION");
+    let build = env!("QUORATE_BUILD");
     text.sample(name, &format!("version=\"{version}\",build=\"{build}\""), 1);
     for (name, help, value) in GAUGES.into_iter().chain(GAUGES_OF_ONE_GROUP) {
         text.single(name, "gauge", help, value(&node));

@@ -56,7 +56,8 @@ mod tests {
                 headers.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
             check(&method, &headers.collect(), "http://proxy.example/1").is_ok()
         };
-        let (own, other) = (("origin", "http://node:8101"), ("origin", "http://other"));
+        let own = ("origin", "http://node:8101");
+        let other = ("origin", "http://other");
         for headers in [
             &[][..],
             &[own],

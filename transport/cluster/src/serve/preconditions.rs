@@ -35,7 +35,8 @@ impl Preconditions {
         {
             return Some(revision_mismatch(revision.unwrap_or(0)).into_response());
         }
-        let (revision, tags) = (revision?, self.if_none_match.as_ref()?);
+        let revision = revision?;
+        let tags = self.if_none_match.as_ref()?;
         tags.match_weakly(Some(revision)).then(|| {
             let mut response = Response::new(Body::empty());
             *response.status_mut() = StatusCode::NOT_MODIFIED;
@@ -200,7 +201,8 @@ fn parse_tag(text: &[u8]) -> Option<(Tag, &[u8])> {
     let (opaque, rest) = match quoted.strip_prefix(b"\"") {
         Some(quoted) => {
             let end = quoted.iter().position(|byte| *byte == b'"')?;
-            let (opaque, rest) = (&quoted[..end], &quoted[end + 1..]);
+            let opaque = &quoted[..end];
+            let rest = &quoted[end + 1..];
             let is_opaque = |byte: &u8| matches!(byte, 0x21 | 0x23..=0x7e | 0x80..);
             (opaque.iter().all(is_opaque).then_some(opaque)?, rest)
         }

@@ -69,6 +69,7 @@ pub(crate) fn recovery_of(recovery: &quorate_raft::Recovery) -> Recovery {
 }
 
 fn log_entry(position: Position) -> LogEntry {
-    let (term, index) = (position.term.0, position.index.0);
+    let term = position.term.0;
+    let index = position.index.0;
     LogEntry { term, index }
 }

@@ -148,7 +148,8 @@ fn route<T: 'static>(
 
 /// Refuses a request before its handler runs.
 fn check(app: &App, request: &Request, needs: Needs, query: Query) -> Result<(), Failure> {
-    let (method, headers) = (request.method(), request.headers());
+    let method = request.method();
+    let headers = request.headers();
     other_sites::check(method, headers, &app.addresses.own.http)?;
     // Another cluster may have other tokens, and the client must go on to the next node.
     if let Some(pinned) = header_lines(headers, names::CLUSTER_ID).next() {

@@ -44,7 +44,8 @@ impl Server {
     /// this returns, while it loads its data or waits for its cluster.
     pub async fn start(options: impl Into<MemberOptions>) -> Result<Self, ServeError> {
         let options = options.into();
-        let (listen, http) = (options.serve.listen, options.serve.http);
+        let listen = options.serve.listen;
+        let http = options.serve.http;
         let raft = TcpListener::bind(listen).map_err(|source| ServeError::Listen {
             address: listen,
             source,

@@ -272,7 +272,8 @@ impl Watcher {
             if let Some(quiet) = &self.quiet {
                 self.position = self.position.max(quiet.until());
             }
-            let (changes, max_wait) = (&self.app.changes, max_age(&self.app));
+            let changes = &self.app.changes;
+            let max_wait = max_age(&self.app);
             let piece = match changes.after(self.position, &self.prefix, max_wait).await {
                 Ok(piece) => piece,
                 Err(NoPiece::Gone) => return Err(missed(self.position)),

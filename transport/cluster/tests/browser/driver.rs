@@ -31,7 +31,8 @@ pub(crate) struct Browser {
 impl Browser {
     /// Returns `None` if a program is missing, and `CI` is not set.
     pub(crate) async fn start() -> Option<Self> {
-        let (chromium, driver) = (find("chromium")?, find("chromedriver")?);
+        let chromium = find("chromium")?;
+        let driver = find("chromedriver")?;
         let profile = tempfile::tempdir().unwrap();
         let port = free_address().port();
         let driver = Driver::start(&driver, port);

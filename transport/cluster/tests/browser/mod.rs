@@ -105,14 +105,16 @@ async fn a_cluster_is_watched_and_attacked_from_its_page() {
 
 async fn node_0_can_lead(browser: &Browser) {
     let cluster = Cluster::steady();
-    let (_leader, follower) = (cluster.start(0, &[]), cluster.join(1, 0));
+    let _leader = cluster.start(0, &[]);
+    let follower = cluster.join(1, 0);
     browser.open(&follower.url("/")).await;
     browser.wait_for("Follows node 0").await;
     browser.wait_for("only the leader, node 0, knows").await;
 }
 
 async fn the_page_asks_for_tokens(browser: &Browser) {
-    let (cluster, secrets) = (Cluster::new(), Secrets::new());
+    let cluster = Cluster::new();
+    let secrets = Secrets::new();
     let mut command = cluster.command(1, &["--allow-faults"]);
     command.args(secrets.options());
     let _node = Node::start(command);
@@ -142,10 +144,8 @@ async fn other_sites_cannot_change_anything(browser: &Browser, nodes: &[Node]) {
     browser.open(&nodes[1].url("/healthz")).await;
     let cut = json!({ "cut": [2] });
     let new = json!({ "id": 9, "address": nowhere() });
-    let (add, lease) = (
-        json!({ "add": 1 }),
-        json!({ "owner": "x", "ttl_ms": 600_000 }),
-    );
+    let add = json!({ "add": 1 });
+    let lease = json!({ "owner": "x", "ttl_ms": 600_000 });
     // Browsers ask the node before they send PUT. They send POST, and do not show the answer.
     for (method, mode, path, body, expected) in [
         ("PUT", "cors", "/v1/faults", &cut, "refused"),

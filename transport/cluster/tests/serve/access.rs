@@ -135,11 +135,13 @@ impl Secrets {
 
 #[tokio::test]
 async fn certificates_and_tokens_are_reloaded_and_never_logged() {
-    let (dir, secrets) = (directory(), Secrets::new());
+    let dir = directory();
+    let secrets = Secrets::new();
     let mut node = secrets.start(dir.path());
     let expiry = |seconds: u64| format!("_timestamp_seconds{{option=\"http-cert\"}} {seconds}\n");
     secrets.gets(&node, "PUT /v1/kv/a", DATA, "200 OK").await;
-    let (in_2100, in_2101) = (expiry(4_102_444_800), expiry(4_133_980_800));
+    let in_2100 = expiry(4_102_444_800);
+    let in_2101 = expiry(4_133_980_800);
     secrets.gets(&node, "GET /metrics", DATA, &in_2100).await;
 
     secrets.certify(2101);
@@ -173,7 +175,8 @@ async fn certificates_and_tokens_are_reloaded_and_never_logged() {
 
 #[tokio::test]
 async fn https_renews_without_a_signal_and_keeps_a_sound_certificate() {
-    let (dir, secrets) = (directory(), Secrets::new());
+    let dir = directory();
+    let secrets = Secrets::new();
     secrets.certify(2001);
     let mut node = secrets.start(dir.path());
     node.logs("may refuse --http-cert: the certificate expired")
@@ -243,7 +246,8 @@ fn an_unusable_file_is_named_before_the_data_directory_is_created() {
 
 #[tokio::test]
 async fn a_client_that_sends_a_huge_body_before_it_reads_gets_its_answer() {
-    let (dir, secrets) = (directory(), Secrets::new());
+    let dir = directory();
+    let secrets = Secrets::new();
     let node = secrets.start(dir.path());
     let body = vec![0; 50 << 20];
     for (token, status) in [(DATA, " 413 "), ("wrong", " 401 ")] {
@@ -256,7 +260,8 @@ async fn a_client_that_sends_a_huge_body_before_it_reads_gets_its_answer() {
 
 #[tokio::test]
 async fn redirects_lead_to_https_and_never_away_from_it() {
-    let (cluster, secrets) = (Cluster::new(), Secrets::new());
+    let cluster = Cluster::new();
+    let secrets = Secrets::new();
     let start = async |id, is_https: bool| {
         let mut options = MemberOptions::from(options(id, cluster.data(id)));
         options.serve.election_timeout = STEADY;
@@ -269,7 +274,8 @@ async fn redirects_lead_to_https_and_never_away_from_it() {
         options.http_key = is_https.then(|| secrets.path("http-key").into());
         Server::start(options).await.unwrap()
     };
-    let (secure, plain) = (start(1, true).await, start(2, false).await);
+    let secure = start(1, true).await;
+    let plain = start(2, false).await;
     let lead = async |from: &Server, to: &Server| {
         eventually("the other leader", async || {
             let _ = from.node().hand_over().await;
@@ -323,7 +329,8 @@ async fn the_port_for_nodes_refuses_calls_with_and_without_tokens() {
 
 #[tokio::test]
 async fn two_tokens_overlap_and_a_reload_ends_the_streams_of_the_removed_one() {
-    let (dir, secrets) = (directory(), Secrets::new());
+    let dir = directory();
+    let secrets = Secrets::new();
     secrets.write("data-token-file", "old\r\n\r\nnew\r\n");
     let mut member = MemberOptions::from(options(1, dir.path()));
     member.data_token_file = Some(secrets.path("data-token-file").into());

@@ -128,7 +128,8 @@ async fn each_route_refuses_unknown_queries_and_writes_of_other_sites() {
 #[tokio::test]
 async fn each_route_needs_the_token_that_the_page_names() {
     // The refusal without a token, with a wrong one, with the data token and with the admin token.
-    let (open, data_only) = ([0; 4], [401, 401, 0, 401]);
+    let open = [0; 4];
+    let data_only = [401, 401, 0, 401];
     for (has_data, has_admin, of_data, of_admin) in [
         (true, true, [401, 401, 0, 0], [401, 401, 403, 0]),
         (true, false, data_only, data_only),
@@ -208,7 +209,8 @@ fn is_like(text: &str, example: &str) -> bool {
         // The marks tie the first and the last piece to the ends.
         format!("⟨{}⟩", String::from_iter(chars))
     };
-    let (text, example) = (shape(text), shape(example));
+    let text = shape(text);
+    let example = shape(example);
     let mut pieces = example.split('…');
     let rest = pieces.try_fold(&*text, |rest, piece| Some(rest.split_once(piece)?.1));
     rest.is_some()
@@ -230,7 +232,8 @@ async fn the_examples_are_true() {
         let is_status = |line: &&str| line.parse::<u16>().is_ok();
         let status = example.lines().find(is_status).unwrap();
         let (asked, expected) = example.split_at(example.find(&format!("\n{status}\n")).unwrap());
-        let (asked, expected) = (Part::parse(asked), Part::parse(expected));
+        let asked = Part::parse(asked);
+        let expected = Part::parse(expected);
         let (method, target) = asked.first_line.split_once(' ').unwrap();
         let path = target.split('?').next().unwrap();
         without_example.retain(|route| {

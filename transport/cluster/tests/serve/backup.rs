@@ -27,7 +27,8 @@ use super::watch::write;
 fn run(mut command: Command) -> (String, String) {
     let output = command.output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
-    let (out, error) = (text(output.stdout), text(output.stderr));
+    let out = text(output.stdout);
+    let error = text(output.stderr);
     assert_eq!(output.status.success(), error.is_empty(), "{out}\n{error}");
     (out, error)
 }

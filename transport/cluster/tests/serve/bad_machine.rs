@@ -158,7 +158,8 @@ async fn a_sole_founder_asks_the_members_in_its_damaged_log_for_a_new_place() {
 
 #[tokio::test]
 async fn the_directory_of_a_running_node_is_not_salvaged() {
-    let (old, new) = (directory(), directory());
+    let old = directory();
+    let new = directory();
     let node = start(old.path(), &[]);
     put(&[&node], "first").await;
     let mut restore = quorate(&["restore", "--accept-data-loss", "--id", "1", "--data"]);
@@ -191,7 +192,8 @@ async fn a_single_node_keeps_its_intact_part_on_request_and_repeats_no_number() 
 
     for also_damaged in ["identity", "log/end", "log/disk"] {
         fs::write(old.path().join(also_damaged), "rubbish").unwrap();
-        let (before, new) = (files(old.path()), directory());
+        let before = files(old.path());
+        let new = directory();
         let (code, said) = failure(serve(old.path(), &["--replaces-itself"]));
         assert_eq!(code, Some(4), "{said}");
         assert!(said.contains("--accept-data-loss"), "{said}");
@@ -226,7 +228,8 @@ async fn a_start_frees_the_room_of_the_watch_history_before_it_writes() {
 
 #[tokio::test]
 async fn a_node_ends_when_its_directory_is_deleted_also_while_a_reload_hangs() {
-    let (dir, secrets) = (directory(), directory());
+    let dir = directory();
+    let secrets = directory();
     let token = secrets.path().join("token");
     fs::write(&token, "0123456789abcdef0123456789abcdef").unwrap();
     let mut node = start(dir.path(), &["--admin-token-file", token.to_str().unwrap()]);
@@ -251,7 +254,8 @@ async fn a_node_serves_while_the_reader_of_its_output_stalls_and_counts_the_lost
     full.set_nonblocking(true).unwrap();
     while full.write(b"\n").is_ok() {}
     full.set_nonblocking(false).unwrap();
-    let (dir, http) = (directory(), Http::new(nowhere()));
+    let dir = directory();
+    let http = Http::new(nowhere());
     let mut command = serve(dir.path(), &["--http", http.address(), "--allow-faults"]);
     command.stdout(OwnedFd::from(full.try_clone().unwrap()));
     let _node = Process::start(command.stderr(OwnedFd::from(full)));

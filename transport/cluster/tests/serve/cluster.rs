@@ -303,7 +303,8 @@ async fn a_follower_that_is_far_behind_gets_a_snapshot() {
     reconnect(follower).await;
     // The leader goes on to append ticks. So compare the two at the same entry.
     let (status, of_leader) = eventually("the whole state", async || {
-        let (status, of_leader) = (follower.http.status().await, leader.http.status().await);
+        let status = follower.http.status().await;
+        let of_leader = leader.http.status().await;
         let is_level = status.applied >= last && status.applied == of_leader.applied;
         is_level.then_some((status, of_leader))
     })
@@ -329,7 +330,8 @@ async fn a_follower_that_is_far_behind_gets_a_snapshot() {
 
 #[tokio::test]
 async fn a_node_without_the_http_address_of_the_leader_says_so() {
-    let (dir, address) = (directory(), free_address());
+    let dir = directory();
+    let address = free_address();
     let mut options = options(2, dir.path().join("2"));
     options
         .add_peer(format!("1={address}").parse().unwrap())
@@ -413,7 +415,8 @@ async fn a_leader_that_stops_hands_over_before_its_last_requests_end() {
     let mut nodes = three(dir.path(), |_| {}).await;
     let leader = nodes.remove(0);
     leader.http.put("/v1/kv/a", "1").await.ok();
-    let (id, address) = (leader.id(), leader.server.http_address());
+    let id = leader.id();
+    let address = leader.server.http_address();
     let mut slow = TcpStream::connect(address).await.unwrap();
     let head = b"PUT /v1/kv/slow HTTP/1.1\r\nhost: x\r\ncontent-length: 4\r\n\r\nab";
     slow.write_all(head).await.unwrap();

@@ -104,7 +104,8 @@ async fn unfinished_bodies_take_only_room_for_what_has_arrived() {
         ..options(1, dir.path())
     })
     .await;
-    let (http, address) = (&node.http, node.server.http_address());
+    let http = &node.http;
+    let address = node.server.http_address();
     let mut slow = Vec::new();
     for _ in 0..50 {
         slow.push(send(address, "PUT /v1/kv/slow", MAX_VALUE_BYTES, b"ab").await);

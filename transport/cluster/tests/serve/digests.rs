@@ -59,7 +59,8 @@ async fn a_member_that_differs_is_marked_until_it_is_cleared_or_removed() {
         options.borrow_mut().insert(own.id, own.clone());
     })
     .await;
-    let (wrong, leader) = (nodes.remove(2), &nodes[0]);
+    let wrong = nodes.remove(2);
+    let leader = &nodes[0];
     let revision = leader.http.put("/v1/kv/a", "cyan").await.ok().revision();
     let has_it = |status: &Status| status.durable >= revision;
     wrong.wait_for("the write", has_it).await;

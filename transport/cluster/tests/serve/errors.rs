@@ -149,7 +149,8 @@ async fn operators_and_waiters_get_answers_from_an_overloaded_node() {
     for path in ["/healthz", "/metrics", "/v1/status"] {
         node.http.get(path).await.ok();
     }
-    let (path, body) = ("/v1/leases/a?queue=true", r#"{"owner":"a","ttl_ms":60000}"#);
+    let path = "/v1/leases/a?queue=true";
+    let body = r#"{"owner":"a","ttl_ms":60000}"#;
     let key = [("idempotency-key", "k")];
     node.http.send(Method::POST, path, &key, body).await.ok();
     node.http

@@ -126,7 +126,8 @@ async fn writes_wait_for_the_second_voter_also_after_a_restart() {
 
 #[tokio::test]
 async fn a_restore_keeps_the_keys_and_raises_the_tokens() {
-    let (old, new) = (Cluster::new(), Cluster::new());
+    let old = Cluster::new();
+    let new = Cluster::new();
     let acquire = async |node: &Http| -> LeaseGranted {
         let request = r#"{"owner":"ann","ttl_ms":600000}"#;
         node.post("/v1/leases/job", request).await.json()

@@ -23,7 +23,8 @@ fn run(mut command: Command, code: i32) -> String {
 
 #[tokio::test]
 async fn nodes_join_and_commands_work_with_https_and_both_tokens() {
-    let (cluster, secrets) = (Cluster::steady(), Secrets::new());
+    let cluster = Cluster::steady();
+    let secrets = Secrets::new();
     let options = secrets.options();
     let options = options.each_ref().map(String::as_str);
     let url = |id| format!("https://{}", cluster.http(id));
@@ -45,7 +46,8 @@ async fn nodes_join_and_commands_work_with_https_and_both_tokens() {
             .env("QUORATE_TOKEN_FILE", secrets.path(token));
         command
     };
-    let (data, admin) = ("data-token-file", "admin-token-file");
+    let data = "data-token-file";
+    let admin = "admin-token-file";
     run(at_follower(data, &["kv", "put", "a", "1"]), 0);
 
     let without = |option: &str| -> Vec<_> {
@@ -132,7 +134,8 @@ async fn a_node_joins_through_a_founder_although_the_proxy_is_down() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_whose_first_start_lacked_join_does_not_go_on_alone() {
-    let (dir, other) = (directory(), directory());
+    let dir = directory();
+    let other = directory();
     let cluster = single_with(options(1, dir.path())).await;
     let alone = single_with(options(2, other.path())).await;
     let both = format!("{},{}", cluster.http.address(), alone.http.address());

@@ -108,7 +108,8 @@ async fn a_long_session_token_is_shortened_to_fit_a_header() {
 
 #[tokio::test]
 async fn a_node_that_is_behind_the_session_says_so() {
-    let (near, far) = (directory(), directory());
+    let near = directory();
+    let far = directory();
     let node = single(near.path()).await;
     let other = single_with(quorate::serve::ServeOptions {
         session_wait: std::time::Duration::from_millis(30),

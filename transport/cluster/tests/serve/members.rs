@@ -346,7 +346,8 @@ async fn a_recovery_keeps_the_writes_of_every_survivor() {
 #[tokio::test]
 async fn adding_a_node_of_another_cluster_ends_nobody() {
     let [ours, theirs] = [(); 2].map(|()| Cluster::new());
-    let (one, mut other) = (ours.start(1, &[]), theirs.grow_to_three(&[]).await);
+    let one = ours.start(1, &[]);
+    let mut other = theirs.grow_to_three(&[]).await;
     put(&[&one], "ours").await;
     put(&Vec::from_iter(&other), "theirs").await;
     ours.members_after(1, &["add", "3", "--address", &theirs.raft(3)]);

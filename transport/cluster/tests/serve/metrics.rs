@@ -66,7 +66,8 @@ fn check_format(text: &str) -> BTreeMap<&str, f64> {
     assert!(text.ends_with('\n'));
     let mut samples = BTreeMap::new();
     let mut metrics = BTreeSet::new();
-    let (mut metric, mut kind) = ("", "");
+    let mut metric = "";
+    let mut kind = "";
     for line in text.lines() {
         if let Some(help) = line.strip_prefix("# HELP ") {
             metric = help.split_once(' ').unwrap().0;
@@ -98,7 +99,8 @@ fn check_format(text: &str) -> BTreeMap<&str, f64> {
 
 /// Each bucket has those before it, and the last one has all.
 fn check_buckets(text: &str, samples: &BTreeMap<&str, f64>) {
-    let (mut bound, mut count) = (0.0, 0.0);
+    let mut bound = 0.0;
+    let mut count = 0.0;
     let mut histograms = 0;
     for line in text.lines().filter(|line| line.contains("_bucket{")) {
         let (sample, value) = line.rsplit_once(' ').unwrap();
@@ -124,7 +126,8 @@ fn check_buckets(text: &str, samples: &BTreeMap<&str, f64>) {
 #[test]
 fn the_version_names_the_build() {
     let output = quorate(&["--version"]).output().unwrap();
-    let (version, build) = (env!("CARGO_PKG_VERSION"), env!("QUORATE_BUILD"));
+    let version = env!("CARGO_PKG_VERSION");
+    let build = env!("QUORATE_BUILD");
     let expected = format!("quorate {version} (build {build})\n");
     assert_eq!(String::from_utf8(output.stdout).unwrap(), expected);
 }

@@ -89,7 +89,8 @@ async fn an_older_fencing_token_is_refused() {
         let path = format!("/v1/leases/{name}");
         node.http.post(&path, body).await.json()
     };
-    let (old, new) = (acquire("old").await, acquire("new").await);
+    let old = acquire("old").await;
+    let new = acquire("new").await;
     let write = async |granted: &LeaseGranted| {
         let token = format!("{}:{}", granted.name, granted.token);
         let headers = [("fencing-token", &token[..])];
@@ -271,7 +272,8 @@ async fn a_missing_http_address_of_a_peer_is_logged() {
 #[test]
 fn errors_explain_an_invalid_command_line() {
     let dir = directory();
-    let (peer, server) = (&*absent_peer(2), &*nowhere());
+    let peer = &*absent_peer(2);
+    let server = &*nowhere();
     for (more, expected) in [
         (&["--peer", peer, "--peer", peer][..], "given twice"),
         (&["--peer", &absent_peer(1)], "id of this node"),

@@ -217,10 +217,8 @@ impl Cluster {
 
     pub(crate) fn command(&self, id: u64, more: &[&str]) -> Command {
         let [raft, http] = self.addresses(id);
-        let (name, timeout) = (
-            id.to_string(),
-            self.election_timeout.as_millis().to_string(),
-        );
+        let name = id.to_string();
+        let timeout = self.election_timeout.as_millis().to_string();
         let mut options = vec!["--id", &name, "--listen", &raft, "--http", &http];
         options.extend(["--election-timeout-ms", &timeout]);
         options.extend(more);
@@ -254,7 +252,8 @@ impl Cluster {
     /// Starts node 1, lets nodes 2 and 3 join, and waits until all vote.
     pub(crate) async fn grow_to_three(&self, more: &[&str]) -> Vec<Node> {
         let mut nodes = vec![self.start(1, more)];
-        let (first, mut ids) = (self.http(1), vec![1]);
+        let first = self.http(1);
+        let mut ids = vec![1];
         for id in [2, 3] {
             nodes.push(self.start(id, &[&["--join", &first], more].concat()));
             ids.push(id);

@@ -73,7 +73,8 @@ async fn a_replaced_directory_is_refused_after_a_restart_of_all_nodes() {
     cluster.swap_volume(3);
     // The others meet the old directory before they have a leader.
     let old = cluster.join(3, 1);
-    let (one, two) = (cluster.start(1, &[]), cluster.join(2, 1));
+    let one = cluster.start(1, &[]);
+    let two = cluster.join(2, 1);
     let (code, said) = old.fails();
     assert_eq!(code, Some(7), "{said}");
     assert_eq!(get(&[&one, &two], "/v1/kv/a").await.text(), "kept");
@@ -412,7 +413,8 @@ async fn a_recovered_sole_founder_starts_although_join_leads_to_a_lost_node() {
 #[tokio::test]
 async fn a_sole_founder_that_is_alone_again_does_not_ignore_join() {
     let cluster = Cluster::new();
-    let (first, other) = (cluster.start(1, &[]), cluster.start(3, &[]));
+    let first = cluster.start(1, &[]);
+    let other = cluster.start(3, &[]);
     cluster.members_after(1, &["add", "2", "--address", &cluster.raft(2)]);
     cluster.members_after(1, &["remove", "2"]);
     other.http.ready().await;

@@ -135,7 +135,8 @@ async fn a_new_leader_does_not_call_an_acknowledged_write_lost() {
         let listen = async |address| {
             eventually("a free port", async || TcpListener::bind(address).ok()).await
         };
-        let (raft, http) = (listen(options.listen).await, listen(options.http).await);
+        let raft = listen(options.listen).await;
+        let http = listen(options.http).await;
         servers.push(Server::start_on(options, raft, http).await.unwrap());
     }
     // The next leader needs a round trip before it knows that the write is committed.
@@ -267,7 +268,8 @@ fn client(cluster: &Cluster) -> Client {
 /// Waits until the leader knows where a node is. If it died before, the others could not find each
 /// other.
 async fn wait_for_address(cluster: &Cluster, id: u64) {
-    let (mut client, address) = (client(cluster), cluster.http(id));
+    let mut client = client(cluster);
+    let address = cluster.http(id);
     eventually("the new address at the leader", async || {
         let members = client.members(Route::Leader).await.ok()?.members;
         let member = members.into_iter().find(|member| member.id == id)?;

@@ -17,7 +17,8 @@ pub fn is_subset(small: &[u64], large: &[u64]) -> bool {
 /// Adds a number, and returns whether it is new.
 #[inline]
 pub fn add(set: &mut Vec<u64>, number: u32) -> bool {
-    let (word, bit) = (number as usize / 64, 1 << (number % 64));
+    let word = number as usize / 64;
+    let bit = 1 << (number % 64);
     set.resize(set.len().max(word + 1), 0);
     let is_new = set[word] & bit == 0;
     set[word] |= bit;

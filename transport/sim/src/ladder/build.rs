@@ -99,7 +99,8 @@ impl<M: core::fmt::Debug> Builder<'_, M> {
     }
 
     fn moment(&mut self, told: &Told<M>) {
-        let (at, step) = (told.at, told.step);
+        let at = told.at;
+        let step = told.step;
         match &told.moment {
             Moment::Happened(happening) => {
                 let on = |id: &NodeId| self.lane(*id);
@@ -150,7 +151,8 @@ impl<M: core::fmt::Debug> Builder<'_, M> {
                 why,
                 message,
             } => {
-                let (what, why) = (self.short(message), reason(*why, *to));
+                let what = self.short(message);
+                let why = reason(*why, *to);
                 let (arrow, since) = self.arrow(*from, *to, *number, at, false, &what);
                 let words = format!("{from} -> {to} {what} lost: {why}{since}");
                 self.row(at, step, words, arrow);
@@ -161,7 +163,8 @@ impl<M: core::fmt::Debug> Builder<'_, M> {
                 why,
                 message,
             } => {
-                let (what, why) = (self.short(message), reason(*why, *to));
+                let what = self.short(message);
+                let why = reason(*why, *to);
                 let ends = self.lane(*from).zip(self.lane(*to));
                 let kind = self.kind(&what);
                 let mark = ends.map(|(from, to)| Mark::Stub { from, to, kind });

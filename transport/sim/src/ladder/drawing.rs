@@ -253,7 +253,9 @@ impl<'a> Drawing<'a> {
             } => {
                 // A message sent before the first row comes from above.
                 let from_y = sent.map_or(TOP - 14, y);
-                let (from_x, to_x, colour) = (self.x(*from), self.x(*to), colour(*kind));
+                let from_x = self.x(*from);
+                let to_x = self.x(*to);
+                let colour = colour(*kind);
                 if *arrives {
                     write_arrow((from_x, from_y), (to_x, to_y), colour, out)
                 } else {
@@ -267,8 +269,11 @@ impl<'a> Drawing<'a> {
             }
             Mark::Point(lane) => write_point(self.x(*lane), to_y, "3", out),
             Mark::Fault(lane) => {
-                let (x, top, bottom) = (self.x(*lane), to_y - 6, to_y + 5);
-                let (left, right) = (x - 6, x + 6);
+                let x = self.x(*lane);
+                let top = to_y - 6;
+                let bottom = to_y + 5;
+                let left = x - 6;
+                let right = x + 6;
                 writeln!(
                     out,
                     "<path class=\"fault\" d=\"M{left} {bottom}L{x} {top}L{right} {bottom}Z\"/>"
@@ -279,7 +284,8 @@ impl<'a> Drawing<'a> {
             Mark::Asleep(_) => Ok(()),
             Mark::Became(lane, state) => write_state(self.x(*lane), to_y, state, out),
             Mark::Across => {
-                let (from, to) = (self.left - PITCH / 5, self.words - PITCH / 8);
+                let from = self.left - PITCH / 5;
+                let to = self.words - PITCH / 8;
                 writeln!(out, "<path class=\"across\" d=\"M{from} {to_y}H{to}\"/>")
             }
         }
@@ -325,7 +331,8 @@ fn write_arrow(from: Point, to: Point, colour: usize, out: &mut String) -> fmt::
     } else {
         (to_x + 5, to_x + 14)
     };
-    let (top, bottom) = (to_y - 4, to_y + 4);
+    let top = to_y - 4;
+    let bottom = to_y + 4;
     writeln!(
         out,
         "<g class=\"k{colour}\"><circle class=\"from\" cx=\"{from_x}\" cy=\"{from_y}\" r=\"2.5\"/>\
@@ -335,7 +342,8 @@ fn write_arrow(from: Point, to: Point, colour: usize, out: &mut String) -> fmt::
 }
 
 fn write_lost(from: Point, to: Point, colour: usize, out: &mut String) -> fmt::Result {
-    let ((from_x, from_y), (to_x, to_y)) = (from, to);
+    let (from_x, from_y) = from;
+    let (to_x, to_y) = to;
     writeln!(
         out,
         "<g class=\"k{colour}\"><path class=\"lost\" d=\"M{from_x} {from_y}L{to_x} {to_y}\"/></g>"
@@ -351,7 +359,10 @@ fn write_point(x: usize, y: usize, radius: &str, out: &mut String) -> fmt::Resul
 }
 
 fn write_cross(x: usize, y: usize, out: &mut String) -> fmt::Result {
-    let (left, right, top, bottom) = (x - 4, x + 4, y - 4, y + 4);
+    let left = x - 4;
+    let right = x + 4;
+    let top = y - 4;
+    let bottom = y + 4;
     writeln!(
         out,
         "<path class=\"cross\" d=\"M{left} {top}L{right} {bottom}M{left} {bottom}L{right} {top}\"/>"

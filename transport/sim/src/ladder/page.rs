@@ -52,7 +52,8 @@ impl Ladder {
             )?;
         }
         style.push_str("body:has(#quiet:not(:checked)) .row.quiet{opacity:.13}");
-        let (head, title) = (Head(title, &style), Escaped(title));
+        let head = Head(title, &style);
+        let title = Escaped(title);
         writeln!(out, "{head}<header>\n<h1>{title}</h1>")?;
         if !self.verdict.is_empty() {
             writeln!(out, "<p class=\"what\">{}</p>", Escaped(&self.verdict))?;

@@ -30,7 +30,8 @@ impl Line {
     /// Draws a message, as far as it came.
     fn arrow(&mut self, from: usize, to: usize, end: End) {
         self.put(from, 'o');
-        let (start, stop) = (Self::column(from), Self::column(to));
+        let start = Self::column(from);
+        let stop = Self::column(to);
         if from == to {
             return;
         }

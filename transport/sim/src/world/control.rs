@@ -112,8 +112,10 @@ impl<P: Process> World<P> {
     /// operator sets it back.
     pub fn set_clock(&mut self, id: NodeId, clock: Clock) {
         if let Some(at) = self.find(id) {
-            let (now, node) = (self.fabric.now, &mut self.nodes[at]);
-            let (before, after) = (node.clock.at(now), clock.at(now));
+            let now = self.fabric.now;
+            let node = &mut self.nodes[at];
+            let before = node.clock.at(now);
+            let after = clock.at(now);
             node.clock = clock;
             node.clock_before_freeze = None;
             node.timer_at = None;

@@ -35,7 +35,9 @@ impl<P: Process> World<P> {
         }
         node.syncing = Some(node.unsynced.len());
         node.syncs += 1;
-        let (id, incarnation, syncs) = (node.id.0, node.incarnation, node.syncs);
+        let id = node.id.0;
+        let incarnation = node.incarnation;
+        let syncs = node.syncs;
         let span = self.fabric.faults.sync_delay;
         let delay = self.fabric.draws.within(SYNC, id, id, syncs, span);
         let action = Action::Synced {
@@ -78,7 +80,9 @@ impl<P: Process> World<P> {
 
     fn fail_sync(&mut self, at: usize) {
         let node = &self.nodes[at];
-        let (id, incarnation, syncs) = (node.id, node.incarnation, node.syncs);
+        let id = node.id;
+        let incarnation = node.incarnation;
+        let syncs = node.syncs;
         self.fabric.stats.failed_syncs += 1;
         self.fabric.happened(Happening::SyncFailed(id));
         self.crash(id);

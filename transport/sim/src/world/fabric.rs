@@ -193,8 +193,10 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
         self.stats.sent += 1;
         self.stats.sent_bytes += bytes as u64;
         let sender = self.ids[from];
-        let (draws, now) = (self.draws, self.now);
-        let (a, b) = (sender.0, to.0);
+        let draws = self.draws;
+        let now = self.now;
+        let a = sender.0;
+        let b = to.0;
         let hint_ppm = self.faults.hint_ppm;
         let hint = |number| draws.chance(HINT, a, b, number, hint_ppm).then_some(number);
         let Some(place) = place else {
@@ -255,7 +257,8 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
         let slow = drawn.slow.chance(number, link.slow_ppm);
         let span = if slow { link.slow_delay } else { link.delay };
         self.stats.slowed += u64::from(slow);
-        let (even, distribution) = (crate::Distribution::Uniform, link.distribution);
+        let even = crate::Distribution::Uniform;
+        let distribution = link.distribution;
         let distribution = if slow { even } else { distribution };
         let delay = drawn.delays[0].distributed(number, span, distribution);
         let parcel = |copy, message| {
@@ -270,7 +273,8 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
         };
         let at = now + queued + delay;
         if drawn.duplicate.chance(number, link.duplicate_ppm) {
-            let (span, distribution) = (link.delay, link.distribution);
+            let span = link.delay;
+            let distribution = link.distribution;
             let delay = drawn.delays[1].distributed(number, span, distribution);
             let second = parcel(1, message.clone());
             let tie = drawn.tie.bits(number * 2 + 1);
@@ -283,7 +287,8 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
 
     /// A third node, or the receiver if there is no other.
     fn elsewhere(&self, from: usize, to: usize, number: u64) -> usize {
-        let (a, b) = (self.ids[from].0, self.ids[to].0);
+        let a = self.ids[from].0;
+        let b = self.ids[to].0;
         let others = (0..self.ids.len()).filter(|at| *at != from && *at != to);
         let drawn = |at: &usize| {
             self.draws
@@ -317,7 +322,8 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
 
     /// The order of the polls after a message is delivered.
     pub(crate) fn polls(&mut self, from: usize, to: usize, count: u64) -> u64 {
-        let (draws, ends) = (self.draws, (self.ids[from], self.ids[to]));
+        let draws = self.draws;
+        let ends = (self.ids[from], self.ids[to]);
         let drawn = &mut self.state(from, to).draws;
         let drawn = drawn.get_or_insert_with(|| LinkDraws::new(draws, ends.0, ends.1));
         drawn.polls.below(count, ORDERS)

@@ -177,7 +177,8 @@ impl<P: Process> World<P> {
     }
 
     fn deliver(&mut self, parcel: Parcel<MessageOf<P>>) {
-        let (from, to) = (parcel.from, parcel.to);
+        let from = parcel.from;
+        let to = parcel.to;
         if self.fabric.is_cut(from, to) {
             return self.miss(parcel, Loss::Cut);
         }
@@ -194,14 +195,18 @@ impl<P: Process> World<P> {
             return;
         }
         let ids = &self.fabric.ids;
-        let (sender, receiver) = (ids[from], ids[to]);
-        let (number, copy, count) = (parcel.number, parcel.copy, parcel.count());
+        let sender = ids[from];
+        let receiver = ids[to];
+        let number = parcel.number;
+        let copy = parcel.copy;
+        let count = parcel.count();
         let message = match parcel.flaw {
             Flaw::None => parcel.message,
             Flaw::Corrupt => {
                 self.fabric.stats.corrupt += 1;
                 let seed = self.fabric.draws.bits(CORRUPT, sender.0, receiver.0, count);
-                let (message, damage) = (parcel.message.clone(), Damage::new(seed));
+                let message = parcel.message.clone();
+                let damage = Damage::new(seed);
                 match self.process.damaged(message, damage) {
                     Some(accepted) => accepted,
                     None => return self.miss(parcel, Loss::Corrupt),
@@ -209,7 +214,8 @@ impl<P: Process> World<P> {
             }
             Flaw::Astray(meant) => {
                 self.fabric.stats.misdelivered += 1;
-                let (message, meant) = (parcel.message.clone(), self.fabric.ids[meant]);
+                let message = parcel.message.clone();
+                let meant = self.fabric.ids[meant];
                 match self.process.misdelivered(sender, meant, receiver, message) {
                     Some(accepted) => accepted,
                     None => return self.miss(parcel, Loss::Astray),
@@ -238,7 +244,8 @@ impl<P: Process> World<P> {
     /// Records that a message was lost on arrival.
     fn miss(&mut self, parcel: Parcel<MessageOf<P>>, why: Loss) {
         let ids = &self.fabric.ids;
-        let (from, to) = (ids[parcel.from], ids[parcel.to]);
+        let from = ids[parcel.from];
+        let to = ids[parcel.to];
         self.fabric.count_loss(why);
         self.fabric.tell(|| Moment::Missed {
             from,

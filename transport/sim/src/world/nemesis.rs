@@ -80,7 +80,8 @@ impl<P: Process> World<P> {
                 let (count, victim) = self.begin(CRASH, op);
                 let Some(node) = victim else { return };
                 if self.nodes[node].machine.is_some() && self.may_end(node) {
-                    let (id, incarnation) = (self.nodes[node].id, self.nodes[node].incarnation);
+                    let id = self.nodes[node].id;
+                    let incarnation = self.nodes[node].incarnation;
                     self.crash(id);
                     self.schedule_end(CRASH, count, Op::Restart { node, incarnation });
                 }
@@ -94,7 +95,8 @@ impl<P: Process> World<P> {
                 let (count, victim) = self.begin(PAUSE, op);
                 let Some(node) = victim else { return };
                 if self.nodes[node].is_running() {
-                    let (id, incarnation) = (self.nodes[node].id, self.nodes[node].incarnation);
+                    let id = self.nodes[node].id;
+                    let incarnation = self.nodes[node].incarnation;
                     self.pause(id);
                     self.schedule_end(PAUSE, count, Op::Resume { node, incarnation });
                 }
@@ -183,9 +185,11 @@ impl<P: Process> World<P> {
         let Some(steps) = self.fabric.faults.clock_steps else {
             return;
         };
-        let (draws, now) = (self.fabric.draws, self.fabric.now);
+        let draws = self.fabric.draws;
+        let now = self.fabric.now;
         let node = &self.nodes[at];
-        let (id, clock) = (node.id, node.clock);
+        let id = node.id;
+        let clock = node.clock;
         // Setting a frozen clock also restarts it.
         let running = node.clock_before_freeze.unwrap_or(clock);
         let by = draws.within(BY, id.0, id.0, count, steps.by);

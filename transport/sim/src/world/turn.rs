@@ -73,7 +73,8 @@ impl<P: Process> World<P> {
 
     /// Records the state of the node for the ladder.
     fn show(&mut self, at: usize) {
-        let (now, step) = (self.fabric.now, self.fabric.stats.steps);
+        let now = self.fabric.now;
+        let step = self.fabric.stats.steps;
         if let Some(story) = &mut self.fabric.story
             && let Some(machine) = &self.nodes[at].machine
         {
@@ -145,7 +146,8 @@ impl<P: Process> World<P> {
             && let Some(transmit) = machine.poll_transmit()
         {
             given += 1;
-            let (id, to) = (self.nodes[at].id, transmit.to);
+            let id = self.nodes[at].id;
+            let to = transmit.to;
             if let Some(message) = self.process.carry(id, to, transmit.message) {
                 self.send(at, to, message);
             }
@@ -218,7 +220,8 @@ impl<P: Process> World<P> {
             return;
         }
         node.timer_at = Some(due);
-        let (id, incarnation) = (node.id.0, node.incarnation);
+        let id = node.id.0;
+        let incarnation = node.incarnation;
         let action = Action::Timer {
             node: at,
             incarnation,

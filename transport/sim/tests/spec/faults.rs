@@ -286,7 +286,8 @@ fn incarnations_differ_when_they_are_mixed() {
 #[test]
 fn a_clock_knows_when_it_will_show_what() {
     let clock = Clock::new(Duration::ZERO, 0);
-    let (noon, shown) = (Instant::from_millis(500), Instant::from_millis(100));
+    let noon = Instant::from_millis(500);
+    let shown = Instant::from_millis(100);
     let set = clock.set(noon, shown);
     assert_eq!(
         set.when(Instant::from_millis(130)),

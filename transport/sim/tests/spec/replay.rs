@@ -38,7 +38,8 @@ proptest! {
         let faults = Faults { crash: None, full_disk: None, failing_sync_ppm: 0, ..Faults::swarm(seed) };
         let mut steady = World::new(Cluster::new(Bug::None), seed, faults, NODES);
         steady.call(NODES[0], |machine, _| machine.offer(3));
-        let (mut each, mut some) = (steady.clone(), steady);
+        let mut each = steady.clone();
+        let mut some = steady;
         prop_assert_eq!(each.run_until(until, full), some.run_and_bisect(until, every, full));
         prop_assert_eq!(each.trace_hash(), some.trace_hash());
         prop_assert_eq!(each.now(), some.now());

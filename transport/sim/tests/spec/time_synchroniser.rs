@@ -104,7 +104,8 @@ impl Process for Nodes {
 
     fn start(&mut self, life: Life, (): &()) -> Node {
         if REFERENCES.contains(&life.id) {
-            let (id, out) = (life.id, VecDeque::new());
+            let id = life.id;
+            let out = VecDeque::new();
             return Node::Reference { id, out };
         }
         let drift = DriftRate::from_ppm(20_000).expect("less than all");

@@ -252,7 +252,8 @@ where
     }
 
     fn close(&mut self, at: usize) -> Result<(), TransportViolation> {
-        let (first, second) = (NodeId(1), NodeId(2));
+        let first = NodeId(1);
+        let second = NodeId(2);
         let Some(endpoint) = self.endpoints.get_mut(at) else {
             return Ok(());
         };

@@ -75,7 +75,9 @@ impl CallHello {
             return None;
         }
         let mut fields = bytes.get(MAGIC_AND_LAYOUT.len()..)?;
-        let (min, max, _group) = (fields.get_u8(), fields.get_u8(), fields.get_u8());
+        let min = fields.get_u8();
+        let max = fields.get_u8();
+        let _group = fields.get_u8();
         Some(Self {
             versions: (min, max),
             cluster: fields.get_u128_le(),

@@ -74,7 +74,8 @@ impl Server {
 
     /// Returns when the server has the call.
     async fn hold(&self, calls: &TcpCalls) -> JoinHandle<Result<Bytes, CallError>> {
-        let (calls, address) = (calls.clone(), self.address.clone());
+        let calls = calls.clone();
+        let address = self.address.clone();
         let before = self.handled.load(Relaxed);
         let held = tokio::spawn(async move { calls.call(&address, "hold".into()).await });
         until("a held call", || self.handled.load(Relaxed) > before).await;
@@ -111,7 +112,8 @@ fn client(limits: Limits) -> TcpCalls {
 #[tokio::test]
 async fn a_node_refuses_calls_beyond_its_limits_and_keeps_room_for_nodes() {
     let server = Server::start(SMALL).await;
-    let (one, two) = (client(PATIENT), client(PATIENT));
+    let one = client(PATIENT);
+    let two = client(PATIENT);
     let large = vec![0; 2 * CALL_BYTES + 1];
     server.assert_busy(&one, large, "the node is busy").await;
     let held = [server.hold(&one).await, server.hold(&one).await];
@@ -145,7 +147,9 @@ async fn a_caller_refuses_calls_and_connections_beyond_its_limits() {
     limits.connections = 2;
     let client = client(limits);
     let start = || Server::start(PATIENT);
-    let (one, two, three) = (start().await, start().await, start().await);
+    let one = start().await;
+    let two = start().await;
+    let three = start().await;
     one.hold(&client).await;
     let held = one.hold(&client).await;
     one.assert_busy(&client, "", "this process is busy").await;
@@ -159,7 +163,8 @@ async fn a_caller_refuses_calls_and_connections_beyond_its_limits() {
 
 #[tokio::test]
 async fn an_answer_without_room_is_reported_as_lost() {
-    let (server, client) = (Server::start(SMALL).await, client(PATIENT));
+    let server = Server::start(SMALL).await;
+    let client = client(PATIENT);
     let lost = server.call(&client, "65537").await;
     assert!(matches!(lost, Err(CallError::Unanswered(why)) if why.contains("65537 bytes")));
     assert_eq!(server.call(&client, "65536").await, Ok(2 * CALL_BYTES));

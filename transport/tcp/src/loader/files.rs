@@ -64,7 +64,8 @@ impl Files {
 
     /// Checks that the key is supported, and belongs to the certificate.
     pub(super) fn certified(&self, content: &Content) -> Result<CertifiedKey, TlsError> {
-        let (chain, key) = (content.chain.clone(), content.key.clone_key());
+        let chain = content.chain.clone();
+        let key = content.key.clone_key();
         CertifiedKey::from_der(chain, key, &*provider()?).map_err(|error| match error {
             InconsistentKeys(_) => TlsError::Key {
                 key: self.key.clone(),
@@ -117,10 +118,8 @@ fn read_pem<T: PemObject>(what: &'static str, path: &Path) -> Result<Vec<T>, Tls
 /// Checks a server's certificate as far as possible without its authority: first the dates, then
 /// the usage.
 pub fn check_alone(certificate: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
-    let (parsed, roots) = (
-        ParsedCertificate::try_from(certificate)?,
-        RootCertStore::empty(),
-    );
+    let parsed = ParsedCertificate::try_from(certificate)?;
+    let roots = RootCertStore::empty();
     match verify_server_cert_signed_by_trust_anchor(&parsed, &roots, &[], now, &[]) {
         Err(InvalidCertificate(UnknownIssuer)) => Ok(()),
         checked => checked,

@@ -185,7 +185,8 @@ pub(crate) async fn send<M: Wire + Clone + Send + 'static>(
 
 /// Exchanges one message in each direction and lane.
 pub(crate) async fn exchange(one: (u64, &mut Node), other: (u64, &mut Node)) {
-    let ((one_id, one), (other_id, other)) = (one, other);
+    let (one_id, one) = one;
+    let (other_id, other) = other;
     for lane in Lane::ALL {
         let number = u64::from(lane.to_byte());
         send(one, note(other_id, lane, number)).await;

@@ -33,7 +33,8 @@ pub(super) fn caller(files: &Files, authority: &Authority, name: &str) -> TlsOpt
 
 #[tokio::test]
 async fn the_certificate_decides_the_origin() {
-    let (files, authority) = (Files::new(), Authority::new("one"));
+    let files = Files::new();
+    let authority = Authority::new("one");
     let node = server(files.node(7, &authority)).await;
     assert_eq!(call(&node.calls(), &node, "").await.unwrap(), "Node");
     for (name, origin) in [
@@ -51,7 +52,8 @@ async fn the_certificate_decides_the_origin() {
 
 #[tokio::test]
 async fn other_names_and_authorities_are_refused() {
-    let (files, authority) = (Files::new(), Authority::new("one"));
+    let files = Files::new();
+    let authority = Authority::new("one");
     let node = server(files.node(7, &authority)).await;
     for name in ["web.test.example", "node-1.x.test.example", "client.other"] {
         let tls = caller(&files, &authority, name);
@@ -69,7 +71,8 @@ async fn other_names_and_authorities_are_refused() {
 
 #[tokio::test]
 async fn a_node_refuses_the_callers_of_another_domain_of_its_authority() {
-    let (files, authority) = (Files::new(), Authority::new("one"));
+    let files = Files::new();
+    let authority = Authority::new("one");
     // This node passes in both domains, so the callers get as far as its check.
     let names = [format!("node-7.{DOMAIN}"), "node-7.other".to_owned()];
     let certified = authority.certify(&names.join(" "));
@@ -85,7 +88,8 @@ async fn a_node_refuses_the_callers_of_another_domain_of_its_authority() {
 
 #[tokio::test]
 async fn a_client_never_passes_as_a_node() {
-    let (files, authority) = (Files::new(), Authority::new("one"));
+    let files = Files::new();
+    let authority = Authority::new("one");
     let mut ports = Ports::new(2);
     let mut options = ports.options(2);
     options.tls = Some(caller(&files, &authority, CLIENT));
@@ -104,7 +108,8 @@ async fn a_client_never_passes_as_a_node() {
 
 #[tokio::test]
 async fn only_a_node_of_the_domain_passes_as_a_server() {
-    let (files, authority) = (Files::new(), Authority::new("one"));
+    let files = Files::new();
+    let authority = Authority::new("one");
     let client = TcpCalls::with_tls(CLUSTER, caller(&files, &authority, CLIENT)).unwrap();
     for shown in [
         authority.certify(CLIENT),
@@ -132,7 +137,9 @@ async fn only_a_node_of_the_domain_passes_as_a_server() {
 
 #[tokio::test]
 async fn new_connections_use_renewed_certificates() {
-    let (files, old, new) = (Files::new(), Authority::new("old"), Authority::new("new"));
+    let files = Files::new();
+    let old = Authority::new("old");
+    let new = Authority::new("new");
     let node = server(files.node(7, &old)).await;
     let client = TcpCalls::with_tls(CLUSTER, caller(&files, &old, CLIENT)).unwrap();
     files.node(7, &new);

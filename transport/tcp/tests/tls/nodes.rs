@@ -13,7 +13,8 @@ use crate::common::*;
 
 #[tokio::test]
 async fn everyone_reaches_everyone_in_every_lane() {
-    let (mut ports, files) = (Ports::new(3), Files::new());
+    let mut ports = Ports::new(3);
+    let files = Files::new();
     let authority = Authority::new("one");
     let mut nodes = Vec::new();
     for id in 1..=3 {
@@ -52,7 +53,8 @@ async fn everyone_reaches_everyone_in_every_lane() {
 /// A peer that is added later needs a certificate too, and a valid certificate alone is not enough.
 #[tokio::test]
 async fn a_peer_comes_and_goes_with_its_certificate() {
-    let (mut ports, files) = (Ports::new(2), Files::new());
+    let mut ports = Ports::new(2);
+    let files = Files::new();
     let authority = Authority::new("one");
     let mut options = ports.options(1);
     options.peers.clear();
@@ -64,7 +66,8 @@ async fn a_peer_comes_and_goes_with_its_certificate() {
     let refused = || one.stats().counts().connections_refused;
     until("a refusal", || refused() > 0).await;
 
-    let (peers, address) = (one.peers(), ports.table[&NodeId(2)].clone());
+    let peers = one.peers();
+    let address = ports.table[&NodeId(2)].clone();
     peers.set(NodeId(2), address).unwrap();
     connected(&one, &[2]).await;
     connected(&two, &[1]).await;
@@ -81,8 +84,10 @@ async fn a_peer_comes_and_goes_with_its_certificate() {
 /// old one.
 #[tokio::test]
 async fn an_authority_is_replaced_without_a_restart() {
-    let (mut ports, files) = (Ports::new(3), Files::new());
-    let (old, new) = (Authority::new("old"), Authority::new("new"));
+    let mut ports = Ports::new(3);
+    let files = Files::new();
+    let old = Authority::new("old");
+    let new = Authority::new("new");
     let mut nodes = Vec::new();
     for id in 1..=2 {
         let mut options = ports.options(id);
@@ -101,7 +106,8 @@ async fn an_authority_is_replaced_without_a_restart() {
         }
     }
     // Old connections stay open. New ones use the new certificates.
-    let (mut two, mut one) = (nodes.pop().unwrap(), nodes.pop().unwrap());
+    let mut two = nodes.pop().unwrap();
+    let mut one = nodes.pop().unwrap();
     exchange((1, &mut one), (2, &mut two)).await;
     assert_eq!(one.stats().counts().connections_opened, 2);
     let mut options = ports.options(3);
@@ -137,7 +143,8 @@ async fn an_authority_is_replaced_without_a_restart() {
 async fn invalid_certificates_are_reported_at_the_start() {
     let mut ports = Ports::new(1);
     let files = Files::new();
-    let (authority, other) = (Authority::new("one"), Authority::new("other"));
+    let authority = Authority::new("one");
+    let other = Authority::new("other");
     let path = |kind: &str| {
         files
             .path()
@@ -145,7 +152,9 @@ async fn invalid_certificates_are_reported_at_the_start() {
             .display()
             .to_string()
     };
-    let (pem, key, ca) = (path("pem"), path("key"), path("ca"));
+    let pem = path("pem");
+    let key = path("key");
+    let ca = path("ca");
     let mine = "node-1.test.example";
     let unproved = format!(
         "the certificate in {pem} does not prove to the authorities in {ca} that this is {mine}: "

@@ -33,11 +33,13 @@ fn valid(authority: &Authority, from: i64, to: i64) -> Certified {
 #[tokio::test]
 async fn a_node_follows_the_links_of_a_kubernetes_secret() {
     use std::os::unix::fs::symlink;
-    let (old, new) = (Authority::new("old"), Authority::new("new"));
+    let old = Authority::new("old");
+    let new = Authority::new("new");
     let [mount, first, second] = [(); 3].map(|()| Files::new());
     let mut tls = first.node(7, &old);
     second.node(7, &new);
-    let (data, next) = (mount.path().join("..data"), mount.path().join("..data_tmp"));
+    let data = mount.path().join("..data");
+    let next = mount.path().join("..data_tmp");
     symlink(first.path(), &data).unwrap();
     for path in [&mut tls.certificate, &mut tls.key, &mut tls.authorities] {
         let name = path.file_name().unwrap().to_owned();
@@ -55,7 +57,8 @@ async fn a_node_follows_the_links_of_a_kubernetes_secret() {
 
 #[tokio::test]
 async fn unusable_files_change_nothing_and_the_error_names_the_cure() {
-    let (files, authority) = (Files::new(), Authority::new("one"));
+    let files = Files::new();
+    let authority = Authority::new("one");
     let tls = files.node(7, &authority);
     let node = server(tls.clone()).await;
     let refuses = async |cure: &str| {
@@ -88,7 +91,8 @@ async fn unusable_files_change_nothing_and_the_error_names_the_cure() {
     }
 
     let other = authority.certify(NODE);
-    let (key, half) = (other.key.serialize_pem(), &other.pem[..200]);
+    let key = other.key.serialize_pem();
+    let half = &other.pem[..200];
     let unknown = "-----BEGIN PRIVATE KEY-----\nMAA=\n-----END PRIVATE KEY-----\n";
     for (path, text, cure) in [
         (&tls.certificate, half, "write the whole file"),
@@ -130,7 +134,9 @@ fn files_may_have_a_byte_order_mark() {
 
 #[tokio::test]
 async fn a_certificate_is_used_when_it_becomes_valid() {
-    let (files, old, new) = (Files::new(), Authority::new("old"), Authority::new("new"));
+    let files = Files::new();
+    let old = Authority::new("old");
+    let new = Authority::new("new");
     let node = server(files.node(7, &old)).await;
     files.write(7, &valid(&new, 2, DAY), &new.pem());
     let client = TcpCalls::with_tls(CLUSTER, caller(&files, &new, CLIENT)).unwrap();
@@ -139,7 +145,8 @@ async fn a_certificate_is_used_when_it_becomes_valid() {
 
 #[tokio::test]
 async fn a_node_warns_once_about_unusable_files_and_about_a_near_expiry() {
-    let (log, authority) = (Log::capture(), Authority::new("one"));
+    let log = Log::capture();
+    let authority = Authority::new("one");
     let mut nodes = Vec::new();
     for (from, to) in [
         (-300 * DAY, 13 * DAY + HOUR),

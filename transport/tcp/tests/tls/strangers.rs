@@ -32,15 +32,18 @@ async fn knock_as_two(
 #[tokio::test]
 async fn strangers_without_a_valid_certificate_are_refused() {
     let log = Log::capture();
-    let (mut ports, files) = (Ports::new(3), Files::new());
-    let (authority, other) = (Authority::new("one"), Authority::new("other"));
+    let mut ports = Ports::new(3);
+    let files = Files::new();
+    let authority = Authority::new("one");
+    let other = Authority::new("other");
     let mut nodes = Vec::new();
     for id in [1, 3] {
         let mut options = ports.options(id);
         options.tls = Some(files.node(id, &authority));
         nodes.push(bind(options).await);
     }
-    let (mut three, mut one) = (nodes.pop().unwrap(), nodes.pop().unwrap());
+    let mut three = nodes.pop().unwrap();
+    let mut one = nodes.pop().unwrap();
     connected(&one, &[3]).await;
     connected(&three, &[1]).await;
     let address = one.local_addr();
@@ -99,7 +102,8 @@ async fn strangers_without_a_valid_certificate_are_refused() {
 #[tokio::test]
 async fn a_node_that_is_not_a_peer_must_prove_its_id_too() {
     let log = Log::capture();
-    let (mut ports, files) = (Ports::new(1), Files::new());
+    let mut ports = Ports::new(1);
+    let files = Files::new();
     let authority = Authority::new("one");
     let mut options = ports.options(1);
     options.tls = Some(files.node(1, &authority));
@@ -122,7 +126,8 @@ async fn a_node_that_is_not_a_peer_must_prove_its_id_too() {
 #[tokio::test]
 async fn silent_and_slow_connections_are_closed_at_the_timeout() {
     let log = Log::capture();
-    let (mut ports, files) = (Ports::new(2), Files::new());
+    let mut ports = Ports::new(2);
+    let files = Files::new();
     let authority = Authority::new("one");
     let mut options = ports.options(1);
     options.tls = Some(files.node(1, &authority));
@@ -164,7 +169,8 @@ async fn silent_and_slow_connections_are_closed_at_the_timeout() {
 #[tokio::test]
 async fn a_node_with_tls_and_one_without_tell_their_operators() {
     let log = Log::capture();
-    let (mut ports, files) = (Ports::new(2), Files::new());
+    let mut ports = Ports::new(2);
+    let files = Files::new();
     let authority = Authority::new("one");
     let mut options = ports.options(1);
     options.tls = Some(files.node(1, &authority));
@@ -208,7 +214,8 @@ async fn a_node_with_tls_and_one_without_tell_their_operators() {
 #[tokio::test]
 async fn a_node_at_the_address_of_another_is_not_told_anything() {
     let log = Log::capture();
-    let (mut ports, files) = (Ports::new(3), Files::new());
+    let mut ports = Ports::new(3);
+    let files = Files::new();
     let authority = Authority::new("one");
     let mut options = ports.options(3);
     options.tls = Some(files.node(3, &authority));

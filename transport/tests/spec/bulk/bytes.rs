@@ -71,7 +71,8 @@ fn the_golden_messages() {
 #[test]
 fn truncated_and_overlong_messages_are_refused() {
     for message in samples() {
-        let (kind, bytes) = (message.kind(), encoded(&message));
+        let kind = message.kind();
+        let bytes = encoded(&message);
         let fixed = if kind == 3 { 20 } else { bytes.len() };
         for length in 0..fixed {
             assert_eq!(
@@ -91,7 +92,9 @@ fn truncated_and_overlong_messages_are_refused() {
         }
     }
     let decode = |version, kind| BulkMessage::decode(version, kind, Bytes::new());
-    let (kind, version, newest) = (9, 1, 1);
+    let kind = 9;
+    let version = 1;
+    let newest = 1;
     assert_eq!(decode(1, 9), Err(WireError::UnknownKind { kind, version }));
     let version = 2;
     assert_eq!(

@@ -98,7 +98,8 @@ fn invalid_offers_are_refused_and_take_no_room() {
     for (manifest, chunk_bytes) in lies {
         bulk.handle_message(SENDER, offer(manifest, chunk_bytes), NOW);
         let refusal = bulk.poll_transmit().unwrap();
-        let (id, attempt) = (manifest.id, 1);
+        let id = manifest.id;
+        let attempt = 1;
         assert_eq!(refusal.message, BulkMessage::Refusal { id, attempt });
     }
     assert_eq!(bulk.counts().bad_offers, lies.len() as u64);
@@ -178,9 +179,11 @@ fn acknowledgements_that_lie_are_counted_and_change_nothing() {
     // transfer.
     bulk.handle_message(RECEIVER, progress(2, 900, 0, 4), NOW);
     bulk.handle_message(NodeId(3), progress(1, 950, 0, 4), NOW);
-    let (id, attempt) = (TransferId(8), 1);
+    let id = TransferId(8);
+    let attempt = 1;
     bulk.handle_message(RECEIVER, BulkMessage::Refusal { id, attempt }, NOW);
-    let (id, attempt) = (ID, 2);
+    let id = ID;
+    let attempt = 2;
     bulk.handle_message(RECEIVER, BulkMessage::Refusal { id, attempt }, NOW);
     assert_eq!(bulk.counts().stale_answers, 4);
     let wanted: Vec<_> = std::iter::from_fn(|| bulk.poll_event()).collect();
@@ -194,7 +197,9 @@ fn a_receiver_that_keeps_losing_data_is_given_up() {
     let mut bulk = sender();
     let mut now = NOW;
     let mut asked = 1;
-    let (to, id, why) = (RECEIVER, ID, SendFailure::Shrunk);
+    let to = RECEIVER;
+    let id = ID;
+    let why = SendFailure::Shrunk;
     for round in 0..100 {
         bulk.handle_message(RECEIVER, progress(asked, 400, 0, 4), now);
         while let Some(deadline) = bulk.poll_timeout() {

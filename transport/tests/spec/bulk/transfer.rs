@@ -205,7 +205,9 @@ fn a_silent_receiver_is_given_up_and_so_is_a_silent_sender() {
     let patience = pair.config.patience;
     assert!((patience..patience * 2).contains(&waited), "{waited:?}");
     pair.events.sort_by_key(|event| format!("{event:?}"));
-    let (from, to, id) = (SENDER, RECEIVER, TransferId(7));
+    let from = SENDER;
+    let to = RECEIVER;
+    let id = TransferId(7);
     assert!(received >= 800);
     assert_eq!(
         pair.events,
@@ -244,7 +246,8 @@ fn a_refused_transfer_ends_at_once() {
     pair.sender
         .handle_message(RECEIVER, refusal.message, pair.now);
     let why = SendFailure::Refused;
-    let (to, id) = (RECEIVER, offered.id);
+    let to = RECEIVER;
+    let id = offered.id;
     assert_eq!(
         pair.sender.poll_event(),
         Some(BulkEvent::Failed { to, id, why })
@@ -257,7 +260,8 @@ fn commands_that_cannot_be_carried_out_say_why() {
     let mut config = small();
     config.max_outgoing = 2;
     let mut pair = Pair::new(config, Faults::NONE, 1);
-    let (now, to) = (pair.now, RECEIVER);
+    let now = pair.now;
+    let to = RECEIVER;
     pair.offer(manifest(1, 250));
     pair.offer(manifest(2, 250));
     assert_eq!(
@@ -273,7 +277,8 @@ fn commands_that_cannot_be_carried_out_say_why() {
 
     let offer = pair.sender.poll_transmit().unwrap();
     pair.receiver.handle_message(SENDER, offer.message, now);
-    let (have, length) = (251, 250);
+    let have = 251;
+    let length = 250;
     assert_eq!(
         pair.receiver.accept(SENDER, id, have, now),
         Err(AcceptError::Beyond { id, have, length })
@@ -325,7 +330,8 @@ fn full_window() -> (Bulk, Instant) {
 }
 
 const fn progress(attempt: u64, received: u64, arrived: u64) -> BulkMessage {
-    let (id, window) = (TransferId(7), 8);
+    let id = TransferId(7);
+    let window = 8;
     BulkMessage::Progress {
         id,
         attempt,

@@ -69,7 +69,8 @@ async fn lists_all_cells_also_with_an_expired_cursor() {
 
     let mut rests = Vec::new();
     for cursor in [cursor, expired.into()] {
-        let (mut next, mut keys) = (Some(cursor), BTreeSet::new());
+        let mut next = Some(cursor);
+        let mut keys = BTreeSet::new();
         while let Some(cursor) = next {
             let page = cells.list(b"", Some(&cursor)).await.unwrap();
             keys.extend(page.cells.into_iter().map(|(key, _)| key));

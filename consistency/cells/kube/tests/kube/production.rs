@@ -52,7 +52,8 @@ async fn apply(name: &'static str, folder: &str) -> Option<Space> {
         let output = kubectl(&space, &["get", what, "--output=json"]).unwrap();
         serde_json::from_slice::<Value>(&output.stdout).unwrap()["spec"].take()
     };
-    let (set, app) = (get(&format!("statefulset/{name}")), json!({ "app": name }));
+    let set = get(&format!("statefulset/{name}"));
+    let app = json!({ "app": name });
     let pod = &set["template"]["spec"];
     assert_eq!(set["serviceName"], name);
     assert_eq!(set["template"]["metadata"]["labels"], app);

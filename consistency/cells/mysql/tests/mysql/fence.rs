@@ -14,10 +14,8 @@ async fn a_raise_waits_for_open_transactions_and_later_ones_queue_behind_it() {
         (1, "set @unused = 0 /*M! , innodb_snapshot_isolation = 0 */"),
         (2, "set @unused = 0 /*M! , innodb_snapshot_isolation = 1 */"),
     ] {
-        let (resource, cells) = (
-            id.to_string(),
-            MySqlCells::new(db.single(db.port, settings)),
-        );
+        let resource = id.to_string();
+        let cells = MySqlCells::new(db.single(db.port, settings));
         let queued = cells.raise_fence_for(&resource, 1, 1).await.unwrap();
         let old = db.cells.raise_fence_for(&resource, 1, 1).await.unwrap();
         let mut tx = old.begin().await.unwrap();

@@ -89,7 +89,9 @@ async fn transactions_of_one_holder_overlap(db: &Database) {
             number(&mut *tx, "select count(*) from effect").await;
             tx
         };
-        let (a, b, c) = (begin().await, begin().await, begin().await);
+        let a = begin().await;
+        let b = begin().await;
+        let c = begin().await;
         tokio::try_join!(a.commit(), b.commit(), c.commit()).expect(settings);
     }
 }

@@ -58,7 +58,8 @@ async fn a_duplicate_gives_up_on_a_frozen_mark() {
     let Some(db) = Database::new().await else {
         return;
     };
-    let (once, key) = (Once::new(db.cells.clone()), Key::new("a", "b").unwrap());
+    let once = Once::new(db.cells.clone());
+    let key = Key::new("a", "b").unwrap();
     let mut frozen = db.pool.begin().await.unwrap();
     assert!(once.mark_in(&db.cells, &mut *frozen, &key).await.unwrap());
     // The second duplicate would exceed its limit if it waited like the first.

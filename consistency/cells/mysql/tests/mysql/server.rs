@@ -23,7 +23,8 @@ impl Database {
     }
 
     pub(crate) async fn on(server: &MariaDb) -> Self {
-        let (port, name) = (server.port(), format!("d{:x}", WriteId::random().0));
+        let port = server.port();
+        let name = format!("d{:x}", WriteId::random().0);
         let mut first = MySqlConnection::connect(&server.url()).await.unwrap();
         execute(&mut first, &format!("create database {name}")).await;
         let pool = MySqlPool::connect_lazy(&url(port, &name)).unwrap();

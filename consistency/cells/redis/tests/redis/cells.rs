@@ -167,7 +167,8 @@ async fn a_write_is_unknown_if_the_connection_may_have_sent_it_twice() {
         std::io::Error::from(std::io::ErrorKind::ConnectionRefused).into(),
     ];
     for error in errors {
-        let (key, fails) = (error.to_string(), Arc::new(AtomicBool::new(false)));
+        let key = error.to_string();
+        let fails = Arc::new(AtomicBool::new(false));
         let resending = Resending {
             connection: connection.clone(),
             error,

@@ -58,7 +58,8 @@ async fn until(node: &ConnectionManager, words: &str, expected: &str, times: usi
 
 /// Nodes 3 and 4 are the replicas of nodes 0 and 1.
 async fn cluster() -> Option<(Vec<Redis>, Vec<ConnectionManager>)> {
-    let (mut servers, mut nodes) = (Vec::new(), Vec::new());
+    let mut servers = Vec::new();
+    let mut nodes = Vec::new();
     for _ in 0..5 {
         let bus = free_address().port();
         let server = Redis::cluster_node(bus)?;
@@ -149,10 +150,8 @@ async fn slow_a_silent_replica_or_primary_stops_no_keys() {
         () = healthy => {}
     }
     // This caller drops each call before the cells would give up.
-    let (swap, within) = (
-        Swap::new("{b}", None, ""),
-        std::time::Duration::from_millis(300),
-    );
+    let swap = Swap::new("{b}", None, "");
+    let within = std::time::Duration::from_millis(300);
     soon("the new primary", async {
         while settle(&hasty, &swap, within).await.is_err() {}
     })

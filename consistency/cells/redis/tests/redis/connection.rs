@@ -127,9 +127,11 @@ async fn calls_share_one_connection_and_survive_a_failed_attempt() -> RedisResul
         return Ok(());
     };
     let attempts = Arc::new(AtomicUsize::new(0));
-    let (name, counted) = (Name::of(server.port()), attempts.clone());
+    let name = Name::of(server.port());
+    let counted = attempts.clone();
     let connect = move || {
-        let (name, attempt) = (name.clone(), counted.fetch_add(1, SeqCst));
+        let name = name.clone();
+        let attempt = counted.fetch_add(1, SeqCst);
         async move {
             if attempt == 0 {
                 return Err(std::io::Error::other("no primary is known").into());
@@ -220,7 +222,8 @@ async fn a_server_that_cannot_write_is_left_at_most_once_a_second() -> RedisResu
         let connected = Name::of(old.port()).cells().await.expect("it is up");
         command(&admin, change).await?;
         for cells in [&connected as &dyn CellStore, &managed] {
-            let (started, before) = (Instant::now(), connections(&admin).await);
+            let started = Instant::now();
+            let before = connections(&admin).await;
             for _ in 0..20 {
                 let swap = Swap::new("key", None, "value");
                 cells.swap(&swap).await.expect_err("it cannot write");

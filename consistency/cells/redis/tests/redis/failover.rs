@@ -197,8 +197,11 @@ async fn a_planned_failover_as_in_the_readme_loses_no_write() -> RedisResult<()>
     let resource = Resource::default();
     let a = acquire(group.cells().await, LONG).await;
     resource.write('A', &a);
-    let (followed, stayed, stops) = (Arc::default(), Arc::default(), Arc::default());
-    let (follows, stays) = (group.cells().await, cells_on(&group.old).await);
+    let followed = Arc::default();
+    let stayed = Arc::default();
+    let stops = Arc::default();
+    let follows = group.cells().await;
+    let stays = cells_on(&group.old).await;
     let writers = [
         tokio::spawn(write(follows, Arc::clone(&followed), Arc::clone(&stops))),
         tokio::spawn(write(stays, Arc::clone(&stayed), Arc::clone(&stops))),
@@ -248,7 +251,8 @@ async fn one_holder_writes_after_a_failover_that_loses_a_grant() -> RedisResult<
     let Some(group) = Group::start().await else {
         return Ok(());
     };
-    let (follows, stays) = (group.cells().await, cells_on(&group.old).await);
+    let follows = group.cells().await;
+    let stays = cells_on(&group.old).await;
     acquire(stays.clone(), SHORT).await.release().await;
     replica_has_caught_up(&group.to_old).await;
     group.fail_over().await;

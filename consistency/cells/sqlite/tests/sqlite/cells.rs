@@ -47,7 +47,8 @@ async fn a_write_whose_commit_fails_is_not_done() {
     let db = Database::with(SqliteJournalMode::Delete).await;
     let mut reader = db.pool.begin().await.unwrap();
     execute(&mut *reader, "select * from effect").await;
-    let (cells, swap) = (db.other(Duration::ZERO), Swap::new("key", None, ""));
+    let cells = db.other(Duration::ZERO);
+    let swap = Swap::new("key", None, "");
     refused(cells.swap(&swap).await, "locked");
     reader.commit().await.unwrap();
     assert_eq!(db.version("key").await, None);

@@ -29,7 +29,8 @@ async fn a_file_of_0_1_0_keeps_its_cells() {
     let (cells, pool) = open(&directory).await;
     let ends = "select cell_key, keep_until from quorate_cell where keep_until > 0 order by 1";
     let ends: Vec<(Vec<u8>, i64)> = query_as(ends).fetch_all(&pool).await.unwrap();
-    let (expired, expires) = (1_798_453_319_542_000, 14_412_853_319_533_000);
+    let expired = 1_798_453_319_542_000;
+    let expires = 14_412_853_319_533_000;
     assert_eq!(
         ends,
         [("expired".into(), expired), ("expires".into(), expires)]

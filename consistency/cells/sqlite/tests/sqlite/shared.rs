@@ -70,11 +70,10 @@ async fn a_duplicate_of_a_running_call_is_busy_and_then_replayed() {
     let Some(db) = database().await else {
         return;
     };
-    let (once, key) = (
-        Once::new(db.cells.clone()),
-        Key::new("orders", "1").unwrap(),
-    );
-    let (running, refused) = (Notify::new(), Notify::new());
+    let once = Once::new(db.cells.clone());
+    let key = Key::new("orders", "1").unwrap();
+    let running = Notify::new();
+    let refused = Notify::new();
     let first = once.run(&key, Fingerprint(0), async |run| {
         let mut tx = db.begin().await;
         execute(
@@ -141,7 +140,8 @@ async fn a_lease_has_one_holder_and_its_fence_refuses_the_one_before() {
     let Some(db) = database().await else {
         return;
     };
-    let (here, there) = (Leases::new(db.cells.clone()), Leases::new(db.neighbour()));
+    let here = Leases::new(db.cells.clone());
+    let there = Leases::new(db.neighbour());
     let first = here.acquire("report").await.unwrap();
     let old = db
         .cells

@@ -39,7 +39,8 @@ async fn a_deferred_transaction_fails_after_any_other_write() {
 #[tokio::test]
 async fn an_open_transaction_blocks_all_other_writes() {
     let db = Database::new().await;
-    let (cells, _tx) = (db.other(Duration::ZERO), db.begin().await);
+    let cells = db.other(Duration::ZERO);
+    let _tx = db.begin().await;
     cells.create_tables().await.unwrap();
     cells.load(b"key").await.unwrap();
     refused(cells.swap(&Swap::new("key", None, "")).await, "locked");
@@ -51,10 +52,8 @@ async fn a_transaction_that_was_left_in_the_pool_is_rolled_back() {
     let pool = SqlitePoolOptions::new().max_connections(1);
     let pool = pool.connect_lazy_with(db.options.clone());
     let cells = SqliteCells::new(pool.clone());
-    let (write, read) = (
-        "begin immediate; insert into effect default values",
-        "begin; select * from effect",
-    );
+    let write = "begin immediate; insert into effect default values";
+    let read = "begin; select * from effect";
 
     execute(&pool, write).await;
     let version = done(cells.swap(&Swap::new("key", None, "")).await);

@@ -65,7 +65,8 @@ async fn rows(connection: &mut PgConnection, statements: impl Into<String>) -> V
 /// Tables of each release, and those of the earlier one after a start of today's, and after the
 /// migration.
 async fn all_tables(prefix: &str) -> Option<Vec<(PgCells, PgPool)>> {
-    let (old, new) = (earlier::CREATE_TABLES, sql::CREATE_TABLES);
+    let old = earlier::CREATE_TABLES;
+    let new = sql::CREATE_TABLES;
     let mut all = Vec::new();
     for steps in [
         &[old][..],
@@ -134,7 +135,8 @@ async fn each_release_waits_for_the_other_and_then_refuses_it() -> Result<(), Fe
             until_waiting(&pool, 1).await;
             open.commit().await
         });
-        let (new, ()) = (new?, ended?);
+        let new = new?;
+        let () = ended?;
         assert!(rows(&mut old, earlier::check_fence(1)).await.is_empty());
         assert_eq!(rows(&mut old, earlier::raise_fence(1)).await, ["2"]);
 

@@ -52,7 +52,8 @@ impl Holder {
     }
 
     async fn raise_again(&self) -> Result<PgFence, FenceError> {
-        let (token, grant) = (self.lease.token().0, self.lease.grant());
+        let token = self.lease.token().0;
+        let grant = self.lease.grant();
         self.cells.raise_fence_for("job", token, grant).await
     }
 }
@@ -71,7 +72,8 @@ async fn first_holder(url: &str) -> Outcome<PgPool> {
 
 /// The database at `url` has lost the grant of `old`, its raise and its write.
 async fn after_the_loss(old: Holder, url: &str) -> Outcome {
-    let (cells, pool) = (cells_at(url).await, pool(url, &[]).await);
+    let cells = cells_at(url).await;
+    let pool = pool(url, &[]).await;
     // A cell is lost together with its transaction, and survives together with it.
     let recorded = async |name: &str| cells.load(name.as_bytes()).await.map(|seen| seen.entry);
     let writers = "select string_agg(holder, ' ' order by id) from work";

@@ -48,9 +48,11 @@ async fn a_successor_waits_for_open_transactions() -> Result<(), FenceError> {
     execute(&pool, "create table report (holder bigint)").await;
     let old = cells.raise_fence("report", 1).await?;
     // Transactions of one holder do not block each other.
-    let (mut first, second) = (old.begin().await?, old.begin().await?);
+    let mut first = old.begin().await?;
+    let second = old.begin().await?;
     let successor = tokio::spawn({
-        let (cells, pool) = (cells.clone(), pool.clone());
+        let cells = cells.clone();
+        let pool = pool.clone();
         async move {
             cells.raise_fence("report", 2).await?;
             Ok::<_, FenceError>(number(&pool, "select count(*) from report").await)

@@ -83,7 +83,8 @@ async fn tokens_that_are_behind_blame_the_clock() -> Result<(), FenceError> {
         return Ok(());
     };
     let now = "select (date_part('epoch', now()) * 1e6)::bigint";
-    let (now, hour) = (number(&pool, now).await as u64, 3_600_000_000);
+    let now = number(&pool, now).await as u64;
+    let hour = 3_600_000_000;
     cells.raise_fence_for("job", now - hour, A).await?;
     let late = stale(cells.raise_fence_for("job", now - 2 * hour, B).await);
     // The clock that made this token was an hour ahead of today's.

@@ -184,7 +184,8 @@ async fn unrelated_keys_do_not_conflict_at_serializable() -> Result<(), Box<dyn 
     }
     execute(&pool, "analyze quorate_cell").await;
     let begin = || pool.begin_with("begin isolation level serializable");
-    let (mut first, mut second) = (begin().await?, begin().await?);
+    let mut first = begin().await?;
+    let mut second = begin().await?;
     done(cells.swap_in(&mut *first, &next[0]).await);
     done(cells.swap_in(&mut *second, &next[1]).await);
     first.commit().await?;

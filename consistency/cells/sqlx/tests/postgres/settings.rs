@@ -64,7 +64,8 @@ async fn settings_of_the_connection_change_no_answer() {
     let version = done(cells.swap(&first).await);
     let mut writers = JoinSet::new();
     for _ in 0..16 {
-        let (cells, key) = (cells.clone(), first.key.clone());
+        let cells = cells.clone();
+        let key = first.key.clone();
         writers.spawn(async move {
             let swap = Swap::new(key, Some(version), "next");
             settle(&cells, &swap, PATIENCE).await.expect("it settles")

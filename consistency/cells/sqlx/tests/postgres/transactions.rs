@@ -151,7 +151,8 @@ async fn the_expiry_changes_only_if_it_is_too_early_or_much_too_late() -> sqlx::
     };
     let pool = pool(&SERVER.as_ref().expect("it runs").url(), &[]).await;
     let key = create("").key;
-    let (mut version, mut before) = (None, None);
+    let mut version = None;
+    let mut before = None;
     for (keep, changes) in [
         (Some(100_000), true),
         (Some(100_000), false),

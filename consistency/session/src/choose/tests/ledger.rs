@@ -87,7 +87,9 @@ fn pacelc_letters_follow_the_majority() {
 
 #[test]
 fn merged_ledgers_equal_a_single_one() {
-    let (mut one, mut other, mut both) = (Ledger::new(), Ledger::new(), Ledger::new());
+    let mut one = Ledger::new();
+    let mut other = Ledger::new();
+    let mut both = Ledger::new();
     for (at, ledger) in [&mut one, &mut other].into_iter().enumerate() {
         let at = at as u64;
         for into in [ledger, &mut both] {

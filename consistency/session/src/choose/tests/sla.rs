@@ -55,7 +55,8 @@ fn the_choice_depends_on_distance_and_freshness() {
     .unwrap();
     let leader = View::new(Models::of(&[Linearizable]));
     let follower = View::new(Models::of(&[Sequential]));
-    let (fast, slow) = (answering(10), answering(300));
+    let fast = answering(10);
+    let slow = answering(300);
     let choose = |leader_at: &Latencies, follower_at: &Latencies| {
         let candidates = [
             Candidate {
@@ -80,7 +81,8 @@ fn the_choice_depends_on_distance_and_freshness() {
 #[test]
 fn no_replica_is_chosen_if_none_provides_a_wish() {
     let sla = Sla::new([wish(Linearizable, 150, 1.0)]).unwrap();
-    let (view, latencies) = (View::new(Models::of(&[Causal])), answering(1));
+    let view = View::new(Models::of(&[Causal]));
+    let latencies = answering(1);
     let candidate = Candidate {
         replica: 1,
         view: &view,

@@ -67,7 +67,8 @@ impl Lineage {
         }
         let mut lineage = Self::new(reader.varint()?, reader.varint()?);
         for _ in 0..take_count(reader)? {
-            let (shard, end) = (reader.varint()?, reader.varint()?);
+            let shard = reader.varint()?;
+            let end = reader.varint()?;
             let last = lineage.ancestors.keys().next_back();
             let is_ascending = last.is_none_or(|&last| last < shard);
             if !is_ascending || shard == lineage.shard || end > lineage.epoch || end == 0 {

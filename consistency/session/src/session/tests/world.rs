@@ -282,7 +282,8 @@ impl World {
     }
 
     pub(super) fn merge(&mut self, random: &mut SplitMix64) {
-        let (a, b) = (self.live(random), self.live(random));
+        let a = self.live(random);
+        let b = self.live(random);
         if a == b {
             return;
         }

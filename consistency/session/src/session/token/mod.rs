@@ -306,7 +306,8 @@ impl Token {
     }
 
     fn join(&mut self, other: &Self) {
-        let (ours, theirs) = (self.default_service(), other.default_service());
+        let ours = self.default_service();
+        let theirs = other.default_service();
         for (id, service) in &mut self.services {
             service.join(other.services.get(id).unwrap_or(&theirs));
         }

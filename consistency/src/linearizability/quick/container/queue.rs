@@ -243,7 +243,8 @@ fn free_one(free: &mut [u8], ready: &mut Vec<u32>, at: u32) {
 fn merge(cut: &[Element], chosen: &[u32], cuts: &[(u32, Empty)]) -> Vec<u32> {
     let mut order = Vec::with_capacity(2 * chosen.len() + cuts.len());
     let mut takes = Vec::with_capacity(chosen.len());
-    let (mut put_time, mut take_time) = (0, 0);
+    let mut put_time = 0;
+    let mut take_time = 0;
     let mut puts = Vec::with_capacity(chosen.len());
     for element in chosen.iter().filter_map(|&at| cut.get(at as usize)) {
         put_time = element.put_call.max(put_time);

@@ -137,8 +137,10 @@ impl Counts {
 
     /// Subtracts one from all counts strictly between the two times.
     pub(super) fn remove(&mut self, after: u32, before: u32) {
-        let (first, last) = (after as usize + 1 + self.size, before as usize + self.size);
-        let (mut left, mut right) = (first, last);
+        let first = after as usize + 1 + self.size;
+        let last = before as usize + self.size;
+        let mut left = first;
+        let mut right = last;
         while left < right {
             step();
             if left % 2 == 1 {

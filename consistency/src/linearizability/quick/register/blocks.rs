@@ -81,7 +81,8 @@ impl Analysis {
             let Some(value) = self.value(number).filter(|value| value.seen) else {
                 break;
             };
-            let (swap, reads) = (value.swap, value.reads);
+            let swap = value.swap;
+            let reads = value.reads;
             let mut after = before;
             for at in reads.0..reads.1 {
                 step();

@@ -79,7 +79,8 @@ impl Gaps {
     fn new(cell: &Analysis, order: &[u32]) -> Self {
         let mut calls = vec![0];
         let mut values = vec![INITIAL];
-        let (mut call, mut value) = (0, INITIAL);
+        let mut call = 0;
+        let mut value = INITIAL;
         for step in order.iter().filter_map(|&at| cell.step(at)) {
             call = call.max(step.call);
             value = step.writes().unwrap_or(value);

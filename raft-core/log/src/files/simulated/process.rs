@@ -179,7 +179,9 @@ impl FileSystem for Process {
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.run_atomic(Operation::Rename, to, |state| {
             let names = &state.names;
-            let (node, source, target) = (names.find(from)?, names.place(from)?, names.place(to)?);
+            let node = names.find(from)?;
+            let source = names.place(from)?;
+            let target = names.place(to)?;
             if source == target {
                 return Ok(());
             }

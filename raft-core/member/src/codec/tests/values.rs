@@ -157,7 +157,8 @@ fn a_stream_has_only_a_piece_in_memory() {
     }
     for encoding in [Encoding::First, Encoding::Second] {
         let value = Some(vec!["x".repeat(1_000); 1_000]);
-        let (mut out, mut buffer) = (Pieces(Vec::new()), Vec::new());
+        let mut out = Pieces(Vec::new());
+        let mut buffer = Vec::new();
         write_stream(encoding, &mut out, &value).unwrap();
         assert!(read_stream(&mut out.0, 0, &mut buffer, 2) == Some(value));
         assert!(buffer.capacity() <= 2 * PIECE_BYTES);
@@ -198,7 +199,8 @@ fn sound_and_damaged_bytes_mean_the_same_as_in_rmp_serde() {
         let place = 1 + place % (bytes.len() - 1);
         assert!(read::<Tree>(&bytes[..place]).is_err());
         bytes[place] = byte;
-        let (ours, theirs) = (read::<Tree>(&bytes), rmp_serde::from_slice::<Tree>(&bytes));
+        let ours = read::<Tree>(&bytes);
+        let theirs = rmp_serde::from_slice::<Tree>(&bytes);
         assert_eq!(hash(&ours.ok()), hash(&theirs.ok()), "{bytes:x?}");
     });
 }

@@ -84,7 +84,8 @@ async fn a_late_answer_that_a_host_is_no_member_does_not_delete_the_copy_that_wa
     let standing = async || first.table.standing_of(GROUP, two).await;
     let no_member = Some(eventually("a standing", standing).await);
     let is_left_behind = async || table.is_left_behind(&copy, &mut BTreeSet::new()).await;
-    let (mut early_sweep, mut sweep) = (pin!(is_left_behind()), pin!(is_left_behind()));
+    let mut early_sweep = pin!(is_left_behind());
+    let mut sweep = pin!(is_left_behind());
     let mut invitation = pin!(table.accept(GROUP, &addresses));
     late.hold(early_sweep.as_mut(), &no_member).await;
     late.hold(sweep.as_mut(), &no_member).await;

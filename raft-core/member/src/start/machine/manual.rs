@@ -241,7 +241,8 @@ impl Start {
         let nonces = nodes.values().map(|(process, _)| process.nonce).collect();
         nodes.retain(|_, (process, _)| !process.is_read_replica);
         let names = Vec::from_iter(nodes.keys().map(NodeId::to_string)).join(", ");
-        let (found, wanted) = (nodes.len(), request.nodes as usize);
+        let found = nodes.len();
+        let wanted = request.nodes as usize;
         if found > wanted {
             return Err(InitAnswer::Refused(format!(
                 "there are {found} nodes, not {wanted}: {names}. Name the number of all nodes, without read replicas"

@@ -74,7 +74,8 @@ impl Start {
     /// A list that differs from the recorded one may only give addresses. Any other is probably
     /// meant to add nodes, and those could bootstrap a second cluster.
     fn accepts_list(&self) -> bool {
-        let (plan, content) = (&self.plan, &self.content);
+        let plan = &self.plan;
+        let content = &self.content;
         // A repaired log may lack the members.
         if !content.has_other_list || content.initial_members.is_empty() || content.is_healing {
             return true;

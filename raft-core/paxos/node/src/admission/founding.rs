@@ -38,7 +38,8 @@ impl Admission {
         recently: &BTreeSet<NodeId>,
         has_waited: bool,
     ) -> Option<Members> {
-        let (mut disks, mut backing) = (BTreeMap::new(), BTreeMap::new());
+        let mut disks = BTreeMap::new();
+        let mut backing = BTreeMap::new();
         let peers = recently.iter().map(|id| (*id, self.tag_of(*id)));
         let tags = peers.chain([(self.id, Some(self.tag(true)))]);
         for (id, tag) in tags.filter(|(id, _)| self.members.all().contains(id)) {

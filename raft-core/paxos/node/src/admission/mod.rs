@@ -482,7 +482,8 @@ fn ignores(peer: NodeId) -> String {
 }
 
 fn seated(members: &Members, id: NodeId) -> Option<KnownDisk> {
-    let (joined, disk) = (joined(members, id)?, members.seat(id)?);
+    let joined = joined(members, id)?;
+    let disk = members.seat(id)?;
     Some(KnownDisk::new(id, joined, disk, Incarnation(0)))
 }
 

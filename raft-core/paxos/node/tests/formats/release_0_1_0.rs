@@ -20,7 +20,8 @@ pub(super) fn copy_of(release: &str, ids: &[u64]) -> Cluster {
     let cluster = Cluster::new();
     let written = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/format-{release}"));
     for &id in ids {
-        let (from, to) = (written.join(format!("n{id}")), cluster.directory(id));
+        let from = written.join(format!("n{id}"));
+        let to = cluster.directory(id);
         fs::create_dir(&to).unwrap();
         for name in ["disk", "commits"] {
             fs::copy(from.join(name), to.join(name)).unwrap();
@@ -37,7 +38,8 @@ async fn a_cluster_keeps_its_members_keys_and_cells() {
     let cluster = copy_of("0.1.0", &[1, 2, 4]);
     // Each pair is a quorum only with the members in the directories.
     for founder in [1, 2] {
-        let (founder, four) = (cluster.open(founder).await, cluster.open(4).await);
+        let founder = cluster.open(founder).await;
+        let four = cluster.open(4).await;
         for (key, version, value) in [
             ("first", 1, ""),
             ("second", 1, ""),
@@ -67,7 +69,8 @@ async fn a_cluster_keeps_its_members_keys_and_cells() {
 #[tokio::test]
 async fn a_node_remembers_the_disk_of_its_peer() {
     let cluster = copy_of("0.1.0", &[1]);
-    let (one, wiped) = (cluster.open(1).await, cluster.open(2).await);
+    let one = cluster.open(1).await;
+    let wiped = cluster.open(2).await;
     let fault = soon("the end of the node", wiped.failed()).await;
     assert!(matches!(fault, Some(Fault::LostDisk { .. })), "{fault:?}");
     stop([one]).await;

@@ -60,7 +60,8 @@ impl Backup {
 
 /// Checks a message that a node sends, and notes what its sender remembers of the victim.
 pub(super) fn watch(member: &Member, message: &Message, is_accident: bool) {
-    let (computer, id) = (&member.computer, member.computer.id());
+    let computer = &member.computer;
+    let id = member.computer.id();
     let shared = &mut *lock(&member.shared);
     let Accidents {
         victim, remembered, ..
@@ -97,7 +98,8 @@ pub(super) fn watch(member: &Member, message: &Message, is_accident: bool) {
 /// Among five founders, the victim's first introductions reach only one peer. So its disk is known,
 /// but not to a majority.
 pub(super) fn loses(member: &Member, transmit: &Transmit<Message>) -> bool {
-    let (computer, id) = (&member.computer, member.computer.id());
+    let computer = &member.computer;
+    let id = member.computer.id();
     let shared = lock(&member.shared);
     let is_victim = shared.founders.len() == 5 && shared.accidents.victim == Some(id);
     let is_early = computer.true_now().as_nanos() < 3_000_000_000;
@@ -126,7 +128,8 @@ pub(super) fn is_due(member: &Member) -> bool {
 pub(super) fn prepare(member: &Member) -> Option<PathBuf> {
     let computer = &member.computer;
     let mut shared = lock(&member.shared);
-    let (peers, changes_members) = (shared.founders.len() - 1, shared.changes_members);
+    let peers = shared.founders.len() - 1;
+    let changes_members = shared.changes_members;
     let accidents = &mut shared.accidents;
     if accidents.victim != Some(computer.id()) || accidents.starts == 0 || !computer.may_act() {
         return None;

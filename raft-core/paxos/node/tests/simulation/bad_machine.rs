@@ -41,7 +41,8 @@ const PATHS: &[&str] = &[
 
 #[test]
 fn one_bad_machine_costs_no_write() {
-    let (mut sum, mut failures) = (Report::default(), Vec::new());
+    let mut sum = Report::default();
+    let mut failures = Vec::new();
     for seed in seeds(bound(0..9, 0..27)) {
         match run(seed, false) {
             Ok(report) => sum.add(&report),
@@ -108,7 +109,8 @@ struct Script<'l> {
 
 impl Script<'_> {
     fn ail(&mut self, hangs: bool) -> Result<(), Failure> {
-        let (bad, ailment) = (self.bad, Some(Ailment { pools: "", hangs }));
+        let bad = self.bad;
+        let ailment = Some(Ailment { pools: "", hangs });
         self.lab.pass(2 * SECOND)?;
         // A founder without a seat would be a second bad machine.
         if lock(&self.shared).voters.len() > self.good.len() {
@@ -263,7 +265,8 @@ impl Script<'_> {
     /// Random damage seldom hits the newest commit, or the file that counts it.
     fn damage_last_write(&mut self) -> Result<(), Failure> {
         self.stop()?;
-        let (disk, path) = (self.lab.disk(self.bad), Path::new(DIRECTORY).join(FILES[0]));
+        let disk = self.lab.disk(self.bad);
+        let path = Path::new(DIRECTORY).join(FILES[0]);
         disk.unwrap()
             .damage(&path, |bytes| change_last_value(bytes));
         if self.random.below(3) == 0 {

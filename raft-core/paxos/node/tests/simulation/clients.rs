@@ -194,14 +194,12 @@ impl Client {
     }
 
     pub(super) async fn change(&self, write: &Write, within: Duration) -> Result<Changed, Failed> {
-        let (
-            computer,
-            Write {
-                key,
-                expected,
-                value,
-            },
-        ) = (&self.member.computer, write.clone());
+        let computer = &self.member.computer;
+        let Write {
+            key,
+            expected,
+            value,
+        } = write.clone();
         let began = computer.true_now();
         let call = lock(&self.member.shared).history.call(write, began);
         let changed = match value {

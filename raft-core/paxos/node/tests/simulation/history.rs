@@ -123,10 +123,8 @@ impl History {
             value: cell.map(|cell| cell.value.clone()),
             revision: cell.map(|cell| cell.version.0),
         };
-        let (process, input) = (
-            self.operations.len() as u64,
-            Input::Get { key: key.clone() },
-        );
+        let process = self.operations.len() as u64;
+        let input = Input::Get { key: key.clone() };
         self.operations.push(Operation::ok(
             process,
             input,

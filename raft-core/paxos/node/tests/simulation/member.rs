@@ -154,7 +154,8 @@ impl Member {
         network: &Network<Message>,
         accident: Option<&Path>,
     ) -> Result<Node, OpenError> {
-        let (computer, id) = (&self.computer, self.computer.id());
+        let computer = &self.computer;
+        let id = self.computer.id();
         let shared = lock(&self.shared);
         let mut config = if shared.founders.contains(&id) {
             Config::new(id, shared.founders.clone())
@@ -182,10 +183,8 @@ impl Member {
             4 | 5 => computer.doom(Operation::Rename, Fate::Dies),
             _ => {}
         }
-        let (env, directory) = (
-            computer.env(),
-            accident.unwrap_or_else(|| Path::new(DIRECTORY)),
-        );
+        let env = computer.env();
+        let directory = accident.unwrap_or_else(|| Path::new(DIRECTORY));
         let node = Node::open_in(
             env,
             File::open,

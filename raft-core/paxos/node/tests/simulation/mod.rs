@@ -77,7 +77,8 @@ fn traced(seed: u64, plan: &Plan) -> (Result<Report, Failure>, Vec<String>) {
 
 #[test]
 fn nodes_keep_their_promises() {
-    let (mut sum, mut failures) = (Report::default(), Vec::new());
+    let mut sum = Report::default();
+    let mut failures = Vec::new();
     let seeds = seeds(bound(0..4, SEEDS));
     for seed in seeds.clone() {
         match run(seed, &plan(seed)) {

@@ -113,7 +113,8 @@ pub(super) fn until_done<T: Send + 'static, F: Future<Output = Option<T>> + Send
 /// Completes the change that is under way, and then returns to the founders or keeps its voters.
 fn finish_change(lab: &mut Lab<Cluster>) -> Result<Vec<NodeId>, Failure> {
     let shared = lock(&lab.program().shared);
-    let (founders, changes_members) = (shared.founders.clone(), shared.changes_members);
+    let founders = shared.founders.clone();
+    let changes_members = shared.changes_members;
     drop(shared);
     if !changes_members {
         return Ok(founders);

@@ -38,7 +38,8 @@ fn a_replaced_directory_does_not_count() {
 }
 
 fn sweep(script: Script, default: std::ops::Range<u64>) {
-    let (mut sum, mut failures) = (Report::default(), Vec::new());
+    let mut sum = Report::default();
+    let mut failures = Vec::new();
     for seed in seeds(default) {
         match run(seed, script, false) {
             Ok(report) => sum.add(&report),
@@ -59,7 +60,8 @@ pub(super) fn run(seed: u64, script: Script, prints: bool) -> Result<Report, Fai
         lab.record_trace();
     }
     let ran = lab.run(|lab| {
-        let (site, random) = (site.clone(), SplitMix64::new(seed));
+        let site = site.clone();
+        let random = SplitMix64::new(seed);
         script(&mut Operator { lab, site, random })
     });
     if prints {
@@ -70,7 +72,8 @@ pub(super) fn run(seed: u64, script: Script, prints: bool) -> Result<Report, Fai
 
 /// All founders have met. Then they sometimes start on their directories of the earlier cluster.
 pub(super) fn strays(operator: &mut Operator<'_>) -> Result<(), Failure> {
-    let (site, founders) = (operator.site.clone(), &IDS[..3]);
+    let site = operator.site.clone();
+    let founders = &IDS[..3];
     operator.lab.calm();
     lock(&site.0).founders = founders.to_vec();
     // The step at which the nodes get tags: each cluster may have an id or none.
@@ -101,10 +104,8 @@ pub(super) fn strays(operator: &mut Operator<'_>) -> Result<(), Failure> {
 
 /// Volumes are empty or return, founders are late or never run, and addresses and members change.
 pub(super) fn slips(operator: &mut Operator<'_>) -> Result<(), Failure> {
-    let (site, founders) = (
-        operator.site.clone(),
-        &IDS[..operator.pick(&[2, 3, 3, 3, 5])],
-    );
+    let site = operator.site.clone();
+    let founders = &IDS[..operator.pick(&[2, 3, 3, 3, 5])];
     let is_calm = operator.random.below(3) > 0;
     if is_calm {
         operator.lab.calm();
@@ -133,7 +134,8 @@ pub(super) fn slips(operator: &mut Operator<'_>) -> Result<(), Failure> {
 
 /// A voter is removed and added again on a new volume. Then it starts on its others, too.
 pub(super) fn replacement(operator: &mut Operator<'_>) -> Result<(), Failure> {
-    let (site, founders) = (operator.site.clone(), &IDS[..3]);
+    let site = operator.site.clone();
+    let founders = &IDS[..3];
     let first = |count| QuorumSet::majority(IDS.into_iter().take(count)).unwrap();
     operator.lab.calm();
     lock(&site.0).founders = founders.to_vec();
@@ -158,7 +160,8 @@ pub(super) fn replacement(operator: &mut Operator<'_>) -> Result<(), Failure> {
 
 /// Founders start under faults, and keep their volumes. They must end up in one cluster.
 pub(super) fn founding(operator: &mut Operator<'_>) -> Result<(), Failure> {
-    let (site, founders) = (operator.site.clone(), &IDS[..operator.pick(&[3, 3, 5])]);
+    let site = operator.site.clone();
+    let founders = &IDS[..operator.pick(&[3, 3, 5])];
     lock(&site.0).founders = founders.to_vec();
     operator.begin_again(founders, Some(1))?;
     for _ in 0..12 {
@@ -213,7 +216,8 @@ impl Operator<'_> {
     }
 
     fn slip(&mut self, may_cut_power: bool) {
-        let (id, site) = (self.pick(&IDS), self.site.clone());
+        let id = self.pick(&IDS);
+        let site = self.site.clone();
         let has_volume = lock(&site.0).volumes.iter().any(|volume| volume.id == id);
         match self.random.below(12) {
             0 => drop(lock(&site.0).mounted.remove(&id)),
@@ -310,7 +314,8 @@ impl Operator<'_> {
 
     fn claim_everything(&mut self, ids: &[NodeId]) -> Result<(), Failure> {
         lock(&self.site.0).last_key += 1;
-        let (site, last_key) = (self.site.clone(), lock(&self.site.0).last_key);
+        let site = self.site.clone();
+        let last_key = lock(&self.site.0).last_key;
         let old = (0..last_key).map(|key| (ids[0], key));
         for (id, key) in old.chain(ids.iter().map(|id| (*id, last_key))) {
             self.until_done(id, "claim a key", |running| {
@@ -340,7 +345,8 @@ impl Operator<'_> {
                 (Ok(true), _) => return Ok(()),
                 (Err(TryRecvError::Empty), _) | (_, None) => {}
                 (_, Some(running)) => {
-                    let (done, attempt) = (oneshot::channel(), attempt(running.clone()));
+                    let done = oneshot::channel();
+                    let attempt = attempt(running.clone());
                     result = done.1;
                     running.computer.spawn(async move {
                         let _ = done.0.send(attempt.await);

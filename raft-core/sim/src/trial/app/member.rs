@@ -114,7 +114,8 @@ async fn follow<New: Stored, A: Stored, R: Stored + Borrow<A>>(
     let id = computer.id();
     let view = move |state: &R, index| show::<A>(id, index, state.borrow());
     if !is_old::<New, A>() {
-        let (own, member) = (computer.clone(), member.clone());
+        let own = computer.clone();
+        let member = member.clone();
         computer.spawn(async move {
             while !Alone::view_upgraded(&member, view).await {
                 own.sleep(Duration::from_millis(50)).await;
@@ -221,7 +222,8 @@ impl<New: Stored, R: Stored> Handle for Started<New, R> {
                 self.ports.link(outside, timeout),
             )
         });
-        let (client, command) = (client.clone(), decode::<New>(&command));
+        let client = client.clone();
+        let command = decode::<New>(&command);
         let write = async move { client.write(command).await.map(erase) };
         call(outside, request, Box::pin(write));
     }

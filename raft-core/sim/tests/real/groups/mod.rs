@@ -45,7 +45,8 @@ fn operate(
         replaces_itself: seed % 5 < 2,
         ..Store::default()
     });
-    let (own, nodes) = (Arc::clone(&store), HOSTS.len() as u64);
+    let own = Arc::clone(&store);
+    let nodes = HOSTS.len() as u64;
     store.site.run(
         (seed, &Plan { nodes, ..*plan }, trace),
         Box::new(move |computer, network| {
@@ -140,7 +141,9 @@ impl Operator<'_, '_> {
     /// All keys are written while a disk hangs. Then that host's log is damaged, and it must get
     /// its copies again without an operator.
     fn endure_bad_host(&mut self) -> Result<(), Failure> {
-        let (bad, pools, hangs) = (self.hands.pick(&HOSTS), "disk", true);
+        let bad = self.hands.pick(&HOSTS);
+        let pools = "disk";
+        let hangs = true;
         self.hands.lab.afflict(bad, Some(Ailment { pools, hangs }));
         self.await_writes()?;
         self.hands.lab.afflict(bad, None);
@@ -174,7 +177,8 @@ impl Operator<'_, '_> {
     }
 
     fn exchange_volume(&mut self) {
-        let (id, site) = (self.unlucky, &self.store.site);
+        let id = self.unlucky;
+        let site = &self.store.site;
         if site.volumes(id) == 1 {
             self.hands.count("a volume is empty");
             self.hands.new_volume(id);
@@ -194,7 +198,8 @@ impl Operator<'_, '_> {
         };
         let members = member.status().raft.membership;
         let free = HOSTS.into_iter().find(|id| !members.is_voter(*id));
-        let (from, any) = (self.hands.pick(&HOSTS), self.hands.pick(&HOSTS));
+        let from = self.hands.pick(&HOSTS);
+        let any = self.hands.pick(&HOSTS);
         let to = self.hands.pick(&[free, free, free, None]).unwrap_or(any);
         let address = self.store.site.addresses.of(to);
         let process = self.hands.process(member.id()).expect("its member runs");
@@ -233,7 +238,8 @@ impl Operator<'_, '_> {
         hosts.rotate_left(self.hands.random.below(4) as usize);
         hosts.truncate(COPIES);
         self.last_id += 1;
-        let (id, volume) = (GroupId(self.last_id), site.mounted(hosts[0]));
+        let id = GroupId(self.last_id);
+        let volume = site.mounted(hosts[0]);
         self.child.insert(Child { id, hosts, volume }).clone()
     }
 
@@ -255,7 +261,8 @@ impl Operator<'_, '_> {
 
     /// Tries once to give the next key a group. The first such group is the root.
     fn split(&mut self) -> Result<(), Failure> {
-        let (key, planned) = (self.ranges.len() as u64, self.choose_child());
+        let key = self.ranges.len() as u64;
+        let planned = self.choose_child();
         let child = planned.id;
         if key == 0 {
             if self.create(planned, Range::default())? {

@@ -31,7 +31,8 @@ pub(super) async fn host(
     computer: Computer,
     network: Network<Parcel>,
 ) {
-    let (id, site) = (computer.id(), &store.site);
+    let id = computer.id();
+    let site = &store.site;
     let mut settings = Settings::new(id, "/data", site.addresses.of(id));
     settings.founders = site.addresses.table(HOSTS);
     settings.replaces_itself = store.replaces_itself;
@@ -83,7 +84,8 @@ pub(super) async fn client(store: Arc<Store>, outside: Computer, mut group: Grou
         addresses.rotate_left(outside.below(HOSTS.len() as u64) as usize);
         seam::client::<Range>(addresses, store.site.ports.link(&outside, TIMEOUT)).group(group)
     };
-    let (mut client, mut longest) = (connect(group), Vec::new());
+    let mut client = connect(group);
+    let mut longest = Vec::new();
     // The commands that may still appear in the value, once.
     let mut open = BTreeSet::new();
     for command in 0.. {

@@ -56,10 +56,8 @@ impl App for Range {
         if let Some(child) = self.moved.get(&key) {
             return Ok(Response::Moved(*child));
         }
-        let (value, frozen) = (
-            self.values.entry(key).or_default(),
-            self.frozen.get(&key).copied(),
-        );
+        let value = self.values.entry(key).or_default();
+        let frozen = self.frozen.get(&key).copied();
         Ok(match command {
             Command::Append { command, .. } if frozen.is_none() => {
                 value.push(command);

@@ -84,7 +84,8 @@ impl Operator<'_, '_> {
         for _ in 0..LOOKS / 4 {
             self.hands.lab.pass(PAUSE_MS)?;
             if let Some(member) = self.member(group) {
-                let (id, address) = (member.id(), self.store.site.addresses.of(to));
+                let id = member.id();
+                let address = self.store.site.addresses.of(to);
                 let change = async move { member.change(Some((to, &address)), Some(from)).await };
                 if matches!(self.hands.call(id, change)?, Some(Ok(()))) {
                     return Ok(());
@@ -123,7 +124,8 @@ impl Operator<'_, '_> {
             return Ok(());
         };
         let raft = member.status().raft;
-        let (members, unlucky) = (&raft.membership, self.unlucky);
+        let members = &raft.membership;
+        let unlucky = self.unlucky;
         let is_lost = self.store.site.volumes(unlucky) > 1
             && members.contains(unlucky)
             && !self.has_seated_copy(group, unlucky, &raft);

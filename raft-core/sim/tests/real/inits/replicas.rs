@@ -100,7 +100,8 @@ impl Operator<'_, '_> {
     /// Gives each member the role in its settings.
     pub(super) fn correct_roles(&mut self, leader: &Report) -> Result<(), Failure> {
         for seat in &leader.members {
-            let (id, admin) = (seat.id, self.admin(self.addresses()));
+            let id = seat.id;
+            let admin = self.admin(self.addresses());
             if !self.nodes.contains(&id) || seat.is_read_replica == self.is_replica(id) {
                 continue;
             }

@@ -223,7 +223,9 @@ impl<R: Release> Stored for OnDisk<R> {
         let is_meant = |computer: &&Computer| path.starts_with(directory(computer.id()));
         let computer = with(|record| record.computers.values().find(is_meant).cloned());
         let computer = computer.expect("a state is in the directory of its member");
-        let (mut count, mut version, mut notes) = (0, 1, Vec::new());
+        let mut count = 0;
+        let mut version = 1;
+        let mut notes = Vec::new();
         if computer.files().kind(&path.join(FILE))?.is_some() {
             let file = computer.files().open(&path.join(FILE), Mode::Read)?;
             let mut bytes = vec![0; file.size()? as usize];
@@ -263,7 +265,8 @@ impl<R: Release> Stored for OnDisk<R> {
         assert_eq!(note.number, self.notes.len() as u64, "notes have no gap");
         self.notes.push(note.bytes.to_vec());
         if note.must_sync || self.computer.below(4) == 0 {
-            let (files, next) = (self.computer.files(), self.directory.join("next"));
+            let files = self.computer.files();
+            let next = self.directory.join("next");
             self.write(&next)?;
             files.rename(&next, &self.directory.join(FILE))?;
             if note.must_sync {

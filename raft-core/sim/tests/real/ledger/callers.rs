@@ -91,7 +91,8 @@ pub(super) async fn on_member<A: Ledger>(computer: Computer, member: Member<A>, 
         computer.sleep(computer.up_to(setup.pause)).await;
         let burst = if computer.below(20) == 0 { 6 } else { 1 };
         for _ in (0..burst).filter(|_| computer.may_act()) {
-            let (own, member) = (computer.clone(), member.clone());
+            let own = computer.clone();
+            let member = member.clone();
             let level = match computer.below(8) {
                 0 => Some(ReadLevel::Linearizable),
                 1 if setup.settings.has_steady_clocks => Some(ReadLevel::Lease),
@@ -193,7 +194,8 @@ pub(super) async fn client<A: Ledger>(computer: Computer, setup: Arc<Setup>) {
         if computer.below(8) == 0 {
             client = Arc::new(new_client(&computer, &setup));
         }
-        let (own, client) = (computer.clone(), Arc::clone(&client));
+        let own = computer.clone();
+        let client = Arc::clone(&client);
         let caller = async move {
             if own.below(5) == 0 {
                 return judge_read(&own, client.read(Command::Count)).await;

@@ -113,7 +113,8 @@ fn run<Old: Ledger, New: Ledger>(
 
 /// Replaces a founder that has never run, or is lost, or still runs.
 async fn replace(outside: Computer, setup: Arc<Setup>) {
-    let (founders, absent) = (setup.founders, setup.settings.absent);
+    let founders = setup.founders;
+    let absent = setup.settings.absent;
     outside.sleep(outside.up_to(FAULTS)).await;
     if outside.may_act() {
         let replaced = absent.unwrap_or_else(|| NodeId(1 + outside.below(founders)));

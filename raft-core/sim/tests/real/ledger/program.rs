@@ -23,7 +23,8 @@ impl<Old: Ledger, New: Ledger> Program for Members<Old, New> {
     type Message = Message;
 
     fn start(&mut self, computer: Computer, network: Network<Message>) {
-        let (id, setup) = (computer.id(), Arc::clone(&self.setup));
+        let id = computer.id();
+        let setup = Arc::clone(&self.setup);
         let is_restart = computer.life().incarnation.0 > 1;
         let is_upgraded = with(|record| {
             record.start(&computer);
@@ -154,7 +155,8 @@ async fn attend<A: Ledger>(
         callers::lead(&own, member, token);
         std::future::pending()
     });
-    let (own, handle) = (computer.clone(), member.clone());
+    let own = computer.clone();
+    let handle = member.clone();
     computer.spawn(callers::follow(own.clone(), handle.clone()));
     computer.spawn(callers::on_member(
         own.clone(),

@@ -25,7 +25,8 @@ const BURST: u64 = 64;
 
 impl Operator<'_, '_> {
     pub(super) fn endure_bad_machines(&mut self) -> Result<(), Failure> {
-        let (setup, outside) = (self.setup, self.hands.outside.clone());
+        let setup = self.setup;
+        let outside = self.hands.outside.clone();
         if setup.product == Product::Member {
             outside.spawn(program::client(outside.clone(), Arc::clone(setup)));
         }
@@ -38,7 +39,8 @@ impl Operator<'_, '_> {
         self.hands.lab.calm();
         self.heal()?;
         for round in 0..3 {
-            let (leader, anybody) = (self.await_leader()?, self.hands.pick(&setup.ids));
+            let leader = self.await_leader()?;
+            let anybody = self.hands.pick(&setup.ids);
             let bad = self.hands.pick(&[leader, anybody]);
             match self.hands.random.below(5) {
                 0 | 1 => self.stall(bad, round == 0)?,
@@ -147,7 +149,8 @@ impl Operator<'_, '_> {
             // The limits: a cluster that has no spare yet, and damage together with a power
             // failure, which may have hit a process that does not run.
             let is_complete = |status: NodeStatus| {
-                let (members, raft) = (&status.raft.membership, &status.raft);
+                let members = &status.raft.membership;
+                let raft = &status.raft;
                 let is_seated = |id| members.contact(id).is_some_and(|it| it.disk.is_some());
                 raft.membership_index <= raft.commit
                     && (self.setup.ids.iter()).all(|id| members.is_voter(*id) && is_seated(*id))
@@ -178,7 +181,8 @@ impl Operator<'_, '_> {
     }
 
     fn stall(&mut self, bad: NodeId, is_first: bool) -> Result<(), Failure> {
-        let (ailment, led) = (self.any_ailment(), self.await_leader()? == bad);
+        let ailment = self.any_ailment();
+        let led = self.await_leader()? == bad;
         self.hands.lab.afflict(bad, Some(ailment));
         let stall = match ailment.pools {
             "" | "disk" => Some(Stall::Disk),
@@ -344,7 +348,8 @@ impl Operator<'_, '_> {
     }
 
     fn await_writes_without(&mut self, out: &[NodeId]) -> Result<(), Failure> {
-        let (ids, groups) = (&self.setup.ids, &self.setup.groups);
+        let ids = &self.setup.ids;
+        let groups = &self.setup.groups;
         groups.iter().for_each(|it| lock(it).have_written.clear());
         let has_written = |id| groups.iter().all(|it| lock(it).have_written.contains(id));
         self.wait("no progress meanwhile", PATIENCE_MS, &|_| {

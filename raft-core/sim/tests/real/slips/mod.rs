@@ -125,7 +125,9 @@ fn operate(
             setup: &setup,
         })
     };
-    let (site, run, own) = (&setup.site, (seed, &plan, trace), Arc::clone(&setup));
+    let site = &setup.site;
+    let run = (seed, &plan, trace);
+    let own = Arc::clone(&setup);
     let new = move |computer| Process::new(computer, &own);
     match product {
         Product::Node => site.run(
@@ -153,7 +155,8 @@ struct Operator<'a, 'b> {
 
 impl Operator<'_, '_> {
     fn run(&mut self) -> Result<(), Failure> {
-        let (setup, outside) = (self.setup, self.hands.outside.clone());
+        let setup = self.setup;
+        let outside = self.hands.outside.clone();
         if setup.product == Product::Member {
             outside.spawn(program::client(outside.clone(), Arc::clone(setup)));
         }

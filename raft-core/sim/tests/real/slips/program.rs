@@ -214,7 +214,8 @@ impl Process {
     }
 
     pub(super) async fn host(self, network: Network<Parcel>) {
-        let (id, world) = (self.computer.id(), self.setup.site.world(&self.computer));
+        let id = self.computer.id();
+        let world = self.setup.site.world(&self.computer);
         let mut options = HostOptions::new(id);
         (options.groups, options.log) = (self.options(Config::joining(id)), world.log);
         let transport = self.listen(&network, &self.setup.ids);
@@ -232,7 +233,8 @@ impl Process {
     pub(super) async fn member(self, network: Network<Message>) {
         let id = self.computer.id();
         let setup = &self.setup;
-        let (site, address) = (&setup.site, setup.site.addresses.of(id));
+        let site = &setup.site;
+        let address = setup.site.addresses.of(id);
         let mut settings = Settings::new(id, DIRECTORY, &address);
         let founders = match self.start {
             Start::Resumes => &setup.ids,
@@ -271,7 +273,8 @@ impl Process {
     }
 
     fn attend(&self, group: usize, handle: Handle) {
-        let (computer, own) = (&self.computer, self.clone());
+        let computer = &self.computer;
+        let own = self.clone();
         if handle.status().raft.lost.is_some() {
             computer.count(match self.setup.product {
                 Product::Host => "a group has lost its snapshot",
@@ -347,7 +350,8 @@ impl Process {
     }
 
     async fn call(self, group: usize, handle: Handle, cluster: ClusterId) {
-        let (id, record) = (self.computer.id(), &self.setup.groups[group]);
+        let id = self.computer.id();
+        let record = &self.setup.groups[group];
         if self.computer.below(4) == 0 {
             let seen = lock(record).histories.get(&cluster).map_or(0, Vec::len);
             if let Some(count) = handle.count().await.filter(|count| *count < seen) {
@@ -361,7 +365,8 @@ impl Process {
             self.computer
                 .note(|| format!("command {command} is acknowledged by {cluster}"));
             self.check(group, |record| record.acknowledge(id, cluster, &history));
-            let (setup, foundings) = (&self.setup, lock(record).histories.len());
+            let setup = &self.setup;
+            let foundings = lock(record).histories.len();
             let was_not_empty = |id: &NodeId| setup.site.volumes(*id) < foundings;
             if setup.founding == Founding::All && setup.founders.iter().any(was_not_empty) {
                 self.computer

@@ -129,7 +129,8 @@ impl Operator<'_, '_> {
     /// Starts all computers if no command was ever acknowledged. If volumes were exchanged during
     /// the founding, it may have to begin again.
     fn found(&mut self, group: usize) -> Result<(), Failure> {
-        let (ids, site) = (&self.setup.ids, &self.setup.site);
+        let ids = &self.setup.ids;
+        let site = &self.setup.site;
         let has_slipped = lock(&self.setup.starts)
             .iter()
             .any(|((_, volume), start)| *volume > 0 || *start == Start::Replaces);
@@ -225,7 +226,8 @@ impl Operator<'_, '_> {
         group: usize,
         step: &dyn Fn(&mut Self, u32) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
-        let (ids, record) = (&self.setup.ids, &self.setup.groups[group]);
+        let ids = &self.setup.ids;
+        let record = &self.setup.groups[group];
         lock(record).have_written.clear();
         for look in 1..=LOOKS {
             step(self, look)?;
@@ -253,10 +255,8 @@ impl Operator<'_, '_> {
         let record = lock(&self.setup.groups[group]);
         let members = self.setup.ids.iter().filter_map(|id| {
             let volume = (*id, self.setup.site.mounted(*id)?);
-            let (status, start) = (
-                record.shown.get(&volume)?,
-                lock(&self.setup.starts)[&volume],
-            );
+            let status = record.shown.get(&volume)?;
+            let start = lock(&self.setup.starts)[&volume];
             self.hands
                 .outside
                 .note(|| format!("{:?} {:?}", status.disk, status.raft));
@@ -272,7 +272,8 @@ impl Operator<'_, '_> {
                 "{volume:?} {start:?}: {role:?} of {leader:?} at {last}, {membership} {refusal}"
             ))
         });
-        let (product, members) = (self.setup.product, Vec::from_iter(members).join("\n  "));
+        let product = self.setup.product;
+        let members = Vec::from_iter(members).join("\n  ");
         self.hands
             .lab
             .failure(format!("{kind}: {product:?}, group {group}\n  {members}"))

@@ -96,7 +96,8 @@ pub(super) fn twins(
         lab.record_trace();
     }
     let report = lab.run(|lab| {
-        let (town, random) = (&town, SplitMix64::new(!seed));
+        let town = &town;
+        let random = SplitMix64::new(!seed);
         let mut operator = Operator { lab, town, random };
         match seed % 6 {
             0 | 1 => operator.cross_clusters(),
@@ -246,7 +247,8 @@ impl Operator<'_> {
     /// Waits until all these members have applied a new command, and checks that they have the same
     /// history and the same id. Returns the history.
     fn settle(&mut self, members: &[u64]) -> Result<Vec<u64>, Failure> {
-        let (town, start) = (self.town, self.lab.outside().true_now());
+        let town = self.town;
+        let start = self.lab.outside().true_now();
         self.lab.wait_for(|_| {
             let town = lock(town);
             let mut acknowledged = town.acknowledged.iter();

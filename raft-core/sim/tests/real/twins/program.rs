@@ -60,7 +60,8 @@ impl Process {
         let (is_removed, error) = match self.open(&network) {
             Ok(node) => {
                 drop(self.machine(|machine| machine.node.replace(node.clone())));
-                let (mut failed, mut used) = (pin!(node.failed()), pin!(self.propose(&node)));
+                let mut failed = pin!(node.failed());
+                let mut used = pin!(self.propose(&node));
                 let fault = poll_fn(|cx| match used.as_mut().poll(cx) {
                     Poll::Ready(()) | Poll::Pending => failed.as_mut().poll(cx),
                 });
@@ -120,7 +121,8 @@ impl Process {
                 .map_err(|error| StartError::Store(error.into()))?;
         }
         if let Some(applied) = backup.filter(|_| log.last() == Position::ZERO) {
-            let (term, index) = (Term(1), Index(1 + applied.len() as u64));
+            let term = Term(1);
+            let index = Index(1 + applied.len() as u64);
             let snapshot = Snapshot {
                 position: Position { term, index },
                 membership: founders.clone(),
@@ -153,7 +155,8 @@ impl Process {
 
     /// Never ends.
     async fn propose(&self, node: &Node<Commands>) {
-        let (computer, by) = (&self.computer, self.number());
+        let computer = &self.computer;
+        let by = self.number();
         loop {
             computer
                 .sleep(computer.up_to(Duration::from_millis(400)))
@@ -186,7 +189,8 @@ impl Process {
             };
             let answer = computer.timeout(Duration::from_secs(1), node.propose(encode(&[command])));
             if let Some(Ok(applied)) = answer.await {
-                let (position, at) = (applied.position, computer.true_now());
+                let position = applied.position;
+                let at = computer.true_now();
                 lock(&self.town).acknowledged.push(Acknowledged {
                     command,
                     position,
@@ -214,7 +218,8 @@ impl StateMachine for Commands {
     type Response = ();
 
     fn apply(&mut self, _: Index, command: &Bytes) {
-        let (command, computer) = (command.clone().get_u64_le(), self.process.number());
+        let command = command.clone().get_u64_le();
+        let computer = self.process.number();
         if command / PER_SIDE != side(computer) {
             self.process
                 .computer

@@ -156,7 +156,8 @@ impl Operator<'_> {
             if attempt == 3 {
                 self.lab.calm();
             }
-            let (first, mut calls) = (self.random.below(2) as usize, Vec::new());
+            let first = self.random.below(2) as usize;
+            let mut calls = Vec::new();
             for operator in 0..=self.random.below(2) as usize {
                 calls.extend(
                     self.node(survivors[first ^ operator])

@@ -54,7 +54,8 @@ impl Switchboard {
         drop(town);
         for message in due {
             self.computer.count("a verdict arrives late");
-            let (to, lane) = (NodeId(target), Lane::Urgent);
+            let to = NodeId(target);
+            let lane = Lane::Urgent;
             drop(self.socket.send(Transmit { to, lane, message }));
         }
         true
@@ -80,7 +81,8 @@ fn without_entries(message: &Message) -> Message {
     let Message::Append(append) = message.clone().untagged() else {
         return message.clone();
     };
-    let (mut bytes, entries) = (BytesMut::new(), Entries::default());
+    let mut bytes = BytesMut::new();
+    let entries = Entries::default();
     let empty = Message::Append(Append { entries, ..append });
     message.encode(&mut bytes);
     bytes.truncate(empty.encoded_len());
@@ -93,7 +95,9 @@ impl Transport for Switchboard {
     type Message = Message;
 
     fn send(&mut self, transmit: Transmit<Message>) -> Result<(), Refused<Message>> {
-        let (me, to, lane) = (self.computer.id().0, transmit.to, transmit.lane);
+        let me = self.computer.id().0;
+        let to = transmit.to;
+        let lane = transmit.lane;
         let address = self.addresses.get(&to).copied();
         let address = address.unwrap_or_else(|| 10 * side(me) + to.0);
         let town = lock(&self.town);

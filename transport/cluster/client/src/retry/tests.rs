@@ -58,7 +58,8 @@ fn client(
     reply: impl Fn(usize, &Request<Bytes>) -> Reply + Send + Sync + 'static,
 ) -> (Client, Arc<AtomicUsize>) {
     let mut client = Client::new(hosts.to_vec(), Duration::from_secs(1));
-    let (start, sent) = (Instant::now(), Arc::<AtomicUsize>::default());
+    let start = Instant::now();
+    let sent = Arc::<AtomicUsize>::default();
     client.env = Arc::new(Script {
         start,
         sent: sent.clone(),

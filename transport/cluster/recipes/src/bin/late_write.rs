@@ -16,7 +16,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let server = Server::start(ServeOptions::new(1, data.path())).await?;
     server.node().leader().await?;
     let client = || Client::new([server.http_address().to_string()], Duration::from_secs(5));
-    let (mut ann, mut bob) = (client(), client());
+    let mut ann = client();
+    let mut bob = client();
 
     let old = match ann
         .acquire("report", &lease("ann", 100), &WriteOptions::default())

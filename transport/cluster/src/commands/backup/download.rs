@@ -82,7 +82,8 @@ struct Tee {
 
 impl Tee {
     fn check_and_write(&mut self) -> Result<Downloaded, DownloadError> {
-        let (mut keys, mut counters) = (0, 0);
+        let mut keys = 0;
+        let mut counters = 0;
         // `backup_file::read` looks for data after the last line. That call writes the last piece.
         let header = backup_file::read(&mut *self, |entry| {
             match entry {

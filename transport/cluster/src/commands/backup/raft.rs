@@ -37,7 +37,9 @@ pub(super) async fn run(args: &BackupArgs, cluster: Embedded) -> Result<(), Back
         sink.sync().map_err(unwritable)?;
         check.finish().map_err(CommandError::Refused)?
     };
-    let (name, index, version) = (backup.cluster, backup.index.0, backup.version);
+    let name = backup.cluster;
+    let index = backup.index.0;
+    let version = backup.version;
     let content = format!("the cluster {name:?} at index {index} (version {version})");
     summarize(args, target.is_stream(), &content);
     if !backup.is_current {

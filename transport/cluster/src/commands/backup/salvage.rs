@@ -36,7 +36,8 @@ pub(super) fn salvage(data: &Path, scratch: &Path) -> Result<(Header, Service), 
     if let Some(snapshot) = &opened.snapshot {
         restore_snapshot(&log, snapshot, &mut replica)?;
     }
-    let (mut applied, last) = (opened.recovered.applied, opened.recovered.last);
+    let mut applied = opened.recovered.applied;
+    let last = opened.recovered.last;
     if last.0 == 0 {
         return Err("no entry of its log is intact. Restore a backup".into());
     }

@@ -87,7 +87,8 @@ fn finish(
     let old = target.replaced().map_err(unwritable)?;
     if let Some(old) = old.filter(|it| it.revision > header.revision) {
         let is_same = old.cluster == header.cluster;
-        let (old, new) = (old.revision, header.revision);
+        let old = old.revision;
+        let new = header.revision;
         if is_same && header.stale.is_some() {
             let what = format!(
                 "it has revision {old}, and the stale backup only {new}. Name another file"

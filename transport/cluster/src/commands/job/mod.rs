@@ -102,7 +102,8 @@ impl Job {
                 process: watchdog::spawn(there, command)?,
             })
         } else {
-            let (link, command) = (Link::new(there)?, command.to_vec());
+            let link = Link::new(there)?;
+            let command = command.to_vec();
             tokio::spawn(watchdog::watch(link, command, Stdio::inherit(), false));
             None
         };

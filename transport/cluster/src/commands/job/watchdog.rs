@@ -234,7 +234,8 @@ impl Watched {
 
     /// Returns the time until the next call.
     fn enforce_deadline(&mut self) -> Duration {
-        let (now, last) = (now(), self.deadline + self.grace);
+        let now = now();
+        let last = self.deadline + self.grace;
         if now >= last {
             self.is_overdue = true;
             // This is repeated, because a process may have forked meanwhile.

@@ -13,7 +13,8 @@ pub(super) async fn run(
     command: MembersCommand,
     lost: Option<Vec<NodeId>>,
 ) -> Result<Members, CommandError> {
-    let (admin, mut recovery) = (&cluster.admin, None);
+    let admin = &cluster.admin;
+    let mut recovery = None;
     let promote = async |id, old| -> Result<(), CommandError> {
         let member = cluster.first.members.iter().find(|member| member.id == id);
         let address = member.and_then(|member| member.address.as_deref());

@@ -187,7 +187,8 @@ impl Archive {
                 continue;
             }
             let last = changes[changes.len() - 1].revision;
-            let (directory, path) = (self.directory.clone(), self.path(last));
+            let directory = self.directory.clone();
+            let path = self.path(last);
             let reserved = self.reserved_bytes;
             let block = self.run(move |files| {
                 if files.kind(&directory)?.is_none() {
@@ -327,8 +328,10 @@ mod tests {
 
     #[tokio::test]
     async fn watchers_see_the_same_as_without_files() {
-        let ((filed, _data), (plain, _)) = (archive(), archive());
-        let (mut random, mut written) = (SplitMix64::new(1), VecDeque::new());
+        let (filed, _data) = archive();
+        let (plain, _) = archive();
+        let mut random = SplitMix64::new(1);
+        let mut written = VecDeque::new();
         for revision in (2..600).step_by(2) {
             let key = ["a", "ab", "é"][random.below(3) as usize];
             let mut change = change(revision, key, [0, 1, 2, 9, 9, 60][random.below(6) as usize]);
@@ -450,7 +453,8 @@ mod tests {
 
     #[tokio::test]
     async fn files_are_given_up_when_the_log_needs_their_room() {
-        let ((mut archive, _data), mut written) = (archive(), VecDeque::new());
+        let (mut archive, _data) = archive();
+        let mut written = VecDeque::new();
         push(&archive, 1..=4);
         archive.write_up_to(4, &mut written).await.unwrap();
         for (reserved, is_kept) in [(0, true), (u64::MAX, false)] {

@@ -121,9 +121,11 @@ impl Block {
     /// The value is a range of the file, or `None` for a deletion.
     fn name_and_value(&self, at: usize) -> (&str, Option<Range<usize>>) {
         let before = at.checked_sub(1).map(|before| self.entries[before]);
-        let (before, entry) = (before.unwrap_or_default(), self.entries[at]);
+        let before = before.unwrap_or_default();
+        let entry = self.entries[at];
         let name = &self.names[before.name_end as usize..entry.name_end as usize];
-        let (start, end) = (before.value_end as usize, entry.value_end as usize);
+        let start = before.value_end as usize;
+        let end = entry.value_end as usize;
         (name, (start < end).then(|| start..end - 1))
     }
 }

@@ -143,7 +143,8 @@ mod tests {
     fn a_watcher_skips_neither_its_changes_nor_a_snapshot() {
         let changes = Arc::new(Lock::new(Changes::new(SMALL)));
         let begin = |position, prefix: &str| Quiet::begin(&changes, position, &prefix.into());
-        let (a, mut b) = (begin(0, "a").unwrap(), begin(0, "b").unwrap());
+        let a = begin(0, "a").unwrap();
+        let mut b = begin(0, "b").unwrap();
         for revision in 1..=20 {
             let key = if revision < 19 { "other" } else { "a" };
             lock(&changes).push(change(revision, key, 1));

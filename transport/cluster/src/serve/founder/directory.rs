@@ -166,7 +166,8 @@ fn files_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
 fn give_to_owner_of(directory: &Path, path: &Path) -> io::Result<()> {
     use std::os::unix::fs::{MetadataExt, lchown};
 
-    let (owner, found) = (directory.metadata()?, path.symlink_metadata()?);
+    let owner = directory.metadata()?;
+    let found = path.symlink_metadata()?;
     if !rustix::process::geteuid().is_root() || owner.uid() == found.uid() {
         return Ok(());
     }

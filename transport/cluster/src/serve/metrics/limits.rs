@@ -18,7 +18,8 @@ pub(super) fn render(text: &mut Text, app: &App, usage: &Usage) {
     pair("leases", help, sizes.leases, limits.leases.into());
     let help = "Clients in the queues of all leases.";
     pair("lease_waiters", help, usage.waiters, MAX_WAITERS.into());
-    let (used, max) = (sizes.idempotency_keys, limits.idempotency_keys.into());
+    let used = sizes.idempotency_keys;
+    let max = limits.idempotency_keys.into();
     pair(
         "idempotency_keys",
         "Idempotency keys that are kept.",

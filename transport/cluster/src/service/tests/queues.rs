@@ -14,7 +14,10 @@ impl Harness {
     /// Asks for the lease `l`, with the owner as the idempotency key. Returns the token, or the
     /// holder.
     fn ask(&mut self, owner: &str, waits: bool) -> Result<u64, String> {
-        let (key, name, owner, ttl_ms) = (Some(owner), "l".into(), owner.into(), 60_000);
+        let key = Some(owner);
+        let name = "l".into();
+        let owner = owner.into();
+        let ttl_ms = 60_000;
         let operation = if waits {
             Operation::Queue {
                 name,
@@ -154,7 +157,8 @@ fn leases_and_deletions_work_while_the_idempotency_keys_are_used_up() {
     // The first answers are stored in the reserve, the others are not.
     for token in 1..5 {
         let owner = format!("owner{token}");
-        let (name, ttl_ms) = ("l".to_owned(), 60_000);
+        let name = "l".to_owned();
+        let ttl_ms = 60_000;
         for _retry in 0..2 {
             assert_eq!(harness.ask(&owner, false), Ok(token));
             let renew = Operation::Renew {

@@ -125,7 +125,8 @@ fn on_unwritten(history: &Transactions, options: &Options) -> String {
     const SETUP: &str = "\
         If the keys had values before the test, empty them, or record their setup as the first transaction.\n\
         Otherwise, check that the recorder notes every write, and writes a value the same way each time.";
-    let (mut written, mut appended) = (HashSet::new(), HashSet::new());
+    let mut written = HashSet::new();
+    let mut appended = HashSet::new();
     for action in history.operations.iter().flat_map(|one| &one.input) {
         if let Action::Write { key, value } | Action::Append { key, value } = action {
             written.insert((key, value));

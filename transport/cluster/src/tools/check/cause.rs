@@ -51,10 +51,8 @@ pub(super) fn causes<M: Model<Input: Values, Output: Values>>(
     let others = shown.iter().filter(is_other);
     let others: Vec<_> = others.flat_map(|at| values(&operations[*at])).collect();
     let mut causes = Vec::new();
-    let (asked, first) = (
-        reader.input.values(),
-        model.answer(&model.initial(), &reader.input),
-    );
+    let asked = reader.input.values();
+    let first = model.answer(&model.initial(), &reader.input);
     for (index, found) in values(reader).into_iter().enumerate() {
         let register = reader.input.register(index);
         let writers = registers.entry(register).or_default();
@@ -76,7 +74,8 @@ pub(super) fn causes<M: Model<Input: Values, Output: Values>>(
         let place = register.map_or_else(String::new, |key| format!(" in {}", value(key)));
         for (verb, suspect) in suspects.into_iter().take(NAMED) {
             let (origin, writer) = writers.origin(&suspect, is_initial);
-            let (client, named) = (reader.process, value(&suspect));
+            let client = reader.process;
+            let named = value(&suspect);
             let text = format!("client {client} {verb} {named}{place}. {origin}");
             // A transaction reads many values. Those without a part in the violation come last.
             let is_apart = writer.is_some_and(|at| !shown.contains(&at));
@@ -149,7 +148,8 @@ fn writers<'a, M: Model<Input: Values>>(
     operations: &'a [Operation<M::Input, M::Output>],
     reader: &Operation<M::Input, M::Output>,
 ) -> Option<BTreeMap<Option<&'a Bytes>, Writers>> {
-    let (key, mut registers) = (model.key(&reader.input), BTreeMap::<_, Writers>::new());
+    let key = model.key(&reader.input);
+    let mut registers = BTreeMap::<_, Writers>::new();
     let all = operations.iter().enumerate();
     let mut own: Vec<_> = all.filter(|it| model.key(&it.1.input) == key).collect();
     own.sort_by_key(|(_, operation)| operation.call.abs_diff(reader.ret));
@@ -191,7 +191,8 @@ impl Writers {
             let text = text.trim_matches(['"', ':', '[', ']', ' ', '\n']);
             text.trim_end_matches(".0").to_owned()
         };
-        let (exact, wanted) = (self.0.get_key_value(value), bare(value));
+        let exact = self.0.get_key_value(value);
+        let wanted = bare(value);
         let writes = exact.or_else(|| self.0.iter().find(|it| bare(it.0) == wanted));
         let best = writes.and_then(|(_, writes)| writes.iter().max_by_key(|it| it.0));
         let origin = match best.map(|it| it.0) {
@@ -269,7 +270,8 @@ impl Writers {
         let lengths: BTreeSet<_> = self.0.keys().map(Bytes::len).filter(|it| *it > 0).collect();
         let from = |at: usize| lengths.iter().filter_map(move |len| text.get(at..at + len));
         // For each place where a piece can end, the start of that piece.
-        let (mut starts, mut end) = (BTreeMap::new(), 0);
+        let mut starts = BTreeMap::new();
+        let mut end = 0;
         loop {
             for piece in from(end).filter(|piece| self.possible(piece) > 0) {
                 starts.entry(end + piece.len()).or_insert(end);

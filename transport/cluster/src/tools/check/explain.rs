@@ -111,7 +111,8 @@ pub(super) fn count(origins: &Origins, positions: impl Iterator<Item = usize>) -
 fn line<I: Describe, O: Describe>(operation: &Operation<I, O>, clock: Clock) -> String {
     let asked = operation.input.describe();
     let process = operation.process;
-    let (call, ret) = (operation.call, operation.ret);
+    let call = operation.call;
+    let ret = operation.ret;
     let span = |is_over: bool| clock.span(call, is_over.then_some(ret));
     match &operation.output {
         Outcome::Ok(answer) => format!(
@@ -142,7 +143,8 @@ impl Clock {
         if times == Times::Events {
             return Self::Events;
         }
-        let (mut first, mut last) = (u64::MAX, 0);
+        let mut first = u64::MAX;
+        let mut last = 0;
         for operation in operations {
             first = first.min(operation.call);
             last = last.max(operation.call);

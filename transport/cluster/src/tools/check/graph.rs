@@ -50,7 +50,8 @@ pub(super) fn page(title: &str, report: &str, examples: &[Example<'_>]) -> Strin
 
 fn draw_cycle(names: &[usize], cycle: &[Edge], page: &mut String) {
     let ring = (18.0 * cycle.len() as f64).max(90.0);
-    let (width, height) = (2.0 * (ring + MARGIN), 2.0 * (ring + 2.0 * NODE));
+    let width = 2.0 * (ring + MARGIN);
+    let height = 2.0 * (ring + 2.0 * NODE);
     let _ = writeln!(
         page,
         "<svg width=\"{width}\" height=\"{height}\" viewBox=\"0 0 {width} {height}\" role=\"img\">\
@@ -66,7 +67,8 @@ fn draw_cycle(names: &[usize], cycle: &[Edge], page: &mut String) {
         let at = at as f64;
         // The arrow follows the ring, and leaves room for the transactions.
         let gap = (NODE + 4.0) / ring * cycle.len() as f64 / std::f64::consts::TAU;
-        let ((x1, y1), (x2, y2)) = (place(at + gap, ring), place(at + 1.0 - gap, ring));
+        let (x1, y1) = place(at + gap, ring);
+        let (x2, y2) = place(at + 1.0 - gap, ring);
         let (class, label) = match edge.because {
             Because::Session => ("order", "same process"),
             Because::RealTime => ("order", "returned before"),

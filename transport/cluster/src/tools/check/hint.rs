@@ -17,7 +17,8 @@ use super::unsupported;
 /// Adds a hint to the error of a file, if other options can read all of it, or if it holds a
 /// well-known workload that is not supported.
 pub(super) fn hinted(error: LoadError, path: &Path, args: &CheckOptions) -> LoadError {
-    let (named, has_model) = (args.format, args.model.is_some());
+    let named = args.format;
+    let has_model = args.model.is_some();
     let hint = |format| {
         let may_be_transactions = has_model || format != named;
         let has_transactions =

@@ -32,7 +32,8 @@ fn has_more(mut file: &File, limit: usize, counts: impl Fn(&[u8]) -> bool) -> io
     let position = file.stream_position()?;
     file.rewind()?;
     let mut reader = BufReader::with_capacity(1 << 16, file);
-    let (mut line, mut count) = (Vec::new(), 0);
+    let mut line = Vec::new();
+    let mut count = 0;
     // Read a limited piece of each line, so that a file without line breaks is not loaded whole.
     while count <= limit && io::Read::take(&mut reader, 1 << 22).read_until(b'\n', &mut line)? > 0 {
         count += usize::from(counts(&line));

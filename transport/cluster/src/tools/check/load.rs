@@ -218,7 +218,8 @@ where
         Format::Edn => Notation::Edn,
         transactions => return Err(LoadError::Transactions(transactions)),
     };
-    let (mut origins, limits) = (Origins::default(), ReadLimits::default());
+    let mut origins = Origins::default();
+    let limits = ReadLimits::default();
     origins.keys = has_keys.then(Vec::new);
     let mut ignored = Ignored::default();
     let name = format.describe(reader.buffer());

@@ -58,7 +58,8 @@ where
         Err(undecided) => Picture::undecided(model, history, undecided),
     };
     let title = of.display().to_string();
-    let (mut text, mut writers) = (String::new(), Vec::new());
+    let mut text = String::new();
+    let mut writers = Vec::new();
     if let Some(explained) = explained {
         text = explained.text.join("\n");
         writers.extend(explained.causes.iter().filter_map(|cause| cause.writer));

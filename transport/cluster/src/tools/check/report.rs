@@ -105,8 +105,10 @@ where
             format!("linearizable ({counted})")
         }
         Verdict::Violated(violation) => {
-            let (core, object) = (&violation.core, name(&violation.key));
-            let (origins, lines) = (&loaded.origins, &loaded.origins.lines);
+            let core = &violation.core;
+            let object = name(&violation.key);
+            let origins = &loaded.origins;
+            let lines = &loaded.origins.lines;
             let explained = explain(model, &object, history, loaded.times(), origins, violation);
             let causes = explained.causes.iter().map(|cause| {
                 json!({

@@ -221,7 +221,8 @@ fn prepare_to_die() {
     #[cfg(unix)]
     {
         use rustix::process::{Resource, Rlimit, setrlimit};
-        let (current, maximum) = (Some(0), Some(0));
+        let current = Some(0);
+        let maximum = Some(0);
         let _ = setrlimit(Resource::Core, Rlimit { current, maximum });
     }
 }

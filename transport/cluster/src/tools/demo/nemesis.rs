@@ -269,7 +269,9 @@ impl Nemesis<'_> {
     /// Starts a killed node on a damaged log. Returns the time until it has set the damaged files
     /// aside, and has applied all that the others had committed.
     async fn restart_damaged(&mut self, node: usize) -> Result<Duration, ObserveError> {
-        let (cluster, observer, began) = (&mut *self.cluster, &mut *self.observer, Instant::now());
+        let cluster = &mut *self.cluster;
+        let observer = &mut *self.observer;
+        let began = Instant::now();
         let view = observer.view(cluster).await;
         let commit = view.iter().flatten().map(|status| status.commit).max();
         cluster.damage_log(node).map_err(ProcessError::Damage)?;

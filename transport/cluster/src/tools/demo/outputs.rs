@@ -37,7 +37,8 @@ impl Output {
         self,
         content: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>,
     ) -> Result<PathBuf, OutputError> {
-        let (path, mut out) = (self.path, BufWriter::new(self.file));
+        let path = self.path;
+        let mut out = BufWriter::new(self.file);
         match content(&mut out).and_then(|()| out.flush()) {
             Ok(()) => Ok(path),
             Err(source) => Err(OutputError { path, source }),

@@ -95,7 +95,8 @@ pub(super) struct Passed<'a> {
 impl Display for Passed<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { options, swept } = self;
-        let (args, sum) = (&options.args, &swept.sum.outcome);
+        let args = &options.args;
+        let sum = &swept.sum.outcome;
         let seeds = args.seeds();
         writeln!(
             f,
@@ -181,8 +182,12 @@ pub(super) struct Broken<'a> {
 
 impl Display for Broken<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (options, failure, shrunk) = (self.options, self.failure, self.shrunk);
-        let (args, plan, seed) = (&options.args, &shrunk.plan, failure.seed);
+        let options = self.options;
+        let failure = self.failure;
+        let shrunk = self.shrunk;
+        let args = &options.args;
+        let plan = &shrunk.plan;
+        let seed = failure.seed;
         writeln!(f, "BROKEN      {}", failure.what)?;
         let future = match failure.branches.last() {
             None => String::new(),

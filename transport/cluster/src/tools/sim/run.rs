@@ -109,7 +109,8 @@ fn report_success(options: &SimOptions, swept: &Swept, took: Duration) -> ExitCo
     if args.html.is_some()
         && let Some(seed) = args.seed
     {
-        let (plan, branches) = (options.plan(seed), &args.branch.0);
+        let plan = options.plan(seed);
+        let branches = &args.branch.0;
         let ladder = last_events(options, seed, &plan, branches);
         written = write_page(
             args,
@@ -136,7 +137,8 @@ fn report_failures(options: &SimOptions, swept: &Swept, first: &Failure) {
     for failure in swept.failures.values().skip(1) {
         say(brief(options, failure));
     }
-    let (seed, plan) = (first.seed, options.plan(first.seed));
+    let seed = first.seed;
+    let plan = options.plan(first.seed);
     // The sweep has already printed the message of a panic. The runs below would repeat it.
     let hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(|_| ()));
@@ -150,7 +152,8 @@ fn report_failures(options: &SimOptions, swept: &Swept, first: &Failure) {
             runs: 0,
         },
     };
-    let (small, branches) = (&shrunk.plan, &shrunk.failure.branches);
+    let small = &shrunk.plan;
+    let branches = &shrunk.failure.branches;
     let rows = usize::from(args.rows);
     let lost = if branches.is_empty() && !options.is_real {
         no_way_back(seed, small, rows)

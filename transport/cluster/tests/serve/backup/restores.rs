@@ -54,7 +54,8 @@ async fn each_restore_begins_beyond_the_earlier_ones_also_from_an_older_backup()
         .enumerate()
     {
         let file = written(dir.path().join("file"), file_of(*newest, *newest, &["red"]));
-        let (data, before) = (dir.path().join(life.to_string()), micros());
+        let data = dir.path().join(life.to_string());
+        let before = micros();
         run(restore(&file, &data, &[]));
         let node = start(&data, &NEW);
         let lease = acquire(&node).await;
@@ -68,10 +69,8 @@ async fn each_restore_begins_beyond_the_earlier_ones_also_from_an_older_backup()
             let headers = [("fencing-token", &token[..])];
             let late = node.http.send(Method::PUT, "/v1/kv/0", &headers, "").await;
             late.problem(ProblemKind::StaleToken);
-            let (path, headers) = (
-                "/v1/kv/0?consistency=session",
-                [("session-token", &session[..])],
-            );
+            let path = "/v1/kv/0?consistency=session";
+            let headers = [("session-token", &session[..])];
             node.http.send(Method::GET, path, &headers, "").await.ok();
         }
         earlier = Some((lease, put.header("session-token").to_owned()));
@@ -81,7 +80,8 @@ async fn each_restore_begins_beyond_the_earlier_ones_also_from_an_older_backup()
 #[tokio::test]
 async fn a_backup_ahead_of_the_clock_needs_a_floor() {
     let dir = directory();
-    let (data, ahead) = (dir.path().join("a/b"), micros() + 1_000_000_000_000);
+    let data = dir.path().join("a/b");
+    let ahead = micros() + 1_000_000_000_000;
     let file = dir.path().join("file");
     for (revision, token) in [(ahead, 1), (1, ahead)] {
         fs::write(&file, file_of(revision, token, &["red"])).unwrap();
@@ -102,7 +102,8 @@ async fn a_backup_ahead_of_the_clock_needs_a_floor() {
 async fn a_restore_writes_inside_a_directory_that_exists_and_keeps_its_owner() {
     let dir = directory();
     let file = written(dir.path().join("file"), file_of(9, 1, &["red"]));
-    let (volume, link) = (dir.path().join("private/volume"), dir.path().join("link"));
+    let volume = dir.path().join("private/volume");
+    let link = dir.path().join("link");
     fs::create_dir_all(volume.join("lost+found")).unwrap();
     symlink("private/volume", &link).unwrap();
     if rustix::process::geteuid().is_root() {
@@ -112,7 +113,8 @@ async fn a_restore_writes_inside_a_directory_that_exists_and_keeps_its_owner() {
         let found = path.metadata().unwrap();
         (found.ino(), found.uid(), found.gid())
     };
-    let (before, parent) = (identify(&volume), dir.path().join("private"));
+    let before = identify(&volume);
+    let parent = dir.path().join("private");
     let changed = parent.metadata().unwrap().modified().unwrap();
     assert_eq!(run(restore(&file, &link, &[])).1, "");
     assert!(link.is_symlink() && identify(&volume) == before);
@@ -136,7 +138,8 @@ async fn a_restore_writes_inside_a_directory_that_exists_and_keeps_its_owner() {
 #[tokio::test]
 async fn no_node_starts_on_an_unfinished_restore_and_the_next_restore_cleans_up() {
     let dir = directory();
-    let (data, text) = (dir.path().join("data"), file_of(9, 1, &["red"]));
+    let data = dir.path().join("data");
+    let text = file_of(9, 1, &["red"]);
     let piped = || Process::start(restore(Path::new("-"), &data, &[]).stdin(Stdio::piped()));
     let mut first = piped();
     until("the reservation", || data.join("log").exists()).await;
@@ -187,7 +190,8 @@ async fn a_restore_that_hung_leaves_the_data_of_a_later_one_alone() {
 /// Followers refuse a large state that is in the record of a snapshot. Files have no limit.
 #[tokio::test]
 async fn a_large_state_is_restored_as_files_which_a_new_node_receives() {
-    let (cluster, value) = (Cluster::steady(), "x".repeat(600_000));
+    let cluster = Cluster::steady();
+    let value = "x".repeat(600_000);
     let file = written(
         cluster.dir.path().join("file"),
         file_of(9, 1, &[&value, &value]),

@@ -27,7 +27,8 @@ async fn has(node: &Node, value: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_sends_a_current_backup_if_the_address_of_the_leader_is_unusable() {
-    let (cluster, proxy) = (Cluster::steady(), format!("https://{}/1", nowhere()));
+    let cluster = Cluster::steady();
+    let proxy = format!("https://{}/1", nowhere());
     let leader = cluster.start(1, &["--advertise-http", &proxy]);
     let follower = cluster.join(2, 1);
     follower.sees_voters(&[1, 2]).await;
@@ -42,7 +43,8 @@ async fn a_follower_sends_a_current_backup_if_the_address_of_the_leader_is_unusa
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_uses_https_and_needs_the_token_for_administration() {
-    let (cluster, secrets) = (Cluster::steady(), Secrets::new());
+    let cluster = Cluster::steady();
+    let secrets = Secrets::new();
     let options = secrets.options();
     let _node = cluster.start(1, &options.each_ref().map(String::as_str));
     for (token, code) in [("data-token-file", 2), ("admin-token-file", 0)] {
@@ -59,7 +61,8 @@ async fn a_backup_uses_https_and_needs_the_token_for_administration() {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_leader_a_backup_needs_a_flag_and_says_how_old_it_may_be() {
     const STALE: [&str; 3] = ["--allow-stale", "--timeout", "2"];
-    let (cluster, ids) = (Cluster::new(), [1, 2, 3, 4, 5]);
+    let cluster = Cluster::new();
+    let ids = [1, 2, 3, 4, 5];
     let start = |id| cluster.start_founder(id, &ids, &[]);
     let mut nodes = Vec::from([1, 2, 3].map(start));
     let file = cluster.dir.path().join("file");

@@ -25,8 +25,10 @@ fn make_pipe(path: &Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_goes_through_pipes_and_links() {
-    let (dir, text) = (directory(), file_of(9, 1, &["red"]));
-    let (dir, server) = (dir.path(), sending(text.clone(), text.len()).await);
+    let dir = directory();
+    let text = file_of(9, 1, &["red"]);
+    let dir = dir.path();
+    let server = sending(text.clone(), text.len()).await;
     symlink("/dev/fd/1", dir.join("out")).unwrap();
     for name in ["-", "out"] {
         let output = backup_in(dir, &server, &[name]).output().unwrap();
@@ -74,7 +76,8 @@ async fn a_backup_goes_through_pipes_and_links() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bad_answer_replaces_nothing_and_the_next_server_is_asked() {
-    let (dir, text) = (directory(), file_of(9, 1, &["red"]));
+    let dir = directory();
+    let text = file_of(9, 1, &["red"]);
     let file = dir.path().join("file");
     let good = file_of(8, 1, &["good"]);
     fs::write(&file, &good).unwrap();
@@ -97,7 +100,8 @@ async fn a_bad_answer_replaces_nothing_and_the_next_server_is_asked() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_signal_removes_the_unfinished_file() {
-    let (dir, text) = (directory(), file_of(9, 1, &["red"]));
+    let dir = directory();
+    let text = file_of(9, 1, &["red"]);
     let stalled = sending(text[..text.len() - 5].to_owned(), text.len()).await;
     let has_bytes = |name: &String| dir.path().join(name).metadata().unwrap().len() > 0;
     let signals = [Signal::INT, Signal::TERM, Signal::QUIT, Signal::USR1];
@@ -122,10 +126,13 @@ async fn every_signal_removes_the_unfinished_file() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_that_went_back_destroys_no_backup() {
-    let (dir, good, empty) = (directory(), file_of(9, 1, &["red"]), file_of(4, 1, &[]));
+    let dir = directory();
+    let good = file_of(9, 1, &["red"]);
+    let empty = file_of(4, 1, &[]);
     // A restore changes the name of the cluster.
     let good = good.replace("old", "older");
-    let (dir, server) = (dir.path(), sending(empty.clone(), empty.len()).await);
+    let dir = dir.path();
+    let server = sending(empty.clone(), empty.len()).await;
     fs::write(dir.join("file"), &good).unwrap();
     let output = backup_in(dir, &server, &["file"]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
@@ -135,8 +142,10 @@ async fn a_cluster_that_went_back_destroys_no_backup() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_replaces_only_a_backup_or_an_empty_file() {
-    let (dir, text) = (directory(), file_of(9, 1, &["red"]));
-    let (dir, server) = (dir.path(), sending(text.clone(), text.len()).await);
+    let dir = directory();
+    let text = file_of(9, 1, &["red"]);
+    let dir = dir.path();
+    let server = sending(text.clone(), text.len()).await;
     fs::write(dir.join("file"), "the log of a node").unwrap();
     symlink("file", dir.join("link")).unwrap();
     for name in ["file", "link"] {

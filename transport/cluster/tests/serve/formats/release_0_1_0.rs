@@ -92,7 +92,8 @@ async fn a_cluster_keeps_everything() {
                 33,
             ),
         ] {
-            let (path, key) = (format!("/v1/{path}"), ("idempotency-key", key));
+            let path = format!("/v1/{path}");
+            let key = ("idempotency-key", key);
             let repeated = write(&nodes, method, &path, key, body).await;
             assert_eq!(repeated.ok().revision(), revision);
         }

@@ -74,7 +74,8 @@ impl Load {
             [New, Old, New].map(|program| Process::start(&mut shared.job(program, "New")));
         let mut clients = JoinSet::new();
         for (writer, contender, program) in [(0, 1, Old), (2, 3, New)] {
-            let (one, other) = (shared.clone(), shared.clone());
+            let one = shared.clone();
+            let other = shared.clone();
             clients.spawn(async move { one.write(writer, program).await });
             clients.spawn(async move { other.contend(contender, program).await });
         }

@@ -79,7 +79,8 @@ fn checksum(file: u32, batch: &[u8]) -> u32 {
 }
 
 fn next_batch<'a>(file: u32, rest: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let (length, sum) = (rest.try_get_u32().ok()?, rest.try_get_u32().ok()?);
+    let length = rest.try_get_u32().ok()?;
+    let sum = rest.try_get_u32().ok()?;
     rest.split_off(..length as usize)
         .filter(|batch| checksum(file, batch) == sum)
 }
@@ -110,7 +111,8 @@ impl Files {
             .truncate(false)
             .open(self.path(number))?;
         File::open(&self.folder)?.sync_all()?;
-        let (mut size, mut batch) = (0, Vec::new());
+        let mut size = 0;
+        let mut batch = Vec::new();
         while size < FILE_BYTES {
             let waiting = [writes.recv()?].into_iter().chain(writes.try_iter());
             let (records, callbacks): (Vec<_>, Vec<_>) = waiting.unzip();

@@ -61,14 +61,13 @@ pub async fn start(place: &Place) -> Result<OpenRaft> {
         max_in_snapshot_log_to_keep: 10_000,
         ..Config::default()
     };
-    let (config, network) = (
-        Arc::new(config.validate()?),
-        network::Network(place.clone()),
-    );
+    let config = Arc::new(config.validate()?);
+    let network = network::Network(place.clone());
     let log = log::Log::open(place.folder.join("log"))?;
     let machine = Machine::open(&place.folder)?;
     let raft = Raft::new(place.id, config, network, log, machine.clone()).await?;
-    let (listener, server) = (TcpListener::bind(place.own().listen).await?, raft.clone());
+    let listener = TcpListener::bind(place.own().listen).await?;
+    let server = raft.clone();
     tokio::spawn(wire::serve(listener, move |connection| {
         network::answer(server.clone(), connection)
     }));

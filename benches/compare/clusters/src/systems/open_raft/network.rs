@@ -193,7 +193,8 @@ impl RaftNetworkV2<Types> for Link {
         _: impl Future<Output = ReplicationClosed> + Send + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let (mut file, mut map) = (tokio::fs::File::from(snapshot.snapshot), Vec::new());
+        let mut file = tokio::fs::File::from(snapshot.snapshot);
+        let mut map = Vec::new();
         file.read_to_end(&mut map).await.map_err(failed)?;
         let request = Request::Snapshot(vote, snapshot.meta, map.into());
         Ok(wire::call(self.address, request).await.map_err(failed)?)

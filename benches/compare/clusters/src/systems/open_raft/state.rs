@@ -120,7 +120,8 @@ impl RaftStateMachine<Types> for Machine {
     }
 
     async fn install_snapshot(&mut self, meta: &Meta, map: File) -> io::Result<()> {
-        let (machine, meta) = (self.get_snapshot_builder().await, meta.clone());
+        let machine = self.get_snapshot_builder().await;
+        let meta = meta.clone();
         spawn_blocking(move || machine.load(meta, map)).await??;
         self.build_snapshot().await.map(drop)
     }

@@ -101,7 +101,8 @@ fn run<Old: Ledger, New: Ledger>(
 
 impl Life {
     fn new(seed: u64, plan: &Plan) -> Self {
-        let (site, mut random) = (Site::default(), SplitMix64::new(seed.rotate_left(16)));
+        let site = Site::default();
+        let mut random = SplitMix64::new(seed.rotate_left(16));
         let setup = Setup {
             ports: site.ports.clone(),
             timeout: TIMEOUT,
@@ -145,7 +146,8 @@ struct Script<'a, 'b> {
 
 impl Script<'_, '_> {
     fn found<A: Ledger>(&mut self) -> Result<(), Failure> {
-        let (life, outside) = (self.life, self.hands.outside.clone());
+        let life = self.life;
+        let outside = self.hands.outside.clone();
         with(|record| record.computers.insert(outside.id(), outside.clone()));
         if life.has_first_state {
             self.hands.count("a cluster has a first state");
@@ -162,7 +164,8 @@ impl Script<'_, '_> {
 
     /// All members get the new program, and one of them returns to the old one for a while.
     fn upgrade<Old: Ledger>(&mut self) -> Result<(), Failure> {
-        let (first, mut holder) = (self.life.ids[0], self.hands.pick(&self.life.ids));
+        let first = self.life.ids[0];
+        let mut holder = self.hands.pick(&self.life.ids);
         let leader = (self.life.member::<Old>(first)).and_then(|it| it.status().raft.leader);
         if self.life.has_first_state && leader.is_none() {
             // The cluster may not exist yet. It begins at the version that this founder announces.
@@ -193,7 +196,8 @@ impl Script<'_, '_> {
         if lock(&life.stage).backups.is_empty() {
             self.hands.lab.calm();
             self.settle()?;
-            let (outside, life) = (self.hands.outside.clone(), Arc::clone(life));
+            let outside = self.hands.outside.clone();
+            let life = Arc::clone(life);
             self.call(async move { users::download(&outside, &life).await })?;
         } else {
             self.hands.count("a restore meets faults");
@@ -221,7 +225,8 @@ impl Script<'_, '_> {
 
     /// The restored cluster knows the writers' numbers and the time, and reaches the new version.
     fn examine<A: Ledger>(&mut self) -> Result<(), Failure> {
-        let (life, outside) = (self.life, self.hands.outside.clone());
+        let life = self.life;
+        let outside = self.hands.outside.clone();
         // The last calls of the operator end.
         self.hands.lab.pass(6_000)?;
         let numbered = lock(&life.stage).numbered.clone();
@@ -252,8 +257,10 @@ impl Script<'_, '_> {
 
     /// A follower gets another state. It is found and removed, or lost with all other followers.
     fn plant<A: Ledger>(&mut self) -> Result<(), Failure> {
-        let (life, outside) = (self.life, self.hands.outside.clone());
-        let (leader, flawed) = (life.ids[0], self.hands.pick(&life.ids[1..]));
+        let life = self.life;
+        let outside = self.hands.outside.clone();
+        let leader = life.ids[0];
+        let flawed = self.hands.pick(&life.ids[1..]);
         let admin = || life.admin(&outside, &[leader]);
         let member = |id| life.member::<A>(id).unwrap();
         let own = admin();

@@ -50,7 +50,9 @@ async fn serve<A: Ledger>(
     life: &Arc<Life>,
     hold_version: Option<u32>,
 ) -> Result<(), Error> {
-    let (id, site, seed) = (computer.id(), &life.site, life.seed);
+    let id = computer.id();
+    let site = &life.site;
+    let seed = life.seed;
     let mut settings = Settings::new(id, directory(id).join("member"), Ports::address(id));
     settings.founders = site.addresses.table(life.ids.iter().copied());
     settings.hold_version = hold_version;
@@ -105,7 +107,8 @@ fn prepare<A: Ledger>(
 }
 
 fn attend<A: Ledger>(computer: &Computer, member: &Member<A>, life: &Arc<Life>) {
-    let (answer, shared) = (seam::answerer(member), Arc::clone(life));
+    let answer = seam::answerer(member);
+    let shared = Arc::clone(life);
     life.site.ports.serve(computer, move |origin, request| {
         if request.starts_with(&ASKS_CLOCK) && lock(&shared.stage).hides_format {
             return answer(origin, Bytes::from_static(UNKNOWN_REQUEST));
@@ -117,7 +120,8 @@ fn attend<A: Ledger>(computer: &Computer, member: &Member<A>, life: &Arc<Life>) 
         callers::lead(&own, member, token);
         pending()
     });
-    let (own, handle) = (|| computer.clone(), || member.clone());
+    let own = || computer.clone();
+    let handle = || member.clone();
     (lock(&life.stage).members).insert(computer.id(), Box::new(handle()));
     computer.spawn(watch(own(), handle()));
     computer.spawn(callers::follow(own(), handle()));

@@ -40,7 +40,8 @@ impl Converges for Set {
     }
 
     fn difference(updates: &[Update<'_, Self>], one: &SetOutput, other: &SetOutput) -> Fault {
-        let (one, other) = (elements(one), elements(other));
+        let one = elements(one);
+        let other = elements(other);
         let mut fault = Fault {
             text: "the final reads disagree".to_owned(),
             updates: Vec::new(),

@@ -145,7 +145,8 @@ impl Holding {
 
     async fn release(&mut self, token: u64) -> Result<(), Disconnected> {
         let options = self.once();
-        let (lease, asked) = (&self.args.lease, ReleaseLease { token });
+        let lease = &self.args.lease;
+        let asked = ReleaseLease { token };
         // A refusal means that the lease has ended already.
         let _ = self.client.release(lease, &asked, &options).await;
         say(&Line::Released)

@@ -87,8 +87,10 @@ mod tests {
     fn times_of_another_process_enclose_what_they_time() {
         let clock = SystemClock::new();
         let origin = Origin::of(clock);
-        let (began, call) = (clock.now().as_nanos(), machine_nanos());
-        let (ret, ended) = (machine_nanos(), clock.now().as_nanos());
+        let began = clock.now().as_nanos();
+        let call = machine_nanos();
+        let ret = machine_nanos();
+        let ended = clock.now().as_nanos();
         // Each reading lies between two readings of the run's clock, within the precision of the
         // origin.
         let unsure = origin.latest - origin.earliest;

@@ -60,7 +60,8 @@ pub(super) fn draw(sheet: &mut Sheet, top: f64, report: &Report, timeline: &Time
     let bottom = y + 14.0 + ROW * ROWS.len() as f64;
     for x in [ANSWERED, LATENCY, STALENESS] {
         for (attack, name) in report.attacks.iter().zip('A'..) {
-            let (from, to) = (run.x(attack.span.call), run.x(attack.span.ret));
+            let from = run.x(attack.span.call);
+            let to = run.x(attack.span.ret);
             sheet.rectangle(x + from, y, to - from, bottom - y, "attack");
             sheet.text(x + (from + to) / 2.0, y + 12.0, "small mark middle", name);
         }

@@ -154,10 +154,8 @@ mod tests {
             answered,
             at_victim,
         };
-        let (during, healed) = (
-            span(11 * SECOND, 12 * SECOND),
-            span(19 * SECOND, 21 * SECOND),
-        );
+        let during = span(11 * SECOND, 12 * SECOND);
+        let healed = span(19 * SECOND, 21 * SECOND);
         let timeline = Timeline {
             requests: vec![
                 request(Row::Linearizable, during, false, true),

@@ -41,7 +41,8 @@ impl Sheet {
 
     /// The whole SVG, from `left` on. `title` and `description` are for screen readers.
     pub(super) fn finish(self, left: f64, height: f64, title: &str, description: &str) -> String {
-        let (title, description) = (Escaped(title), Escaped(description));
+        let title = Escaped(title);
+        let description = Escaped(description);
         let width = WIDTH - left;
         format!(
             "<svg xmlns=\"http://www.w3.org/2000/svg\" class=\"quorate\" viewBox=\"{left} 0 {width} {height:.0}\" \

@@ -22,7 +22,8 @@ pub(super) fn draw(promise: &str, operations: &[Witness]) -> String {
     };
     let mut y = MARGIN;
     for one in operations {
-        let (from, to) = (x(one.span.call), x(one.span.ret));
+        let from = x(one.span.call);
+        let to = x(one.span.ret);
         let (mark, class) = if one.is_wrong {
             ("✗", "wrong")
         } else {

@@ -124,7 +124,8 @@ pub(crate) fn first_violation(
     guarded: &[GuardedWrite],
     last: &BTreeMap<Arc<str>, i64>,
 ) -> Option<String> {
-    let (records, writes) = (records(ops, additions), Writes::of(ops));
+    let records = records(ops, additions);
+    let writes = Writes::of(ops);
     let verdicts = [
         revisions::judge(ops),
         counters::judge(additions, last),

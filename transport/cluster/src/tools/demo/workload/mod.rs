@@ -193,7 +193,8 @@ impl Records for Recording {
     }
 
     fn attempt(&self, level: Option<Level>, span: Span, answered: bool, at_victim: bool) {
-        let (phase, row) = (self.phase_at(span.call), level.as_ref().map(Row::of));
+        let phase = self.phase_at(span.call);
+        let row = level.as_ref().map(Row::of);
         self.0
             .attempt(phase, row.unwrap_or(Row::Write), span, answered, at_victim);
     }

@@ -135,7 +135,8 @@ impl Session {
 
     /// Writes a new value, and returns its revision.
     pub(crate) async fn put(&mut self, key: &Arc<str>, options: WriteOptions) -> Option<u64> {
-        let (call, value) = (self.records.now(), self.records.fresh_number());
+        let call = self.records.now();
+        let value = self.records.fresh_number();
         let outcome = self.client.put(key, value.to_string(), &options).await;
         let (expected, refusal) = match options.condition {
             Condition::Revision(revision) => (Some(revision), Some(RevisionMismatch)),

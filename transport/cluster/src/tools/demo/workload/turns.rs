@@ -106,8 +106,10 @@ impl Session {
     /// Adds to a counter, and returns the revision. Each increment must count once, although
     /// clients retry.
     pub(crate) async fn increment(&mut self, counter: Arc<str>) -> Option<u64> {
-        let (amount, options) = (1 + self.random.below(9) as i64, self.options());
-        let (call, attempts) = (self.records.now(), self.attempts());
+        let amount = 1 + self.random.below(9) as i64;
+        let options = self.options();
+        let call = self.records.now();
+        let attempts = self.attempts();
         let is_impatient = self.uses_keys && self.random.one_in(IMPATIENT_ONE_IN);
         if is_impatient {
             // Not counted in the table, because the client gives up, not the service.

@@ -24,7 +24,8 @@ pub(super) fn run(lab: &mut Lab<Nodes>, user: User, leader: &Status) -> Result<(
     if user.one_in(2) {
         return damage(lab, user, leader.membership.members(), bad);
     }
-    let (pools, hangs) = (user.pick(&POOLS), !user.one_in(3));
+    let pools = user.pick(&POOLS);
+    let hangs = !user.one_in(3);
     lab.afflict(bad, Some(Ailment { pools, hangs }));
     let ended = begin(lab, Box::pin(go_on(user, bad, pools, hangs)));
     finish(lab, "a node does not report its stall", ended)?;
@@ -66,7 +67,8 @@ fn damage(
 ) -> Result<(), Failure> {
     let others = Vec::from_iter(members.iter().copied().filter(|id| *id != bad));
     let (lagging, intact) = others.split_at(others.len() / 2);
-    let (cluster, word) = (user.cluster.clone(), user.pick(&["segment", "", ""]));
+    let cluster = user.cluster.clone();
+    let word = user.pick(&["segment", "", ""]);
     let mut dies_at = user.one_in(2).then_some("identity");
     lagging.iter().for_each(|id| lab.kill(*id));
     let written = async move {

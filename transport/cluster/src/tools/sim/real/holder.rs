@@ -19,7 +19,8 @@ pub(super) async fn run(mut user: User) {
     let learning = user.client().learn_members();
     user.computer.spawn(learning);
     while user.next_turn(user.cluster.pause).await {
-        let (name, ttl_ms) = (user.pick(&LEASES), user.pick(&[100, 400, 1_200]));
+        let name = user.pick(&LEASES);
+        let ttl_ms = user.pick(&[100, 400, 1_200]);
         let owner = format!("client {}", user.number);
         let asked = AcquireLease { owner, ttl_ms };
         let sent = user.now();
@@ -69,7 +70,8 @@ async fn wait(user: &mut User, name: &'static str, asked: &AcquireLease) -> Outc
         if refusal != Some(LeaseHeld) {
             if let (Outcome::Ok(grant), Some(placed)) = (&outcome, placed) {
                 user.computer.count("a waiter gets its turn");
-                let (token, served) = (grant.token, user.now());
+                let token = grant.token;
+                let served = user.now();
                 user.cluster.observations().waits.push(Wait {
                     name,
                     token,
@@ -92,7 +94,9 @@ async fn wait(user: &mut User, name: &'static str, asked: &AcquireLease) -> Outc
 }
 
 async fn work(user: &mut User, hold: &mut Hold, ttl_ms: u64) {
-    let (name, token, ttl) = (hold.name, hold.token, Duration::from_millis(ttl_ms));
+    let name = hold.name;
+    let token = hold.token;
+    let ttl = Duration::from_millis(ttl_ms);
     for _ in 0..user.computer.below(5) {
         user.pause(if user.one_in(4) { ttl * 3 } else { ttl / 2 })
             .await;
@@ -101,10 +105,8 @@ async fn work(user: &mut User, hold: &mut Hold, ttl_ms: u64) {
         }
         let options = user.session.options();
         if user.one_in(2) {
-            let (key, options) = (
-                KEYS[KEYS.len() - 1].into(),
-                options.under_lease(name, token),
-            );
+            let key = KEYS[KEYS.len() - 1].into();
+            let options = options.under_lease(name, token);
             if let Some(revision) = user.session.put(&key, options).await {
                 hold.writes.push(revision);
                 user.cluster.observations().guarded.push(GuardedWrite {
@@ -131,7 +133,8 @@ async fn work(user: &mut User, hold: &mut Hold, ttl_ms: u64) {
     }
     if user.one_in(2) {
         hold.until = hold.until.min(user.now());
-        let (asked, options) = (ReleaseLease { token }, user.session.options());
+        let asked = ReleaseLease { token };
+        let options = user.session.options();
         let outcome = user.client().release(name, &asked, &options).await;
         let _ = user.session.expect(outcome, &[LeaseLost]);
     }

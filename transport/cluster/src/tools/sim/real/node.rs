@@ -65,7 +65,8 @@ async fn serve(
     computer: &Computer,
     network: &Network<Message>,
 ) -> Result<(), ServeError> {
-    let (id, env) = (computer.id(), computer.env());
+    let id = computer.id();
+    let env = computer.env();
     let settings = cluster.settings(id)?;
     let front = Front::new(&settings, &env);
     let (orders, ordered) = mpsc::unbounded_channel();
@@ -161,7 +162,8 @@ async fn examine(
     let Ok((applied, state, has_queues)) = state.await else {
         return;
     };
-    let (id, mut status) = (computer.id(), node.status());
+    let id = computer.id();
+    let mut status = node.status();
     if let Some((member, index)) = status.diverged.first() {
         computer.fail(format!(
             "equal states: {id} finds that the digest of {member} differs at {index}"
@@ -224,7 +226,8 @@ fn end(cluster: &Cluster, computer: &Computer, error: &ServeError) {
 
 /// Fails the run unless an injected fault of the disk explains the error.
 fn check_cause(computer: &Computer, error: &ServeError) {
-    let (id, code) = (computer.id(), error.exit_code());
+    let id = computer.id();
+    let code = error.exit_code();
     if !computer.has_failed_io() && !computer.was_full() {
         computer.fail(format!(
             "ends: {id} fails without a fault of its disk: {error}"

@@ -193,14 +193,16 @@ fn is_tidy(lab: &Lab<Nodes>, cluster: &Cluster, id: NodeId) -> Result<(), String
 
 /// A deletion without an idempotency key also commits if the service is full.
 pub(super) async fn write(mut user: User, count: u64) {
-    let (client, options) = (user.client(), WriteOptions::default());
+    let client = user.client();
+    let options = WriteOptions::default();
     for _ in 0..count {
         while client.delete("nothing", &options).await.ok().is_none() {}
     }
 }
 
 async fn read_all(mut user: User) {
-    let (level, route) = (Level::Linearizable, Route::Leader);
+    let level = Level::Linearizable;
+    let route = Route::Leader;
     for key in KEYS.map(Arc::from) {
         while user.session.read(&key, level, route).await.is_none() {}
     }

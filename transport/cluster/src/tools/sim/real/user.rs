@@ -24,7 +24,8 @@ pub(super) struct User {
 
 pub(super) async fn run(mut user: User) {
     while user.next_turn(user.cluster.pause).await {
-        let (key, any_key) = (user.pick(&KEYS[..4]).into(), user.pick(&KEYS).into());
+        let key = user.pick(&KEYS[..4]).into();
+        let any_key = user.pick(&KEYS).into();
         user.session.bound = Duration::from_millis(user.pick(&[100, 400]));
         match user.computer.below(10) {
             0..=4 => _ = user.session.use_register(&key).await,

@@ -24,7 +24,8 @@ pub(super) struct Stream {
 }
 
 pub(super) async fn run(mut user: User) {
-    let (mut prefix, mut position) = ("", None);
+    let mut prefix = "";
+    let mut position = None;
     while user.next_turn(user.cluster.pause).await {
         user.choose_node();
         if position.is_some() {

@@ -139,13 +139,16 @@ impl Wire {
             let problem = Problem::new(ProblemKind::NotReady, format!("{node} does not listen"));
             return Err(Failure::Unavailable(problem.into()));
         };
-        let (method, path) = (request.method(), request.uri());
-        let (headers, body) = (request.headers(), request.body());
+        let method = request.method();
+        let path = request.uri();
+        let headers = request.headers();
+        let body = request.body();
         self.computer
             .note(|| format!("{self:?} to {node}: {method} {path} {headers:?} {body:?}"));
         let key = headers.get(names::IDEMPOTENCY_KEY);
         let is_stored = key.is_some_and(|key| self.cluster.observations().stored.contains_key(key));
-        let (leader, mut before) = (listener.node.clone(), None);
+        let leader = listener.node.clone();
+        let mut before = None;
         if let Some(leader) = &leader
             && is_deletion(request, "/v1/members/")
         {
@@ -188,7 +191,8 @@ impl Wire {
         is_stored: bool,
     ) -> Result<(), &str> {
         const UNEXPECTED: &str = "unexpected answer";
-        let (body, headers) = (&answer.body().0, answer.headers());
+        let body = &answer.body().0;
+        let headers = answer.headers();
         self.cluster.observations().answers.update(body);
         if headers.contains_key(names::IDEMPOTENT_REPLAYED) {
             self.computer.count("a retry gets the stored answer");
@@ -232,7 +236,8 @@ fn is_deletion(request: &Request<Bytes>, below: &str) -> bool {
 }
 
 fn lost(node: NodeId) -> Failure {
-    let (node, source) = (node.to_string(), "reset".into());
+    let node = node.to_string();
+    let source = "reset".into();
     Failure::ConnectionLost { node, source }
 }
 

@@ -77,7 +77,8 @@ impl Behaviour for Chat {
     type Message = Message;
 
     fn on_message(&mut self, _: NodeId, message: Message, node: &mut Node<Message>) {
-        let (me, text) = (node.id, *message.payload());
+        let me = node.id;
+        let text = *message.payload();
         let member = &mut self.members[index(me)];
         if member.receive(message).is_err() {
             return;

@@ -88,7 +88,8 @@ impl Behaviour for Writers {
         match message {
             Message::YourTurn { .. } => "\"your turn\"".to_owned(),
             Message::Write { text, date, stamp } => {
-                let (millis, counter) = (stamp.millis(), stamp.counter());
+                let millis = stamp.millis();
+                let counter = stamp.counter();
                 format!(
                     "{text:?}, wall {} ms, stamp {millis}.{counter}",
                     date.as_millis()

@@ -49,7 +49,8 @@ fn run(fate: Fate) -> Measurements {
 fn play() -> Played {
     let view = |caption: &str, fate: Fate| {
         let seen = run(fate);
-        let (heard, [then, at_last]) = (heard(seen.told), seen.balances);
+        let heard = heard(seen.told);
+        let [then, at_last] = seen.balances;
         View::picture(caption, seen.ladder).outcome(format!(
             "After one second the client has heard {heard}, and the account holds {then}. At the end it holds \
              {at_last}."

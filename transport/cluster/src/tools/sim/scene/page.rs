@@ -23,7 +23,8 @@ pub(super) fn write(scene: Scene, played: &Played) -> String {
     paragraph(&mut out, played.lesson);
     out.push_str("<dl>\n");
     for (question, answer) in played.answers.each() {
-        let (question, answer) = (Escaped(question), with_code(answer));
+        let question = Escaped(question);
+        let answer = with_code(answer);
         let _ = writeln!(out, "<dt>{question}</dt><dd>{answer}</dd>");
     }
     out.push_str("</dl>\n");

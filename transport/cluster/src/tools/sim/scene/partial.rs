@@ -50,7 +50,8 @@ fn run() -> Measurements {
 
 fn play() -> Played {
     let seen = run();
-    let ([one_down, two_down, one_back], back) = (seen.writes, seen.back);
+    let [one_down, two_down, one_back] = seen.writes;
+    let back = seen.back;
     let views = vec![
         View::picture(
             "The leader dies, and the others elect a new one",

@@ -332,7 +332,8 @@ mod tests {
 
     #[test]
     fn only_raft_pauses_when_a_node_dies() {
-        let (paxos, raft) = (paxos_loses_a_node(), raft_loses_its_leader().unwrap());
+        let paxos = paxos_loses_a_node();
+        let raft = raft_loses_its_leader().unwrap();
         assert!(paxos.after_death < 5 * DELAY, "{paxos:?}");
         assert!(raft.after_death > Duration::from_millis(500), "{raft:?}");
         assert!(

@@ -57,7 +57,8 @@ impl Errands {
 
     fn ask(&mut self, node: &mut Node<Message>) {
         self.sent += 1;
-        let (number, questions) = (self.number, self.per_message);
+        let number = self.number;
+        let questions = self.per_message;
         node.send(SERVER, Message::Ask { number, questions });
         node.wake_in(self.timeout);
     }

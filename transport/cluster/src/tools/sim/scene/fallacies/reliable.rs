@@ -41,7 +41,8 @@ fn play() -> Played {
         "slowest answer",
     ])];
     for percent in [0, 1, 10, 30] {
-        let (once, again) = (ask(percent * 10_000, false), ask(percent * 10_000, true));
+        let once = ask(percent * 10_000, false);
+        let again = ask(percent * 10_000, true);
         table.push(vec![
             format!("{percent} %"),
             (QUESTIONS - once.answered).to_string(),
@@ -81,7 +82,8 @@ mod tests {
     #[test]
     fn asking_again_answers_everything_and_costs_messages() {
         assert_eq!(ask(0, false).answered, QUESTIONS);
-        let (once, again) = (ask(100_000, false), ask(100_000, true));
+        let once = ask(100_000, false);
+        let again = ask(100_000, true);
         // A tenth is lost in each direction: together 19 of 100.
         let unanswered = QUESTIONS - once.answered;
         assert!((320..440).contains(&unanswered), "{unanswered}");
