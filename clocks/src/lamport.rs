@@ -159,7 +159,8 @@ impl LamportClock {
 /// ```
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error(
-    "the Lamport clock of {node} cannot count past {}: a peer sent an invalid stamp; drop the message",
+    "the Lamport clock of {node} cannot count past {}: a peer sent an invalid stamp; drop the \
+     message",
     u64::MAX
 )]
 #[non_exhaustive]

@@ -205,8 +205,8 @@ impl<const COUNTER_BITS: u32> fmt::Display for ClockEvent<COUNTER_BITS> {
         match self {
             Self::WallWentForward { by, wall, expected } => write!(
                 f,
-                "the wall clock jumped forward by {} ms: it shows {wall} instead of {expected}; check it before \
-                 issuing more stamps",
+                "the wall clock jumped forward by {} ms: it shows {wall} instead of {expected}; \
+                 check it before issuing more stamps",
                 by.as_millis()
             ),
             Self::WallWentBack { by, wall, expected } => write!(
@@ -216,8 +216,8 @@ impl<const COUNTER_BITS: u32> fmt::Display for ClockEvent<COUNTER_BITS> {
             ),
             Self::LeadBegan { last, lead, limit } => write!(
                 f,
-                "stamp {last} is {} ms ahead of the wall clock, more than {} ms: check the wall clock, and whether other \
-                 nodes still accept these stamps",
+                "stamp {last} is {} ms ahead of the wall clock, more than {} ms: check the wall \
+                 clock, and whether other nodes still accept these stamps",
                 lead.as_millis(),
                 limit.as_millis()
             ),
@@ -228,8 +228,9 @@ impl<const COUNTER_BITS: u32> fmt::Display for ClockEvent<COUNTER_BITS> {
             ),
             Self::DuplicateNode { stamped, last } => write!(
                 f,
-                "received stamp {stamped}, but {} is this node and its latest stamp is {last}: another node uses the \
-                 same id, or this one lost its state; stop one of them and start it with a new id",
+                "received stamp {stamped}, but {} is this node and its latest stamp is {last}: \
+                 another node uses the same id, or this one lost its state; stop one of them and \
+                 start it with a new id",
                 stamped.node
             ),
         }

@@ -44,8 +44,8 @@ impl<W, V> Verdict<W, V> {
 pub enum Inconclusive {
     /// The check needed more steps than its [`Budget`](crate::Budget) allows.
     #[error(
-        "no answer within {limit} steps. Allow more, or record with fewer concurrent clients, fewer timeouts or \
-         more keys"
+        "no answer within {limit} steps. Allow more, or record with fewer concurrent clients, \
+         fewer timeouts or more keys"
     )]
     Steps {
         /// The allowed number of steps.
@@ -53,8 +53,8 @@ pub enum Inconclusive {
     },
     /// The check needed more memory than its [`Budget`](crate::Budget) allows.
     #[error(
-        "no answer within {limit} bytes of memory. Allow more, or record with fewer concurrent clients, fewer \
-         timeouts or more keys"
+        "no answer within {limit} bytes of memory. Allow more, or record with fewer concurrent \
+         clients, fewer timeouts or more keys"
     )]
     Memory {
         /// The allowed memory in bytes.
@@ -62,8 +62,8 @@ pub enum Inconclusive {
     },
     /// A [nondeterministic](crate::Nondeterministic) model had too many possible states at once.
     #[error(
-        "the model has more than {limit} states at once. Allow more, or record answers that tell more about \
-         the state"
+        "the model has more than {limit} states at once. Allow more, or record answers that tell \
+         more about the state"
     )]
     TooManyStates {
         /// The allowed number of states.
@@ -71,7 +71,8 @@ pub enum Inconclusive {
     },
     /// The recorded times are wrong.
     #[error(
-        "operation {operation} returned before it was called. Record both times with one monotonic clock"
+        "operation {operation} returned before it was called. Record both times with one \
+         monotonic clock"
     )]
     ReturnsBeforeCall {
         /// The index of the operation.
@@ -86,8 +87,9 @@ pub enum Inconclusive {
     /// The order of some writes is not known, and the history has no times that would help to find
     /// it.
     #[error(
-        "no answer within {limit} steps, as nobody saw the order of some writes. Record when each transaction was called and \
-         returned, or list the transactions in the order in which they ran"
+        "no answer within {limit} steps, as nobody saw the order of some writes. Record when each \
+         transaction was called and returned, or list the transactions in the order in which they \
+         ran"
     )]
     UnknownOrder {
         /// The allowed number of steps.
@@ -101,13 +103,14 @@ pub enum Inconclusive {
     Stopped,
     /// Every operation failed or has no answer, so the history is no evidence.
     #[error(
-        "nothing was committed or answered, so the history proves nothing. Check that the test could reach the store"
+        "nothing was committed or answered, so the history proves nothing. Check that the test \
+         could reach the store"
     )]
     NoAnswers,
     /// The verdict depends on whether a read saw the initial value or a write of the same value.
     #[error(
-        "a transaction writes the initial value again, so a read does not show which one it saw. Write other values, or \
-         give no initial value if the history begins by writing it"
+        "a transaction writes the initial value again, so a read does not show which one it saw. \
+         Write other values, or give no initial value if the history begins by writing it"
     )]
     InitialWritten,
 }

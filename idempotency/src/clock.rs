@@ -110,8 +110,8 @@ pub(crate) const fn instant_of(wall: WallTime) -> Instant {
 /// The wall clock is too far ahead of a store's time: see [`KeyClock::continue_from`].
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[error(
-    "the wall clock shows {wall}, more than {away:?} after the store's last time, {last}. Correct the wall clock; or call \
-     `KeyClock::new` if so much time has passed"
+    "the wall clock shows {wall}, more than {away:?} after the store's last time, {last}. Correct \
+     the wall clock; or call `KeyClock::new` if so much time has passed"
 )]
 pub struct CalendarAhead {
     /// The wall clock.

@@ -388,7 +388,8 @@ pub enum KeyError {
     },
     /// A part contains a byte that it may not.
     #[error(
-        "the {part} of the idempotency key contains byte {byte:#04x} at position {at}; use printable ASCII, and quotes around a header with spaces"
+        "the {part} of the idempotency key contains byte {byte:#04x} at position {at}; use \
+         printable ASCII, and quotes around a header with spaces"
     )]
     Byte {
         /// The part with the byte.
@@ -403,7 +404,8 @@ pub enum KeyError {
     Unclosed,
     /// The header contains an escape other than `\"` and `\\`.
     #[error(
-        "the idempotency key escapes byte {byte:#04x} at position {at}; only \\\" and \\\\ are escapes"
+        "the idempotency key escapes byte {byte:#04x} at position {at}; only \\\" and \\\\ are \
+         escapes"
     )]
     Escape {
         /// The position of the backslash, from 0 for the byte after the opening quote.
@@ -413,7 +415,8 @@ pub enum KeyError {
     },
     /// Something follows the closing quote of the header.
     #[error(
-        "{len} bytes follow the closing quote of the idempotency key; send one key, and escape quotes in it with \\"
+        "{len} bytes follow the closing quote of the idempotency key; send one key, and escape \
+         quotes in it with \\"
     )]
     Trailing {
         /// Number of bytes after the closing quote.

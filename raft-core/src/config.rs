@@ -309,7 +309,8 @@ impl Config {
             ),
             (
                 self.max_command_bytes <= self.max_uncommitted_bytes,
-                "`max_command_bytes` is more than `max_uncommitted_bytes`, so the largest command could never be proposed",
+                "`max_command_bytes` is more than `max_uncommitted_bytes`, so the largest command \
+                 could never be proposed",
             ),
         ];
         match rules.into_iter().find(|(holds, _)| !holds) {

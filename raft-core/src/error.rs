@@ -38,8 +38,8 @@ pub enum ProposeError {
     },
     /// Too many bytes of proposals are not committed yet, or not durable on this node.
     #[error(
-        "{waiting_bytes} bytes of proposals wait for a commit or the disk, the limit is {limit_bytes}; retry later, \
-         or raise `Config::max_uncommitted_bytes`"
+        "{waiting_bytes} bytes of proposals wait for a commit or the disk, the limit is \
+         {limit_bytes}; retry later, or raise `Config::max_uncommitted_bytes`"
     )]
     Full {
         waiting_bytes: usize,
@@ -105,19 +105,22 @@ pub enum ReadError {
 pub enum StartError {
     /// The log contains no membership yet, and this node is not a founder.
     #[error(
-        "{id} is not among the founders; to join a running cluster, start it with `Config::joining`"
+        "{id} is not among the founders; to join a running cluster, start it with \
+         `Config::joining`"
     )]
     NotAMember { id: NodeId },
     /// [`Recovered::memberships`](crate::Recovered::memberships) names an entry outside the log, or
     /// is out of order.
     #[error(
-        "`Recovered::memberships` has entry {index} out of order or outside the log, which ends at {last}"
+        "`Recovered::memberships` has entry {index} out of order or outside the log, which ends \
+         at {last}"
     )]
     MembershipOutsideLog { index: Index, last: Index },
     /// [`Recovered::memberships`](crate::Recovered::memberships) lacks a membership that the log
     /// contains, or has a different one at that entry.
     #[error(
-        "`Recovered::memberships` does not match the membership in entry {index}; list every membership of the log"
+        "`Recovered::memberships` does not match the membership in entry {index}; list every \
+         membership of the log"
     )]
     MembershipMissing { index: Index },
     /// A setting is out of bounds. `what` names the setting and the bound.
@@ -126,21 +129,21 @@ pub enum StartError {
     /// The recovered entries are not consecutive, or contradict
     /// [`Recovered::runs`](crate::Recovered::runs) or [`Recovered::last`](crate::Recovered::last).
     #[error(
-        "the recovered log has entry {found} after {after}: entries are missing or out of order, or \
-         `Recovered::runs` or `Recovered::last` is wrong"
+        "the recovered log has entry {found} after {after}: entries are missing or out of order, \
+         or `Recovered::runs` or `Recovered::last` is wrong"
     )]
     Gap { after: Position, found: Position },
     /// The recovered term is older than the last entry, so the hard state was lost. Without it the
     /// member could vote twice in a term.
     #[error(
-        "the saved term is {term}, but the log ends at {last}: the saved term and vote were lost; replace this \
-         member by a new one with an empty disk"
+        "the saved term is {term}, but the log ends at {last}: the saved term and vote were lost; \
+         replace this member by a new one with an empty disk"
     )]
     TermBehindLog { term: Term, last: Position },
     /// The application has applied entries that the log does not contain.
     #[error(
-        "the application has applied entry {applied}, but the log ends at {last}: the log has lost entries; replace \
-         this member by a new one with an empty disk"
+        "the application has applied entry {applied}, but the log ends at {last}: the log has \
+         lost entries; replace this member by a new one with an empty disk"
     )]
     LogBehindApplication { applied: Index, last: Index },
 }
@@ -168,7 +171,8 @@ pub enum TransferError {
     #[error("the leadership is already being transferred to {to}; wait for the result")]
     Transferring { to: NodeId },
     #[error(
-        "{to} cannot lead: it is a learner, a witness or not a member, or its disk has lost entries"
+        "{to} cannot lead: it is a learner, a witness or not a member, or its disk has lost \
+         entries"
     )]
     CanNotLead { to: NodeId },
     /// The successor has not answered for an election timeout. A transfer would only stop writes
@@ -196,7 +200,8 @@ pub enum InstallError {
     #[error("only a follower installs snapshots, and this node leads or stands for election")]
     NotFollower,
     #[error(
-        "the snapshot is from {found}, but the newest term known here is {newest}; retry when a leader is known"
+        "the snapshot is from {found}, but the newest term known here is {newest}; retry when a \
+         leader is known"
     )]
     UnknownTerm { newest: Term, found: Term },
     #[error("another snapshot is being written; retry after its `Event::Restore`")]
@@ -229,8 +234,8 @@ pub enum ChangeError {
     #[error("the membership change in entry {index} is not committed yet; wait for it")]
     Pending { index: Index },
     #[error(
-        "this change starts from the members of entry {base}, but entry {newest} has changed them; call `Raft::change` \
-         again"
+        "this change starts from the members of entry {base}, but entry {newest} has changed \
+         them; call `Raft::change` again"
     )]
     Stale { base: Index, newest: Index },
     #[error("the membership is joint; leave it first with `Raft::leave_joint`")]
@@ -251,8 +256,8 @@ pub enum ChangeError {
     /// [`Raft::force_membership`](crate::Raft::force_membership) was called on a member that could
     /// not lead the new members.
     #[error(
-        "{id} must be a voter in the membership that it forces, and not a witness; add it to the new voters, or call this \
-         on one of them"
+        "{id} must be a voter in the membership that it forces, and not a witness; add it to the \
+         new voters, or call this on one of them"
     )]
     CanNotLead { id: NodeId },
     /// A new voter is more than [`Config::max_promotion_lag`](crate::Config::max_promotion_lag)
@@ -268,14 +273,15 @@ pub enum ChangeError {
     },
     /// Never returned.
     #[error(
-        "{id} was a founder. To add it again, first start {unmet}, which has never reached this leader, or remove {unmet}; or \
-         add a node with a new id"
+        "{id} was a founder. To add it again, first start {unmet}, which has never reached this \
+         leader, or remove {unmet}; or add a node with a new id"
     )]
     Unmet { id: NodeId, unmet: NodeId },
     /// A witness holds no commands, so it can never become another kind of member. No other member
     /// can become a witness.
     #[error(
-        "{id} cannot stop or start being a witness; remove it, and add a new member with an empty disk"
+        "{id} cannot stop or start being a witness; remove it, and add a new member with an empty \
+         disk"
     )]
     WitnessForGood { id: NodeId },
     #[error(
@@ -287,8 +293,8 @@ pub enum ChangeError {
     /// Without its address in the membership, nobody would connect to the new member. Only a
     /// cluster without an id can have a member that is so old.
     #[error(
-        "cannot record the address of {id}: {member} runs a version that cannot read addresses. First \
-         upgrade {member}, or remove it"
+        "cannot record the address of {id}: {member} runs a version that cannot read addresses. \
+         First upgrade {member}, or remove it"
     )]
     AddressNotRecorded { id: NodeId, member: NodeId },
 }
@@ -299,43 +305,49 @@ pub enum ChangeError {
 #[allow(missing_docs)]
 pub enum RecoverError {
     #[error(
-        "a member knows {leader} as its leader, so a quorum may still work. Remove lost members one by one, or retry later"
+        "a member knows {leader} as its leader, so a quorum may still work. Remove lost members \
+         one by one, or retry later"
     )]
     HasLeader { leader: NodeId },
     #[error(
-        "the members that answer are a quorum, and can elect a leader. Wait for it, then remove lost members one by one"
+        "the members that answer are a quorum, and can elect a leader. Wait for it, then remove \
+         lost members one by one"
     )]
     HasQuorum,
     /// Other members are silent than those that were named as lost.
     #[error(
-        "the members that do not answer are: {}. Start those that are not lost, and name exactly the others",
+        "the members that do not answer are: {}. Start those that are not lost, and name exactly \
+         the others",
         names(silent)
     )]
     OthersAreSilent { silent: Vec<NodeId> },
     #[error(
-        "{newer} has newer entries than this member, which would be lost. Recover the cluster on {newer}"
+        "{newer} has newer entries than this member, which would be lost. Recover the cluster on \
+         {newer}"
     )]
     Behind { newer: NodeId },
     #[error(
-        "this member cannot lead: it is a witness, has not caught up since it joined, or no longer \
-         belongs to the cluster. Recover the cluster on another member, or restore a backup"
+        "this member cannot lead: it is a witness, has not caught up since it joined, or no \
+         longer belongs to the cluster. Recover the cluster on another member, or restore a backup"
     )]
     CanNotLead,
     #[error("{member} runs a version that cannot take part in a recovery. Upgrade it")]
     OldVersion { member: NodeId },
     /// A survivor has stopped answering, or another recovery runs.
     #[error(
-        "not all survivors have voted for this member. Check that they run, and that no earlier recovery still runs; then retry"
+        "not all survivors have voted for this member. Check that they run, and that no earlier \
+         recovery still runs; then retry"
     )]
     Interrupted,
     #[error(
-        "a recovery needs the ids of the disks; call `Raft::identify` first, or use `Raft::force_membership`"
+        "a recovery needs the ids of the disks; call `Raft::identify` first, or use \
+         `Raft::force_membership`"
     )]
     NoIdentity,
     /// Only a driver with a state on disk returns this.
     #[error(
-        "the state on this member's disk has entries that its log has lost. Start a member that has them. If none has, take a \
-         stale backup of this one, and restore that"
+        "the state on this member's disk has entries that its log has lost. Start a member that \
+         has them. If none has, take a stale backup of this one, and restore that"
     )]
     StateIsAhead,
     /// Damage has left no survivor with a log that the cluster could continue.
@@ -416,8 +428,8 @@ pub enum Rejection {
     /// A reachable node was started with other founders. Both lists together could make two
     /// clusters. `peer` is this member itself if its disk has adopted a cluster with `theirs`.
     #[error(
-        "this member was started with the founders {ours}, but {peer} with {theirs}; use the same list on all founders, or \
-         empty its directory, and let it join the running cluster"
+        "this member was started with the founders {ours}, but {peer} with {theirs}; use the same \
+         list on all founders, or empty its directory, and let it join the running cluster"
     )]
     OtherFounders {
         peer: NodeId,
@@ -427,8 +439,8 @@ pub enum Rejection {
     /// This member took part on another disk before. Its vote and the entries that it acknowledged
     /// are lost.
     #[error(
-        "this member runs on disk {found}, but {peer} knows it on disk {known}: its votes are lost, so it must not vote. \
-         Remove it from the cluster, then add it again, or a new member"
+        "this member runs on disk {found}, but {peer} knows it on disk {known}: its votes are \
+         lost, so it must not vote. Remove it from the cluster, then add it again, or a new member"
     )]
     OtherDisk {
         peer: NodeId,
@@ -436,7 +448,8 @@ pub enum Rejection {
         known: DiskId,
     },
     #[error(
-        "{by} says that this member was removed from the cluster; to take part again, add it as a new member with an empty disk"
+        "{by} says that this member was removed from the cluster; to take part again, add it as a \
+         new member with an empty disk"
     )]
     Removed { by: NodeId },
 }

@@ -214,7 +214,9 @@ pub struct Report {
 pub enum Violation {
     /// The same calls had different results.
     #[error(
-        "step {step}, {node}: two equal runs differ, so the state depends on more than the calls; look for a clock, randomness, hash order, or state that clones share\n first: {first}\nsecond: {second}"
+        "step {step}, {node}: two equal runs differ, so the state depends on more than the calls; \
+         look for a clock, randomness, hash order, or state that clones share\n first: \
+         {first}\nsecond: {second}"
     )]
     Diverged {
         step: u64,
@@ -236,7 +238,8 @@ pub enum Violation {
     },
     /// `poll_timeout` is not later than the time that was passed to `handle_timeout`.
     #[error(
-        "step {step}, {node}: after handle_timeout({now}), poll_timeout still returns {deadline}, so a driver would spin"
+        "step {step}, {node}: after handle_timeout({now}), poll_timeout still returns {deadline}, \
+         so a driver would spin"
     )]
     DeadlineStays {
         step: u64,
@@ -246,7 +249,8 @@ pub enum Violation {
     },
     /// The polls return results without end.
     #[error(
-        "step {step}, {node}: the polls returned {outputs} results without a call and have more, so a driver would never wait"
+        "step {step}, {node}: the polls returned {outputs} results without a call and have more, \
+         so a driver would never wait"
     )]
     Endless {
         step: u64,
@@ -255,7 +259,8 @@ pub enum Violation {
     },
     /// The receipts of writes do not grow.
     #[error(
-        "step {step}, {node}: a write has receipt {after}, but the write before has {before}; receipts must grow"
+        "step {step}, {node}: a write has receipt {after}, but the write before has {before}; \
+         receipts must grow"
     )]
     ReceiptOrder {
         step: u64,

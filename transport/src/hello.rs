@@ -258,7 +258,8 @@ pub enum HelloError {
     },
     /// The hello has a layout that this node does not know.
     #[error(
-        "the peer's hello has layout {layout}, the newest known here is {newest}; upgrade this node"
+        "the peer's hello has layout {layout}, the newest known here is {newest}; upgrade this \
+         node"
     )]
     UnknownLayout { layout: u8, newest: u8 },
     /// The checksum is wrong.
@@ -271,7 +272,8 @@ pub enum HelloError {
     UnknownGroup { group: u8 },
     /// The peer belongs to another cluster.
     #[error(
-        "the peer belongs to cluster {found:#x}, this node to {expected:#x}; correct the cluster id or the address"
+        "the peer belongs to cluster {found:#x}, this node to {expected:#x}; correct the cluster \
+         id or the address"
     )]
     WrongCluster {
         /// This node's cluster.
@@ -281,7 +283,8 @@ pub enum HelloError {
     },
     /// Another node answers than the one that was dialed.
     #[error(
-        "{found} answers at the address of {expected}; correct the address of {expected} on this node"
+        "{found} answers at the address of {expected}; correct the address of {expected} on this \
+         node"
     )]
     WrongNode {
         /// The node that was dialed.
@@ -301,7 +304,8 @@ pub enum HelloError {
     },
     /// The peer has this node's id.
     #[error(
-        "the peer is {node}, and so is this node; look for an address that leads back here, or for two nodes with the same id"
+        "the peer is {node}, and so is this node; look for an address that leads back here, or \
+         for two nodes with the same id"
     )]
     FromSelf { node: NodeId },
     /// The nodes support no common message version.

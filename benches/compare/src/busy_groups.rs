@@ -14,8 +14,9 @@ static COMMAND: [u8; 256] = [1; 256];
 
 pub(crate) fn report(arguments: &Arguments) {
     table::report(
-        "Nanoseconds per command of 256 bytes, until all three members of its group have applied it. 1,024 commands at a time go to \
-         random groups.\nThe cores share one thread. Messages and disks take no time, and there are no heartbeats.",
+        "Nanoseconds per command of 256 bytes, until all three members of its group have applied \
+         it. 1,024 commands at a time go to random groups.\nThe cores share one thread. Messages \
+         and disks take no time, and there are no heartbeats.",
         [1, 48, 10_000].map(table).into(),
         arguments,
     );

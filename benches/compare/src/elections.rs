@@ -27,10 +27,11 @@ struct Election {
 
 pub(crate) fn report(arguments: &Arguments) {
     arguments.output.explain(&format!(
-        "The leader is disconnected, and the other members elect a new one. They run in one thread.\n\
-         The time ends when they have applied the first entry of the new leader. For Quorate, it starts at the election\n\
-         timeout. For raft-rs, it includes the calls that count ticks up to that timeout.\n\
-         Both use pre-vote and check-quorum. Each system has {} elections, in turn.",
+        "The leader is disconnected, and the other members elect a new one. They run in one \
+         thread.\nThe time ends when they have applied the first entry of the new leader. For \
+         Quorate, it starts at the election\ntimeout. For raft-rs, it includes the calls that \
+         count ticks up to that timeout.\nBoth use pre-vote and check-quorum. Each system has {} \
+         elections, in turn.",
         arguments.trials
     ));
     for &members in &arguments.members {

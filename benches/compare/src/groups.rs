@@ -41,9 +41,9 @@ pub(crate) fn report(arguments: &Arguments, meter: Option<Meter>) {
         output,
     } = *arguments;
     output.explain(&format!(
-        "{groups} idle groups of three members in one thread.\n\
-         Processor time per group and heartbeat interval, for the ticks, heartbeats and answers of all members.\n\
-         Each system has {rounds} intervals, in turn."
+        "{groups} idle groups of three members in one thread.\nProcessor time per group and \
+         heartbeat interval, for the ticks, heartbeats and answers of all members.\nEach system \
+         has {rounds} intervals, in turn."
     ));
     let mut systems = systems(groups, meter);
     for _ in 0..rounds {

@@ -32,8 +32,9 @@ pub(crate) struct Arguments {
 
 pub(crate) fn report(arguments: &Arguments, meter: Option<Meter>) {
     arguments.output.explain(&format!(
-        "{} transactions over lists by {PROCESSES} clients: the processor time of {} runs in turn, and the peak memory of the\n\
-         check, without the history. Quorate judges 30 promises, and adya strict serializability.",
+        "{} transactions over lists by {PROCESSES} clients: the processor time of {} runs in \
+         turn, and the peak memory of the\ncheck, without the history. Quorate judges 30 \
+         promises, and adya strict serializability.",
         arguments.transactions, arguments.runs
     ));
     if meter.is_none() {

@@ -25,10 +25,11 @@ type Addresses = BTreeMap<NodeId, String>;
 
 pub(crate) fn report(arguments: &table::Arguments) {
     let what = format!(
-        "Microseconds per write. Each caller is a task that writes on the leader, and waits for the response.\n\
-         Three members run in one process, each on a thread of its own, and talk over loopback TCP. Log files are in {}.\n\n  \
-           quorate, Member::write    commands and responses with serde, exactly once\n  \
-           floor, Node::propose      commands of 16 bytes, encoded by hand; a retry may run twice\n",
+        "Microseconds per write. Each caller is a task that writes on the leader, and waits for \
+         the response.\nThree members run in one process, each on a thread of its own, and talk \
+         over loopback TCP. Log files are in {}.\n\n  quorate, Member::write    commands and \
+         responses with serde, exactly once\n  floor, Node::propose      commands of 16 bytes, \
+         encoded by hand; a retry may run twice\n",
         log_folder().display()
     );
     let tables = [("1 caller", 1), ("64 callers", 64)].map(|(title, callers)| Table {

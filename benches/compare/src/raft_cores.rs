@@ -42,9 +42,9 @@ pub(crate) fn report(arguments: &Arguments) {
         ..
     } = *arguments;
     output.explain(&format!(
-        "Nanoseconds per entry, from its proposal until all members have applied it.\n\
-         All members run in one thread; network and disks take no time.\n\
-         Each system has {runs} runs of about {millis} ms, in turn. The ratio is its median divided by Quorate's."
+        "Nanoseconds per entry, from its proposal until all members have applied it.\nAll members \
+         run in one thread; network and disks take no time.\nEach system has {runs} runs of about \
+         {millis} ms, in turn. The ratio is its median divided by Quorate's."
     ));
     for &members in &arguments.members {
         for &payload in &arguments.payload {

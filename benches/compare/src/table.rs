@@ -45,8 +45,8 @@ fn report_in(unit: &str, nanos: f64, what: &str, tables: Vec<Table>, arguments: 
         ..
     } = *arguments;
     output.explain(&format!(
-        "{what}\n\
-         Each system has {runs} runs of about {millis} ms, in turn. The ratio is its median divided by Quorate's."
+        "{what}\nEach system has {runs} runs of about {millis} ms, in turn. The ratio is its \
+         median divided by Quorate's."
     ));
     for Table { title, systems } in tables {
         if title.contains(&arguments.only) {

@@ -62,7 +62,10 @@ impl Counts {
             .env(variable, "1")
             .output()
             .map_err(|error| {
-                format!("cannot start valgrind: {error}. Install it, for example with `apt-get install valgrind`")
+                format!(
+                    "cannot start valgrind: {error}. Install it, for example with `apt-get \
+                     install valgrind`"
+                )
             })?;
         if !output.status.success() {
             let said = String::from_utf8_lossy(&output.stderr);
@@ -130,7 +133,8 @@ impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "# Instructions and allocations of one call. Written by `cargo run --profile bench -p quorate-counts -- --accept`."
+            "# Instructions and allocations of one call. Written by `cargo run --profile bench -p \
+             quorate-counts -- --accept`."
         )?;
         for (name, count) in &self.0 {
             let Count {
@@ -154,7 +158,8 @@ impl Count {
             return None;
         }
         let what = format!(
-            "{name}: {:.1} instructions instead of {:.1} ({:+.1} %), {:.2} allocations instead of {:.2}",
+            "{name}: {:.1} instructions instead of {:.1} ({:+.1} %), {:.2} allocations instead of \
+             {:.2}",
             self.instructions,
             accepted.instructions,
             100.0 * instructions,
@@ -212,7 +217,8 @@ mod tests {
     fn three_percent_are_allowed_in_both_directions() {
         assert_eq!(differences("102\t1\ta", "100\t1\ta"), []);
         assert_eq!(differences("98\t1\ta", "100\t1\ta"), []);
-        let worse = "WORSE  a: 104.0 instructions instead of 100.0 (+4.0 %), 1.00 allocations instead of 1.00";
+        let worse = "WORSE  a: 104.0 instructions instead of 100.0 (+4.0 %), 1.00 allocations \
+                     instead of 1.00";
         assert_eq!(
             differences("104\t1\ta", "100\t1\ta"),
             [(true, worse.into())]

@@ -65,8 +65,8 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     }
     if differences.iter().any(|difference| difference.is_worse) {
         println!(
-            "\nMake these paths as cheap as before. If the cost is worth it, say why in the commit and accept it:\n    \
-             cargo run --profile bench -p quorate-counts -- --accept"
+            "\nMake these paths as cheap as before. If the cost is worth it, say why in the \
+             commit and accept it:\n    cargo run --profile bench -p quorate-counts -- --accept"
         );
         return Ok(ExitCode::FAILURE);
     }

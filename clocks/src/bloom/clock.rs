@@ -153,7 +153,8 @@ impl<const ROWS: usize, const WIDTH: usize> BloomClock<ROWS, WIDTH> {
 /// ```
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error(
-    "the Bloom clock of {actor} cannot count past {}: a peer sent an invalid stamp; drop the message",
+    "the Bloom clock of {actor} cannot count past {}: a peer sent an invalid stamp; drop the \
+     message",
     u64::MAX
 )]
 #[non_exhaustive]
@@ -185,8 +186,9 @@ pub enum BloomReceiveError {
     /// The stamp has our identity, but we did not issue it: we lost our state, or another process
     /// uses our identity. If we continued to count, the events of both would look the same.
     #[error(
-        "{actor} has stamped {ours} events, and received a stamp for its event {theirs} that it did not issue: it lost its \
-         state, or another process uses its identity; continue as its next incarnation"
+        "{actor} has stamped {ours} events, and received a stamp for its event {theirs} that it \
+         did not issue: it lost its state, or another process uses its identity; continue as its \
+         next incarnation"
     )]
     NotOurs {
         /// Our identity.

@@ -25,7 +25,8 @@ pub enum BroadcastError {
     },
     /// The message exceeds the limits.
     #[error(
-        "cannot broadcast: the message has {size} bytes, and the limit is {limit}; split it, or raise the limits"
+        "cannot broadcast: the message has {size} bytes, and the limit is {limit}; split it, or \
+         raise the limits"
     )]
     TooLarge {
         /// The [size](crate::BroadcastMessage::size) of the message.
@@ -35,8 +36,8 @@ pub enum BroadcastError {
     },
     /// Too many of our messages were not acknowledged by all members yet.
     #[error(
-        "cannot broadcast: {messages} messages with {bytes} bytes were not acknowledged by all members; wait for {slowest}, \
-         or remove it"
+        "cannot broadcast: {messages} messages with {bytes} bytes were not acknowledged by all \
+         members; wait for {slowest}, or remove it"
     )]
     Backlog {
         /// The number of unacknowledged messages.
@@ -48,7 +49,8 @@ pub enum BroadcastError {
     },
     /// We have sent `u64::MAX` messages.
     #[error(
-        "cannot broadcast: {me} has sent the maximum number of messages; join as its next incarnation"
+        "cannot broadcast: {me} has sent the maximum number of messages; join as its next \
+         incarnation"
     )]
     Exhausted {
         /// Our identity.
@@ -65,7 +67,8 @@ pub enum BroadcastError {
 pub enum BroadcastReceiveError {
     /// The sender never was a member.
     #[error(
-        "{sender} is not a member: drop the message, or add the sender with join and request the message again"
+        "{sender} is not a member: drop the message, or add the sender with join and request the \
+         message again"
     )]
     Unknown {
         /// The sender of the message.
@@ -81,8 +84,8 @@ pub enum BroadcastReceiveError {
     },
     /// The message depends on one from an actor that never was a member.
     #[error(
-        "message {message} depends on a message of {actor}, which is not a member: add it with join, and request the message \
-         again"
+        "message {message} depends on a message of {actor}, which is not a member: add it with \
+         join, and request the message again"
     )]
     UnknownCause {
         /// The refused message.
@@ -92,7 +95,8 @@ pub enum BroadcastReceiveError {
     },
     /// The message depends on one that does not count, because its sender has left.
     #[error(
-        "dropped message {message}: it depends on message {cause}, whose sender left after {last} messages"
+        "dropped message {message}: it depends on message {cause}, whose sender left after {last} \
+         messages"
     )]
     BeyondLast {
         /// The refused message.
@@ -105,8 +109,8 @@ pub enum BroadcastReceiveError {
     /// The message depends on one of ours that we have not sent. We lost our state, or another
     /// process uses our identity.
     #[error(
-        "{sender} has seen our message {seen}, but we have sent only {sent}: our state was lost, or another process uses our \
-         identity; stop, and join as the next incarnation"
+        "{sender} has seen our message {seen}, but we have sent only {sent}: our state was lost, \
+         or another process uses our identity; stop, and join as the next incarnation"
     )]
     Amnesia {
         /// The sender of the refused message.
@@ -118,7 +122,8 @@ pub enum BroadcastReceiveError {
     },
     /// A different message has the same name, so two processes use the sender's identity.
     #[error(
-        "there are two different messages {message}: two processes use the same identity; stop one of them"
+        "there are two different messages {message}: two processes use the same identity; stop \
+         one of them"
     )]
     Conflict {
         /// The name of both messages.
@@ -126,7 +131,8 @@ pub enum BroadcastReceiveError {
     },
     /// The message exceeds the limits.
     #[error(
-        "message {message} has {size} bytes, and the limit is {limit}: use the same limits on all members"
+        "message {message} has {size} bytes, and the limit is {limit}: use the same limits on all \
+         members"
     )]
     TooLarge {
         /// The refused message.
@@ -138,8 +144,8 @@ pub enum BroadcastReceiveError {
     },
     /// The message must wait for earlier ones, and there is no room to keep it until they arrive.
     #[error(
-        "no room to buffer the message: {messages} messages of {sender} with {bytes} bytes wait for earlier ones; request \
-         those first, and {again} later"
+        "no room to buffer the message: {messages} messages of {sender} with {bytes} bytes wait \
+         for earlier ones; request those first, and {again} later"
     )]
     Overflow {
         /// The sender whose messages fill the buffer.
@@ -164,8 +170,9 @@ pub enum BroadcastAcknowledgeError {
     /// It includes a message that we should know, but do not. We lost our state, or another process
     /// uses our identity.
     #[error(
-        "{from} has seen message {seen}, but we know only {known} messages of that sender: our state was lost, or another \
-         process uses our identity; stop, and join as the next incarnation"
+        "{from} has seen message {seen}, but we know only {known} messages of that sender: our \
+         state was lost, or another process uses our identity; stop, and join as the next \
+         incarnation"
     )]
     Amnesia {
         /// The member that has seen the message.

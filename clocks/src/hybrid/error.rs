@@ -43,8 +43,8 @@ pub enum HybridNowError<const COUNTER_BITS: u32 = 16> {
     /// The wall clock shows a date that does not fit a stamp with this counter size. Cannot happen
     /// with the default size.
     #[error(
-        "the wall clock shows {wall}, but hybrid stamps with {COUNTER_BITS} counter bits end at {limit}: check the wall \
-         clock, or use fewer counter bits"
+        "the wall clock shows {wall}, but hybrid stamps with {COUNTER_BITS} counter bits end at \
+         {limit}: check the wall clock, or use fewer counter bits"
     )]
     OutOfRange {
         /// The date that the wall clock shows.
@@ -56,8 +56,8 @@ pub enum HybridNowError<const COUNTER_BITS: u32 = 16> {
     /// [`DurableHybridClock`](crate::DurableHybridClock), return this. Store the bound that
     /// `poll_write` returns, pass it to `handle_written`, and retry.
     #[error(
-        "the next hybrid stamp is {needed}, but the durable bound is {bound}: store the bound that poll_write returns, \
-         call handle_written, and retry"
+        "the next hybrid stamp is {needed}, but the durable bound is {bound}: store the bound \
+         that poll_write returns, call handle_written, and retry"
     )]
     PersistFirst {
         /// The next stamp.

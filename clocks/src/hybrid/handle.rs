@@ -146,7 +146,8 @@ where
 /// All handles of a [`ShardedHybridClock`] are in use.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error(
-    "all {handles} handles of the hybrid clock are in use: drop one, or create the clock with more (at most {MAX_HANDLES})"
+    "all {handles} handles of the hybrid clock are in use: drop one, or create the clock with \
+     more (at most {MAX_HANDLES})"
 )]
 #[non_exhaustive]
 pub struct HandlesTaken {

@@ -209,7 +209,8 @@ pub enum ParseStampError {
     Form,
     /// A number is too large for this counter size.
     #[error(
-        "the hybrid stamp is too large: the limits are {max_millis} milliseconds and a counter of {max_counter}"
+        "the hybrid stamp is too large: the limits are {max_millis} milliseconds and a counter of \
+         {max_counter}"
     )]
     OutOfRange { max_millis: u64, max_counter: u32 },
 }

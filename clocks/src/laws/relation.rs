@@ -52,7 +52,8 @@ fn check_transitive<C: Causality + Debug>(a: &C, b: &C, c: &C) -> Result<(), Bro
         Some(relation) if relation != expected => Err(Broken {
             law: "transitivity",
             what: format!(
-                "{a:?} is {first} {b:?}, which is {second} {c:?}, and the first is {relation} the last"
+                "{a:?} is {first} {b:?}, which is {second} {c:?}, and the first is {relation} the \
+                 last"
             ),
         }),
         _ => Ok(()),

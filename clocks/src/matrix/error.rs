@@ -14,8 +14,8 @@ pub enum MatrixRecordError {
     Removed { member: Actor, last: u64 },
     /// A member has seen an event of a removed member that does not count.
     #[error(
-        "{member} has seen event {seen} of {removed}, which was removed after {last} events: restart {member} from a \
-         snapshot"
+        "{member} has seen event {seen} of {removed}, which was removed after {last} events: \
+         restart {member} from a snapshot"
     )]
     BeyondLast {
         member: Actor,
@@ -38,8 +38,8 @@ pub enum MatrixJoinError {
     Removed { member: Actor, last: u64 },
     /// The start lacks events that all members have seen and may have forgotten.
     #[error(
-        "{member} cannot join with {start} events of {of}: all members have seen {stable}, and may have forgotten them; \
-         start from a newer snapshot"
+        "{member} cannot join with {start} events of {of}: all members have seen {stable}, and \
+         may have forgotten them; start from a newer snapshot"
     )]
     BehindStable {
         member: Actor,
@@ -49,8 +49,8 @@ pub enum MatrixJoinError {
     },
     /// The start includes an event of a removed member that does not count.
     #[error(
-        "{member} cannot join with event {seen} of {removed}, which was removed after {last} events: start from the \
-         snapshot of a member"
+        "{member} cannot join with event {seen} of {removed}, which was removed after {last} \
+         events: start from the snapshot of a member"
     )]
     BeyondLast {
         member: Actor,
@@ -73,7 +73,8 @@ pub enum MatrixRemoveError {
     Removed { member: Actor, last: u64 },
     /// Another member has seen an event that would not count.
     #[error(
-        "cannot remove {member} after {last} events: {seen_by} has seen {seen}; use the largest count that any member has"
+        "cannot remove {member} after {last} events: {seen_by} has seen {seen}; use the largest \
+         count that any member has"
     )]
     Behind {
         member: Actor,
@@ -85,8 +86,8 @@ pub enum MatrixRemoveError {
     OnlyMember { member: Actor },
     /// The limit applies to removed members that are remembered.
     #[error(
-        "cannot remove {member}: {limit} removed members are remembered already; call forget for those whose events are \
-         stable"
+        "cannot remove {member}: {limit} removed members are remembered already; call forget for \
+         those whose events are stable"
     )]
     TooMany { member: Actor, limit: usize },
 }

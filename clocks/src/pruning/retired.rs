@@ -306,8 +306,8 @@ pub enum RetireError {
     /// Two certificates, or a certificate and the log of removals, have different event counts for
     /// an actor.
     #[error(
-        "cannot retire {actor}: it has {last} events according to one source and {known} according to another; use \
-         certificates and removals of one group only"
+        "cannot retire {actor}: it has {last} events according to one source and {known} \
+         according to another; use certificates and removals of one group only"
     )]
     Differs {
         /// The actor.
@@ -326,8 +326,8 @@ pub enum PruneError {
     /// The vector has more events of a retired actor than that actor had, so a process still uses
     /// its identity.
     #[error(
-        "{actor} retired after {last} events, but the vector has {seen}: the process that still uses this identity must \
-         continue as a new incarnation"
+        "{actor} retired after {last} events, but the vector has {seen}: the process that still \
+         uses this identity must continue as a new incarnation"
     )]
     Beyond {
         /// The retired actor.
@@ -346,7 +346,8 @@ pub enum PruneError {
 pub enum RestoreError {
     /// The vector was pruned with a table that is no earlier state of this one.
     #[error(
-        "the vector was pruned with the unknown table {table:016x}: get the table from the node that pruned it"
+        "the vector was pruned with the unknown table {table:016x}: get the table from the node \
+         that pruned it"
     )]
     OtherTable { table: u64 },
     /// The vector's entries for an actor are impossible with its table.

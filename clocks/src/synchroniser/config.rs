@@ -151,7 +151,8 @@ pub enum TimeSyncConfigError {
     Twice { r#source: NodeId },
     /// The wrong sources could outvote the others.
     #[error(
-        "{faulty} wrong sources could outvote the others: with {sources} sources, allow fewer than half"
+        "{faulty} wrong sources could outvote the others: with {sources} sources, allow fewer \
+         than half"
     )]
     TooManyFaulty { faulty: usize, sources: usize },
 }

@@ -70,12 +70,14 @@ impl fmt::Display for TimeEvent {
                 disagreement,
             } => write!(
                 f,
-                "{source} contradicts its earlier answers by {:?}: its clock was set, or drifts by more than the limit",
+                "{source} contradicts its earlier answers by {:?}: its clock was set, or drifts \
+                 by more than the limit",
                 disagreement.distance()
             ),
             Self::NoAgreement { answered, faulty } => write!(
                 f,
-                "{answered} time sources answered, but more than {faulty} of them are wrong: check their clocks"
+                "{answered} time sources answered, but more than {faulty} of them are wrong: \
+                 check their clocks"
             ),
             Self::Disagreement(disagreement) => disagreement.fmt(f),
             Self::Stepped(disagreement) => write!(

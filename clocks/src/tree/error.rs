@@ -27,8 +27,9 @@ use super::step::{Leaf, width};
 /// ```
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error(
-    "this stamp has counted to {ours} within its id, but others know of a count of {theirs}: the stamp is older than what \
-     it has sent, or its id has a second owner; drop it and fork the stamp of another member"
+    "this stamp has counted to {ours} within its id, but others know of a count of {theirs}: the \
+     stamp is older than what it has sent, or its id has a second owner; drop it and fork the \
+     stamp of another member"
 )]
 #[non_exhaustive]
 pub struct TreeAmnesia {
@@ -80,8 +81,8 @@ pub enum TreeReceiveError {
 /// ```
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error(
-    "an interval tree clock cannot count past {limit}: the stamp was decoded from invalid bytes; drop it and fork the stamp \
-     of another member"
+    "an interval tree clock cannot count past {limit}: the stamp was decoded from invalid bytes; \
+     drop it and fork the stamp of another member"
 )]
 #[non_exhaustive]
 pub struct TreeExhausted {

@@ -88,8 +88,8 @@ impl Gap {
 /// ```
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error(
-    "{actor} knows {ours} of its own events, but others know {theirs}: it lost its state, or another process uses its \
-     identity; continue as its next incarnation"
+    "{actor} knows {ours} of its own events, but others know {theirs}: it lost its state, or \
+     another process uses its identity; continue as its next incarnation"
 )]
 #[non_exhaustive]
 pub struct Amnesia {

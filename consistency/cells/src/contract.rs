@@ -141,7 +141,8 @@ pub enum Violation {
     },
     /// The cell was deleted before the time of its last write was over.
     #[error(
-        "a cell that was last written to be kept {keep} was deleted; each write must set the time again"
+        "a cell that was last written to be kept {keep} was deleted; each write must set the time \
+         again"
     )]
     NotKept { keep: &'static str },
     /// The cell is still there long after its time was over.
@@ -149,7 +150,8 @@ pub enum Violation {
     NeverDeleted { keep: Duration, waited: Duration },
     /// A read returned older content than an earlier answer.
     #[error(
-        "{what} returned the count {found} after a write of {written} was done; read from the primary, and compare and write in one atomic step"
+        "{what} returned the count {found} after a write of {written} was done; read from the \
+         primary, and compare and write in one atomic step"
     )]
     OldRead {
         what: &'static str,
@@ -161,12 +163,14 @@ pub enum Violation {
     LostUpdate { writes: u64, count: u64 },
     /// The cell was gone before its [`keep`](Swap::keep) had passed.
     #[error(
-        "a cell that had to be kept for {keep:?} was gone after {after:?}; count from the last write, check the unit, and round up"
+        "a cell that had to be kept for {keep:?} was gone after {after:?}; count from the last \
+         write, check the unit, and round up"
     )]
     DeletedEarly { keep: Duration, after: Duration },
     /// The times in two answers do not fit the time that passed between the calls.
     #[error(
-        "the store's clock went from {earlier:?} to {later:?} while {least:?} to {most:?} passed; read the clock during each call, to the millisecond, and check the unit"
+        "the store's clock went from {earlier:?} to {later:?} while {least:?} to {most:?} passed; \
+         read the clock during each call, to the millisecond, and check the unit"
     )]
     WrongTime {
         earlier: WallTime,

@@ -149,8 +149,8 @@ pub enum FenceError<E> {
     },
     /// The name of the resource or the token does not fit into the table.
     #[error(
-        "cannot raise a fence with a name of {size} bytes to token {token}: a name has at most {MAX_KEY_BYTES} bytes, and a token is \
-         from 1 to 2^63 - 1"
+        "cannot raise a fence with a name of {size} bytes to token {token}: a name has at most \
+         {MAX_KEY_BYTES} bytes, and a token is from 1 to 2^63 - 1"
     )]
     #[non_exhaustive]
     #[allow(missing_docs)]
@@ -169,11 +169,12 @@ impl<E> From<E> for FenceError<E> {
 
 fn cause(token: u64, newest: u64) -> &'static str {
     if newest > token {
-        "A newer holder has raised the fence. If new holders are refused too, the store of the leases has lost writes and its clock \
-         is behind"
+        "A newer holder has raised the fence. If new holders are refused too, the store of the \
+         leases has lost writes and its clock is behind"
     } else if newest == token {
         "Another grant has the same token, because the store of the leases has lost writes"
     } else {
-        "The fence went back, because its database has lost writes or its row was changed or deleted"
+        "The fence went back, because its database has lost writes or its row was changed or \
+         deleted"
     }
 }

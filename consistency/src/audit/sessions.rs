@@ -58,8 +58,8 @@ impl<K: fmt::Debug> fmt::Display for SessionViolation<K> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "session {} broke {} on {:?}: operation {} had revision {}, but the later operation {} has revision \
-             {}",
+            "session {} broke {} on {:?}: operation {} had revision {}, but the later operation \
+             {} has revision {}",
             self.later.session,
             self.guarantee,
             self.later.key,

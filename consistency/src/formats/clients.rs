@@ -87,7 +87,8 @@ impl Clients {
         if is_operation() {
             return self.dismissed.get(name).map_or(Ok(false), |other| {
                 let reason = format!(
-                    "process {name} is a client, but its event in line {} is no operation; remove that event, or give it another :process",
+                    "process {name} is a client, but its event in line {} is no operation; remove \
+                     that event, or give it another :process",
                     other.line
                 );
                 Err(meaningless(place, reason))

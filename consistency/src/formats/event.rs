@@ -116,7 +116,8 @@ impl OnlyKey {
             return Ok(());
         }
         let reason = format!(
-            "found the :key {key} after the :key {first} in line {}, but this check would mix them up; write a file for each :key",
+            "found the :key {key} after the :key {first} in line {}, but this check would mix \
+             them up; write a file for each :key",
             other.line
         );
         Err(meaningless(place, reason))

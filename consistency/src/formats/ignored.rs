@@ -141,7 +141,10 @@ impl fmt::Display for Ignored {
             self.order.then(|| order.into()),
             self.time.map(|place| {
                 let line = place.line;
-                format!("the times of the events (the :time in line {line} contradicts the :index, which was used)")
+                format!(
+                    "the times of the events (the :time in line {line} contradicts the :index, \
+                     which was used)"
+                )
             }),
         ];
         f.write_str(&parts.into_iter().flatten().collect::<Vec<_>>().join(", "))

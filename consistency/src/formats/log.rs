@@ -116,7 +116,8 @@ pub(super) fn next_in_log<R: BufRead>(
     Ok(None)
 }
 
-const FORM: &str = "expected an event with a process, a type, a function and a value, such as `0 :invoke :read nil`";
+const FORM: &str = "expected an event with a process, a type, a function and a value, such as `0 \
+                    :invoke :read nil`";
 
 /// Reads an event; `None` if it is one of the nemesis.
 fn read(

@@ -238,7 +238,8 @@ pub fn read_events_with_origins<M: EventModel>(
             origins.lines.push(place.line);
             if open.insert(process, (history.len(), event)).is_some() {
                 return Err(wrong(format!(
-                    "process {} starts an operation before its last one has ended; give each client its own :process",
+                    "process {} starts an operation before its last one has ended; give each \
+                     client its own :process",
                     name()
                 )));
             }
@@ -274,7 +275,8 @@ pub fn read_events_with_origins<M: EventModel>(
             if event.kind == EventKind::Ok && !model.uses_answer(&operation.input, &event) {
                 if denies(&asked.value, &event.value) {
                     return Err(wrong(format!(
-                        "the answer to :{} is {}, but its :type is :ok; end an operation that had no effect with :fail",
+                        "the answer to :{} is {}, but its :type is :ok; end an operation that had \
+                         no effect with :fail",
                         event.function, event.value
                     )));
                 }

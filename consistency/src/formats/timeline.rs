@@ -114,7 +114,8 @@ impl Timeline {
             self.are_requests_mixed = true;
             self.contradiction.get_or_insert_with(|| {
                 let reason = format!(
-                    "the event with :index {index} stands after :index {last}; sort the events by :index"
+                    "the event with :index {index} stands after :index {last}; sort the events by \
+                     :index"
                 );
                 (place, reason)
             });
@@ -135,8 +136,8 @@ impl Timeline {
             self.refusal = Some(meaningless(
                 place,
                 format!(
-                    "process {} goes back in time: this :time is before that in line {}; give each client its own \
-                     :process, and read all times from one monotonic clock",
+                    "process {} goes back in time: this :time is before that in line {}; give \
+                     each client its own :process, and read all times from one monotonic clock",
                     clients.name(process),
                     other.line
                 ),

@@ -65,11 +65,13 @@ pub enum Unusable {
         operation: usize,
     },
     #[error(
-        "transaction {operation} needs one answer for each action: `Done` for a write, and a value or list for a read"
+        "transaction {operation} needs one answer for each action: `Done` for a write, and a \
+         value or list for a read"
     )]
     Answers { operation: usize },
     #[error(
-        "transaction {operation} returned before it was called. Record both times with one monotonic clock"
+        "transaction {operation} returned before it was called. Record both times with one \
+         monotonic clock"
     )]
     ReturnsBeforeCall { operation: usize },
     #[error("the history has more than a billion actions. Check it in parts")]

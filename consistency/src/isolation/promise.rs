@@ -179,9 +179,10 @@ pub struct UnknownPromise(pub String);
 fn instead_of(name: &str) -> &'static str {
     match split(&plain(name)).1 {
         "repeatable read" | "pl 2.99" => {
-            "means different things in different databases. Use snapshot-isolation for PostgreSQL. Use read-committed for MySQL, which \
-             allows lost updates and read skew at this level. Use serializable for the level of Elle and SQL Server, which differs \
-             from it only in phantoms"
+            "means different things in different databases. Use snapshot-isolation for PostgreSQL. \
+             Use read-committed for MySQL, which allows lost updates and read skew at this level. \
+             Use serializable for the level of Elle and SQL Server, which differs from it only in \
+             phantoms"
         }
         "linearizable" | "linearizability" => {
             "is a promise about single operations. Use strict-serializable for transactions"
@@ -200,9 +201,11 @@ fn instead_of(name: &str) -> &'static str {
             "is not checked alone. Use serializable, which includes it"
         }
         _ => {
-            "is no promise about transactions. Use read uncommitted, read committed, monotonic view, read atomic, PRAM, causal, \
-             prefix, parallel snapshot isolation, snapshot isolation, serializable, sequential or strict serializable. Put \
-             \"strong session\" before a level to demand the order of each process, or \"strong\" to demand the order in real time"
+            "is no promise about transactions. Use read uncommitted, read committed, monotonic \
+             view, read atomic, PRAM, causal, prefix, parallel snapshot isolation, snapshot \
+             isolation, serializable, sequential or strict serializable. Put \"strong session\" \
+             before a level to demand the order of each process, or \"strong\" to demand the order \
+             in real time"
         }
     }
 }

@@ -21,8 +21,8 @@ impl Sessions {
     pub(super) fn check<I, O>(&mut self, record: &Record<I, O>) -> Result<(), String> {
         if let Some(level) = record.level.filter(|level| !level.is_linearizable()) {
             return Err(format!(
-                "the transaction has the \"level\" {level}, but all transactions of a file must keep the same promise; \
-                 remove the field, or the transaction"
+                "the transaction has the \"level\" {level}, but all transactions of a file must \
+                 keep the same promise; remove the field, or the transaction"
             ));
         }
         let (process, Some(session)) = (record.operation.process, record.session) else {
@@ -32,8 +32,8 @@ impl Sessions {
             || *self.process_of.entry(session).or_insert(process) != process
         {
             return Err(format!(
-                "process {process} has session {session}, but one of them was used with another; give each \"session\" \
-                 its own \"process\""
+                "process {process} has session {session}, but one of them was used with another; \
+                 give each \"session\" its own \"process\""
             ));
         }
         Ok(())

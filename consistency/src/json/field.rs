@@ -208,7 +208,8 @@ impl<'de> Visitor<'de> for BytesVisitor {
     fn visit_f64<E: Error>(self, number: f64) -> Result<Bytes, E> {
         if number.abs() >= INEXACT {
             return Err(E::custom(format_args!(
-                "{number:e} may be rounded; write it as a string, or as an integer of at most 64 bits"
+                "{number:e} may be rounded; write it as a string, or as an integer of at most 64 \
+                 bits"
             )));
         }
         // Adding zero turns -0 into 0. A whole number is printed without a point.
@@ -229,7 +230,8 @@ impl<'de> Visitor<'de> for BytesVisitor {
         }
         let bytes = base64url::decode(&text).map_err(|position| {
             A::Error::custom(format_args!(
-                "\"base64url\" is wrong at character {position}; use the URL-safe alphabet without padding"
+                "\"base64url\" is wrong at character {position}; use the URL-safe alphabet \
+                 without padding"
             ))
         })?;
         Ok(Bytes::from(bytes))

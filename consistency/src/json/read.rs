@@ -272,7 +272,8 @@ impl<Op, Answer> Line<Op, Answer> {
             (_, Outcome::Unknown) => u64::MAX,
             (Some(ret), _) if ret < self.call_ns => {
                 return Err(format!(
-                    "\"return_ns\" is {ret}, but \"call_ns\" is {}; an operation returns after its call",
+                    "\"return_ns\" is {ret}, but \"call_ns\" is {}; an operation returns after \
+                     its call",
                     self.call_ns
                 ));
             }
@@ -332,7 +333,8 @@ pub enum ReadHistoryError {
     TooManyRecords { line: u64, limit: usize },
     /// Two transactions of one process overlap, so they have no order in their session.
     #[error(
-        "line {line}: process {process} starts a transaction before that in line {other} has ended; give each client its own \"process\""
+        "line {line}: process {process} starts a transaction before that in line {other} has \
+         ended; give each client its own \"process\""
     )]
     Overlap { line: u64, process: u64, other: u64 },
 }

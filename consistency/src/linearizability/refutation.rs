@@ -198,7 +198,8 @@ pub enum RefutationError {
     MakesSense,
     /// The fuel ran out before all orders were tried.
     #[error(
-        "the fuel ran out before all orders were tried; allow more steps, or shrink the violation first"
+        "the fuel ran out before all orders were tried; allow more steps, or shrink the violation \
+         first"
     )]
     OutOfFuel,
 }

@@ -65,8 +65,8 @@ impl PendingResponse {
             static WARNED: Once = Once::new();
             WARNED.call_once(|| {
                 tracing::warn!(
-                    "a recorded answer is compressed, and its retry may come from a client that cannot read it. Place the \
-                     IdempotencyLayer inside of the compression"
+                    "a recorded answer is compressed, and its retry may come from a client that \
+                     cannot read it. Place the IdempotencyLayer inside of the compression"
                 );
             });
         }

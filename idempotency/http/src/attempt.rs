@@ -197,7 +197,9 @@ pub enum RecordError {
     /// Another attempt took over because the lease of this one was not renewed, or this one has
     /// recorded an answer before.
     #[error(
-        "{token} was replaced or has recorded an answer before, unless this is not the layer's store. Roll back the transaction. If the handler ran for longer than `longest_run`, raise that limit"
+        "{token} was replaced or has recorded an answer before, unless this is not the layer's \
+         store. Roll back the transaction. If the handler ran for longer than `longest_run`, \
+         raise that limit"
     )]
     #[allow(missing_docs)]
     Superseded { token: AttemptToken },
@@ -209,7 +211,8 @@ pub enum RecordError {
     Store(#[from] CellError),
     /// The store has no cell for the key. It is not the layer's store, or it has lost the claim.
     #[error(
-        "this store has no claim of {token}: it is not the store of the IdempotencyLayer, or it has lost the claim. Roll back the transaction"
+        "this store has no claim of {token}: it is not the store of the IdempotencyLayer, or it \
+         has lost the claim. Roll back the transaction"
     )]
     #[allow(missing_docs)]
     NoClaim { token: AttemptToken },

@@ -21,7 +21,8 @@ use crate::{IDEMPOTENT_PROBLEM, IdempotencyLayer, Retry, grpc};
 pub enum Problem {
     /// 400: the route needs a key.
     #[error(
-        "send an Idempotency-Key header: a new unique value for each operation, and the same one in each retry"
+        "send an Idempotency-Key header: a new unique value for each operation, and the same one \
+         in each retry"
     )]
     Missing,
     /// 400: the header is not a key.
@@ -32,7 +33,8 @@ pub enum Problem {
     Broken,
     /// 413: the request is larger than the limit of the layer.
     #[error(
-        "the request's body has more than {most} bytes, the limit for requests with an Idempotency-Key"
+        "the request's body has more than {most} bytes, the limit for requests with an \
+         Idempotency-Key"
     )]
     #[allow(missing_docs)]
     TooLarge { most: usize },
@@ -41,7 +43,8 @@ pub enum Problem {
     InProgress,
     /// 409: an earlier attempt did not report its outcome, and the route cannot be repeated.
     #[error(
-        "an earlier attempt at this request may have taken effect. Check whether it did before you send a new Idempotency-Key"
+        "an earlier attempt at this request may have taken effect. Check whether it did before \
+         you send a new Idempotency-Key"
     )]
     InDoubt,
     /// 422: the key belongs to another request.
@@ -51,7 +54,8 @@ pub enum Problem {
     Mismatch,
     /// 500: the layer does not know whose key this is.
     #[error(
-        "the server does not know the user of this Idempotency-Key. Its IdempotencyLayer must be inside of the authentication"
+        "the server does not know the user of this Idempotency-Key. Its IdempotencyLayer must be \
+         inside of the authentication"
     )]
     NoUser,
     /// 500: a handler wants an [`Attempt`](crate::Attempt) on a route without an
@@ -70,7 +74,8 @@ pub enum Problem {
     Busy,
     /// 503: the store does not answer. The request did not run.
     #[error(
-        "the server cannot look up the Idempotency-Key, so the request did not run; send it again later"
+        "the server cannot look up the Idempotency-Key, so the request did not run; send it again \
+         later"
     )]
     StoreDown,
     /// `UNIMPLEMENTED`: the gRPC method is [bidirectional](crate::IdempotencyLayer::bidirectional).
@@ -80,13 +85,15 @@ pub enum Problem {
     /// `UNIMPLEMENTED`: the gRPC client [paused](crate::IdempotencyLayer::bidirectional) without
     /// ending its request. The call did not run.
     #[error(
-        "the request paused without ending, so it did not run. Send it again without a pause, or without an Idempotency-Key if the call is bidirectional"
+        "the request paused without ending, so it did not run. Send it again without a pause, or \
+         without an Idempotency-Key if the call is bidirectional"
     )]
     Paused,
     /// `UNIMPLEMENTED`: a call of gRPC-Web reached the layer without translation. The call did not
     /// run.
     #[error(
-        "the server cannot use an Idempotency-Key with gRPC-Web. Its IdempotencyLayer must be inside of the layer that translates gRPC-Web"
+        "the server cannot use an Idempotency-Key with gRPC-Web. Its IdempotencyLayer must be \
+         inside of the layer that translates gRPC-Web"
     )]
     GrpcWeb,
     /// 400: the route needs a key, and [`key_from`](crate::IdempotencyLayer::key_from) found none.

@@ -255,7 +255,8 @@ impl IdempotencyLayer {
             let filled = grpc::fill_unless_paused(&mut buffer, &mut body, &self.room).await;
             filled.ok_or_else(|| {
                 tracing::warn!(
-                    "refused a gRPC call that may be bidirectional. To let other calls pause, call `IdempotencyLayer::bidirectional`"
+                    "refused a gRPC call that may be bidirectional. To let other calls pause, \
+                     call `IdempotencyLayer::bidirectional`"
                 );
                 Problem::Paused
             })?

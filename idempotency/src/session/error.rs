@@ -91,7 +91,8 @@ impl From<SessionOpenError> for SessionReopenError {
 pub enum SessionBeginError {
     /// The session was closed or has ended. The request may have run or not.
     #[error(
-        "{session} has ended. Open another session, and check whether the last request ran before you send it again"
+        "{session} has ended. Open another session, and check whether the last request ran before \
+         you send it again"
     )]
     NoSession { session: SessionId },
     /// Another session replaced this one.
@@ -105,8 +106,8 @@ pub enum SessionBeginError {
     NeverOpened { session: SessionId, next: SessionId },
     /// The request acknowledges its own answer. Nothing was acknowledged.
     #[error(
-        "request {sequence} acknowledges all below {first_unacknowledged}, and so itself. Send the lowest number whose answer \
-         the client waits for"
+        "request {sequence} acknowledges all below {first_unacknowledged}, and so itself. Send \
+         the lowest number whose answer the client waits for"
     )]
     AcknowledgesItself {
         sequence: u64,
@@ -114,8 +115,8 @@ pub enum SessionBeginError {
     },
     /// The number is too far ahead of the first unacknowledged one.
     #[error(
-        "request {sequence} is too far ahead: the highest allowed number is {max}, as `SessionLimits::window` is {window}. \
-         Acknowledge answers first"
+        "request {sequence} is too far ahead: the highest allowed number is {max}, as \
+         `SessionLimits::window` is {window}. Acknowledge answers first"
     )]
     Rejected {
         sequence: u64,
@@ -125,7 +126,8 @@ pub enum SessionBeginError {
     },
     /// The client used the number for another request: the fingerprints differ.
     #[error(
-        "number {sequence} belongs to another request, with fingerprint {stored}. Use each number once"
+        "number {sequence} belongs to another request, with fingerprint {stored}. Use each number \
+         once"
     )]
     Mismatch {
         sequence: u64,
@@ -135,8 +137,8 @@ pub enum SessionBeginError {
         completed: bool,
     },
     #[error(
-        "{used} of {limit} requests are remembered. Retry when clients have acknowledged answers, or raise \
-         `SessionLimits::requests`"
+        "{used} of {limit} requests are remembered. Retry when clients have acknowledged answers, \
+         or raise `SessionLimits::requests`"
     )]
     Full { used: u64, limit: u64 },
 }
@@ -180,7 +182,8 @@ pub enum SessionCompleteError {
     },
     /// The client does not wait for this answer: it has received it or cancelled the request.
     #[error(
-        "the client does not wait for the answer to request {sequence}, only for those from {first_unacknowledged} on. Drop the response"
+        "the client does not wait for the answer to request {sequence}, only for those from \
+         {first_unacknowledged} on. Drop the response"
     )]
     Acknowledged {
         sequence: u64,
@@ -191,7 +194,8 @@ pub enum SessionCompleteError {
     #[error("request {sequence} has completed before, and its first response counts")]
     AlreadyCompleted { sequence: u64, response: Bytes },
     #[error(
-        "request {sequence} does not run. Call `begin` first, and run it only if that returns `Run`"
+        "request {sequence} does not run. Call `begin` first, and run it only if that returns \
+         `Run`"
     )]
     NotBegun { sequence: u64, response: Bytes },
 }
@@ -213,7 +217,8 @@ pub enum SessionCompleteError {
 pub enum SessionKeepAliveError {
     /// The session was closed or has ended.
     #[error(
-        "{session} has ended. Open another session, and check whether the last request ran before you send it again"
+        "{session} has ended. Open another session, and check whether the last request ran before \
+         you send it again"
     )]
     NoSession { session: SessionId },
     /// Another session replaced this one.
@@ -268,7 +273,8 @@ pub enum SessionCloseError {
 #[allow(missing_docs)]
 pub enum SessionRestoreError {
     #[error(
-        "the snapshot has version {version}, but this program reads versions up to {newest}. Use a newer program"
+        "the snapshot has version {version}, but this program reads versions up to {newest}. Use \
+         a newer program"
     )]
     UnknownVersion { version: u8, newest: u8 },
     #[error(

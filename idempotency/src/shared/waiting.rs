@@ -79,7 +79,8 @@ impl Joined {
 /// assert_eq!(waiting.as_mut().poll(&mut context), Poll::Ready(joined));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
-#[must_use = "a future does nothing unless it is polled; without waiting, tell the client when to retry"]
+#[must_use = "a future does nothing unless it is polled; without waiting, tell the client when to \
+              retry"]
 pub struct Waiting {
     shard: Arc<Shard>,
     ticket: Ticket,

@@ -18,7 +18,8 @@ use super::{AttemptToken, PolicyError};
 pub enum ClaimError {
     /// The store has no room for another attempt.
     #[error(
-        "the store is full: {used} of {limit} {resource} are in use. Retry later, or raise `Limits::{resource}`"
+        "the store is full: {used} of {limit} {resource} are in use. Retry later, or raise \
+         `Limits::{resource}`"
     )]
     Full {
         resource: Resource,
@@ -29,7 +30,8 @@ pub enum ClaimError {
     ZeroLease,
     /// The lease is longer than [`Limits::lease`](crate::Limits::lease).
     #[error(
-        "the lease of {lease:?} is longer than `Limits::lease`, {limit:?}. Use a shorter one, and extend it"
+        "the lease of {lease:?} is longer than `Limits::lease`, {limit:?}. Use a shorter one, and \
+         extend it"
     )]
     LeaseTooLong { lease: Duration, limit: Duration },
     /// The creation time of the key is further in the future than
@@ -39,8 +41,8 @@ pub enum ClaimError {
     /// the store is given a time that does not count from 1970: use a
     /// [`KeyClock`](crate::KeyClock).
     #[error(
-        "the key was created at {born_at}, but the latest allowed time is {latest}. Correct the client's clock, or give the \
-         store the time of a `KeyClock`"
+        "the key was created at {born_at}, but the latest allowed time is {latest}. Correct the \
+         client's clock, or give the store the time of a `KeyClock`"
     )]
     BornInTheFuture { born_at: Instant, latest: Instant },
     #[error("all 2^64 - 1 attempt tokens are used up")]
@@ -96,7 +98,8 @@ pub enum CompleteError {
     Superseded { by: AttemptToken },
     /// The attempt failed, its record has expired, or it belongs to another key.
     #[error(
-        "{token} is unknown for this key: it failed, its record has expired, or it belongs to another key"
+        "{token} is unknown for this key: it failed, its record has expired, or it belongs to \
+         another key"
     )]
     Unknown { token: AttemptToken },
     /// The request ran, in this attempt or in another one, and its response is not kept.
@@ -121,7 +124,8 @@ pub enum FailError {
     Superseded { by: AttemptToken },
     /// The attempt is unknown. This is also the answer if a successful call is repeated.
     #[error(
-        "{token} is unknown for this key: it failed, its record has expired, or it belongs to another key"
+        "{token} is unknown for this key: it failed, its record has expired, or it belongs to \
+         another key"
     )]
     Unknown { token: AttemptToken },
     /// The attempt has completed, and its response may have been sent.
@@ -137,7 +141,8 @@ pub enum StepError {
     #[error("{by} took over; stop this attempt")]
     Superseded { by: AttemptToken },
     #[error(
-        "{token} is unknown for this key: it failed, its record has expired, or it belongs to another key"
+        "{token} is unknown for this key: it failed, its record has expired, or it belongs to \
+         another key"
     )]
     Unknown { token: AttemptToken },
     #[error("the attempt has completed; it has no more steps")]
@@ -155,7 +160,8 @@ pub enum ExtendError {
     #[error("{by} took over; stop this attempt")]
     Superseded { by: AttemptToken },
     #[error(
-        "{token} is unknown for this key: it failed, its record has expired, or it belongs to another key"
+        "{token} is unknown for this key: it failed, its record has expired, or it belongs to \
+         another key"
     )]
     Unknown { token: AttemptToken },
     #[error("the attempt has completed and needs no lease")]
@@ -163,8 +169,8 @@ pub enum ExtendError {
     /// The lease had expired, and the room for the response is in use. The attempt can still
     /// complete.
     #[error(
-        "the lease has expired, and the store is full: {used} of {limit} {resource} are in use. Complete the attempt, or \
-         retry later"
+        "the lease has expired, and the store is full: {used} of {limit} {resource} are in use. \
+         Complete the attempt, or retry later"
     )]
     Full {
         resource: Resource,
@@ -197,7 +203,8 @@ pub enum AcknowledgeError {
 #[allow(missing_docs)]
 pub enum RestoreError {
     #[error(
-        "the snapshot has version {version}, but this program reads versions up to {newest}. Use a newer program"
+        "the snapshot has version {version}, but this program reads versions up to {newest}. Use \
+         a newer program"
     )]
     UnknownVersion { version: u8, newest: u8 },
     #[error(

@@ -89,7 +89,8 @@ impl<const WORDS: usize> SequenceWindow<WORDS> {
 #[allow(missing_docs)]
 pub enum WindowDecodeError {
     #[error(
-        "the window has version {version}, but this program reads versions up to {newest}. Use a newer program"
+        "the window has version {version}, but this program reads versions up to {newest}. Use a \
+         newer program"
     )]
     UnknownVersion { version: u8, newest: u8 },
     /// The window has another width, in numbers.

@@ -326,7 +326,8 @@ impl State {
             scope,
             key,
             ?longest_run,
-            "the work has reached `longest_run`, so its lease ends and its key will be in doubt. Raise `longest_run` if the work is healthy"
+            "the work has reached `longest_run`, so its lease ends and its key will be in doubt. \
+             Raise `longest_run` if the work is healthy"
         );
     }
 

@@ -104,26 +104,44 @@ impl fmt::Display for OnceError {
             Self::Unreadable { cell, source } => format!("cannot read the cell {cell:?}: {source}"),
             Self::Work(error) => format!("the work failed, and may have taken effect: {error}"),
             Self::NotRecorded { source, .. } => format!(
-                "the work has returned, but the store has not confirmed its record: {source}. A retry gets the answer, or finds the key in doubt"
+                "the work has returned, but the store has not confirmed its record: {source}. A \
+                 retry gets the answer, or finds the key in doubt"
             ),
             Self::NotCommitted { token } => format!(
-                "the transaction of {token} was not committed, or the database has lost it. Commit after `record_in`, before the work returns"
+                "the transaction of {token} was not committed, or the database has lost it. \
+                 Commit after `record_in`, before the work returns"
             ),
             Self::Superseded { token } => format!(
-                "{token} was replaced, was resolved or has recorded an answer before. Roll back its transaction, and retry to get the outcome that counts. If the work ran for longer than `longest_run`, raise that limit"
+                "{token} was replaced, was resolved or has recorded an answer before. Roll back \
+                 its transaction, and retry to get the outcome that counts. If the work ran for \
+                 longer than `longest_run`, raise that limit"
             ),
             Self::NoClaim { token } => format!(
-                "this store has no claim of {token}: it is not the store of `Once::new`, or it has lost the claim. Roll back the transaction"
+                "this store has no claim of {token}: it is not the store of `Once::new`, or it \
+                 has lost the claim. Roll back the transaction"
             ),
             Self::NotInDoubt { token } => format!(
-                "cannot resolve {token}: it still runs, or its key is unknown, has an outcome or has another attempt. List the keys in doubt again"
+                "cannot resolve {token}: it still runs, or its key is unknown, has an outcome or \
+                 has another attempt. List the keys in doubt again"
             ),
-            Self::ZeroPeriod => "the period of a schedule is zero; pass the time between two slots".into(),
-            Self::ScheduleName(error) => format!("the name of the schedule does not fit into a key: {error}"),
-            Self::Busy => "another attempt holds the key, so this call did not run the work. Retry later".into(),
-            Self::InDoubt => "an earlier attempt may have taken effect. Check that, and call `Once::resolve`".into(),
-            Self::Mismatch => "the key was used with another fingerprint. Use a new key for other content".into(),
-            Self::Cron(why) => format!("cannot schedule {why}. A valid example is \"0 3 * * *\" in \"Europe/Berlin\""),
+            Self::ZeroPeriod => {
+                "the period of a schedule is zero; pass the time between two slots".into()
+            }
+            Self::ScheduleName(error) => {
+                format!("the name of the schedule does not fit into a key: {error}")
+            }
+            Self::Busy => "another attempt holds the key, so this call did not run the work. \
+                           Retry later"
+                .into(),
+            Self::InDoubt => "an earlier attempt may have taken effect. Check that, and call \
+                              `Once::resolve`"
+                .into(),
+            Self::Mismatch => {
+                "the key was used with another fingerprint. Use a new key for other content".into()
+            }
+            Self::Cron(why) => format!(
+                "cannot schedule {why}. A valid example is \"0 3 * * *\" in \"Europe/Berlin\""
+            ),
             Self::Input(error) => format!("cannot serialize the input of the work: {error}"),
         })
     }

@@ -204,7 +204,8 @@ impl LeaderView {
 /// ```
 #[derive(Clone, Copy, Debug, Eq, PartialEq, Error)]
 #[error(
-    "the leader of term {term} has a name of {length} bytes, the limit is {max}. Shorten it, or raise `max_name_bytes`"
+    "the leader of term {term} has a name of {length} bytes, the limit is {max}. Shorten it, or \
+     raise `max_name_bytes`"
 )]
 #[non_exhaustive]
 #[allow(missing_docs)]

@@ -183,12 +183,14 @@ pub(super) const fn impossible<T>(what: &'static str) -> Result<T, FenceBytesErr
 pub enum FenceBytesError {
     /// A newer release wrote the bytes, or they are something else.
     #[error(
-        "the fence has version {version}, the newest known is {newest}. Use the release that wrote it"
+        "the fence has version {version}, the newest known is {newest}. Use the release that \
+         wrote it"
     )]
     UnknownVersion { version: u8, newest: u8 },
     /// The bytes end too early.
     #[error(
-        "the fence was cut off: it needs at least {least} bytes. Refuse all writes until it is found"
+        "the fence was cut off: it needs at least {least} bytes. Refuse all writes until it is \
+         found"
     )]
     Truncated {
         /// The smallest number of bytes that could be complete.

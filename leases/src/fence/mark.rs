@@ -277,7 +277,8 @@ impl Stale {
             format!("token {presented} is never granted: acquire the lease first")
         } else if presented == newest {
             format!(
-                "token {presented} was used in the other mode before: use the mode in which it was granted"
+                "token {presented} was used in the other mode before: use the mode in which it \
+                 was granted"
             )
         } else {
             format!(

@@ -448,7 +448,8 @@ pub enum FenceSetError {
     /// The name has no fence of its own, and the token is below the floor. The lease may still be
     /// valid; acquire it again to get a newer token.
     #[error(
-        "token {token} for {name:?} is below the floor, {floor}: older fences were forgotten. Acquire the lease again"
+        "token {token} for {name:?} is below the floor, {floor}: older fences were forgotten. \
+         Acquire the lease again"
     )]
     BelowFloor {
         name: String,
@@ -458,7 +459,8 @@ pub enum FenceSetError {
     },
     /// The name is too long.
     #[error(
-        "a name of {length} bytes is too long: the limit is {max}. Shorten it, or raise `max_name_bytes`"
+        "a name of {length} bytes is too long: the limit is {max}. Shorten it, or raise \
+         `max_name_bytes`"
     )]
     NameTooLong { length: usize, max: usize },
 }

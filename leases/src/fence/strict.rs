@@ -162,7 +162,8 @@ pub enum StrictError {
     Stale(Stale),
     /// This operation, or a later one of the same holder, has passed before.
     #[error(
-        "{operation} under token {token} is repeated or late: operation {last} has passed. Do not send it again"
+        "{operation} under token {token} is repeated or late: operation {last} has passed. Do not \
+         send it again"
     )]
     Repeated {
         token: FencingToken,

@@ -141,8 +141,8 @@ impl HolderConfig {
 pub enum HolderConfigError {
     /// Drift and margin leave too little of the time to live.
     #[error(
-        "a lease of {ttl:?} leaves {safe:?} to act, but needs {least:?}, four times `min_pause`. Raise `ttl`, or lower \
-         `margin` or `min_pause`"
+        "a lease of {ttl:?} leaves {safe:?} to act, but needs {least:?}, four times `min_pause`. \
+         Raise `ttl`, or lower `margin` or `min_pause`"
     )]
     SafeTime {
         ttl: Duration,
@@ -155,7 +155,8 @@ pub enum HolderConfigError {
     RenewPercent { percent: u8 },
     /// `min_pause` is zero, or longer than `max_pause`.
     #[error(
-        "`min_pause` is {min:?} and `max_pause` is {max:?}: use more than zero, and no more than `max_pause`"
+        "`min_pause` is {min:?} and `max_pause` is {max:?}: use more than zero, and no more than \
+         `max_pause`"
     )]
     Pauses { min: Duration, max: Duration },
     /// `progress_within` is shorter than `min_pause`.

@@ -303,7 +303,8 @@ impl Drop for FlagPublisher {
 /// ```
 #[derive(Clone, Copy, Debug, Eq, PartialEq, Error)]
 #[error(
-    "stretch {stretch} of the lease was revoked or has ended. Release the lease, or start a new stretch"
+    "stretch {stretch} of the lease was revoked or has ended. Release the lease, or start a new \
+     stretch"
 )]
 #[non_exhaustive]
 pub struct Revoked {

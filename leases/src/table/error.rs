@@ -37,13 +37,14 @@ pub enum AcquireError {
     Held { name: String, holder: Holder },
     /// This request was granted before, and that grant has ended. Stop, or send a new request.
     #[error(
-        "this request was granted lease {name:?} with {token} before, and that grant has ended. Use a new request \
-         number"
+        "this request was granted lease {name:?} with {token} before, and that grant has ended. \
+         Use a new request number"
     )]
     Ended { name: String, token: FencingToken },
     /// The lease could be shared or is free, but other requests wait for it.
     #[error(
-        "{ahead} requests wait for lease {name:?}. Join the queue with `Acquire::wait`, or retry later"
+        "{ahead} requests wait for lease {name:?}. Join the queue with `Acquire::wait`, or retry \
+         later"
     )]
     Waiting {
         name: String,
@@ -52,7 +53,8 @@ pub enum AcquireError {
     },
     /// The last holder did not release the lease, and its lock delay is running.
     #[error(
-        "lease {name:?} was not released by its last holder and is blocked for another {remaining:?}, until {until}. Retry then"
+        "lease {name:?} was not released by its last holder and is blocked for another \
+         {remaining:?}, until {until}. Retry then"
     )]
     Delayed {
         name: String,
@@ -63,8 +65,8 @@ pub enum AcquireError {
     },
     /// The queue of this name, or all queues together, are full.
     #[error(
-        "cannot queue for lease {name:?}: {waiting} requests wait, the limit is {max}. Retry later, or raise \
-         `max_waiting` or `max_waiting_per_name`"
+        "cannot queue for lease {name:?}: {waiting} requests wait, the limit is {max}. Retry \
+         later, or raise `max_waiting` or `max_waiting_per_name`"
     )]
     QueueFull {
         name: String,
@@ -73,7 +75,8 @@ pub enum AcquireError {
     },
     /// The session for the lease has ended or never existed.
     #[error(
-        "cannot bind lease {name:?} to {session}, which has ended or never existed. Open a new session"
+        "cannot bind lease {name:?} to {session}, which has ended or never existed. Open a new \
+         session"
     )]
     NoSession { name: String, session: SessionId },
     /// [`Acquire::wait`](super::Acquire::wait) is longer than
@@ -98,13 +101,14 @@ pub enum AcquireError {
     Owner { bytes: usize, max: usize },
     /// The table is full of leases that are held or waited for.
     #[error(
-        "no room for lease {name:?}: {max} leases are held or waited for, which is the limit. Release one, or raise \
-         `max_leases`"
+        "no room for lease {name:?}: {max} leases are held or waited for, which is the limit. \
+         Release one, or raise `max_leases`"
     )]
     Full { name: String, max: usize },
     /// The table has granted the largest token, and cannot grant anything more.
     #[error(
-        "cannot grant lease {name:?}: the last fencing token, {}, is used. Start a new table, and new fences",
+        "cannot grant lease {name:?}: the last fencing token, {}, is used. Start a new table, and \
+         new fences",
         FencingToken(u64::MAX)
     )]
     TokensExhausted { name: String },
@@ -133,7 +137,8 @@ pub enum RenewError {
     },
     /// The lease belongs to a session. Keep the session alive instead.
     #[error(
-        "lease {name:?} with {token} lasts as long as {session}. Call `keep_alive` for that session"
+        "lease {name:?} with {token} lasts as long as {session}. Call `keep_alive` for that \
+         session"
     )]
     OfSession {
         name: String,
@@ -176,7 +181,8 @@ pub enum ReleaseError {
 pub enum SessionError {
     /// The session has ended with all its leases, or never existed.
     #[error(
-        "{session} has ended with all its leases, or never existed. Stop, open a new session, and acquire again"
+        "{session} has ended with all its leases, or never existed. Stop, open a new session, and \
+         acquire again"
     )]
     Ended { session: SessionId },
     /// There are too many sessions.

@@ -126,8 +126,8 @@ impl Leases {
 /// What the work of [`Leases::lead_until`] returns: `()` or a `Result`.
 #[diagnostic::on_unimplemented(
     message = "the work of a leader must return `()` or a `Result`, but this returns `{Self}`",
-    note = "for work that ends in an endless `loop`, name its type: `async |term| -> () {{ .. }}`, or \
-            `async |term| -> anyhow::Result<()> {{ .. }}` if it uses `?`",
+    note = "for work that ends in an endless `loop`, name its type: `async |term| -> () {{ .. \
+            }}`, or `async |term| -> anyhow::Result<()> {{ .. }}` if it uses `?`",
     note = "the error of a `Result` must implement `Display`"
 )]
 pub trait WorkResult {
@@ -161,8 +161,8 @@ impl<T, E: Display> WorkResult for Result<T, E> {
 /// A closure that can be cloned for each term. The trait exists for the message of the compiler.
 #[diagnostic::on_unimplemented(
     message = "each term calls a clone of the work, but this closure cannot be cloned",
-    note = "put what it owns into an `Arc`, and what it changes, such as the receiver of a channel, \
-            into a `tokio::sync::Mutex`"
+    note = "put what it owns into an `Arc`, and what it changes, such as the receiver of a \
+            channel, into a `tokio::sync::Mutex`"
 )]
 pub trait Reusable: Clone {}
 

@@ -61,11 +61,13 @@ impl fmt::Display for LeaseError {
                 source,
             } => write!(
                 f,
-                "cannot raise the fence for lease {name:?} to {token}, so the lease was released: {source}"
+                "cannot raise the fence for lease {name:?} to {token}, so the lease was released: \
+                 {source}"
             ),
             Self::Stopped { name } => write!(
                 f,
-                "nothing renews lease {name:?}: its runtime was shut down, or the client of the store panicked"
+                "nothing renews lease {name:?}: its runtime was shut down, or the client of the \
+                 store panicked"
             ),
             Self::List { source } => write!(
                 f,

@@ -172,8 +172,8 @@ pub enum WriteError {
     },
     /// The record is too long. Nothing was written, and the log can be used.
     #[error(
-        "cannot write a record of {bytes} bytes: LogOptions::max_record_bytes is {limit}. Write fewer entries in one call, or \
-         raise the limit"
+        "cannot write a record of {bytes} bytes: LogOptions::max_record_bytes is {limit}. Write \
+         fewer entries in one call, or raise the limit"
     )]
     TooLarge {
         /// The length of the record.
@@ -195,7 +195,8 @@ pub enum WriteError {
     /// The log does not have the last entry of this member's own snapshot. Nothing was written, and
     /// the log can be used.
     #[error(
-        "cannot save a snapshot at {position}: the log has only the entries after {start} up to {last}"
+        "cannot save a snapshot at {position}: the log has only the entries after {start} up to \
+         {last}"
     )]
     SnapshotOutsideLog {
         /// The last entry in the snapshot.

@@ -57,8 +57,8 @@ impl Identity {
         let version = bytes.try_get_u8()?;
         if !(1..=VERSION).contains(&version) {
             return Err(format!(
-                "the identity of the log has version {version}, and this program reads up to version {VERSION}. Start the newer program \
-                 that wrote it, or check the disk"
+                "the identity of the log has version {version}, and this program reads up to \
+                 version {VERSION}. Start the newer program that wrote it, or check the disk"
             )
             .into());
         }

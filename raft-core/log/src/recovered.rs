@@ -67,7 +67,8 @@ impl dyn LogStore {
         if !index.holds(newest) {
             let last = index.last();
             return Err(format!(
-                "the newest snapshot ends at {newest}, and the log has only the entries after {start} up to {last}"
+                "the newest snapshot ends at {newest}, and the log has only the entries after \
+                 {start} up to {last}"
             )
             .into());
         }

@@ -510,7 +510,8 @@ impl Reader<'_> {
             // because the sectors of one write reach the disk in any order.
             if found.batch > replay.sequence {
                 let what = format!(
-                    "a record does not match its checksum, although a later record at byte {at} proves that it was durable"
+                    "a record does not match its checksum, although a later record at byte {at} \
+                     proves that it was durable"
                 );
                 return Err(self.corrupt(&name, offset, what, replay.intact()));
             }
@@ -595,7 +596,8 @@ impl Reader<'_> {
         match snapshot::origin(self.disk, position) {
             Ok(Origin::Own) => {
                 let what = format!(
-                    "the log ends here, but a snapshot proves that entries up to {position} were durable"
+                    "the log ends here, but a snapshot proves that entries up to {position} were \
+                     durable"
                 );
                 let name = segment_name(last.number);
                 Err(self.corrupt(&name, last.end, what, index.last().index))

@@ -82,7 +82,8 @@ impl Replay {
         } else if self.index.last() != last || self.hard_state != hard_state {
             let found = self.index.last();
             return Err(format!(
-                "the segment follows {last} and {hard_state:?}, but the segments before it end at {found} and {:?}",
+                "the segment follows {last} and {hard_state:?}, but the segments before it end at \
+                 {found} and {:?}",
                 self.hard_state
             ));
         }

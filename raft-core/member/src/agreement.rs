@@ -148,8 +148,8 @@ impl Local {
         match self.roster.status().mark() {
             None => Ok(()),
             Some(index) => Err(Error::NotDone(format!(
-                "the state of {} has differed from that of the others since entry {index} or earlier. \
-                 Take the backup from another member, or use `quorate backup --force`",
+                "the state of {} has differed from that of the others since entry {index} or \
+                 earlier. Take the backup from another member, or use `quorate backup --force`",
                 self.roster.id()
             ))),
         }

@@ -168,7 +168,8 @@ pub trait App: Sized + Send + 'static {
         #[cfg(not(links_dead_code))]
         const {
             panic!(
-                "this type has no `App::apply`: implement `apply`, or implement and call `apply_in`"
+                "this type has no `App::apply`: implement `apply`, or implement and call \
+                 `apply_in`"
             )
         }
         #[cfg(links_dead_code)]
@@ -364,7 +365,8 @@ pub trait Stored: App {
         #[cfg(not(links_dead_code))]
         const {
             panic!(
-                "this type has no `Stored::open`: implement `open`, or implement and call `open_with`"
+                "this type has no `Stored::open`: implement `open`, or implement and call \
+                 `open_with`"
             )
         }
         #[cfg(links_dead_code)]

@@ -172,7 +172,9 @@ impl Request {
         };
         if matches!(topic, Topic::Members | Topic::Groups) && origin != Origin::Node {
             return Err(CallError::Refused(
-                "changes of members and groups need the certificate of a node, or a stream of `Origin::Node`".to_owned(),
+                "changes of members and groups need the certificate of a node, or a stream of \
+                 `Origin::Node`"
+                    .to_owned(),
             ));
         }
         let group = (has_group != 0).then(|| reader.u64()).transpose();

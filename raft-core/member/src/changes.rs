@@ -143,7 +143,8 @@ impl Subscribers {
         subscribers.retain(|subscriber| !subscriber.waiting.is_closed());
         if subscribers.len() >= MAX_SUBSCRIBERS {
             return Err(Error::NotDone(format!(
-                "this member has {MAX_SUBSCRIBERS} subscribers, which is the limit. Let several readers share one"
+                "this member has {MAX_SUBSCRIBERS} subscribers, which is the limit. Let several \
+                 readers share one"
             )));
         }
         let (waiting, receiver) = mpsc::unbounded_channel();

@@ -366,8 +366,8 @@ impl Remote {
             Ok(Reply::OtherCluster(theirs)) => {
                 let [theirs, ours] = [theirs, known.cluster.unwrap_or(0)].map(ClusterId);
                 known.stranger = Some(format!(
-                    "{address} belongs to the cluster {theirs}, but this client uses {ours}. Start the members of {ours}, or create \
-                     a client for {theirs}"
+                    "{address} belongs to the cluster {theirs}, but this client uses {ours}. \
+                     Start the members of {ours}, or create a client for {theirs}"
                 ));
                 Missed::NotDone("another cluster has answered".to_owned())
             }

@@ -53,7 +53,10 @@ impl Context {
         static WARNING: Once = Once::new();
         if self.time == SystemTime::UNIX_EPOCH {
             WARNING.call_once(|| {
-                tracing::warn!("a command has read the time, but this cluster has none yet. Call `Member::upgrade_encoding`");
+                tracing::warn!(
+                    "a command has read the time, but this cluster has none yet. Call \
+                     `Member::upgrade_encoding`"
+                );
             });
         }
         self.time

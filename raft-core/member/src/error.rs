@@ -38,12 +38,14 @@ pub enum Error {
     /// A command of this [writer](crate::App::number) has run with the same or a higher number. The
     /// value is its newest number.
     #[error(
-        "the writer has used its numbers up to {0}. This call has not run the command, but an earlier one may have"
+        "the writer has used its numbers up to {0}. This call has not run the command, but an \
+         earlier one may have"
     )]
     NumberUsed(u64),
     /// The member was removed from its cluster.
     #[error(
-        "this member was removed from its cluster. To take part again, start it with an empty directory, and with `join` or `replaces_itself`"
+        "this member was removed from its cluster. To take part again, start it with an empty \
+         directory, and with `join` or `replaces_itself`"
     )]
     Removed,
     /// The member cannot start or join.

@@ -71,7 +71,8 @@ impl History {
         let since = *self.since.get_or_insert(last);
         if after < since || after > last {
             return Err(format!(
-                "the changes after entry {after} are not kept, only those from {since} to {last}. Begin again with `Client::changes`"
+                "the changes after entry {after} are not kept, only those from {since} to {last}. \
+                 Begin again with `Client::changes`"
             ));
         }
         let first = self.changes.partition_point(|(index, ..)| *index <= after);

@@ -114,7 +114,8 @@ impl Leader<'_> {
         if let Some(why) = obstacle {
             tracing::warn!(
                 why,
-                "cannot share the first state, so each member begins with its own `Default`. See `Member::found`"
+                "cannot share the first state, so each member begins with its own `Default`. See \
+                 `Member::found`"
             );
         }
     }

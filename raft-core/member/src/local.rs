@@ -294,7 +294,8 @@ impl Local {
             return Ok(());
         }
         Err(Missed::Final(Error::Refused(format!(
-            "the cluster has the encoding of 0.1.0, which cannot keep the command: {}. Call `Member::upgrade_encoding`",
+            "the cluster has the encoding of 0.1.0, which cannot keep the command: {}. Call \
+             `Member::upgrade_encoding`",
             (self.program.loss)(command)
         ))))
     }
@@ -325,8 +326,8 @@ impl Local {
             Some(Err(ProposeFailed::Stopped)) => Missed::Final(Box::pin(self.roster.end()).await),
             Some(Err(ProposeFailed::TooLarge { limit_bytes, .. })) => {
                 Missed::Final(Error::Refused(format!(
-                    "the command has {} bytes, and the limit is {}. Send a smaller one, or raise `raft.max_command_bytes` with \
-                     `Settings::tune`",
+                    "the command has {} bytes, and the limit is {}. Send a smaller one, or raise \
+                     `raft.max_command_bytes` with `Settings::tune`",
                     entry.command_bytes(),
                     limit_bytes.saturating_sub(MAX_HEAD_BYTES)
                 )))
@@ -362,8 +363,13 @@ impl Route for Local {
                 patience = left();
             }
             if is_timed && stamp.is_none() {
-                let why = self.roster.hindrance().unwrap_or_else(|| format!(
-                    "no other member has told {} the time. Check that a majority of the members runs", self.roster.id()));
+                let why = self.roster.hindrance().unwrap_or_else(|| {
+                    format!(
+                        "no other member has told {} the time. Check that a majority of the \
+                         members runs",
+                        self.roster.id()
+                    )
+                });
                 return Err(Missed::NotDone(why));
             }
             since = command.since;

@@ -50,8 +50,8 @@ impl NoteLog {
             let count = notes.count;
             notes.replay(&bytes.into(), &mut control).map_err(|error| {
                 format!(
-                    "cannot read note {count}: {error}. `Stored::notes` must return all notes since the last one with the number 0, \
-                     in order"
+                    "cannot read note {count}: {error}. `Stored::notes` must return all notes \
+                     since the last one with the number 0, in order"
                 )
             })?;
         }

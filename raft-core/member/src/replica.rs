@@ -35,7 +35,8 @@ use crate::notes::NoteLog;
 use crate::snapshot::ReadBack;
 use crate::{Context, Handles, Note, Settings, Stored, codec};
 
-const REPAIR_ADVICE: &str = "If the disk is sound, every member stops at this entry. Start them with a mended program; no entry can be skipped";
+const REPAIR_ADVICE: &str = "If the disk is sound, every member stops at this entry. Start them \
+                             with a mended program; no entry can be skipped";
 
 /// A replica before its node has started.
 #[allow(clippy::large_enum_variant, reason = "it exists only during a start")]
@@ -160,7 +161,8 @@ impl Replica {
         }
         if self.is_upgrading() {
             return Err(format!(
-                "the program has `App::VERSION` {}, and the cluster has {}. Compare the states after the upgrade",
+                "the program has `App::VERSION` {}, and the cluster has {}. Compare the states \
+                 after the upgrade",
                 self.app.version(),
                 self.control.version()
             ));
@@ -316,7 +318,8 @@ impl Replica {
 fn check_version(control: &ControlState, own: u32) -> Result<(), StoreError> {
     if control.version() > own.max(1) {
         Err(format!(
-            "the cluster has reached version {}, but this program has `App::VERSION` {own}. Upgrade this member",
+            "the cluster has reached version {}, but this program has `App::VERSION` {own}. \
+             Upgrade this member",
             control.version()
         ))?;
     }
@@ -443,7 +446,10 @@ impl<A: Stored> AnyApp for A {
             )
         })?;
         let response = self.apply_in(command, context).map_err(|error| {
-            format!("{error}. {REPAIR_ADVICE}. `App::apply` must answer bad input with a response, and `App::check` can refuse it before the log")
+            format!(
+                "{error}. {REPAIR_ADVICE}. `App::apply` must answer bad input with a response, \
+                 and `App::check` can refuse it before the log"
+            )
         })?;
         let hash = codec::hash(&(context.index().0, &response)).unwrap_or(0);
         Ok((Outcome::of(&response, encoding), hash))

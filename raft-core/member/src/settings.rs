@@ -343,7 +343,12 @@ impl Settings {
                 .map_or_else(|| value.trim(), |(_, number)| number)
                 .parse()
                 .map(NodeId);
-            id.map_err(|_| format!("{name} has the id {value:?}; it must be a number such as 2, or a name such as bank-2"))
+            id.map_err(|_| {
+                format!(
+                    "{name} has the id {value:?}; it must be a number such as 2, or a name such \
+                     as bank-2"
+                )
+            })
         };
         let id = |name: &str| text(name).map(|value| id_in(name, &value)).transpose();
 
@@ -384,7 +389,8 @@ impl Settings {
         #[cfg(not(feature = "tls-no-provider"))]
         if files.iter().any(Option::is_some) {
             Err(
-                "the variables QUORATE_TLS_* need the feature `tls`, `tls-aws-lc-rs` or `tls-no-provider` of quorate-raft",
+                "the variables QUORATE_TLS_* need the feature `tls`, `tls-aws-lc-rs` or \
+                 `tls-no-provider` of quorate-raft",
             )?;
         }
         #[cfg(feature = "tls-no-provider")]
@@ -397,7 +403,8 @@ impl Settings {
                 authorities,
             }),
             _ => Err(
-                "set all of QUORATE_TLS_DOMAIN, QUORATE_TLS_CERT, QUORATE_TLS_KEY and QUORATE_TLS_CA, or none",
+                "set all of QUORATE_TLS_DOMAIN, QUORATE_TLS_CERT, QUORATE_TLS_KEY and \
+                 QUORATE_TLS_CA, or none",
             )?,
         };
         Ok(Self {
@@ -448,7 +455,8 @@ impl Settings {
             .filter(|old| self.read_replica && *old != self.id)
         {
             return Err(Error::Start(format!(
-                "a read replica cannot take the place of {old}. Unset `replaces` (QUORATE_REPLACES), and remove that member"
+                "a read replica cannot take the place of {old}. Unset `replaces` \
+                 (QUORATE_REPLACES), and remove that member"
             )));
         }
         self.check_init()

@@ -328,7 +328,8 @@ pub(crate) fn error_of(failure: Failure) -> Error {
         Failure::NeedsUpgrade(older) => Error::NeedsUpgrade(ids(&older)),
         Failure::NumberUsed(newest) => Error::NumberUsed(newest),
         Failure::TooManyWriters => Error::Refused(format!(
-            "`App::number` has named {MAX_WRITERS} writers, which is the limit. Use one of their ids"
+            "`App::number` has named {MAX_WRITERS} writers, which is the limit. Use one of their \
+             ids"
         )),
     }
 }

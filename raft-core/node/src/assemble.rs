@@ -99,8 +99,8 @@ pub(crate) fn assemble<S: Replicated>(
         return Err(StartError::State {
             directory: folder.states(),
             error: format!(
-                "it ends at {applied}, which is not in the log. The log ends at index {last}. Either one was replaced, or the disk has \
-                 lost data: replace this member"
+                "it ends at {applied}, which is not in the log. The log ends at index {last}. \
+                 Either one was replaced, or the disk has lost data: replace this member"
             )
             .into(),
         });

@@ -298,8 +298,11 @@ impl<D: DurableStateMachine> OnDisk<D> {
         let state = open_in(&*self.durable.open, folder, &directory)?;
         let applied = state.applied()?;
         if applied != position {
-            return Err(format!("the snapshot at {position} contains a state that ends at {applied}: `DurableStateMachine::apply` \
-                 must save the position of each batch").into());
+            return Err(format!(
+                "the snapshot at {position} contains a state that ends at {applied}: \
+                 `DurableStateMachine::apply` must save the position of each batch"
+            )
+            .into());
         }
         self.state = state;
         self.applied = applied;

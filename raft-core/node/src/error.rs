@@ -55,7 +55,8 @@ pub enum ProposeFailed {
     },
     /// This node is transferring its leadership.
     #[error(
-        "this node is transferring its leadership to {to}, and did not propose the command; retry with {to}"
+        "this node is transferring its leadership to {to}, and did not propose the command; retry \
+         with {to}"
     )]
     Transferring {
         /// The next leader.
@@ -69,7 +70,8 @@ pub enum ProposeFailed {
     Overloaded,
     /// The command is too large for one entry.
     #[error(
-        "the command has {bytes} bytes, and the limit is {limit_bytes}; send a smaller one, or raise Config::max_command_bytes"
+        "the command has {bytes} bytes, and the limit is {limit_bytes}; send a smaller one, or \
+         raise Config::max_command_bytes"
     )]
     TooLarge {
         /// The size of the command.
@@ -92,7 +94,8 @@ pub enum ProposeFailed {
     /// An earlier command in the same call of [`propose_many`](crate::Node::propose_many) was too
     /// large.
     #[error(
-        "the command was not proposed, because an earlier one of its batch is too large; retry without that one"
+        "the command was not proposed, because an earlier one of its batch is too large; retry \
+         without that one"
     )]
     Skipped,
 }
@@ -144,7 +147,8 @@ pub enum ReadFailed {
     NoLeader,
     /// Too many reads wait.
     #[error(
-        "too many reads wait, and this one was refused; retry later, or raise NodeOptions::max_open_reads"
+        "too many reads wait, and this one was refused; retry later, or raise \
+         NodeOptions::max_open_reads"
     )]
     Overloaded,
     /// The node has stopped.
@@ -170,12 +174,14 @@ pub enum ChangeFailed {
     Refused(#[from] ChangeError),
     /// A new leader replaced the entry. The change will never happen.
     #[error(
-        "a new leader replaced the change, which will never happen; check the members in the status, and retry"
+        "a new leader replaced the change, which will never happen; check the members in the \
+         status, and retry"
     )]
     Lost,
     /// The change began, but this node cannot know its result.
     #[error(
-        "the change began, and this node cannot know whether it completes; check the members in the status of the leader"
+        "the change began, and this node cannot know whether it completes; check the members in \
+         the status of the leader"
     )]
     Unknown,
     /// The node has stopped or is stopping.
@@ -235,7 +241,8 @@ pub enum TransferFailed {
     Refused(#[from] TransferError),
     /// The other member did not take over within an election timeout.
     #[error(
-        "{to} did not take over in time, and this node still leads; check that {to} runs and has caught up"
+        "{to} did not take over in time, and this node still leads; check that {to} runs and has \
+         caught up"
     )]
     GivenUp {
         /// The other member.
@@ -249,12 +256,14 @@ pub enum TransferFailed {
     Unknown,
     /// No other voter that can lead has answered within an election timeout.
     #[error(
-        "no other voter can take over: none that can lead has answered within an election timeout; check that the others run"
+        "no other voter can take over: none that can lead has answered within an election \
+         timeout; check that the others run"
     )]
     NoSuccessor,
     /// This node has stepped down, but nobody has led for five election timeouts.
     #[error(
-        "this node no longer leads, and no other member has taken over yet; check that a majority of the voters runs"
+        "this node no longer leads, and no other member has taken over yet; check that a majority \
+         of the voters runs"
     )]
     NoLeader,
     /// The node has stopped.
@@ -298,8 +307,9 @@ pub enum StartError {
     /// Raft can write more bytes in one record than the log accepts, so the node would fail under
     /// load.
     #[error(
-        "Raft can write {needed_bytes} bytes in one record (Config::max_uncommitted_bytes plus one append), but the log accepts \
-         {limit_bytes} (LogOptions::max_record_bytes). Lower the one or raise the other"
+        "Raft can write {needed_bytes} bytes in one record (Config::max_uncommitted_bytes plus \
+         one append), but the log accepts {limit_bytes} (LogOptions::max_record_bytes). Lower the \
+         one or raise the other"
     )]
     RecordLimit {
         /// The longest record that Raft can write.
@@ -310,9 +320,10 @@ pub enum StartError {
     /// Raft can send longer messages than the transport accepts. The entries in such a message
     /// would never be committed.
     #[error(
-        "Raft can send {needed_bytes} bytes in one message (the largest of Config::max_command_bytes, max_append_bytes and \
-         snapshot_chunk_bytes, plus a header), but the transport accepts {limit_bytes} (with TCP, TcpOptions::max_frame_bytes). \
-         Lower the one, or raise the other on every node"
+        "Raft can send {needed_bytes} bytes in one message (the largest of \
+         Config::max_command_bytes, max_append_bytes and snapshot_chunk_bytes, plus a header), \
+         but the transport accepts {limit_bytes} (with TCP, TcpOptions::max_frame_bytes). Lower \
+         the one, or raise the other on every node"
     )]
     MessageLimit {
         /// The longest message of Raft:
@@ -345,8 +356,8 @@ pub enum StartError {
     /// The log does not start at the first entry, and [`Opened`](quorate_raft_log::Opened) has no
     /// snapshot with the entries before it.
     #[error(
-        "the log starts after {start}, and no snapshot contains the entries before. Pass the result of Log::open unchanged. A \
-         LogStore of your own must return its newest snapshot"
+        "the log starts after {start}, and no snapshot contains the entries before. Pass the \
+         result of Log::open unchanged. A LogStore of your own must return its newest snapshot"
     )]
     SnapshotMissing {
         /// The last entry before the log.
@@ -403,7 +414,8 @@ pub enum RemoveFailed {
     InUse(#[from] GroupInUse),
     /// The disk has failed. The group may be removed or not.
     #[error(
-        "cannot remove {group}: {error}. Check the disk, open the host again, and repeat the removal"
+        "cannot remove {group}: {error}. Check the disk, open the host again, and repeat the \
+         removal"
     )]
     Disk {
         /// The group.
@@ -419,7 +431,8 @@ pub enum RemoveFailed {
 fn advice(refused: &ClaimError) -> &'static str {
     match refused {
         ClaimError::OtherFounders { .. } => {
-            ", or name no founders with Config::joining. To add or remove members, call Node::change_membership on the leader"
+            ", or name no founders with Config::joining. To add or remove members, call \
+             Node::change_membership on the leader"
         }
         _ => "",
     }
@@ -473,7 +486,8 @@ pub enum Fault {
     /// [`DurableStateMachine::apply`](crate::DurableStateMachine::apply) returned the wrong number
     /// of responses.
     #[error(
-        "the state machine returned {responses} responses for a batch with {commands} commands; it must return one for each"
+        "the state machine returned {responses} responses for a batch with {commands} commands; \
+         it must return one for each"
     )]
     Responses {
         /// The number of commands.
@@ -492,8 +506,8 @@ pub enum Fault {
     /// The disk lost entries that it had synced, and the settings say to
     /// [halt](quorate_raft_core::LogRegression::Halt) then.
     #[error(
-        "this disk lost acknowledged entries: the log ends at {last}, but entry {held} was acknowledged. Check the disk before \
-         you start this node again"
+        "this disk lost acknowledged entries: the log ends at {last}, but entry {held} was \
+         acknowledged. Check the disk before you start this node again"
     )]
     LogRegressed {
         /// The last entry that this node acknowledged.
@@ -506,8 +520,9 @@ pub enum Fault {
     /// a member uses the directory of another one. Decide which log is right, and replace the
     /// members that have the other.
     #[error(
-        "entry {committed} is committed here, but the leader {leader} has {theirs} in its place: there are two clusters. Decide \
-         which log is right, and replace the members that have the other"
+        "entry {committed} is committed here, but the leader {leader} has {theirs} in its place: \
+         there are two clusters. Decide which log is right, and replace the members that have the \
+         other"
     )]
     LogsDiverged {
         /// The leader.
@@ -552,7 +567,8 @@ impl Fault {
             && index > Index::ZERO
         {
             message.push_str(&format!(
-                ". The last command was at index {index}. All members apply it: start them with a program that does not panic there"
+                ". The last command was at index {index}. All members apply it: start them with a \
+                 program that does not panic there"
             ));
         }
         fault

@@ -14,19 +14,23 @@ pub enum Refused {
     #[error("the key is empty; use a key of at least one byte")]
     EmptyKey,
     #[error(
-        "the key has {bytes} bytes, the limit is {limit}; shorten it, or raise `Config::max_key_bytes`"
+        "the key has {bytes} bytes, the limit is {limit}; shorten it, or raise \
+         `Config::max_key_bytes`"
     )]
     LongKey { bytes: usize, limit: usize },
     #[error(
-        "the value has {bytes} bytes, the limit is {limit}; shorten it, or raise `Config::max_value_bytes`"
+        "the value has {bytes} bytes, the limit is {limit}; shorten it, or raise \
+         `Config::max_value_bytes`"
     )]
     LongValue { bytes: usize, limit: usize },
     #[error(
-        "this node holds {limit} keys, which is the limit; delete some, or raise `Config::max_keys` on all nodes"
+        "this node holds {limit} keys, which is the limit; delete some, or raise \
+         `Config::max_keys` on all nodes"
     )]
     TooManyKeys { limit: usize },
     #[error(
-        "{limit} operations have not ended, which is the limit; retry later, or raise `Config::max_operations`"
+        "{limit} operations have not ended, which is the limit; retry later, or raise \
+         `Config::max_operations`"
     )]
     TooManyOperations { limit: usize },
     #[error("this node does not know any members; add it with `change_members` on one of them")]
@@ -46,7 +50,8 @@ pub enum MembersRefused {
     )]
     TooMany { count: usize },
     #[error(
-        "another change of the members is under way ({members}); wait for its end, or call this with the same voters to finish it"
+        "another change of the members is under way ({members}); wait for its end, or call this \
+         with the same voters to finish it"
     )]
     Busy { members: Box<Members> },
     #[error(transparent)]

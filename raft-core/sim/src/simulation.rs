@@ -247,8 +247,9 @@ impl Simulation {
             .map(|(_, raft)| raft.status())
             .collect();
         Err(self.world.failure(format!(
-            "{NO_PROGRESS}: {:?} after all faults ended, the cluster has not applied a new command on every member, or \
-             has not finished a change of its members. Members: {state:?}",
+            "{NO_PROGRESS}: {:?} after all faults ended, the cluster has not applied a new \
+             command on every member, or has not finished a change of its members. Members: \
+             {state:?}",
             self.plan.liveness
         )))
     }

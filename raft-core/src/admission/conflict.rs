@@ -36,8 +36,9 @@ const SUPERSEDED_FOR: u32 = 4;
 #[allow(missing_docs)]
 pub enum Conflict {
     #[error(
-        "there are two clusters: {peer} was started with the founders {theirs}, and this member with {ours}. They ignore each \
-         other. Decide which one stays, and let the members of the other join it with empty disks"
+        "there are two clusters: {peer} was started with the founders {theirs}, and this member \
+         with {ours}. They ignore each other. Decide which one stays, and let the members of the \
+         other join it with empty disks"
     )]
     OtherFounders {
         peer: NodeId,
@@ -45,8 +46,8 @@ pub enum Conflict {
         theirs: Membership,
     },
     #[error(
-        "{peer} runs on disk {found}, but took part on disk {known}: its votes are lost, so it does not count. Remove it from the \
-         cluster, then add it again, or a new member"
+        "{peer} runs on disk {found}, but took part on disk {known}: its votes are lost, so it \
+         does not count. Remove it from the cluster, then add it again, or a new member"
     )]
     OtherDisk {
         peer: NodeId,
@@ -66,12 +67,14 @@ pub enum Conflict {
         theirs: Option<ClusterId>,
     },
     #[error(
-        "{peer} has recovered the cluster without this member, as cluster {by}. This member does not vote while it reaches {peer}. If the \
-         recovery was a mistake, stop the members of {by}. Otherwise stop this one"
+        "{peer} has recovered the cluster without this member, as cluster {by}. This member does \
+         not vote while it reaches {peer}. If the recovery was a mistake, stop the members of \
+         {by}. Otherwise stop this one"
     )]
     Superseded { peer: NodeId, by: ClusterId },
     #[error(
-        "{peer} runs a version that cannot read the id of this cluster, so it does not count. Upgrade it"
+        "{peer} runs a version that cannot read the id of this cluster, so it does not count. \
+         Upgrade it"
     )]
     OldVersion { peer: NodeId },
     /// Never reported: a member cannot tell an older copy of a disk from that disk.

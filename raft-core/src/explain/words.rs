@@ -50,22 +50,24 @@ impl fmt::Display for Explanation {
             }
             Leadership::CanNotLead => write!(
                 f,
-                "no leader is known, and {id} cannot lead: it is a learner, a witness or not a member"
+                "no leader is known, and {id} cannot lead: it is a learner, a witness or not a \
+                 member"
             )?,
             Leadership::LacksEntries {
                 held,
                 is_halted: true,
             } => write!(
                 f,
-                "{id} has halted: its disk lost acknowledged entries up to {held}; check the disk, then restart {id}"
+                "{id} has halted: its disk lost acknowledged entries up to {held}; check the \
+                 disk, then restart {id}"
             )?,
             Leadership::LacksEntries {
                 held,
                 is_halted: false,
             } => write!(
                 f,
-                "no leader is known, and {id} cannot lead: its disk lost acknowledged entries up to {held}; start a \
-                 member that has them, or if none has, recover the cluster"
+                "no leader is known, and {id} cannot lead: its disk lost acknowledged entries up \
+                 to {held}; start a member that has them, or if none has, recover the cluster"
             )?,
             Leadership::NotAdmitted { unaware } => {
                 write!(f, "{id} runs on a new disk, and does not vote yet")?;
@@ -76,13 +78,14 @@ impl fmt::Display for Explanation {
             }
             Leadership::Superseded { by } => write!(
                 f,
-                "{by} has recovered the cluster without {id}, so {id} does not vote; stop {id}, or the recovered cluster if that was a mistake"
+                "{by} has recovered the cluster without {id}, so {id} does not vote; stop {id}, \
+                 or the recovered cluster if that was a mistake"
             )?,
             Leadership::Paused { by } => write!(
                 f,
                 "{id} leads, but refuses commands and reads: {by} belongs to another cluster, \
-                 which may have the real data. To keep this one, stop {by}, or remove it if it \
-                 is a member"
+                 which may have the real data. To keep this one, stop {by}, or remove it if it is \
+                 a member"
             )?,
             Leadership::Rejected(cause) => write!(f, "{cause}")?,
             Leadership::Standing {
@@ -134,7 +137,8 @@ impl fmt::Display for Commitment {
             ),
             Self::WaitsForZone { commit, last } => write!(
                 f,
-                "committed up to {commit} of {last}; a majority holds the next entry, but only in one zone"
+                "committed up to {commit} of {last}; a majority holds the next entry, but only in \
+                 one zone"
             ),
             Self::WaitsForQuorum {
                 commit,

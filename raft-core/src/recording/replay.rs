@@ -39,7 +39,8 @@ pub enum RecordingError {
     #[error("this is no recording of a Raft machine")]
     NotARecording,
     #[error(
-        "the recording has format {version}, but this version reads {known}; use the version that wrote it"
+        "the recording has format {version}, but this version reads {known}; use the version that \
+         wrote it"
     )]
     UnknownVersion { version: u32, known: u32 },
     /// The hash in the file is wrong.

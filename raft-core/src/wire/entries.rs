@@ -84,8 +84,8 @@ pub(super) fn take_records(bytes: &mut Bytes, count: Option<usize>) -> Result<En
             let is_taken = entries.push_whole_run(position, len);
             if !is_taken {
                 return Err(invalid(format!(
-                    "the run of {len} more entries without a payload after {position} continues the run before it, or \
-                     exceeds the last index"
+                    "the run of {len} more entries without a payload after {position} continues \
+                     the run before it, or exceeds the last index"
                 )));
             }
             continue;

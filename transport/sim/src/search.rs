@@ -233,8 +233,8 @@ pub fn check_determinism<P: Process>(
         None => "the end".into(),
     };
     Err(format!(
-        "two runs of one seed differ after {same} events: the first has `{}`, the second `{}`. Look for real clocks, \
-         random numbers, globals and the order of hash maps",
+        "two runs of one seed differ after {same} events: the first has `{}`, the second `{}`. \
+         Look for real clocks, random numbers, globals and the order of hash maps",
         line(first),
         line(second)
     ))

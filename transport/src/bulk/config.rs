@@ -125,7 +125,8 @@ pub enum BulkConfigError {
     },
     /// The durations are zero or in the wrong order.
     #[error(
-        "retry_base is {retry_base:?}, retry_cap is {retry_cap:?} and patience is {patience:?}; each must be more than zero and at least as long as the one before"
+        "retry_base is {retry_base:?}, retry_cap is {retry_cap:?} and patience is {patience:?}; \
+         each must be more than zero and at least as long as the one before"
     )]
     Spans {
         retry_base: Duration,

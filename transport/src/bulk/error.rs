@@ -23,7 +23,8 @@ use super::TransferId;
 pub enum OfferError {
     /// This node already sends as many transfers as it may.
     #[error(
-        "this node already sends {limit} transfers; offer this one when another has ended, or raise max_outgoing"
+        "this node already sends {limit} transfers; offer this one when another has ended, or \
+         raise max_outgoing"
     )]
     TooMany { limit: usize },
     /// The transfer is in progress, or its last event was not polled yet.
@@ -95,7 +96,8 @@ pub enum AcceptError {
     NotOffered { from: NodeId, id: TransferId },
     /// `have` is larger than the transfer.
     #[error(
-        "{id} has {length} bytes, so {have} bytes of it cannot be here: they belong to another transfer"
+        "{id} has {length} bytes, so {have} bytes of it cannot be here: they belong to another \
+         transfer"
     )]
     Beyond {
         id: TransferId,

@@ -163,7 +163,8 @@ pub enum TransportViolation {
     Overtaken { at: NodeId, what: String },
     /// Messages did not arrive, against the promise of [`TransportPlan::lossless`].
     #[error(
-        "{messages} messages from {from} to {to} were accepted but did not arrive; they were lost, or did not wake the receiver"
+        "{messages} messages from {from} to {to} were accepted but did not arrive; they were \
+         lost, or did not wake the receiver"
     )]
     Lost {
         from: NodeId,

@@ -211,12 +211,14 @@ impl FrameDecoder {
 pub enum FrameError {
     /// The header announces a body that is too long.
     #[error(
-        "a frame announces a body of {bytes} bytes, the limit is {limit}: the peer has a larger limit, or does not send frames"
+        "a frame announces a body of {bytes} bytes, the limit is {limit}: the peer has a larger \
+         limit, or does not send frames"
     )]
     TooLarge { bytes: usize, limit: usize },
     /// The checksum is wrong.
     #[error(
-        "a frame was damaged on the way: its header has checksum {announced:#010x}, its bytes have {found:#010x}"
+        "a frame was damaged on the way: its header has checksum {announced:#010x}, its bytes \
+         have {found:#010x}"
     )]
     Damaged {
         /// The checksum in the header.

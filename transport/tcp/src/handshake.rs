@@ -85,7 +85,8 @@ pub(crate) enum HandshakeError {
     #[error("{}{}", .0, network_advice(.0))]
     Io(io::Error),
     #[error(
-        "the peer closed the connection after {0} of {HELLO_BYTES} bytes of its hello; its log says why"
+        "the peer closed the connection after {0} of {HELLO_BYTES} bytes of its hello; its log \
+         says why"
     )]
     Closed(usize),
     #[error("{0}")]
@@ -95,7 +96,8 @@ pub(crate) enum HandshakeError {
     #[error("{0} was added, moved or removed during the handshake; it connects again by itself")]
     PeerChanged(NodeId),
     #[error(
-        "{node} is not a peer of this node, and {limit} other nodes that are not peers are connected; retry when they are gone"
+        "{node} is not a peer of this node, and {limit} other nodes that are not peers are \
+         connected; retry when they are gone"
     )]
     TooManyStrangers { node: NodeId, limit: usize },
     #[error(
@@ -127,14 +129,16 @@ pub(crate) enum HandshakeError {
     Tls(String),
     #[cfg(feature = "tls-no-provider")]
     #[error(
-        "the peer closed the connection during the TLS handshake; see its log, or check that a node with TLS runs there"
+        "the peer closed the connection during the TLS handshake; see its log, or check that a \
+         node with TLS runs there"
     )]
     TlsClosed,
     #[cfg(feature = "tls-no-provider")]
     #[error("the peer claims to be {node}, but does not prove it: {reason}")]
     Impostor { node: NodeId, reason: String },
     #[error(
-        "the peer claims to be {0}, but the program has not accepted its stream as `Origin::Node`; check its credentials"
+        "the peer claims to be {0}, but the program has not accepted its stream as \
+         `Origin::Node`; check its credentials"
     )]
     NoNode(NodeId),
     #[error("no handshake within {0:?}; check the network, and whether the peer is overloaded")]

@@ -12,7 +12,8 @@
 //! [`TcpTransport::stats`]: TcpTransport::stats
 #![cfg_attr(
     feature = "tls-no-provider",
-    doc = "[`TcpOptions::tls`]: TcpOptions::tls\n[`TlsOptions`]: TlsOptions\n[`Certificates::reload`]: Certificates::reload\n"
+    doc = "[`TcpOptions::tls`]: TcpOptions::tls\n[`TlsOptions`]: \
+           TlsOptions\n[`Certificates::reload`]: Certificates::reload\n"
 )]
 #![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]

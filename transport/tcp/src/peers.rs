@@ -374,7 +374,8 @@ pub enum PeerError {
     Address { peer: NodeId, address: String },
     /// There are too many peers.
     #[error(
-        "cannot add {peer}: the limit is {limit} peers; remove those that are gone with TcpPeers::remove"
+        "cannot add {peer}: the limit is {limit} peers; remove those that are gone with \
+         TcpPeers::remove"
     )]
     TooMany { peer: NodeId, limit: usize },
     /// The address cannot be saved, so the peer was not changed.

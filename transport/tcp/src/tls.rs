@@ -142,7 +142,8 @@ pub enum TlsError {
     },
     /// The only TLS feature is `tls-no-provider`, and the program has installed no provider.
     #[error(
-        "cannot use TLS: rustls has no provider. Call `CryptoProvider::install_default` first, or enable the feature `tls-aws-lc-rs`, or `tls` for ring"
+        "cannot use TLS: rustls has no provider. Call `CryptoProvider::install_default` first, or \
+         enable the feature `tls-aws-lc-rs`, or `tls` for ring"
     )]
     NoProvider,
 }
@@ -415,9 +416,11 @@ pub(crate) fn explain(error: &Error) -> String {
             format!("the peer refuses this node's certificate ({alert:?}); its log says why")
         }
         // A new authority often has the name of the old one.
-        Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
-            "no authority that this node trusts has signed the certificate; check this node's file of authorities".to_owned()
-        }
+        Error::InvalidCertificate(
+            CertificateError::UnknownIssuer | CertificateError::BadSignature,
+        ) => "no authority that this node trusts has signed the certificate; check this node's \
+              file of authorities"
+            .to_owned(),
         _ => advice(error).unwrap_or_else(|| error.to_string()),
     }
 }

@@ -13,7 +13,8 @@ use crate::ours::{Held, layer, pay};
 use crate::{Result, contention};
 
 const BY_HAND: &str = "\
-create table request (key text primary key, answer text, started timestamptz not null default now());
+create table request (key text primary key, answer text, started timestamptz not null default \
+                       now());
 create table lock (name text primary key, holder text not null, until timestamptz not null);
 insert into lock values ('report', 'ann', now());
 alter system set fsync = on";
@@ -70,7 +71,8 @@ pub(crate) async fn tables(server: &Postgres) -> Result<[Table; 4]> {
         .system("by hand", move || {
             let pool = by_hand.clone();
             async move {
-                let renew = "update lock set until = now() + interval '10 s' where name = $1 and holder = $2";
+                let renew = "update lock set until = now() + interval '10 s' where name = $1 and \
+                             holder = $2";
                 let renewed = query(renew).bind("report").bind("ann").execute(&pool).await;
                 assert_eq!(renewed.expect("the server is up").rows_affected(), 1);
             }

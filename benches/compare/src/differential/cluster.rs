@@ -273,7 +273,8 @@ impl<C: Core> Cluster<C> {
             let known = self.committed.entry(index).or_insert_with(|| entry.clone());
             if *known != entry {
                 return Err(format!(
-                    "member {id} applied {entry:?} at index {index}, but another member applied {known:?} there"
+                    "member {id} applied {entry:?} at index {index}, but another member applied \
+                     {known:?} there"
                 ));
             }
         }

@@ -61,8 +61,9 @@ pub(crate) fn report(arguments: &Arguments) {
         members,
     } = total;
     println!(
-        "Quorate and raft-rs 0.7 decided the same in {seeds} schedules with {steps} steps.\n\
-         They committed {entries} entries in {terms} terms; the states of {members} members were compared."
+        "Quorate and raft-rs 0.7 decided the same in {seeds} schedules with {steps} steps.\nThey \
+         committed {entries} entries in {terms} terms; the states of {members} members were \
+         compared."
     );
 }
 

@@ -52,8 +52,9 @@ pub(crate) fn report(arguments: &Arguments) {
         }
     }
     table::report(
-        "Nanoseconds per operation of a history, to check whether a register with 4 concurrent clients is linearizable.\n\
-         For a violation, Quorate also finds the few operations that cause it. The others do not.",
+        "Nanoseconds per operation of a history, to check whether a register with 4 concurrent \
+         clients is linearizable.\nFor a violation, Quorate also finds the few operations that \
+         cause it. The others do not.",
         tables,
         &arguments.table,
     );

@@ -27,7 +27,8 @@ const LARGEST: &str = "c10-ok.txt";
 pub(super) fn report(output: Output) {
     let Some(folder) = folder() else {
         output.explain(
-            "\nTo check recorded histories, too, set QUORATE_HISTORIES to a folder with `jepsen-log` and `kv`.",
+            "\nTo check recorded histories, too, set QUORATE_HISTORIES to a folder with \
+             `jepsen-log` and `kv`.",
         );
         return;
     };
@@ -63,7 +64,8 @@ fn report_registers(logs: &[PathBuf], output: Output) {
     ];
     output.show(&Row::new(title, "ms", systems));
     output.explain(
-        "  Porcupine 1.1, by its own benchmark on another machine: 397 ms on one core for 102 of these histories",
+        "  Porcupine 1.1, by its own benchmark on another machine: 397 ms on one core for 102 of \
+         these histories",
     );
 }
 
@@ -81,7 +83,8 @@ fn report_key_values(histories: &[PathBuf], output: Output) {
         output.show(&Row::new(title, "ms", systems));
     }
     output.explain(&format!(
-        "  Porcupine 1.1, by its own benchmark on another machine: 2,700-3,200 ms and 300 MB for {LARGEST} as one object"
+        "  Porcupine 1.1, by its own benchmark on another machine: 2,700-3,200 ms and 300 MB for \
+         {LARGEST} as one object"
     ));
     if let Some(memory) = peak_memory() {
         output.explain(&format!(

@@ -18,8 +18,9 @@ const VOTERS: u64 = 3;
 
 pub(crate) fn report() {
     println!(
-        "Delay of a write in round trips, mean / 99th percentile. Three nodes vote, and the first 1 to 8 nodes write, each 10 round \
-         trips after its last write on average. The others write elsewhere as often as they write the hot key."
+        "Delay of a write in round trips, mean / 99th percentile. Three nodes vote, and the first \
+         1 to 8 nodes write, each 10 round trips after its last write on average. The others \
+         write elsewhere as often as they write the hot key."
     );
     print!("{:>7}  {:>13}", "writers", "Raft");
     let hot = [1, 10, 50, 100];

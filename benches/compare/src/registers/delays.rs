@@ -11,8 +11,8 @@ use crate::omni_paxos::{Command, OwnBytes};
 
 pub(super) fn report() {
     println!(
-        "Message delays until the caller has its answer. Three nodes vote, and the caller is beside one of them.\n  \
-         {:<34} {:>11} {:>14} {:>6}",
+        "Message delays until the caller has its answer. Three nodes vote, and the caller is \
+         beside one of them.\n  {:<34} {:>11} {:>14} {:>6}",
         "system", "first write", "repeated write", "read"
     );
     let line = |name: &str, writes: [usize; 2], read: Option<usize>| {

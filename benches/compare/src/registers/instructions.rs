@@ -50,7 +50,10 @@ fn count(counted: &str) -> Result<u64, String> {
         .env(COUNTED, counted)
         .output()
         .map_err(|error| {
-            format!("cannot start valgrind: {error}. Install it, for example with `apt-get install valgrind`")
+            format!(
+                "cannot start valgrind: {error}. Install it, for example with `apt-get install \
+                 valgrind`"
+            )
         })?;
     let said = String::from_utf8_lossy(&output.stderr);
     let collected = said

@@ -25,8 +25,9 @@ pub(crate) fn report(arguments: &Arguments) {
         println!();
     }
     table::report(
-        "Nanoseconds per operation, until all members have handled it. Three members run in one thread; network and disks take \
-         no time. Values have 256 bytes, and there are 1,000 keys. The logs append at their leader.",
+        "Nanoseconds per operation, until all members have handled it. Three members run in one \
+         thread; network and disks take no time. Values have 256 bytes, and there are 1,000 keys. \
+         The logs append at their leader.",
         tables(),
         arguments,
     );

@@ -37,8 +37,9 @@ pub(super) fn draw(out: &mut String, axis: &str, rows: &[Row]) {
     let y = |value: f64| 10.0 + (1.0 - share(value, low, high)) * (HEIGHT - BELOW - 10.0);
     let _ = writeln!(
         out,
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" font-family=\"sans-serif\" font-size=\"12\" \
-         role=\"img\" aria-label=\"{} over {first} to {last}\"><rect width=\"100%\" height=\"100%\" fill=\"white\"/>",
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" \
+         font-family=\"sans-serif\" font-size=\"12\" role=\"img\" aria-label=\"{} over {first} to \
+         {last}\"><rect width=\"100%\" height=\"100%\" fill=\"white\"/>",
         Escaped(&row.unit)
     );
     for &at in &places {
@@ -61,7 +62,8 @@ pub(super) fn draw(out: &mut String, axis: &str, rows: &[Row]) {
         let end = WIDTH - RIGHT;
         let _ = writeln!(
             out,
-            "<path stroke=\"#ddd\" d=\"M{LEFT} {height:.1}H{end}\"/><text x=\"4\" y=\"{:.1}\">{} {}</text>",
+            "<path stroke=\"#ddd\" d=\"M{LEFT} {height:.1}H{end}\"/><text x=\"4\" y=\"{:.1}\">{} \
+             {}</text>",
             height + 4.0,
             number(power),
             Escaped(&row.unit)
@@ -97,8 +99,8 @@ pub(super) fn draw(out: &mut String, axis: &str, rows: &[Row]) {
         let height = 20 * names.len();
         let _ = writeln!(
             out,
-            "<g fill=\"none\" {style}><polyline points=\"{}\"/><path d=\"M{left} {height}h30\"/></g>\
-             <text x=\"{left}\" y=\"{height}\" dx=\"36\" dy=\"4\">{}</text>",
+            "<g fill=\"none\" {style}><polyline points=\"{}\"/><path d=\"M{left} \
+             {height}h30\"/></g><text x=\"{left}\" y=\"{height}\" dx=\"36\" dy=\"4\">{}</text>",
             line.collect::<Vec<_>>().join(" "),
             Escaped(&system.name)
         );

@@ -16,10 +16,11 @@ pub(super) fn page(results: &Results) -> String {
     let machine = &results.machine;
     let head = Head("Quorate and its rivals", STYLE);
     let mut out = format!(
-        "{head}<main>\n<h1>Quorate and its rivals</h1>\n\
-         <p>All systems did the same work in turn, on {} ({}). A bar is the median, and its line spans all runs. A factor says how \
-         many times better Quorate is, so a rival is ahead below 1×. The programs are built as \
-         <code>cargo build --release</code> builds a new project. Rows that say fat LTO also have one codegen unit.</p>\n<nav>",
+        "{head}<main>\n<h1>Quorate and its rivals</h1>\n<p>All systems did the same work in turn, \
+         on {} ({}). A bar is the median, and its line spans all runs. A factor says how many \
+         times better Quorate is, so a rival is ahead below 1×. The programs are built as \
+         <code>cargo build --release</code> builds a new project. Rows that say fat LTO also have \
+         one codegen unit.</p>\n<nav>",
         Escaped(&machine.processor),
         Escaped(&machine.details)
     );
@@ -118,8 +119,8 @@ fn bars(out: &mut String, row: &Row) {
         };
         let _ = writeln!(
             out,
-            "<tr{}><th scope=\"row\">{}<td class=\"bar\"><i style=\"width:{:.2}%\"></i><s style=\"left:{from:.2}%;width:{:.2}%\"></s>\
-             <td>{}<td>{lead}",
+            "<tr{}><th scope=\"row\">{}<td class=\"bar\"><i style=\"width:{:.2}%\"></i><s \
+             style=\"left:{from:.2}%;width:{:.2}%\"></s><td>{}<td>{lead}",
             if system.is_ours() {
                 " class=\"ours\""
             } else {

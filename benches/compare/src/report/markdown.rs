@@ -8,8 +8,8 @@ use crate::output::{Row, number, times};
 pub(super) fn tables(results: &Results) -> String {
     let machine = &results.machine;
     let mut out = wrapped(&format!(
-        "Measured on {} ({}). The figures are medians. A factor in brackets says how many times better Quorate is, so a rival \
-         is ahead below 1×.",
+        "Measured on {} ({}). The figures are medians. A factor in brackets says how many times \
+         better Quorate is, so a rival is ahead below 1×.",
         machine.processor, machine.details
     ));
     let _ = write!(

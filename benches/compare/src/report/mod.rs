@@ -66,7 +66,8 @@ pub(crate) fn report(arguments: &Arguments) {
     let wanted: Vec<_> = wanted.collect();
     if !wanted.is_empty() && results.machine != Machine::this() {
         exit_with(
-            "the results of --from are from another machine or other versions; leave out --from or --only",
+            "the results of --from are from another machine or other versions; leave out --from \
+             or --only",
         );
     }
     results.comparisons.retain(|old| !is_wanted(&old.name));

@@ -12,14 +12,16 @@ use crate::output::Row;
 /// The options of cargo for all programs with the default profile. They are the same for any choice
 /// of comparisons, so that the programs share their dependencies, and nothing is built twice.
 /// `idempotent` asks for a newer Rust than it needs.
-const UNTUNED: &str = "--profile untuned -p quorate-compare -p quorate-compare-cells --features idempotent,logs --ignore-rust-version";
+const UNTUNED: &str = "--profile untuned -p quorate-compare -p quorate-compare-cells --features \
+                       idempotent,logs --ignore-rust-version";
 
 /// The options of the command that starts the report, which has built most of this. Large rivals
 /// would take minutes with fat LTO.
 const TUNED: &str = "--profile bench -p quorate-compare";
 
 /// The service is built with the comparison of clusters, which starts it. They share the libraries.
-const CLUSTERS: &str = "--release --manifest-path benches/compare/clusters/Cargo.toml --target-dir target/clusters -p quorate -p quorate-compare-clusters";
+const CLUSTERS: &str = "--release --manifest-path benches/compare/clusters/Cargo.toml \
+                        --target-dir target/clusters -p quorate -p quorate-compare-clusters";
 
 /// A program for cargo to build.
 #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]

@@ -49,14 +49,14 @@ const ROUNDS: [(usize, usize); 4] = [(1, 256), (64, 256), (1_024, 256), (16, 64 
 
 pub(crate) fn report(arguments: &Arguments) {
     arguments.output.explain(&format!(
-        "Messages travel to another thread and back over loopback TCP. A round ends when all its messages are back.\n\
-         Each system has {} runs of about {} ms, in turn. The ratio is its median divided by Quorate's.\n\n  \
-           quorate                        messages with checksums, lanes and bounded queues\n  \
-           floor: bytes, many writes      raw bytes, with one write per message\n  \
-           floor: bytes, one write        raw bytes, with one write per round: the limit of the kernel\n  \
-           tokio, messages                messages whose length both sides know\n  \
-           tokio, messages with a CRC-32  the same, with a checksum that both sides compute\n  \
-           tokio-util, frames             messages with a length prefix",
+        "Messages travel to another thread and back over loopback TCP. A round ends when all its \
+         messages are back.\nEach system has {} runs of about {} ms, in turn. The ratio is its \
+         median divided by Quorate's.\n\n  quorate                        messages with \
+         checksums, lanes and bounded queues\n  floor: bytes, many writes      raw bytes, with \
+         one write per message\n  floor: bytes, one write        raw bytes, with one write per \
+         round: the limit of the kernel\n  tokio, messages                messages whose length \
+         both sides know\n  tokio, messages with a CRC-32  the same, with a checksum that both \
+         sides compute\n  tokio-util, frames             messages with a length prefix",
         arguments.runs, arguments.millis
     ));
     for (messages, bytes) in ROUNDS {

@@ -95,7 +95,8 @@ pub(crate) fn decode(object: &Lease) -> Result<Cell, String> {
     let annotation = |name| object.annotations().get(name);
     let damaged = |annotation| {
         format!(
-            "the Lease {found} is not a cell: its annotation {annotation} is missing or damaged. Delete the object when nobody holds it"
+            "the Lease {found} is not a cell: its annotation {annotation} is missing or damaged. \
+             Delete the object when nobody holds it"
         )
     };
     let bytes = |name| {
@@ -105,7 +106,8 @@ pub(crate) fn decode(object: &Lease) -> Result<Cell, String> {
     let format = annotation(FORMAT).ok_or_else(|| damaged(FORMAT))?;
     if format != THIS_FORMAT {
         return Err(format!(
-            "the Lease {found} has format {format}, and this program reads format {THIS_FORMAT}; upgrade quorate-cells-kube"
+            "the Lease {found} has format {format}, and this program reads format {THIS_FORMAT}; \
+             upgrade quorate-cells-kube"
         ));
     }
     let key = bytes(KEY)?;
@@ -128,7 +130,8 @@ pub(crate) fn version(object: &Lease) -> Result<Version, String> {
     match text.parse::<u64>() {
         Ok(number @ 1..) => Ok(Version(number.into())),
         _ => Err(format!(
-            "the Lease {} has the resourceVersion {text:?}; cells need an API server whose versions are positive numbers",
+            "the Lease {} has the resourceVersion {text:?}; cells need an API server whose \
+             versions are positive numbers",
             object.name_any()
         )),
     }

@@ -84,7 +84,8 @@ impl MySqlCells {
         let mut skipped = 0;
         loop {
             let find = format!(
-                "select cell_key from quorate_cell where keep_until < {NOW} order by keep_until, cell_key limit {skipped}, {BATCH}"
+                "select cell_key from quorate_cell where keep_until < {NOW} order by keep_until, \
+                 cell_key limit {skipped}, {BATCH}"
             );
             let expired = transact(&self.pool, &find).await?;
             if expired.is_empty() {
@@ -92,7 +93,8 @@ impl MySqlCells {
             }
             // A delete that waits for one locked cell would keep the rest of its batch locked.
             let unlocked = format!(
-                "select cell_key {} limit {BATCH} for update /*!80001 skip locked */ /*M!100600 skip locked */",
+                "select cell_key {} limit {BATCH} for update /*!80001 skip locked */ /*M!100600 \
+                 skip locked */",
                 from_keys(&expired)
             );
             let unlocked = transact(&self.pool, &unlocked).await?;
@@ -233,8 +235,8 @@ impl ListCells for MySqlCells {
         Box::pin(async move {
             let (from, below) = Page::range(prefix, cursor);
             let select = format!(
-                "select cell_key, if(length(value) <= {}, value, null) from quorate_cell \
-                 where cell_key >= {} and cell_key < {} order by cell_key limit {}",
+                "select cell_key, if(length(value) <= {}, value, null) from quorate_cell where \
+                 cell_key >= {} and cell_key < {} order by cell_key limit {}",
                 Page::MAX_VALUE_BYTES,
                 literal(from),
                 literal(below),
@@ -257,7 +259,8 @@ fn from_keys(keys: &[(Vec<u8>,)]) -> String {
 fn select(key: &[u8], value: &str) -> String {
     let key = literal(key);
     format!(
-        "select {NOW}, write_id, {value} from (select 1) as one left join quorate_cell on cell_key = {key} limit 1"
+        "select {NOW}, write_id, {value} from (select 1) as one left join quorate_cell on \
+         cell_key = {key} limit 1"
     )
 }
 
@@ -289,8 +292,9 @@ fn write_unless_locked(swap: &Swap) -> String {
     let key = literal(&swap.key);
     let write = write(swap);
     format!(
-        "set @quorate = 0 /*!80001 + (select count(*) from quorate_cell where cell_key = {key} for update nowait) */; \
-         {free_gap} /*M!100300 set statement innodb_lock_wait_timeout = 0 for */ {write}"
+        "set @quorate = 0 /*!80001 + (select count(*) from quorate_cell where cell_key = {key} \
+         for update nowait) */; {free_gap} /*M!100300 set statement innodb_lock_wait_timeout = 0 \
+         for */ {write}"
     )
 }
 
@@ -310,8 +314,8 @@ async fn check_packet(connection: &mut MySqlConnection, swap: &Swap) -> Result<(
 
 fn no_transaction() -> CellError {
     CellError::NotDone(
-        "cannot write the cell in a transaction: the connection has none. Call `begin` first. A deadlock or a statement such as \
-         `create table` ends a transaction"
+        "cannot write the cell in a transaction: the connection has none. Call `begin` first. A \
+         deadlock or a statement such as `create table` ends a transaction"
             .into(),
     )
 }

@@ -15,8 +15,9 @@ const ROLLBACK: &str = "rollback and no chain no release";
 /// Fails with [`SEVERAL_ROWS`] on a read-only server, so that the statements after it do not run.
 /// The server itself would answer reads, and let an administrator write. MariaDB shows these
 /// settings as words, and MySQL as numbers.
-const REFUSE_REPLICA: &str = "set @quorate = (select 1 union all select 2 from dual \
-    where concat(@@read_only) not in ('0', 'OFF') or concat(@@innodb_read_only) not in ('0', 'OFF'))";
+const REFUSE_REPLICA: &str = "set @quorate = (select 1 union all select 2 from dual where \
+                              concat(@@read_only) not in ('0', 'OFF') or \
+                              concat(@@innodb_read_only) not in ('0', 'OFF'))";
 const SEVERAL_ROWS: u16 = 1242;
 pub(crate) const NO_SUCH_SAVEPOINT: u16 = 1305;
 
@@ -47,7 +48,8 @@ impl Lent {
         // The first commit ends a transaction that was left open in the pool, as `begin` would. Its
         // snapshot may be old.
         let text = format!(
-            "{COMMIT}; set transaction isolation level repeatable read; start transaction; {statements}; {COMMIT}"
+            "{COMMIT}; set transaction isolation level repeatable read; start transaction; \
+             {statements}; {COMMIT}"
         );
         let rows = fetch(&mut self.connection, &text).await;
         self.reusable = match &rows {

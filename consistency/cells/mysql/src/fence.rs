@@ -17,7 +17,8 @@ use crate::connection::{Lent, NO_SUCH_SAVEPOINT, fetch, literal, number, only, t
 /// After a deadlock, the server ends the transaction and frees the fence. Without `autocommit = 0`,
 /// it would then commit each further statement. The savepoint exists for as long as the transaction
 /// that has checked the fence.
-const BEGIN: &str = "set @quorate_autocommit = @@autocommit; set autocommit = 0; start transaction; savepoint quorate_fence";
+const BEGIN: &str = "set @quorate_autocommit = @@autocommit; set autocommit = 0; start \
+                     transaction; savepoint quorate_fence";
 const CHECK_STILL_OPEN: &str = "release savepoint quorate_fence";
 const RESTORE_AUTOCOMMIT: &str = "set autocommit = @quorate_autocommit";
 
@@ -95,8 +96,9 @@ impl MySqlCells {
         let mut deleted = 0;
         loop {
             let find = format!(
-                "select resource, newest from quorate_fence where resource >= {} and resource < {end} \
-                 and instr(resource, {}) != 1 and newest < {NOW} - {} order by resource limit {BATCH}",
+                "select resource, newest from quorate_fence where resource >= {} and resource < \
+                 {end} and instr(resource, {}) != 1 and newest < {NOW} - {} order by resource \
+                 limit {BATCH}",
                 literal(&from),
                 literal(FLOOR),
                 rows::age_micros(age)
@@ -107,15 +109,15 @@ impl MySqlCells {
             };
             // The floor is committed first, so a raise that finds no row sees it.
             let raise_floor = format!(
-                "insert into quorate_fence (resource, newest, grant_id) values ({floor}, {largest}, x'00') \
-                 on duplicate key update newest = greatest(newest, {largest})"
+                "insert into quorate_fence (resource, newest, grant_id) values ({floor}, \
+                 {largest}, x'00') on duplicate key update newest = greatest(newest, {largest})"
             );
             transact::<()>(&self.pool, &raise_floor).await?;
             // One transaction for each fence, so that a locked one keeps no other locked.
             for (resource, token) in &old {
                 let delete = format!(
-                    "delete from quorate_fence where resource = {} and newest = {token}; \
-                     select row_count()",
+                    "delete from quorate_fence where resource = {} and newest = {token}; select \
+                     row_count()",
                     literal(resource)
                 );
                 let (count,): (i64,) = only(transact(&self.pool, &delete).await?)?;
@@ -167,8 +169,9 @@ impl MySqlFence {
             let grant = literal(holder.grant);
             // The second assignment changes `newest`, so the one that compares it must come first.
             let raise = format!(
-                "insert into quorate_fence (resource, newest, grant_id) values ({resource}, {token}, {grant}) on duplicate key update \
-                 grant_id = if(newest < {token}, {grant}, grant_id), newest = greatest(newest, {token}); {}; {select}",
+                "insert into quorate_fence (resource, newest, grant_id) values ({resource}, \
+                 {token}, {grant}) on duplicate key update grant_id = if(newest < {token}, \
+                 {grant}, grant_id), newest = greatest(newest, {token}); {}; {select}",
                 lift_above_floors(&resource)
             );
             fence = transact(pool, &raise).await?.pop();
@@ -188,10 +191,10 @@ fn lift_above_floors(resource: &str) -> String {
     let first = literal(FLOOR);
     let end = literal(AFTER_FLOORS);
     format!(
-        "select max(newest) into @quorate_floor from quorate_fence \
-         where resource >= {first} and resource < {end} and instr(concat({first}, {resource}), resource) = 1 limit 1; \
-         update quorate_fence set newest = @quorate_floor + 1, grant_id = x'00' \
-         where resource = {resource} and newest <= @quorate_floor"
+        "select max(newest) into @quorate_floor from quorate_fence where resource >= {first} and \
+         resource < {end} and instr(concat({first}, {resource}), resource) = 1 limit 1; update \
+         quorate_fence set newest = @quorate_floor + 1, grant_id = x'00' where resource = \
+         {resource} and newest <= @quorate_floor"
     )
 }
 
@@ -226,9 +229,9 @@ impl FencedTransaction {
         match raw_sql(CHECK_STILL_OPEN).execute(&mut *self).await {
             Err(error) if number(&error) == Some(NO_SUCH_SAVEPOINT) => {
                 return Err(sqlx::Error::InvalidArgument(
-                    "cannot commit: a deadlock or DDL such as `truncate` has ended the fenced transaction. \
-                     After a deadlock, retry it. DDL commits all statements before it, even without the fence: \
-                     remove the DDL and check the data"
+                    "cannot commit: a deadlock or DDL such as `truncate` has ended the fenced \
+                     transaction. After a deadlock, retry it. DDL commits all statements before \
+                     it, even without the fence: remove the DDL and check the data"
                         .into(),
                 ));
             }

@@ -97,7 +97,8 @@ impl CellFile {
             return Ok(());
         }
         let what = format!(
-            "{} was deleted or moved, or another file has replaced it; put it back, and open it again",
+            "{} was deleted or moved, or another file has replaced it; put it back, and open it \
+             again",
             self.path.display()
         );
         Err(io::Error::new(ErrorKind::NotFound, what))

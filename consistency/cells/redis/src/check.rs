@@ -20,7 +20,8 @@ pub(crate) enum Unfit {
     #[error("maxmemory-policy is {policy}, so the server may delete cells; set it to noeviction")]
     Evicts { policy: String },
     #[error(
-        "the server is a replica, which may be behind and loses its own writes; connect to the primary"
+        "the server is a replica, which may be behind and loses its own writes; connect to the \
+         primary"
     )]
     Replica,
 }

@@ -176,7 +176,8 @@ pub(crate) fn mark_permanent(error: CellError) -> CellError {
     let text = error.to_string().to_uppercase();
     let says = |words: [&str; 3]| words.iter().any(|word| text.contains(word));
     let advice = if says(["NOPERM", "ACL FAILURE", "THE USER EXECUTING THE SCRIPT"]) {
-        "Allow `+evalsha +eval +script|load +get +getex +set +time +info` and the keys of the prefix"
+        "Allow `+evalsha +eval +script|load +get +getex +set +time +info` and the keys of the \
+         prefix"
     } else if says(["WRONGPASS", "NOAUTH", "DB INDEX IS OUT OF RANGE"]) {
         "Check the user, the password and the number of the database"
     } else {

@@ -228,8 +228,8 @@ fn explain_denial(error: RedisError) -> RedisError {
     if !check::is_denial(&error) {
         return error;
     }
-    let advice = "the server denies INFO memory, which shows its maxmemory-policy; \
-        allow the command, or use `without_check` or `connect_without_check`";
+    let advice = "the server denies INFO memory, which shows its maxmemory-policy; allow the \
+                  command, or use `without_check` or `connect_without_check`";
     (error.kind(), advice, error.to_string()).into()
 }
 
@@ -240,7 +240,8 @@ pub enum SetupError {
     /// The server deletes keys when its memory is full. A deleted idempotency key runs its request
     /// again.
     #[error(
-        "maxmemory-policy is {policy}, so the server may delete cells; set it to noeviction, or use `without_check` if the service hides it"
+        "maxmemory-policy is {policy}, so the server may delete cells; set it to noeviction, or \
+         use `without_check` if the service hides it"
     )]
     #[allow(missing_docs)]
     Evicts { policy: String },

@@ -19,7 +19,8 @@ impl Sentinel {
         let home = Home::new();
         let port = free_address().port();
         let settings = format!(
-            "sentinel monitor {name} 127.0.0.1 {} 1\nsentinel down-after-milliseconds {name} 600000\n",
+            "sentinel monitor {name} 127.0.0.1 {} 1\nsentinel down-after-milliseconds {name} \
+             600000\n",
             primary.port()
         );
         let file = home.path().join("sentinel.conf");

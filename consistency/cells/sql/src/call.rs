@@ -37,9 +37,8 @@ macro_rules! expiry {
 macro_rules! assignments {
     () => {
         concat!(
-            "write_id = $2, value = $3, keep_until = case \
-             when date_part('epoch', cell.keep_until - clock_timestamp()) between $4 and $4::float8 * 1.04 \
-             then cell.keep_until else ",
+            "write_id = $2, value = $3, keep_until = case when date_part('epoch', cell.keep_until \
+             - clock_timestamp()) between $4 and $4::float8 * 1.04 then cell.keep_until else ",
             expiry!(),
             " end"
         )
@@ -302,8 +301,9 @@ pub fn find_function(schema: &Schema) -> String {
     let serializable = serializable!();
     format!(
         "select format('%s.%I %s', pronamespace::regnamespace, proname, ({serializable})::text) \
-         from pg_class join pg_proc on pronamespace = relnamespace join pg_roles on pg_roles.oid = proowner \
-         where pg_class.oid = to_regclass('{prefix}quorate_cell') and proname = '{function}' group by pronamespace, proname \
-         having bool_and((proowner = relowner or rolsuper) and has_function_privilege(pg_proc.oid, 'execute'))"
+         from pg_class join pg_proc on pronamespace = relnamespace join pg_roles on pg_roles.oid \
+         = proowner where pg_class.oid = to_regclass('{prefix}quorate_cell') and proname = \
+         '{function}' group by pronamespace, proname having bool_and((proowner = relowner or \
+         rolsuper) and has_function_privilege(pg_proc.oid, 'execute'))"
     )
 }

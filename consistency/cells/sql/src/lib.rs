@@ -32,7 +32,8 @@ pub const CREATE_TABLES: &str = call::CREATE_TABLES;
 /// It waits for all open fenced transactions and blocks new ones meanwhile, so set a
 /// `lock_timeout`.
 pub const ADD_GRANT_COLUMNS: &str = "\
-alter table quorate_fence add column if not exists grant_id uuid, add column if not exists grant_token bigint";
+alter table quorate_fence add column if not exists grant_id uuid, add column if not exists \
+                                     grant_token bigint";
 
 /// Deletes up to 1,000 expired cells. Repeat it until no row is affected.
 pub const DELETE_EXPIRED: &str = "\

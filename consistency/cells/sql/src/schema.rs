@@ -27,7 +27,8 @@ pub struct Schema {
 /// The name of a schema is not supported.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
 #[error(
-    "cannot use the schema {name:?}: a name has 1 to {MAX_NAME_BYTES} ASCII letters, digits, `_` or `-`"
+    "cannot use the schema {name:?}: a name has 1 to {MAX_NAME_BYTES} ASCII letters, digits, `_` \
+     or `-`"
 )]
 #[non_exhaustive]
 pub struct SchemaError {
@@ -86,14 +87,12 @@ impl Schema {
         let prefix = text(prefix);
         let before = format!("({})::bigint - {}", call::CLOCK, age_micros(age));
         format!(
-            "with deleted as (delete from {table} where resource in (\
-                 select resource from {table} where newest < (select {before}) \
-                 and starts_with(resource, {prefix}) and not starts_with(resource, {any_floor}) \
-                 limit 1000 for update skip locked) returning newest), \
-             raised as (insert into {table} as floor (resource, newest) \
-                 select {floor}, max(newest) from deleted having count(*) > 0 \
-                 on conflict (resource) do update set newest = greatest(floor.newest, excluded.newest)) \
-             select count(*)::text from deleted"
+            "with deleted as (delete from {table} where resource in (select resource from {table} \
+             where newest < (select {before}) and starts_with(resource, {prefix}) and not \
+             starts_with(resource, {any_floor}) limit 1000 for update skip locked) returning \
+             newest), raised as (insert into {table} as floor (resource, newest) select {floor}, \
+             max(newest) from deleted having count(*) > 0 on conflict (resource) do update set \
+             newest = greatest(floor.newest, excluded.newest)) select count(*)::text from deleted"
         )
     }
 
@@ -124,9 +123,10 @@ impl Schema {
             // Neither `select` has a row. The second one restores the caller's setting.
             let millis = wait.as_millis();
             write = format!(
-                "select '' where case set_config('quorate.lock_timeout', current_setting('lock_timeout'), true) \
-                 when '0' then set_config('lock_timeout', '{millis}', true) is null end; {write}; \
-                 select '' where set_config('lock_timeout', current_setting('quorate.lock_timeout'), true) is null"
+                "select '' where case set_config('quorate.lock_timeout', \
+                 current_setting('lock_timeout'), true) when '0' then set_config('lock_timeout', \
+                 '{millis}', true) is null end; {write}; select '' where \
+                 set_config('lock_timeout', current_setting('quorate.lock_timeout'), true) is null"
             );
         }
         // The server refuses a savepoint outside of a transaction, and then skips the write.
@@ -141,8 +141,9 @@ impl Schema {
         let most = Page::MAX_CELLS;
         let largest = Page::MAX_VALUE_BYTES;
         format!(
-            "select concat_ws(' ', encode(key, 'hex'), case when length(value) <= {largest} then encode(value, 'hex') end) \
-             from {}quorate_cell where key >= {from} and key < {below} order by key limit {most}",
+            "select concat_ws(' ', encode(key, 'hex'), case when length(value) <= {largest} then \
+             encode(value, 'hex') end) from {}quorate_cell where key >= {from} and key < {below} \
+             order by key limit {most}",
             self.prefix
         )
     }
@@ -162,7 +163,8 @@ impl Schema {
         // holders with one token only the first passes. A raise without a grant leaves the id of an
         // earlier holder in the row, so the id only counts for `grant_token`.
         let changes = format!(
-            "fence.newest < {token} or fence.newest = {token} and fence.grant_token is distinct from {token}"
+            "fence.newest < {token} or fence.newest = {token} and fence.grant_token is distinct \
+             from {token}"
         );
         let values = format!("{token}, {token}, {}::uuid", uuid(grant));
         let raise = self.raise(resource, "newest, grant_token, grant_id", &values, &changes);
@@ -190,10 +192,10 @@ impl Schema {
         let lock = self.lock_key(resource);
         let select = self.select_fence("", resource);
         format!(
-            "set transaction isolation level read committed; \
-             insert into {table} as fence (resource, {columns}) select {}, {values} \
-             from (select pg_advisory_xact_lock({lock}) where not exists ({select} and not ({changes}))) as turn \
-             on conflict (resource) do update set ({columns}) = row({values}) where {changes}; {}",
+            "set transaction isolation level read committed; insert into {table} as fence \
+             (resource, {columns}) select {}, {values} from (select pg_advisory_xact_lock({lock}) \
+             where not exists ({select} and not ({changes}))) as turn on conflict (resource) do \
+             update set ({columns}) = row({values}) where {changes}; {}",
             text(resource),
             self.lift_above_floors(resource)
         )
@@ -208,10 +210,10 @@ impl Schema {
         let length = resource.chars().count();
         let resource = text(resource);
         format!(
-            "update {table} as fence set newest = floor.newest + 1 from (\
-                 select max(newest) as newest from {table} where resource = any(array(\
-                     select {floor} || left({resource}, n) from generate_series(0, {length}) as n\
-             ))) as floor where resource = {resource} and fence.newest <= floor.newest"
+            "update {table} as fence set newest = floor.newest + 1 from (select max(newest) as \
+             newest from {table} where resource = any(array(select {floor} || left({resource}, n) \
+             from generate_series(0, {length}) as n))) as floor where resource = {resource} and \
+             fence.newest <= floor.newest"
         )
     }
 
@@ -224,7 +226,8 @@ impl Schema {
         let select = self.select_fence("newest::text", resource);
         let lock = self.lock_key(resource);
         format!(
-            "{select} and {passes} and (select pg_advisory_xact_lock_shared({lock})) is not null for share"
+            "{select} and {passes} and (select pg_advisory_xact_lock_shared({lock})) is not null \
+             for share"
         )
     }
 

@@ -36,11 +36,12 @@ const REPLACE: &str = now_between!(
     now_between!("where cell_key = ?1 and write_id = ?5 returning", "")
 );
 const DELETE_EXPIRED: &str = now_between!(
-    "delete from quorate_cell where cell_key in (select cell_key from quorate_cell where keep_until <",
+    "delete from quorate_cell where cell_key in (select cell_key from quorate_cell where \
+     keep_until <",
     "limit 1000)"
 );
 const LIST: &str = "select cell_key, iif(length(value) <= ?3, value, null) from quorate_cell \
-    where cell_key >= ?1 and cell_key < ?2 order by cell_key limit ?4";
+                    where cell_key >= ?1 and cell_key < ?2 order by cell_key limit ?4";
 
 const SQLITE_ERROR: u32 = 1;
 /// Errors that undo or prevent a write: a bad statement, `SQLITE_BUSY`, `SQLITE_LOCKED` and
@@ -151,8 +152,9 @@ impl SwapIn<SqliteConnection> for SqliteCells {
             swap.check(Self::MAX_VALUE_BYTES)?;
             if !has_transaction(connection).await.map_err(not_done)? {
                 return Err(CellError::NotDone(
-                    "cannot write the cell in a transaction: the connection has none. Call `begin_with(\"begin immediate\")` first. \
-                     An error such as a full disk ends a transaction"
+                    "cannot write the cell in a transaction: the connection has none. Call \
+                     `begin_with(\"begin immediate\")` first. An error such as a full disk ends a \
+                     transaction"
                         .into(),
                 ));
             }

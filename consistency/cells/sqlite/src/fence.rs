@@ -16,14 +16,14 @@ const SELECT: &str = "select newest, grant_id from quorate_fence where resource 
 /// Writes nothing unless the token exceeds its floors. `?4` and `?5` enclose the names of all
 /// floors.
 const RAISE: &str = "insert into quorate_fence (resource, newest, grant_id) select ?1, ?2, ?3 \
-    where not exists (select 1 from quorate_fence where resource >= ?4 and resource < ?5 \
-        and instr(?4 || ?1, resource) = 1 and newest >= ?2) \
-    on conflict do update set newest = ?2, grant_id = ?3 where newest < ?2";
-const RAISE_FLOOR: &str = "insert into quorate_fence (resource, newest, grant_id) values (?1, ?2, x'') \
-    on conflict do update set newest = max(newest, ?2)";
+                     where not exists (select 1 from quorate_fence where resource >= ?4 and \
+                     resource < ?5 and instr(?4 || ?1, resource) = 1 and newest >= ?2) on \
+                     conflict do update set newest = ?2, grant_id = ?3 where newest < ?2";
+const RAISE_FLOOR: &str = "insert into quorate_fence (resource, newest, grant_id) values (?1, ?2, \
+                           x'') on conflict do update set newest = max(newest, ?2)";
 const DELETE_OLD: &str = now_between!(
-    "delete from quorate_fence where resource in (select resource from quorate_fence \
-     where resource >= ?1 and instr(resource, ?1) = 1 and instr(resource, ?2) != 1 and newest + ?3 <",
+    "delete from quorate_fence where resource in (select resource from quorate_fence where \
+     resource >= ?1 and instr(resource, ?1) = 1 and instr(resource, ?2) != 1 and newest + ?3 <",
     "limit 1000) returning newest"
 );
 

@@ -181,9 +181,12 @@ impl PgCells {
         let mut statements = self.schema.swap_in_within(swap, wait);
         statements.extend(self.stall_timeout.map(limit_stalls));
         let answer = match first_text(connection, statements).await {
-            Ok(row) => sql::parse_swap_in(swap, row.as_deref()).map_err(|error| CellError::Unknown(error.into())),
+            Ok(row) => sql::parse_swap_in(swap, row.as_deref())
+                .map_err(|error| CellError::Unknown(error.into())),
             Err(error) if has_code(&error, NO_ACTIVE_SQL_TRANSACTION) => Err(CellError::NotDone(
-                "cannot write the cell in a transaction: the connection has none. Call `begin` first".into(),
+                "cannot write the cell in a transaction: the connection has none. Call `begin` \
+                 first"
+                    .into(),
             )),
             Err(error) => Err(classify(error)),
         };
@@ -247,8 +250,9 @@ impl PgCells {
         if !matches!(before, Function::Absent) {
             info!(
                 function = self.schema.function(),
-                "cells are slower because their function is missing, forbidden, or belongs to another role than `quorate_cell`; \
-                 drop it if it exists, run `create_tables` as the owner of that table, and restart"
+                "cells are slower because their function is missing, forbidden, or belongs to \
+                 another role than `quorate_cell`; drop it if it exists, run `create_tables` as \
+                 the owner of that table, and restart"
             );
         }
     }

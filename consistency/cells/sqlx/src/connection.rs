@@ -176,6 +176,7 @@ pub(crate) fn limit_stalls(timeout: Duration) -> String {
     let millis = timeout.as_millis().clamp(1, i32::MAX as u128);
     // The line break ends a comment of the caller.
     format!(
-        "\n; set local idle_in_transaction_session_timeout = {millis}; set local tcp_user_timeout = {millis}"
+        "\n; set local idle_in_transaction_session_timeout = {millis}; set local tcp_user_timeout \
+         = {millis}"
     )
 }

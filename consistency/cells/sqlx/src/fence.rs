@@ -237,7 +237,8 @@ impl PgFence {
                 warn!(
                     resource,
                     token,
-                    "still waiting to raise the fence; `pg_blocking_pids` shows whether an earlier holder has a transaction open"
+                    "still waiting to raise the fence; `pg_blocking_pids` shows whether an \
+                     earlier holder has a transaction open"
                 );
                 raised.await?;
             }
@@ -343,8 +344,9 @@ pub enum FenceError {
     /// with the same token, a fence that went back, or tokens that are behind after the store of
     /// the leases lost writes.
     #[error(
-        "the fence of {resource:?} refuses token {token}: it belongs to another holder, or its database has lost writes. Stop the work \
-         and release the lease. If new holders are refused too, the store of the leases has lost writes and its clock is behind"
+        "the fence of {resource:?} refuses token {token}: it belongs to another holder, or its \
+         database has lost writes. Stop the work and release the lease. If new holders are \
+         refused too, the store of the leases has lost writes and its clock is behind"
     )]
     #[allow(missing_docs)]
     Stale { resource: Arc<str>, token: u64 },

@@ -29,16 +29,21 @@ pub(crate) fn explain(token: u64, step: Step, fence: &str) -> String {
         }
         // A token is at least the time of its grant in microseconds.
         Some(newest) if newest > token && Some(newest) > micros => format!(
-            "it is at {newest}, which is ahead of the database's clock. If the store of the leases has lost writes, its tokens \
-             are behind until its clock has passed that number of microseconds since 1970; check the clocks"
+            "it is at {newest}, which is ahead of the database's clock. If the store of the \
+             leases has lost writes, its tokens are behind until its clock has passed that number \
+             of microseconds since 1970; check the clocks"
         ),
         Some(newest) if newest > token => format!(
-            "a newer lease holder has raised it to {newest}. If new holders are refused too, the store of the leases has lost \
-             writes and its clock is behind"
+            "a newer lease holder has raised it to {newest}. If new holders are refused too, the \
+             store of the leases has lost writes and its clock is behind"
         ),
         Some(newest) if newest == token && granted == Some(token) => {
-            "another grant has raised it with the same token, because the store of the leases has lost writes".into()
+            "another grant has raised it with the same token, because the store of the leases has \
+             lost writes"
+                .into()
         }
-        _ => "the fence went back, because its database has lost writes or its row was changed or deleted".into(),
+        _ => "the fence went back, because its database has lost writes or its row was changed or \
+              deleted"
+            .into(),
     }
 }

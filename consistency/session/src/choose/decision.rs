@@ -83,8 +83,8 @@ impl<R: fmt::Debug> fmt::Display for Decision<R> {
 pub enum Refusal {
     /// The replica is partitioned, and the policy refuses in this case.
     #[error(
-        "this replica has lost the majority and cannot serve {declared} requests. Ask another replica, or \
-         request a weaker model"
+        "this replica has lost the majority and cannot serve {declared} requests. Ask another \
+         replica, or request a weaker model"
     )]
     CutOff {
         /// The model that the policy declares.
@@ -92,8 +92,8 @@ pub enum Refusal {
     },
     /// The replica is partitioned, and cannot even provide the weaker model of the policy.
     #[error(
-        "this replica has lost the majority and misses data that this client saw, so it cannot serve {to} \
-         requests either. Ask the replica that answered last"
+        "this replica has lost the majority and misses data that this client saw, so it cannot \
+         serve {to} requests either. Ask the replica that answered last"
     )]
     CannotDegrade {
         /// The weaker model.
@@ -113,8 +113,8 @@ pub enum Refusal {
     },
     /// The request has waited as long as the policy allows.
     #[error(
-        "this replica could not serve a {declared} request within {limit:?}. Retry, ask another replica, or \
-         request a weaker model"
+        "this replica could not serve a {declared} request within {limit:?}. Retry, ask another \
+         replica, or request a weaker model"
     )]
     Waited {
         /// The model that the policy declares.

@@ -223,8 +223,8 @@ pub enum RulesError {
     NoBound,
     /// A bound for another model.
     #[error(
-        "{declared} takes no bound, but {bound:?} was given. Declare bounded-staleness, or set the maximum age \
-         with `nearest_within`"
+        "{declared} takes no bound, but {bound:?} was given. Declare bounded-staleness, or set \
+         the maximum age with `nearest_within`"
     )]
     Bound {
         declared: ConsistencyModel,
@@ -238,8 +238,8 @@ pub enum RulesError {
     },
     /// A partitioned replica cannot provide the model to degrade to.
     #[error(
-        "a partitioned replica cannot provide {to}. Choose a model that is available in a partition, such as \
-         causal or eventual"
+        "a partitioned replica cannot provide {to}. Choose a model that is available in a \
+         partition, such as causal or eventual"
     )]
     NotAvailable { to: ConsistencyModel },
 }

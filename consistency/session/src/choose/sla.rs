@@ -226,7 +226,8 @@ pub enum SlaError {
     },
     /// A utility that is negative, not finite, or above the previous one.
     #[error(
-        "wish {at} has the utility {utility}. Use a finite number from 0 to the utility of the previous wish"
+        "wish {at} has the utility {utility}. Use a finite number from 0 to the utility of the \
+         previous wish"
     )]
     Utility {
         /// The index of the wish.

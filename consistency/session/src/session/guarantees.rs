@@ -215,7 +215,8 @@ pub enum WriteOrder {
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Error, Hash, PartialEq)]
 #[error(
-    "a client cannot provide {guarantees} alone. Pass the WriteOrder of the store, or use Guarantees::READS"
+    "a client cannot provide {guarantees} alone. Pass the WriteOrder of the store, or use \
+     Guarantees::READS"
 )]
 pub struct NeedsStore {
     /// The guarantees that need the store.

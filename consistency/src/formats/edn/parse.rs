@@ -227,7 +227,12 @@ impl<R: BufRead> Parser<R> {
                             bytes.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
                             continue;
                         }
-                        _ => return Err(self.input.unexpected("`n`, `t`, `r`, `b`, `f`, `u`, a slash, a quote or a backslash after the backslash")),
+                        _ => {
+                            return Err(self.input.unexpected(
+                                "`n`, `t`, `r`, `b`, `f`, `u`, a slash, a quote or a backslash \
+                                 after the backslash",
+                            ));
+                        }
                     };
                     self.input.next()?;
                     bytes.extend_from_slice(escaped.encode_utf8(&mut [0; 4]).as_bytes());

@@ -85,7 +85,8 @@ impl EventModel for KeyValue {
         // empty value.
         if event.function == "get" && value.keyword() == Some("") {
             return Err(String::from(
-                "the answer \"\" to a :get may be a value or no value; write nil for no value, or :read for :get",
+                "the answer \"\" to a :get may be a value or no value; write nil for no value, or \
+                 :read for :get",
             ));
         }
         Ok(Outcome::Ok(match input {

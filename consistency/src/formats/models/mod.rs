@@ -51,8 +51,9 @@ fn function(event: &Event) -> &str {
 
 /// Whether the `:f` is an operation of any model of this crate.
 pub(super) fn names_an_operation(event: &Event) -> bool {
-    let names = "acquire add add_and_get append cas contains count delete delete_min dequeue drain enqueue get increment insert \
-                 len min peek pop push put read release remove txn write";
+    let names = "acquire add add_and_get append cas contains count delete delete_min dequeue \
+                 drain enqueue get increment insert len min peek pop push put read release remove \
+                 txn write";
     names.split(' ').any(|name| name == function(event))
 }
 

@@ -112,7 +112,8 @@ pub fn read_elle_packing(
         }
         if told.has_sets && told.has_lists() {
             return Err(wrong(String::from(
-                "the file has both lists and sets, and the order of its lists would be lost; record them in separate tests",
+                "the file has both lists and sets, and the order of its lists would be lost; \
+                 record them in separate tests",
             )));
         }
         timeline.add(
@@ -131,7 +132,8 @@ pub fn read_elle_packing(
                 Some(process) => {
                     if open.insert(process, transactions.len()).is_some() {
                         return Err(wrong(format!(
-                            "process {} starts a transaction before its last one has ended; give each client its own :process",
+                            "process {} starts a transaction before its last one has ended; give \
+                             each client its own :process",
                             events.clients.name(process)
                         )));
                     }
@@ -164,7 +166,8 @@ pub fn read_elle_packing(
             && let Some((other, _)) = open.iter().find(|(_, at)| answers(at))
         {
             return Err(wrong(format!(
-                "this answer has no request, but fits that of process {}; give both events the same :process",
+                "this answer has no request, but fits that of process {}; give both events the \
+                 same :process",
                 events.clients.name(*other)
             )));
         }

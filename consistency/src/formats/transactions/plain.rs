@@ -143,7 +143,8 @@ pub fn read_plume_file(reader: impl BufRead, limits: ReadLimits) -> Result<ElleF
                 return Err(meaningless(
                     place,
                     format!(
-                        "transaction {transaction} of session {session} continues after another has begun; keep its lines together"
+                        "transaction {transaction} of session {session} continues after another \
+                         has begun; keep its lines together"
                     ),
                 ));
             }

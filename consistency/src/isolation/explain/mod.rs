@@ -195,7 +195,8 @@ impl<'a> Story<'a> {
                 };
                 self.cast.mark(key, [own, theirs]);
                 format!(
-                    "{name} and {other} read the same list in different orders: {name} has {} where {other} has {}.",
+                    "{name} and {other} read the same list in different orders: {name} has {} \
+                     where {other} has {}.",
                     text(own),
                     text(theirs)
                 )

@@ -32,7 +32,8 @@ use crate::{FencingToken, Mode};
 pub enum RestoreError {
     /// The bytes end too early.
     #[error(
-        "the snapshot of a lease table was cut off: the next field needs {needed} bytes, {left} are left"
+        "the snapshot of a lease table was cut off: the next field needs {needed} bytes, {left} \
+         are left"
     )]
     Truncated { needed: usize, left: usize },
     /// More bytes follow after the table.
@@ -40,8 +41,8 @@ pub enum RestoreError {
     Trailing { left: usize },
     /// A newer release wrote the snapshot, or it is something else.
     #[error(
-        "the snapshot of a lease table has version {version}, the newest known is {newest}. Use the release that wrote \
-         it"
+        "the snapshot of a lease table has version {version}, the newest known is {newest}. Use \
+         the release that wrote it"
     )]
     UnknownVersion { version: u8, newest: u8 },
     /// A record contradicts itself or others.

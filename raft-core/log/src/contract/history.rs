@@ -148,7 +148,8 @@ impl History {
         let synced: Vec<_> = synced.flatten().collect();
         let unsynced: Vec<_> = self.unsynced.iter().map(Step::to_string).collect();
         let what = format!(
-            "after it was opened again, the store {what}. Compared with the last sync, it has {}. Calls after that sync: {}",
+            "after it was opened again, the store {what}. Compared with the last sync, it has {}. \
+             Calls after that sync: {}",
             synced.join(", and "),
             unsynced.join(", "),
         );

@@ -130,8 +130,8 @@ fn kill_repeatedly<S: LogStore>(
         for sync in 0..=random.below(SYNCS) {
             if !process.read_sync()? {
                 let what = format!(
-                    "the process that runs only the test {test} has ended. Pass the full name of the test that calls check_kills. If that \
-                     is its name, it has panicked"
+                    "the process that runs only the test {test} has ended. Pass the full name of \
+                     the test that calls check_kills. If that is its name, it has panicked"
                 );
                 return Err(Violation::NoProcess { what });
             }

@@ -17,7 +17,8 @@ pub(super) enum Malformed {
     #[error("it belongs to the single member {0}. Give the shared log its own directory")]
     SingleMember(NodeId),
     #[error(
-        "entry {0} is not of a shared log. The directory may contain the log of a single member: open it with `Log`"
+        "entry {0} is not of a shared log. The directory may contain the log of a single member: \
+         open it with `Log`"
     )]
     NoFrame(Index),
     #[error("the shared log lacks entry {0}")]
@@ -25,7 +26,8 @@ pub(super) enum Malformed {
     #[error("the oldest segment is missing, and {0} needs it")]
     MissingStart(GroupId),
     #[error(
-        "the shared log has version {0}, and this program reads up to version {HEADS_VERSION}. Start the program that wrote it"
+        "the shared log has version {0}, and this program reads up to version {HEADS_VERSION}. \
+         Start the program that wrote it"
     )]
     UnknownVersion(u8),
     #[error("a write of {group} has unknown flags: {flags:#04x}")]

@@ -63,7 +63,8 @@ impl Admin {
                 .extend(report.map(|it| (!it.has_diverged, it.applied.0, address, it.cluster_id)));
         }
         let Some((_, _, address, cluster)) = states.into_iter().max() else {
-            let why = "no member that answers has a snapshot, or has had a leader since its start. Start a majority, or recover the cluster";
+            let why = "no member that answers has a snapshot, or has had a leader since its \
+                       start. Start a majority, or recover the cluster";
             return Err(Error::NotDone(why.to_owned()));
         };
         let key = self

@@ -223,7 +223,8 @@ impl Admin {
     /// only this process. The request is sent once, and has at least 90 s.
     pub async fn recover(&self, lost: Option<&[NodeId]>) -> Result<Recovery, Error> {
         let [address] = &self.settings.addresses[..] else {
-            let why = "only one member can recover the cluster. Name only the address of the one with the newest data";
+            let why = "only one member can recover the cluster. Name only the address of the one \
+                       with the newest data";
             return Err(Error::Refused(why.to_owned()));
         };
         // The member may have been started a moment ago.
@@ -323,7 +324,8 @@ impl Admin {
                     ""
                 };
                 Err(Error::Refused(format!(
-                    "{address} belongs to the cluster {theirs}, not to {ours}. Correct the address or the cluster id{advice}"
+                    "{address} belongs to the cluster {theirs}, not to {ours}. Correct the \
+                     address or the cluster id{advice}"
                 )))
             }
             _ => Ok(last.insert(report).clone()),
@@ -343,17 +345,21 @@ impl Admin {
         let answer = self.link.ask(address, Topic::Admin, &envelope, patience);
         answer.await.map_err(|error| match error {
             // Each other request follows one for the status.
-            error if is_too_new(&error) && !matches!(envelope.ask, Ask::Status) => Error::Refused(format!(
-                "{address} runs a release without this call. Upgrade all members first"
-            )),
+            error if is_too_new(&error) && !matches!(envelope.ask, Ask::Status) => Error::Refused(
+                format!("{address} runs a release without this call. Upgrade all members first"),
+            ),
             error if is_too_new(&error) => Error::Refused(format!(
-                "{address} runs quorate-raft 0.1.0, which has no calls for operators. Upgrade it, or name an upgraded member"
+                "{address} runs quorate-raft 0.1.0, which has no calls for operators. Upgrade it, \
+                 or name an upgraded member"
             )),
             // The transport knows only the hashes of the names.
-            CallError::Refused(why) if why.contains("belongs to cluster 0x") => Error::Refused(format!(
-                "the cluster at {address} is not named {:?}. Use the name that its members have in `cluster` (QUORATE_CLUSTER)",
-                self.settings.cluster
-            )),
+            CallError::Refused(why) if why.contains("belongs to cluster 0x") => {
+                Error::Refused(format!(
+                    "the cluster at {address} is not named {:?}. Use the name that its members \
+                     have in `cluster` (QUORATE_CLUSTER)",
+                    self.settings.cluster
+                ))
+            }
             CallError::Refused(why) => Error::Refused(why),
             CallError::NotSent(why) => Error::NotDone(why),
             error => Error::Unknown(error.to_string()),

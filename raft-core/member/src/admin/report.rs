@@ -138,7 +138,8 @@ impl Report {
                 ("the leader's", ", or the leader if most members differ")
             };
             text += &format!(
-                "the state of {member} differs from {from}, found at index {}; replace {member}{otherwise}\n",
+                "the state of {member} differs from {from}, found at index {}; replace \
+                 {member}{otherwise}\n",
                 index.0
             );
         }

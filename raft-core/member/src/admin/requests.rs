@@ -79,11 +79,13 @@ impl Ask {
         match self {
             Self::Status | Self::Leader | Self::Survey => Ok(()),
             _ if origin == Origin::Client && settings.connections.is_some() => Err(
-                "the stream of a client only permits the status. The program must accept it as `Origin::Admin`",
+                "the stream of a client only permits the status. The program must accept it as \
+                 `Origin::Admin`",
             ),
-            _ if !matches!(origin, Origin::Node | Origin::Admin) => Err(
-                "the certificate of a client only permits the status. Use the certificate of a node",
-            ),
+            _ if !matches!(origin, Origin::Node | Origin::Admin) => Err("the certificate of a \
+                                                                         client only permits the \
+                                                                         status. Use the \
+                                                                         certificate of a node"),
             Self::Change { .. }
             | Self::Transfer { .. }
             | Self::Verify
@@ -93,8 +95,8 @@ impl Ask {
             Self::Init(request) if request.from.is_none() => Ok(()),
             _ if settings.authenticates() || settings.insecure_admin => Ok(()),
             _ => Err(
-                "without TLS, remote backup, restore and recovery are disabled. Use TLS, or restart this member with `insecure_admin` \
-                 (QUORATE_INSECURE_ADMIN=true)",
+                "without TLS, remote backup, restore and recovery are disabled. Use TLS, or \
+                 restart this member with `insecure_admin` (QUORATE_INSECURE_ADMIN=true)",
             ),
         }
     }

@@ -53,8 +53,8 @@ impl Saved {
         let index = self.head.backup.index;
         if found < index {
             Err(format!(
-                "it reaches entry {index}, but `Stored::open` finds a state at entry {found}. Use the program that saved it, and check \
-                 its `Stored::copy`"
+                "it reaches entry {index}, but `Stored::open` finds a state at entry {found}. Use \
+                 the program that saved it, and check its `Stored::copy`"
             ))?;
         }
         Ok(replica)
@@ -90,8 +90,9 @@ impl Saved {
         let newest = replica.control.token().max(self.head.saved_at);
         let token = continue_after(newest, micros, after).map_err(|start| {
             format!(
-                "its fencing tokens can reach {newest}, but new ones would continue after {start}. They follow the calendar in \
-                 microseconds. Correct the clock, or set `restore_after` (QUORATE_RESTORE_AFTER) above all tokens that were ever given out"
+                "its fencing tokens can reach {newest}, but new ones would continue after \
+                 {start}. They follow the calendar in microseconds. Correct the clock, or set \
+                 `restore_after` (QUORATE_RESTORE_AFTER) above all tokens that were ever given out"
             )
         })?;
         replica.control.restore(token);
@@ -112,7 +113,8 @@ impl Saved {
         let version = self.head.backup.version;
         if version > own {
             Err(format!(
-                "it has version {version}, but this program announces `App::VERSION` {own}. {RAISE_VERSION}"
+                "it has version {version}, but this program announces `App::VERSION` {own}. \
+                 {RAISE_VERSION}"
             ))?;
         }
         Ok(())

@@ -70,7 +70,8 @@ impl Local {
         let fix = move |replica: &mut Replica, at: ReadAt| -> Result<_, StoreError> {
             if at.applied == Index::ZERO {
                 Err(
-                    "this member has applied nothing since its start, and has no snapshot. Start a majority, or recover the cluster",
+                    "this member has applied nothing since its start, and has no snapshot. Start \
+                     a majority, or recover the cluster",
                 )?;
             }
             let fixed = if is_in_memory {

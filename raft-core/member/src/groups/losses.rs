@@ -105,7 +105,8 @@ impl<A: Stored> Table<A> {
     pub(super) fn describe_loss(&self, id: GroupId) -> String {
         let me = self.host.id();
         format!(
-            "{me} has lost its copy of {id}. Remove {me} from the group, and then add it again. `replaces_itself` does that for a voter"
+            "{me} has lost its copy of {id}. Remove {me} from the group, and then add it again. \
+             `replaces_itself` does that for a voter"
         )
     }
 }

@@ -53,7 +53,9 @@ impl<A: Stored> Groups<A> {
     pub async fn open(mut settings: Settings) -> Result<Self, Error> {
         if !settings.join.is_empty() || settings.replaces.is_some() {
             return Err(Error::Start(
-                "a host of groups joins nothing by itself. Unset `join` and `replaces`, and move groups to it with `change`".to_owned(),
+                "a host of groups joins nothing by itself. Unset `join` and `replaces`, and move \
+                 groups to it with `change`"
+                    .to_owned(),
             ));
         }
         if settings.init != crate::InitMode::Auto {
@@ -62,12 +64,15 @@ impl<A: Stored> Groups<A> {
             return Err(Error::Start(why.to_owned()));
         }
         if settings.read_replica {
-            let why = "a host of groups has no read replicas. Unset `read_replica` (QUORATE_READ_REPLICA)";
+            let why = "a host of groups has no read replicas. Unset `read_replica` \
+                       (QUORATE_READ_REPLICA)";
             return Err(Error::Start(why.to_owned()));
         }
         if settings.restore.is_some() {
             return Err(Error::Start(
-                "a host of groups restores no backup. Unset `restore`; restore the file in a `Member`, and pass its state to `create`".to_owned(),
+                "a host of groups restores no backup. Unset `restore`; restore the file in a \
+                 `Member`, and pass its state to `create`"
+                    .to_owned(),
             ));
         }
         let port = tcp::bind(&mut settings).await?;
@@ -255,7 +260,9 @@ async fn route<A: Stored>(table: Arc<Table<A>>, request: Request) -> Result<Byte
     }
     let Some(id) = request.group else {
         return Err(CallError::Refused(
-            "this is a host of groups. Name one with `Client::group`. `Admin` and the command `quorate` work only with a cluster of `Member`s".to_owned(),
+            "this is a host of groups. Name one with `Client::group`. `Admin` and the command \
+             `quorate` work only with a cluster of `Member`s"
+                .to_owned(),
         ));
     };
     if request.topic == Topic::Groups {

@@ -84,7 +84,8 @@ impl<A: Stored> Table<A> {
             let metadata = host.metadata(id).map_err(Error::of_start)?;
             let record = Record::decode(&metadata).ok_or_else(|| {
                 Error::Start(format!(
-                    "the directory has {id} from a plain `Host` or a newer quorate-raft. Start the program that wrote it"
+                    "the directory has {id} from a plain `Host` or a newer quorate-raft. Start \
+                     the program that wrote it"
                 ))
             })?;
             // No group has the wrong id as a member, so the host would delete its copies.

@@ -103,12 +103,14 @@ impl Roster {
                     Ok(answer) => reply = Some(answer),
                     Err(error) if is_too_new(&error) && leads(&address) && is_transfer => {
                         return Err(Error::Refused(format!(
-                            "the leader at {address} runs quorate-raft 0.1.0. Restart it: it hands over when it stops"
+                            "the leader at {address} runs quorate-raft 0.1.0. Restart it: it \
+                             hands over when it stops"
                         )));
                     }
                     Err(error) if is_too_new(&error) && makes_replica => {
                         return Err(Error::Refused(format!(
-                            "{address} runs a release without read replicas. Upgrade all members first"
+                            "{address} runs a release without read replicas. Upgrade all members \
+                             first"
                         )));
                     }
                     Err(error) => search.note(error),
@@ -182,8 +184,9 @@ impl Search {
         if !self.may_succeed && !failures.is_empty() {
             return Error::Refused(failures);
         }
-        let mut why =
-            "no leader answers. A majority of the voters must run and reach each other. If it is lost for good, call `recover` on a survivor".to_owned();
+        let mut why = "no leader answers. A majority of the voters must run and reach each other. \
+                       If it is lost for good, call `recover` on a survivor"
+            .to_owned();
         if !failures.is_empty() {
             why = format!("{why} ({failures})");
         }

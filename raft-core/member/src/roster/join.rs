@@ -181,7 +181,8 @@ impl Roster {
             let needed = reached_version(&self.link, &contacts).await;
             if needed > version.max(1) {
                 return Err(Error::Refused(format!(
-                    "it has reached version {needed}, but this program announces `App::VERSION` {version}. {RAISE_VERSION}"
+                    "it has reached version {needed}, but this program announces `App::VERSION` \
+                     {version}. {RAISE_VERSION}"
                 )));
             }
             let address = address.to_owned();

@@ -331,7 +331,8 @@ impl Roster {
         }
         if let Some(lost) = node.raft.lost.filter(|_| node.raft.leader.is_none()) {
             return Some(format!(
-                "the disk of {id} has lost entries up to {lost}. Start a member that has them, or if none has, call `recover`"
+                "the disk of {id} has lost entries up to {lost}. Start a member that has them, or \
+                 if none has, call `recover`"
             ));
         }
         if let Some(why) = lost_identity(&node) {
@@ -381,7 +382,8 @@ fn lost_identity(node: &NodeStatus) -> Option<String> {
     let seat = node.raft.membership.contact(id)?.disk?;
     (state == DiskState::New && seat != own).then(|| {
         format!(
-            "the directory of {id} has lost its file `disk`, or is a copy. If the cluster runs, empty it, and replace the member"
+            "the directory of {id} has lost its file `disk`, or is a copy. If the cluster runs, \
+             empty it, and replace the member"
         )
     })
 }

@@ -280,7 +280,8 @@ impl Roster {
         match self.link.clock(address, TURN / 2).await {
             Ok(_) => Ok(()),
             Err(error) if is_too_new(&error) => Err(Reply::Refused(format!(
-                "{id} runs quorate-raft 0.1.0, which cannot read format 2 of this cluster's log. Upgrade {id}"
+                "{id} runs quorate-raft 0.1.0, which cannot read format 2 of this cluster's log. \
+                 Upgrade {id}"
             ))),
             Err(error) => Err(Reply::Later(error.to_string())),
         }

@@ -264,8 +264,9 @@ impl<S: Replicated> Driver<'_, S> {
                         member = from.0,
                         index = theirs.index.0,
                         digest_every = self.common.options.digest_every,
-                        "the state of this member differs from the leader's: a command had another result there, at this index or up to \
-                         digest_every before. See NodeStatus::diverged"
+                        "the state of this member differs from the leader's: a command had \
+                         another result there, at this index or up to digest_every before. See \
+                         NodeStatus::diverged"
                     );
                 }
             }

@@ -116,8 +116,8 @@ impl<S: Replicated> Driver<'_, S> {
             (None, Some(index)) => tracing::error!(
                 id,
                 index = index.0,
-                "the state of this member differs from that of the others. It hands over, and sends \
-                 no snapshot or backup. Fix the cause, and replace the member"
+                "the state of this member differs from that of the others. It hands over, and \
+                 sends no snapshot or backup. Fix the cause, and replace the member"
             ),
             (Some(_), None) => tracing::warn!(id, "the mark of a divergence is cleared on request"),
             _ => {}

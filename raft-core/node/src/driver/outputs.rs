@@ -176,7 +176,8 @@ impl<S: Replicated> Driver<'_, S> {
                 let id = self.member.id.0;
                 tracing::error!(
                     id,
-                    "this disk lost acknowledged entries: the log ends at {last}, but entry {held} was acknowledged. {}",
+                    "this disk lost acknowledged entries: the log ends at {last}, but entry \
+                     {held} was acknowledged. {}",
                     if halts {
                         "The node stops"
                     } else {
@@ -240,7 +241,8 @@ impl<S: Replicated> Driver<'_, S> {
                 .partition(|it| it.position.index <= ahead.index);
             if old.last().is_some_and(|entry| is_other(entry.position)) {
                 let why = format!(
-                    "it has entries up to {ahead}, which a recovery has dropped. Replace this member"
+                    "it has entries up to {ahead}, which a recovery has dropped. Replace this \
+                     member"
                 );
                 return self.fail(Fault::of_state("apply commands")(why.into()));
             }

@@ -121,7 +121,8 @@ impl<S: Replicated> Driver<'_, S> {
         match (mem::replace(&mut stalls.slow_sync, slow_sync), slow_sync) {
             (None, Some(_)) => tracing::warn!(
                 id,
-                "the disk is slow: a sync of the log takes {took:.0?}. Check whether the volume is throttled or failing"
+                "the disk is slow: a sync of the log takes {took:.0?}. Check whether the volume \
+                 is throttled or failing"
             ),
             (Some(_), None) => tracing::info!(id, "the disk is fast again"),
             _ => {}

@@ -96,9 +96,11 @@ impl HostOptions {
         let what = if self.apply_threads == 0 {
             "HostOptions::apply_threads is 0; it must be at least 1"
         } else if !self.groups.raft.founders.members().is_empty() {
-            "HostOptions::groups names founders, but each group has its own. Use Config::joining, and pass them to Host::group"
+            "HostOptions::groups names founders, but each group has its own. Use Config::joining, \
+             and pass them to Host::group"
         } else if self.groups.flight_recorder.is_some() {
-            "HostOptions::groups has a flight recorder, but only a single node can record. Set it to None"
+            "HostOptions::groups has a flight recorder, but only a single node can record. Set it \
+             to None"
         } else {
             return self.groups.check(self.log.max_record_bytes, carried_bytes);
         };

@@ -102,7 +102,8 @@ impl Tombstones {
                 } else {
                     ErrorKind::InvalidData
                 },
-                "a newer version has written it, or it is damaged. Start that version, or replace the members of this host",
+                "a newer version has written it, or it is damaged. Start that version, or replace \
+                 the members of this host",
             ));
         }
         if whole == 0 {

@@ -281,7 +281,8 @@ impl Folder {
             return Ok(place);
         }
         let what = format!(
-            "{} is missing. Check that the right volume is mounted. If the data is lost, replace this member",
+            "{} is missing. Check that the right volume is mounted. If the data is lost, replace \
+             this member",
             place.display()
         );
         Err(io::Error::new(io::ErrorKind::NotFound, what))
@@ -476,7 +477,8 @@ impl Folder {
             let is_file = self.files().kind(&path)? == Some(Kind::File);
             let Some(name) = name.to_str().filter(|name| is_file && is_plain(name)) else {
                 let what = format!(
-                    "{} is not a file with a name in UTF-8 without backslashes. A copy can contain nothing else",
+                    "{} is not a file with a name in UTF-8 without backslashes. A copy can \
+                     contain nothing else",
                     path.display()
                 );
                 return Err(io::Error::other(what));

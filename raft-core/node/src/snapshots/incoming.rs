@@ -132,7 +132,8 @@ pub(super) fn check_room(folder: &Folder, bytes: u64) -> io::Result<()> {
         return Ok(());
     }
     let what = format!(
-        "a snapshot from the leader needs {bytes} more bytes, and {free} are free, of which {reserved} are for the log"
+        "a snapshot from the leader needs {bytes} more bytes, and {free} are free, of which \
+         {reserved} are for the log"
     );
     Err(io::Error::new(io::ErrorKind::StorageFull, what))
 }

@@ -143,8 +143,8 @@ pub(crate) enum BadRecord {
     #[error("the record of the snapshot in the log is damaged")]
     Damaged,
     #[error(
-        "the record of the snapshot in the log has version {version}, and this program reads version {VERSION}. Start the newer \
-         program that wrote it"
+        "the record of the snapshot in the log has version {version}, and this program reads \
+         version {VERSION}. Start the newer program that wrote it"
     )]
     Newer { version: u32 },
 }

@@ -25,7 +25,8 @@ pub enum Failed {
     /// To find out, load the key with [`Read::Settled`](crate::Read::Settled). After that read, the
     /// change can no longer happen.
     #[error(
-        "the change may have happened, or may happen later; load the key with `Read::Settled` to find out: the node {why}"
+        "the change may have happened, or may happen later; load the key with `Read::Settled` to \
+         find out: the node {why}"
     )]
     Unknown {
         /// What the node waited for.
@@ -50,8 +51,8 @@ pub enum ChangeFailed {
     /// The time was too short to copy all keys, or a quorum of the old or of the new voters did not
     /// answer. The node logs its progress.
     #[error(
-        "the change of the members is not complete yet: it copies every key, and needs a quorum of the old and of the new voters. \
-         Call this again with the same voters to complete it"
+        "the change of the members is not complete yet: it copies every key, and needs a quorum \
+         of the old and of the new voters. Call this again with the same voters to complete it"
     )]
     Incomplete,
     /// The node has stopped. The members were not changed.
@@ -85,8 +86,9 @@ pub enum OpenError {
     #[error(transparent)]
     Config(#[from] StartError),
     #[error(
-        "`Config::max_key_bytes` and `max_value_bytes` need messages of {needed} bytes, and the transport takes {limit}; lower them, \
-         or raise the limit of the transport, such as `TcpOptions::max_frame_bytes`"
+        "`Config::max_key_bytes` and `max_value_bytes` need messages of {needed} bytes, and the \
+         transport takes {limit}; lower them, or raise the limit of the transport, such as \
+         `TcpOptions::max_frame_bytes`"
     )]
     SmallMessages { needed: usize, limit: usize },
     #[error("cannot start the thread for the disk: {0}")]
@@ -114,8 +116,9 @@ pub enum Fault {
     /// The members know this node on another disk. Its directory is new, was replaced, or lacks
     /// the file `disk`. It has not voted.
     #[error(
-        "{id} has run on another disk before, and has forgotten its promises. Check that its volume is mounted. If the disk is lost, \
-         start a node with another id and `Config::joining`, and replace {id} with `Node::change_members`"
+        "{id} has run on another disk before, and has forgotten its promises. Check that its \
+         volume is mounted. If the disk is lost, start a node with another id and \
+         `Config::joining`, and replace {id} with `Node::change_members`"
     )]
     LostDisk {
         /// This node.

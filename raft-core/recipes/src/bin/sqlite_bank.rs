@@ -18,7 +18,8 @@ struct Transfer {
 
 impl Bank {
     fn add(&self, name: &str, amount: i64) -> rusqlite::Result<i64> {
-        let add = "INSERT INTO balances VALUES (?1, 100 + ?2) ON CONFLICT DO UPDATE SET balance = balance + ?2 RETURNING balance";
+        let add = "INSERT INTO balances VALUES (?1, 100 + ?2) ON CONFLICT DO UPDATE SET balance = \
+                   balance + ?2 RETURNING balance";
         self.0
             .transaction()?
             .query_row(add, (name, amount), |row| row.get(0))

@@ -26,7 +26,8 @@ impl Invariant for Acknowledged {
                     && !matches!(payload, Payload::Command(held) if held == command)
                 {
                     return Err(format!(
-                        "a client was told that {} is committed at {position}, but {id} has {} there",
+                        "a client was told that {} is committed at {position}, but {id} has {} \
+                         there",
                         label::quoted(command),
                         label::payload(payload)
                     ));

@@ -34,7 +34,8 @@ impl Invariant for CommittedImmutable {
             let first = *self.committed[at].get_or_insert(position);
             if first != position {
                 return Err(format!(
-                    "{id} committed entry {position}, but {first} was committed at this index before"
+                    "{id} committed entry {position}, but {first} was committed at this index \
+                     before"
                 ));
             }
         }

@@ -39,8 +39,8 @@ impl Invariant for ConfigurationSafety {
         };
         if let Some(half) = disjoint_quorum(old, new) {
             return Err(format!(
-                "{id} changed the members from {old} to {new} at index {index}, but their quorums need not overlap: {} \
-                 and the other members can decide independently",
+                "{id} changed the members from {old} to {new} at index {index}, but their quorums \
+                 need not overlap: {} and the other members can decide independently",
                 names(&half)
             ));
         }
@@ -49,8 +49,8 @@ impl Invariant for ConfigurationSafety {
         let is_open = old != new && commit < index && raft.membership_at(commit) != Some(old);
         if is_open && raft.role() == Role::Leader {
             return Err(format!(
-                "leader {id} changed the members to {new} at index {index}, but the previous change to {old} is not \
-                 committed: the commit index is {commit}"
+                "leader {id} changed the members to {new} at index {index}, but the previous \
+                 change to {old} is not committed: the commit index is {commit}"
             ));
         }
         Ok(())

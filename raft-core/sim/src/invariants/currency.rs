@@ -40,7 +40,8 @@ impl Invariant for Currency {
         let known = before.checked_sub(1).map(|last| self.acknowledged[last].1);
         match known {
             Some(known) if index < known => Err(format!(
-                "{id} claims that index {index} is current as of {at}, but index {known} was acknowledged before"
+                "{id} claims that index {index} is current as of {at}, but index {known} was \
+                 acknowledged before"
             )),
             _ => Ok(()),
         }

@@ -49,7 +49,8 @@ impl Invariant for LeaderCompleteness {
                 let compacted = held.is_none() && index <= raft.applied();
                 if *known < term && held != Some(*position) && !compacted {
                     return Err(format!(
-                        "{id} leads {term} without entry {position}, which was committed by {known}. At this index it has {}",
+                        "{id} leads {term} without entry {position}, which was committed by \
+                         {known}. At this index it has {}",
                         label::entry(held)
                     ));
                 }

@@ -43,7 +43,8 @@ impl Invariant for LeaseExclusivity {
         let mut earlier = self.permits.range(..term);
         match earlier.find(|(_, (until, _))| *until > now) {
             Some((led, (until, node))) => Err(format!(
-                "{id} leads {term} since {now}, but {node} may read on its lease of {led} until {until}"
+                "{id} leads {term} since {now}, but {node} may read on its lease of {led} until \
+                 {until}"
             )),
             None => Ok(()),
         }

@@ -67,7 +67,8 @@ impl Invariant for LogMatching {
             if first.previous != previous || payload.is_some() && first.payload.as_ref() != payload
             {
                 return Err(format!(
-                    "{node} wrote entry {position} as {} after {previous}, but it was first written as {} after {}",
+                    "{node} wrote entry {position} as {} after {previous}, but it was first \
+                     written as {} after {}",
                     label::payload(&entry.payload),
                     first
                         .payload
@@ -81,7 +82,8 @@ impl Invariant for LogMatching {
                 && !first.is_identical(written)
             {
                 return Err(format!(
-                    "{node} wrote entry {position} with other contacts or removed members than it first had"
+                    "{node} wrote entry {position} with other contacts or removed members than it \
+                     first had"
                 ));
             }
         }

@@ -60,7 +60,8 @@ impl Invariant for Members {
         let expected = newest.map_or(founders, |(_, members)| members);
         if raft.membership() != expected {
             return Err(format!(
-                "{id} has applied entries up to {} and uses the members {}, but the log names {expected}",
+                "{id} has applied entries up to {} and uses the members {}, but the log names \
+                 {expected}",
                 raft.applied(),
                 raft.membership()
             ));

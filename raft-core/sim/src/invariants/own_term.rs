@@ -27,13 +27,14 @@ impl Invariant for OwnTerm {
         };
         if grew {
             return Err(format!(
-                "leader {id} of {term} advanced its commit index to {last}, an entry of an earlier term"
+                "leader {id} of {term} advanced its commit index to {last}, an entry of an \
+                 earlier term"
             ));
         }
         match raft.position_at(raft.membership_index()) {
             Some(named) if named.term == term => Err(format!(
-                "leader {id} of {term} changed the members with entry {named} before it committed an entry of its term: it \
-                 has committed up to {last}"
+                "leader {id} of {term} changed the members with entry {named} before it committed \
+                 an entry of its term: it has committed up to {last}"
             )),
             _ => Ok(()),
         }

@@ -38,7 +38,8 @@ impl Invariant for Promises {
                 let state = vote(&disk.hard_state);
                 let last = disk.last();
                 return Err(format!(
-                    "{node} sent \"{}\" to {to} before storing it: its disk has {state} and a log up to {last}",
+                    "{node} sent \"{}\" to {to} before storing it: its disk has {state} and a log \
+                     up to {last}",
                     label(message)
                 ));
             }

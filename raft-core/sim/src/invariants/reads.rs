@@ -22,8 +22,8 @@ impl Invariant for Reads {
                 && shown < acknowledged
             {
                 return Err(format!(
-                    "a {level} read on {node} returned the state at index {shown}, but index {acknowledged} was acknowledged \
-                     before the read began"
+                    "a {level} read on {node} returned the state at index {shown}, but index \
+                     {acknowledged} was acknowledged before the read began"
                 ));
             }
         }

@@ -36,7 +36,8 @@ impl Invariant for StateMachineSafety {
                         Some(first) if first == entry => {}
                         Some(first) => {
                             return Err(format!(
-                                "{node} applied {} at {position}, but another node applied {} at {}",
+                                "{node} applied {} at {position}, but another node applied {} at \
+                                 {}",
                                 payload(&entry.payload),
                                 payload(&first.payload),
                                 first.position
@@ -52,7 +53,8 @@ impl Invariant for StateMachineSafety {
                     let last = core::mem::replace(self.applied.of(*node), through.index);
                     if through.index < last {
                         return Err(format!(
-                            "{node} installed a snapshot at {through}, but had applied index {last}"
+                            "{node} installed a snapshot at {through}, but had applied index \
+                             {last}"
                         ));
                     }
                     let entries = self.sequence.iter().take(through.index.0 as usize);
@@ -70,7 +72,8 @@ impl Invariant for StateMachineSafety {
                     let named = at.and_then(|at| self.sequence.get(at));
                     if !same || named.is_none_or(|entry| entry.position != *through) {
                         return Err(format!(
-                            "{node} installed a snapshot at {through} that differs from the entries applied so far"
+                            "{node} installed a snapshot at {through} that differs from the \
+                             entries applied so far"
                         ));
                     }
                 }

@@ -133,7 +133,8 @@ impl Way {
             Self::Plain | Self::Batches => "",
             Self::Restored => "  a snapshot is taken, and a new instance restores it\n",
             Self::Frozen => {
-                "  `freeze`, then the other steps, then the view is written, and a new instance restores it\n"
+                "  `freeze`, then the other steps, then the view is written, and a new instance \
+                 restores it\n"
             }
             Self::Back => {
                 "  a snapshot is taken, then the other steps, then the same instance restores it\n"
@@ -146,35 +147,37 @@ impl Way {
     pub(super) const fn mistake(self, is_read: bool, is_order: bool) -> &'static str {
         match self {
             Self::Plain if is_order => {
-                "hash order: two instances gave the parts of an answer in different orders. Each `HashMap` has an order of its \
-                 own: sort, or use a `BTreeMap`."
+                "hash order: two instances gave the parts of an answer in different orders. Each \
+                 `HashMap` has an order of its own: sort, or use a `BTreeMap`."
             }
             Self::Plain => {
-                "determinism: two instances applied the same commands, and differ. Look for clocks, random numbers, the \
-                 order of a `HashMap`, the environment, and data that instances share."
+                "determinism: two instances applied the same commands, and differ. Look for \
+                 clocks, random numbers, the order of a `HashMap`, the environment, and data that \
+                 instances share."
             }
             Self::Batches => {
-                "batches: the result depends on how the commands are divided into batches. Each member divides the log in another \
-                 way."
+                "batches: the result depends on how the commands are divided into batches. Each \
+                 member divides the log in another way."
             }
             Self::Restored if is_read => {
-                "read after restore: a restored instance answers a read differently. `restore` must bring back everything that \
-                 reads use, also caches."
+                "read after restore: a restored instance answers a read differently. `restore` \
+                 must bring back everything that reads use, also caches."
             }
             Self::Restored => {
-                "snapshot: a restored instance goes on differently. The snapshot must contain everything that later commands \
-                 depend on."
+                "snapshot: a restored instance goes on differently. The snapshot must contain \
+                 everything that later commands depend on."
             }
             Self::Frozen => {
-                "frozen view: later commands changed a view. `freeze` must not share data that `apply` changes, such as an \
-                 `Arc<Mutex<_>>`."
+                "frozen view: later commands changed a view. `freeze` must not share data that \
+                 `apply` changes, such as an `Arc<Mutex<_>>`."
             }
             Self::Back => {
-                "old data: `restore` kept a part of the state before it. It must replace the whole state."
+                "old data: `restore` kept a part of the state before it. It must replace the whole \
+                 state."
             }
             Self::Crashed => {
-                "position: after a crash, the state does not match its position, so a command is skipped or applied twice. Save both in \
-                 one transaction."
+                "position: after a crash, the state does not match its position, so a command is \
+                 skipped or applied twice. Save both in one transaction."
             }
         }
     }

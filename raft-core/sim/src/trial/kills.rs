@@ -85,8 +85,8 @@ pub(super) fn check<S: Replicated, M: Specification>(
             let input = &script.steps[*step].input;
             let expected = &expected[*step];
             return Err(format!(
-                "{mistake}\n\n  a process was killed, and its state says that it ends at {applied}\n    entry {}: {input:?} -> {found:?}, \
-                 expected {expected:?}\n",
+                "{mistake}\n\n  a process was killed, and its state says that it ends at \
+                 {applied}\n    entry {}: {input:?} -> {found:?}, expected {expected:?}\n",
                 step + 1
             ));
         }
@@ -112,8 +112,8 @@ fn killed(seed: u64, kill: u64) -> io::Result<Files> {
     let mut wait = || {
         applied.next().ok_or_else(|| {
             io::Error::other(
-                "a process that repeats this test has ended too early. For a state on disk, call `Trial::seeds` on the thread of the test, \
-                 and only once",
+                "a process that repeats this test has ended too early. For a state on disk, call \
+                 `Trial::seeds` on the thread of the test, and only once",
             )
         })
     };

@@ -111,14 +111,15 @@ impl<D: DurableStateMachine> Instance for OnDisk<D> {
         let applied = reopened.applied;
         if applied < *synced {
             return Err(format!(
-                "position: a state was synced up to {synced}, but says {applied} after a crash. `sync` must make all applied \
-                 batches durable. If it does, check that {SAVES_POSITION}"
+                "position: a state was synced up to {synced}, but says {applied} after a crash. \
+                 `sync` must make all applied batches durable. If it does, check that \
+                 {SAVES_POSITION}"
             ));
         }
         if applied > self.applied {
             return Err(format!(
-                "position: a state has applied everything up to {}, but says {applied} after a crash. `applied` must return \
-                 `Batch::last` of the last batch that was saved.",
+                "position: a state has applied everything up to {}, but says {applied} after a \
+                 crash. `applied` must return `Batch::last` of the last batch that was saved.",
                 self.applied
             ));
         }
@@ -142,8 +143,9 @@ pub(super) fn check_copy(expected: Position, found: Position) -> Result<(), Stri
         return Ok(());
     }
     Err(format!(
-        "position: a copy contains everything up to {expected}, but says {found}. `copy` must write the whole state with its \
-         position, as they are during the call. If it does, check that {SAVES_POSITION}"
+        "position: a copy contains everything up to {expected}, but says {found}. `copy` must \
+         write the whole state with its position, as they are during the call. If it does, check \
+         that {SAVES_POSITION}"
     ))
 }
 
@@ -158,7 +160,8 @@ fn check_names(copy: &Path) -> io::Result<()> {
         let name = entry.file_name();
         if entry.path().is_dir() || name.to_str().is_none_or(|name| name.contains('\\')) {
             return Err(io::Error::other(format!(
-                "`copy` has created {name:?}. A copy can contain only files, with names in UTF-8 without backslashes"
+                "`copy` has created {name:?}. A copy can contain only files, with names in UTF-8 \
+                 without backslashes"
             )));
         }
     }

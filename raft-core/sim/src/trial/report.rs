@@ -88,7 +88,8 @@ fn describe<'a, S: Replicated, M: Specification>(
     let nodes = small.plan.nodes;
     let faults = &small.failure.faults;
     let mut text = format!(
-        "{what}\n{advice}\nSeed {seed}. Run it alone with `.seeds([{seed}])`.\nNodes: {nodes}. Faults: {faults}. The last events:\n\n{}",
+        "{what}\n{advice}\nSeed {seed}. Run it alone with `.seeds([{seed}])`.\nNodes: {nodes}. \
+         Faults: {faults}. The last events:\n\n{}",
         draw(ROWS)
     );
     if let Some(directory) = &trial.pages {

@@ -126,7 +126,8 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
         let liveness = self.plan.liveness;
         if now >= Instant::ORIGIN + safety + liveness {
             let what = format!(
-                "{liveness:?} after all faults ended, clients still wait for answers, or a member is behind."
+                "{liveness:?} after all faults ended, clients still wait for answers, or a member \
+                 is behind."
             );
             return Err(self.cluster.lab.failure(own_fault(&what)));
         }
@@ -180,8 +181,10 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
                 let (first, expected) = self.responses.entry(index).or_insert_with(first);
                 if !has_same_bytes(&response, expected) {
                     return Err(format!(
-                        "members: {first} and {id} gave different responses to entry {index}, although the commands were the same. Look \
-                         for clocks, random numbers, and data that a restart loses.\n  {first}: {expected:?}\n  {id}: {response:?}"
+                        "members: {first} and {id} gave different responses to entry {index}, \
+                         although the commands were the same. Look for clocks, random numbers, \
+                         and data that a restart loses.\n  {first}: {expected:?}\n  {id}: \
+                         {response:?}"
                     ));
                 }
             }
@@ -208,8 +211,9 @@ impl<'a, S: Replicated, M: Specification> Run<'a, S, M> {
             return Ok(());
         }
         Err(format!(
-            "members: {first} and {id} have different states after entry {index}, although the commands were the same. Look for \
-             clocks, random numbers, and the order of a `HashMap`.\n  {first}: {}\n  {id}: {}",
+            "members: {first} and {id} have different states after entry {index}, although the \
+             commands were the same. Look for clocks, random numbers, and the order of a \
+             `HashMap`.\n  {first}: {}\n  {id}: {}",
             expected.beside(state),
             state.beside(expected),
         ))

@@ -182,7 +182,8 @@ impl Client {
                 return Err(Failure::Redirect {
                     node: redirected_by.unwrap_or_else(|| node.clone()),
                     location: node,
-                    detail: "a proxy denies access there; name the addresses on which all nodes listen",
+                    detail: "a proxy denies access there; name the addresses on which all nodes \
+                             listen",
                 });
             }
             if status != StatusCode::TEMPORARY_REDIRECT {
@@ -242,7 +243,8 @@ impl Client {
         let target = target.ok_or("the location is no address of a node")?;
         if self.exposes_token(from, &target) {
             return Err(
-                "the token would go from HTTPS to HTTP; give each node an https:// address with --advertise-http",
+                "the token would go from HTTPS to HTTP; give each node an https:// address with \
+                 --advertise-http",
             );
         }
         if !self.discovers_nodes && !self.nodes.contains(&target) {

@@ -99,7 +99,8 @@ pub enum Failure {
     Unavailable(Box<Problem>),
     /// The answer is not from this service, or from another version.
     #[error(
-        "cannot read the answer of {node} with status {status}: {detail}. Check that {node} is a quorate node"
+        "cannot read the answer of {node} with status {status}: {detail}. Check that {node} is a \
+         quorate node"
     )]
     Unintelligible {
         node: String,

@@ -17,7 +17,8 @@ impl Invocation {
             Ok(runtime) => runtime,
             Err(error) => {
                 eprintln!(
-                    "quorate: cannot start its threads: {error}. Check the limits of the process (ulimit -u)"
+                    "quorate: cannot start its threads: {error}. Check the limits of the process \
+                     (ulimit -u)"
                 );
                 return ExitCode::FAILURE;
             }

@@ -111,7 +111,8 @@ impl Request<'_> {
                 }
                 Some(ProblemKind::LeaseHeld) => {
                     let why = format!(
-                        "{:?} holds the lease {:?} for another {}. Retry later, or wait longer with --wait",
+                        "{:?} holds the lease {:?} for another {}. Retry later, or wait longer \
+                         with --wait",
                         problem.holder.as_deref().unwrap_or_default(),
                         self.name,
                         seconds(remaining_ms)

@@ -51,7 +51,8 @@ pub(super) async fn run(args: KvArgs) -> Result<ExitCode, CommandError> {
                     if value == "-" {
                         say(
                             "kv",
-                            "the value is a dash. To read the value from standard input, leave it out",
+                            "the value is a dash. To read the value from standard input, leave it \
+                             out",
                         );
                     }
                     value.into()
@@ -135,7 +136,8 @@ fn name_revision<T>(written: Outcome<T>, key: &str) -> Outcome<T> {
         Outcome::Refused(mut problem) if problem.kind() == Some(ProblemKind::RevisionMismatch) => {
             problem.detail = match problem.revision {
                 Some(revision @ 1..) => format!(
-                    "the key {key:?} is at revision {revision}. Read its value before you change it"
+                    "the key {key:?} is at revision {revision}. Read its value before you change \
+                     it"
                 ),
                 _ => format!("there is no key {key:?}"),
             };

@@ -68,8 +68,9 @@ mod tests {
 
     #[test]
     fn each_limit_that_is_nearly_used_up_is_named() {
-        let metrics = "# TYPE quorate_leases gauge\nquorate_leases 3\nquorate_max_leases 3\nquorate_keys 7\n\
-            quorate_watchers 95\nquorate_max_watchers 100\nquorate_state_bytes 89\nquorate_max_state_bytes 100\n";
+        let metrics = "# TYPE quorate_leases gauge\nquorate_leases 3\nquorate_max_leases \
+                       3\nquorate_keys 7\nquorate_watchers 95\nquorate_max_watchers \
+                       100\nquorate_state_bytes 89\nquorate_max_state_bytes 100\n";
         let said: Vec<_> = reached(metrics).iter().map(Limit::to_string).collect();
         let expected = [
             "the limit of leases is reached: 3 of 3. Restart the nodes with a larger --max-leases",

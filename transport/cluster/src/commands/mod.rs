@@ -84,7 +84,8 @@ pub(crate) enum CommandError {
     #[error("{failure}{}", advice(failure))]
     NoAnswer { failure: Failure },
     #[error(
-        "{failure}. The change may have happened, or may happen later. Look before you repeat the command"
+        "{failure}. The change may have happened, or may happen later. Look before you repeat the \
+         command"
     )]
     Unknown { failure: Failure },
     /// The first call with `--raft` has failed.
@@ -115,12 +116,13 @@ fn advice(failure: &Failure) -> &'static str {
             ". Set --server or QUORATE_SERVER to the HTTP addresses of running members"
         }
         (Failure::ConnectionLost { .. }, _) => {
-            ". If that is a program on quorate-raft, its port speaks no HTTP: use `status`, `members` or `backup` with --raft HOST:PORT"
+            ". If that is a program on quorate-raft, its port speaks no HTTP: use `status`, \
+             `members` or `backup` with --raft HOST:PORT"
         }
         (Failure::Redirect { .. }, _) => ". Name all members in --server or QUORATE_SERVER",
         _ if failure.needs_tls_advice() => {
-            ". Check that the address serves HTTPS with TLS 1.3. For a private authority, set --ca-file or QUORATE_CA_FILE. For a \
-             program on quorate-raft, use --raft HOST:PORT"
+            ". Check that the address serves HTTPS with TLS 1.3. For a private authority, set \
+             --ca-file or QUORATE_CA_FILE. For a program on quorate-raft, use --raft HOST:PORT"
         }
         (_, Some(ProblemKind::NoLeader)) => ". `quorate status` shows what the cluster waits for",
         _ => "",

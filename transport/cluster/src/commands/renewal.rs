@@ -46,7 +46,9 @@ impl Renewal {
     pub(super) fn why_lost(&self) -> String {
         match &self.failure {
             Some(failure) => format!("the lease was not renewed: {failure}"),
-            None => "the lease was not renewed in time. The command or this process may have been stopped".to_owned(),
+            None => "the lease was not renewed in time. The command or this process may have been \
+                     stopped"
+                .to_owned(),
         }
     }
 

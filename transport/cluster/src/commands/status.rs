@@ -269,7 +269,8 @@ fn as_text(survey: &Survey) -> String {
     let mut text = String::new();
     for (address, theirs) in strangers {
         text += &visible_line(&format!(
-            "There are two clusters: {address} belongs to {theirs}. This is the status of {ours}; --cluster-id chooses."
+            "There are two clusters: {address} belongs to {theirs}. This is the status of {ours}; \
+             --cluster-id chooses."
         ));
     }
     text += &match (members.leader, members.paused_by) {
@@ -299,12 +300,14 @@ fn as_text(survey: &Survey) -> String {
     }
     for id in survey.silent_voters() {
         text += &format!(
-            "Warning: node {id} is silent, so the cluster survives one failure less. Start it, or replace it.\n"
+            "Warning: node {id} is silent, so the cluster survives one failure less. Start it, or \
+             replace it.\n"
         );
     }
     for id in &members.open_seats {
         text += &format!(
-            "Warning: node {id} has never taken part, so it cannot stand in for a node that fails. Start it, or remove it.\n"
+            "Warning: node {id} has never taken part, so it cannot stand in for a node that \
+             fails. Start it, or remove it.\n"
         );
     }
     if let Some(answer) = answer_of(members.leader, asked) {

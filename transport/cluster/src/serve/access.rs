@@ -65,7 +65,8 @@ impl Tokens {
         let option = required.option;
         let Some(shown) = headers.get(header::AUTHORIZATION) else {
             return Err(unauthorized(format!(
-                "this request needs the token in the node's {option}. Send it in the header Authorization: Bearer TOKEN"
+                "this request needs the token in the node's {option}. Send it in the header \
+                 Authorization: Bearer TOKEN"
             )));
         };
         let is_shown = |file: &TokenFile| lock(&file.tokens).iter().any(|token| token.is_in(shown));
@@ -75,7 +76,8 @@ impl Tokens {
         if self.data.as_ref().is_some_and(is_shown) {
             return Err(Failure::new(
                 ProblemKind::Forbidden,
-                "the data token does not allow administration. Send the token in the node's --admin-token-file",
+                "the data token does not allow administration. Send the token in the node's \
+                 --admin-token-file",
             ));
         }
         Err(unauthorized(format!(

@@ -96,8 +96,8 @@ pub(super) fn from_outcome(outcome: Outcome) -> Answered {
             ..Problem::new(
                 ProblemKind::StaleToken,
                 format!(
-                    "the fencing token is too old: the lease or the key has seen token {newest}. Stop all work under \
-                     the old token"
+                    "the fencing token is too old: the lease or the key has seen token {newest}. \
+                     Stop all work under the old token"
                 ),
             )
         },
@@ -106,23 +106,23 @@ pub(super) fn from_outcome(outcome: Outcome) -> Answered {
             ..Problem::new(
                 ProblemKind::UnknownToken,
                 format!(
-                    "the fencing token was never granted; the newest one is {newest}. Send the token that you got with \
-                     the lease"
+                    "the fencing token was never granted; the newest one is {newest}. Send the \
+                     token that you got with the lease"
                 ),
             )
         },
         Outcome::UnknownGrant => Problem::new(
             ProblemKind::UnknownToken,
-            "the fencing token does not belong to a lease of this name, or the lease ended long ago. Check the name, \
-             or acquire the lease again",
+            "the fencing token does not belong to a lease of this name, or the lease ended long \
+             ago. Check the name, or acquire the lease again",
         ),
         Outcome::ForgottenFence { floor } => Problem {
             newest_token: Some(floor),
             ..Problem::new(
                 ProblemKind::StaleToken,
                 format!(
-                    "the fencing token is too old for this key: the key may have seen a newer one, up to {floor}. \
-                     Acquire the lease again, and use its new token"
+                    "the fencing token is too old for this key: the key may have seen a newer \
+                     one, up to {floor}. Acquire the lease again, and use its new token"
                 ),
             )
         },
@@ -140,8 +140,8 @@ pub(super) fn from_outcome(outcome: Outcome) -> Answered {
         }
         Outcome::Lost => Problem::new(
             ProblemKind::LeaseLost,
-            "no lease of this name has this token: it expired, was released, or was never granted. Stop all work under \
-             it, and acquire the lease again",
+            "no lease of this name has this token: it expired, was released, or was never \
+             granted. Stop all work under it, and acquire the lease again",
         ),
         Outcome::Overflow => Problem::new(
             ProblemKind::CounterOverflow,
@@ -163,8 +163,8 @@ pub(super) fn revision_mismatch(revision: u64) -> Failure {
             .to_owned()
     } else {
         format!(
-            "the current revision is {revision}, which If-Match or If-None-Match excludes. Read the current value \
-             before you retry"
+            "the current revision is {revision}, which If-Match or If-None-Match excludes. Read \
+             the current value before you retry"
         )
     };
     Failure::of(Problem {

@@ -175,7 +175,8 @@ impl App {
         Failure::new(
             ProblemKind::Overloaded,
             format!(
-                "this node already holds {max} bytes of incomplete request bodies, the limit. Retry later, or raise --max-uploads"
+                "this node already holds {max} bytes of incomplete request bodies, the limit. \
+                 Retry later, or raise --max-uploads"
             ),
         )
     }
@@ -206,7 +207,8 @@ impl App {
         let members = self.node.status().raft.membership;
         if self.addresses.is_stranger(&members, leader) {
             let detail = format!(
-                "node {} is the leader, but this node has not received its address yet. Retry later",
+                "node {} is the leader, but this node has not received its address yet. Retry \
+                 later",
                 leader.0
             );
             return Failure::new(ProblemKind::NoLeader, detail);
@@ -228,7 +230,8 @@ impl App {
             (
                 ProblemKind::LeaderAddressUnknown,
                 format!(
-                    "node {0} is the leader, but its address {url} has no HTTPS. Restart node {0} with --http-cert",
+                    "node {0} is the leader, but its address {url} has no HTTPS. Restart node {0} \
+                     with --http-cert",
                     leader.0
                 ),
             )
@@ -236,8 +239,8 @@ impl App {
             (
                 ProblemKind::LeaderAddressUnknown,
                 format!(
-                    "node {0} is the leader, but this node does not know its HTTP address. Send the request to node \
-                     {0}, or restart node {0} with --advertise-http HOST:PORT",
+                    "node {0} is the leader, but this node does not know its HTTP address. Send \
+                     the request to node {0}, or restart node {0} with --advertise-http HOST:PORT",
                     leader.0
                 ),
             )

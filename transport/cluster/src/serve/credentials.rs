@@ -84,8 +84,8 @@ impl Credentials {
         let mut risks = Vec::new();
         if is_open(Needs::Admin) {
             risks.push(
-                "everybody who reaches it can read and write all data, and change the members: set --data-token-file and \
-                 --admin-token-file",
+                "everybody who reaches it can read and write all data, and change the members: \
+                 set --data-token-file and --admin-token-file",
             );
         } else if is_open(Needs::Data) {
             risks.push(

@@ -389,8 +389,9 @@ fn check_files(
     let had_disk = recorded_contact(opened, options.id).is_some_and(|it| it.disk.is_some());
     if had_disk && content.is_new {
         tracing::warn!(
-            "the file log/disk is lost, so this directory may be an older copy. A node without other members then repeats fencing \
-             tokens: stop it, and use quorate restore --accept-data-loss"
+            "the file log/disk is lost, so this directory may be an older copy. A node without \
+             other members then repeats fencing tokens: stop it, and use quorate restore \
+             --accept-data-loss"
         );
     }
     if opened.recovered == Recovered::default() {
@@ -405,8 +406,8 @@ fn check_files(
         }
         tracing::warn!(
             cluster = options.cluster,
-            "the file identity is damaged or missing, so this node writes it again. Check the disk. If the cluster has \
-             another name, delete that file, and restart with --cluster"
+            "the file identity is damaged or missing, so this node writes it again. Check the \
+             disk. If the cluster has another name, delete that file, and restart with --cluster"
         );
     }
     Ok(())
@@ -433,7 +434,8 @@ fn check_addresses(settings: &Settings, log: &Log, opened: &Opened) -> Result<()
         && contacts.all(|(id, contact)| *id == options.id || contact.address.is_empty())
     {
         return Err(ServeError::usage(
-            "the addresses of the other nodes are not in the log yet. Start this node with its original list of --peer",
+            "the addresses of the other nodes are not in the log yet. Start this node with its \
+             original list of --peer",
         ));
     }
     Ok(())

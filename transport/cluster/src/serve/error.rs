@@ -14,8 +14,8 @@ use quorate_tcp::secrets::shown;
 use super::IdentityError;
 use super::identity::REPLACE;
 
-const SALVAGE: &str = "If no other node has the data, restore a backup, or keep the intact part: quorate restore OLD_DIR \
-                       --accept-data-loss --id ID --data NEW_DIR";
+const SALVAGE: &str = "If no other node has the data, restore a backup, or keep the intact part: \
+                       quorate restore OLD_DIR --accept-data-loss --id ID --data NEW_DIR";
 
 /// Why a node does not start, or has stopped by itself.
 #[derive(Debug, thiserror::Error)]
@@ -70,7 +70,8 @@ pub enum ServeError {
     Join { server: String, what: String },
     /// No leader of the cluster has answered in time. A restart may succeed.
     #[error(
-        "cannot join the cluster through --join {server}: {what}. Start this node again when the cause is fixed"
+        "cannot join the cluster through --join {server}: {what}. Start this node again when the \
+         cause is fixed"
     )]
     JoinUnanswered { server: String, what: String },
     /// The other members do not let this node take part.
@@ -110,13 +111,13 @@ fn log_advice(error: &OpenError) -> String {
             what,
             intact,
         } => format!(
-            "{} is damaged at byte {offset}: {what}. The log is intact up to entry {intact}. Nothing was changed. To \
-             continue, {REPLACE}. {SALVAGE}",
+            "{} is damaged at byte {offset}: {what}. The log is intact up to entry {intact}. \
+             Nothing was changed. To continue, {REPLACE}. {SALVAGE}",
             path.display()
         ),
         OpenError::SnapshotMissing { start, what, .. } => format!(
-            "it starts after {start}, and no intact snapshot contains the entries before: {what}. Nothing was changed. To \
-             continue, {REPLACE}"
+            "it starts after {start}, and no intact snapshot contains the entries before: {what}. \
+             Nothing was changed. To continue, {REPLACE}"
         ),
         other => other.to_string(),
     }
@@ -134,32 +135,36 @@ fn start_advice(error: &StartError) -> String {
 fn rejection_advice(id: NodeId, data: &Path, rejection: &Rejection) -> String {
     let id_number = id.0;
     let keep = format!(
-        "If {} is from quorate restore, keep it: stop all nodes of the old cluster, and start this one again. Otherwise,",
+        "If {} is from quorate restore, keep it: stop all nodes of the old cluster, and start \
+         this one again. Otherwise,",
         data.display()
     );
     match rejection {
         Rejection::OtherFounders { peer, ours, theirs } => format!(
-            "--id and --peer of this node name the nodes {}, but node {} was started with {}. Both lists would make two \
-             clusters. {keep} use the same --peer list on all nodes, or start node {id_number} with an empty --data directory \
-             and --join ADDR, the HTTP address of node {}",
+            "--id and --peer of this node name the nodes {}, but node {} was started with {}. \
+             Both lists would make two clusters. {keep} use the same --peer list on all nodes, or \
+             start node {id_number} with an empty --data directory and --join ADDR, the HTTP \
+             address of node {}",
             ids(ours),
             peer.0,
             ids(theirs),
             peer.0
         ),
         Rejection::OtherDisk { peer, found, known } => format!(
-            "node {} knows node {id_number} with another data directory (disk {known}, not {found}). Without the old one, \
-             node {id_number} has forgotten its vote and writes that it has acknowledged, so it must not take part. \
-             {keep} use the old directory with --data if it still exists. If this is the old one, empty it, and use --replaces-itself. \
-             Or start a new node instead, with an unused id: \
-             quorate serve --id NEW --data DIR --listen ADDR --http ADDR --join ADDR. Then run: quorate members replace \
-             {id_number} NEW",
+            "node {} knows node {id_number} with another data directory (disk {known}, not \
+             {found}). Without the old one, node {id_number} has forgotten its vote and writes \
+             that it has acknowledged, so it must not take part. {keep} use the old directory \
+             with --data if it still exists. If this is the old one, empty it, and use \
+             --replaces-itself. Or start a new node instead, with an unused id: quorate serve \
+             --id NEW --data DIR --listen ADDR --http ADDR --join ADDR. Then run: quorate members \
+             replace {id_number} NEW",
             peer.0
         ),
         // Only a node of the same cluster has its own removal in its log.
         Rejection::Removed { by } if *by != id => format!(
-            "node {} says that node {id_number} was removed from the cluster. {keep} delete its data directory. To take part \
-             again, start it with an empty directory and --join ADDR, the HTTP address of a member",
+            "node {} says that node {id_number} was removed from the cluster. {keep} delete its \
+             data directory. To take part again, start it with an empty directory and --join \
+             ADDR, the HTTP address of a member",
             by.0
         ),
         Rejection::Removed { .. } => removed_advice(id, data),
@@ -169,8 +174,8 @@ fn rejection_advice(id: NodeId, data: &Path, rejection: &Rejection) -> String {
 
 fn removed_advice(id: NodeId, data: &Path) -> String {
     format!(
-        "node {} was removed from the cluster. Delete its data directory {}. To take part again, start it with an empty \
-         directory and --join ADDR, the HTTP address of a member",
+        "node {} was removed from the cluster. Delete its data directory {}. To take part again, \
+         start it with an empty directory and --join ADDR, the HTTP address of a member",
         id.0,
         data.display()
     )
@@ -183,8 +188,8 @@ fn claim_advice(error: &ClaimError) -> String {
             found,
             asked,
         } => format!(
-            "the log in {} belongs to node {}, not to node {}. Nothing was changed. Use --id {}, or another directory \
-             with --data",
+            "the log in {} belongs to node {}, not to node {}. Nothing was changed. Use --id {}, \
+             or another directory with --data",
             directory.display(),
             found.0,
             asked.0,
@@ -196,8 +201,9 @@ fn claim_advice(error: &ClaimError) -> String {
             asked,
             ..
         } => format!(
-            "the log in {} belongs to a cluster that was started with the nodes {}, but --id and --peer name {}. \
-             Nothing was changed. Use the original list of --peer, or none after a restore. To add or remove nodes, use --join and quorate members",
+            "the log in {} belongs to a cluster that was started with the nodes {}, but --id and \
+             --peer name {}. Nothing was changed. Use the original list of --peer, or none after \
+             a restore. To add or remove nodes, use --join and quorate members",
             directory.display(),
             ids(found),
             ids(asked)
@@ -238,8 +244,8 @@ impl ServeError {
     /// The other nodes could not reach this one.
     pub(super) fn no_address(listen: SocketAddr) -> Self {
         Self::usage(format!(
-            "the other nodes cannot reach --listen {listen}. Set --advertise HOST:PORT, the address at which they reach this \
-             node"
+            "the other nodes cannot reach --listen {listen}. Set --advertise HOST:PORT, the \
+             address at which they reach this node"
         ))
     }
 

@@ -30,8 +30,9 @@ const MAX_BYTES: u64 = 64 << 10;
 pub(crate) const LOG_DIRECTORY: &str = "log";
 /// An old copy of the log or of this file must not be put back: the node would forget writes that
 /// it has acknowledged.
-pub(super) const REPLACE: &str = "replace this node: start a new one with an unused --id, an empty --data directory and --join ADDR, \
-                       then run quorate members replace OLD NEW";
+pub(super) const REPLACE: &str = "replace this node: start a new one with an unused --id, an \
+                                  empty --data directory and --join ADDR, then run quorate \
+                                  members replace OLD NEW";
 
 /// The content of the file. Where this file exists, a log must exist, too. Without its log, the
 /// node would forget its vote and the writes that it has acknowledged.

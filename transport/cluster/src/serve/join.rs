@@ -144,13 +144,15 @@ fn refusal(server: String, problem: Problem) -> ServeError {
 pub(super) fn explain(failure: &Failure) -> String {
     match failure {
         Failure::Redirect { location, .. } => format!(
-            "this node cannot use the leader's address {location}. Name the --http addresses of all members in --join"
+            "this node cannot use the leader's address {location}. Name the --http addresses of \
+             all members in --join"
         ),
         _ if failure.needs_tls_advice() => {
             format!("{failure}. A private authority needs --http-ca")
         }
         _ if failure.problem() == Some(ProblemKind::NoLeader) => format!(
-            "{failure}. If a majority has lost its data for good, run quorate members recover at a remaining node"
+            "{failure}. If a majority has lost its data for good, run quorate members recover at \
+             a remaining node"
         ),
         other => other.to_string(),
     }

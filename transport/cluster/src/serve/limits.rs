@@ -40,7 +40,8 @@ impl App {
             self.limits_wait.call_once(|| {
                 tracing::info!(
                     ?limits,
-                    "the limits of the cluster change when all members run a version that knows them"
+                    "the limits of the cluster change when all members run a version that knows \
+                     them"
                 );
             });
             return;
@@ -57,15 +58,15 @@ impl App {
         let limits = self.limits().await.unwrap_or_default();
         let detail = if is_lease {
             format!(
-                "the limit of {} leases is reached. Release one, retry when one has expired, or restart the nodes with a larger \
-                 --max-leases",
+                "the limit of {} leases is reached. Release one, retry when one has expired, or \
+                 restart the nodes with a larger --max-leases",
                 grouped(limits.leases)
             )
         } else {
             format!(
-                "the limit of {} bytes of names and values is reached. Delete keys, or restart the nodes with a larger \
-                 --max-data. The names of keys that were written under a lease keep their room until {MAX_GONE_FENCES} more \
-                 of them are deleted",
+                "the limit of {} bytes of names and values is reached. Delete keys, or restart \
+                 the nodes with a larger --max-data. The names of keys that were written under a \
+                 lease keep their room until {MAX_GONE_FENCES} more of them are deleted",
                 grouped(limits.bytes)
             )
         };
@@ -78,8 +79,9 @@ impl App {
         let failure = Failure::new(
             ProblemKind::Overloaded,
             format!(
-                "the limit of {} idempotency keys is reached, which are kept for {} s each. Retry when the first key \
-                 expires: see the Retry-After header. Or restart the nodes with a larger --max-idempotency-keys",
+                "the limit of {} idempotency keys is reached, which are kept for {} s each. Retry \
+                 when the first key expires: see the Retry-After header. Or restart the nodes \
+                 with a larger --max-idempotency-keys",
                 grouped(limits.idempotency_keys),
                 RETENTION.as_secs()
             ),

@@ -67,8 +67,8 @@ pub(super) async fn add(State(app): State<Arc<App>>, uri: Uri, body: Body) -> An
         return Err(Failure::new(
             ProblemKind::NotApplied,
             format!(
-                "a new member cannot reach node {0}, which leads: it does not tell its address. Restart node {0} with \
-                 --advertise HOST:PORT",
+                "a new member cannot reach node {0}, which leads: it does not tell its address. \
+                 Restart node {0} with --advertise HOST:PORT",
                 app.id.0
             ),
         ));
@@ -152,7 +152,8 @@ pub(super) async fn promote(
     let replaced = body.unwrap_or_default().replaces.map(NodeId);
     if replaced == Some(id) {
         return Err(Failure::malformed(format!(
-            "node {} cannot replace itself. Remove it, and let it join again with an empty directory",
+            "node {} cannot replace itself. Remove it, and let it join again with an empty \
+             directory",
             id.0
         )));
     }
@@ -240,7 +241,8 @@ fn failure(app: &App, uri: &Uri, obstacle: Obstacle) -> Failure {
         Obstacle::Unconfirmed => Failure::new(
             ProblemKind::UnknownOutcome,
             format!(
-                "{text} within {} ms. It may be complete later. Retry: a repeated change does no harm",
+                "{text} within {} ms. It may be complete later. Retry: a repeated change does no \
+                 harm",
                 app.request_timeout.as_millis()
             ),
         ),
@@ -248,12 +250,13 @@ fn failure(app: &App, uri: &Uri, obstacle: Obstacle) -> Failure {
         Obstacle::NotAdded(NodeId(id)) => Failure::new(
             ProblemKind::NotFound,
             format!(
-                "{text}. Start it first: quorate serve --id {id} --data DIR --listen ADDR --http ADDR --join ADDR"
+                "{text}. Start it first: quorate serve --id {id} --data DIR --listen ADDR --http \
+                 ADDR --join ADDR"
             ),
         ),
         Obstacle::Taken(NodeId(id)) => conflict(format!(
-            "node {id} is a member already. Use another --id. If node {id} has lost its data, remove it first: quorate members \
-             remove {id}. Or start it with --replaces-itself"
+            "node {id} is a member already. Use another --id. If node {id} has lost its data, \
+             remove it first: quorate members remove {id}. Or start it with --replaces-itself"
         )),
         Obstacle::Behind { .. } => Failure::new(ProblemKind::MemberBehind, text),
         Obstacle::Busy | Obstacle::Answers(_) | Obstacle::UnknownRelease { .. } => {
@@ -272,7 +275,8 @@ fn change_failed(failed: ChangeFailed) -> Failure {
         ChangeFailed::Refused(ChangeError::AddressNotRecorded { id, member }) => Failure::new(
             ProblemKind::NotApplied,
             format!(
-                "node {} cannot join yet: node {1} runs a version without `quorate members`. Upgrade or remove node {1}",
+                "node {} cannot join yet: node {1} runs a version without `quorate members`. \
+                 Upgrade or remove node {1}",
                 id.0, member.0
             ),
         ),
@@ -283,7 +287,8 @@ fn change_failed(failed: ChangeFailed) -> Failure {
         ),
         ChangeFailed::Unknown => Failure::new(
             ProblemKind::UnknownOutcome,
-            "the leader changed, and this node cannot tell whether the members did. Retry: a repeated change does no harm",
+            "the leader changed, and this node cannot tell whether the members did. Retry: a \
+             repeated change does no harm",
         ),
         ChangeFailed::Stopped => Failure::stopped(),
         other => conflict(other.to_string()),

@@ -153,7 +153,7 @@ pub struct MemberOptions {
 }
 
 const EXCLUDES_LISTS: &str = "--init manual (QUORATE_INIT) excludes --peer and --founder. Move \
-    their HTTP addresses to --join (QUORATE_JOIN)";
+                              their HTTP addresses to --join (QUORATE_JOIN)";
 
 /// The default of [`MemberOptions::clock_drift`].
 const CLOCK_DRIFT: u8 = 10;
@@ -265,7 +265,8 @@ impl MemberOptions {
         self.serve.check()?;
         if self.clock_drift > 50 {
             return Err(ServeError::usage(format!(
-                "--clock-drift is {} %; the limit is 50. With clocks that are further off, use linearizable reads only",
+                "--clock-drift is {} %; the limit is 50. With clocks that are further off, use \
+                 linearizable reads only",
                 self.clock_drift
             )));
         }
@@ -318,7 +319,8 @@ impl MemberOptions {
         }
         if self.join.is_some() && !self.serve.peers.is_empty() {
             return Err(ServeError::usage(
-                "--join and --peer exclude each other. Use --join for a running cluster, and --peer for a new one",
+                "--join and --peer exclude each other. Use --join for a running cluster, and \
+                 --peer for a new one",
             ));
         }
         let listen = self.serve.listen;

@@ -16,8 +16,8 @@ pub(super) fn check(method: &Method, headers: &HeaderMap, advertised: &str) -> R
         return Ok(());
     }
     Err(Failure::malformed(
-        "a page of another site has sent this request. In a browser, only pages at the address of this node may write. Behind a \
-         proxy, set --advertise-http to the proxy's URL",
+        "a page of another site has sent this request. In a browser, only pages at the address of \
+         this node may write. Behind a proxy, set --advertise-http to the proxy's URL",
     ))
 }
 

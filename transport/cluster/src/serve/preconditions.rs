@@ -64,7 +64,8 @@ impl Preconditions {
             (None, Some(Tags::Any)) => Condition::Absent,
             (None, Some(Tags::These(_))) => {
                 return Err(Failure::malformed(
-                    "If-None-Match must be * in a write. To write only at a certain revision, use If-Match",
+                    "If-None-Match must be * in a write. To write only at a certain revision, use \
+                     If-Match",
                 ));
             }
             (Some(_), Some(_)) => {
@@ -127,8 +128,8 @@ impl Tags {
         for line in lines {
             parse_list(line.as_bytes(), &mut tags).ok_or_else(|| {
                 Failure::malformed(format!(
-                    "{name} is {}; it must be * or a list of tags such as \"17\". Copy the tag from the ETag header of \
-                     an answer",
+                    "{name} is {}; it must be * or a list of tags such as \"17\". Copy the tag \
+                     from the ETag header of an answer",
                     String::from_utf8_lossy(line.as_bytes())
                 ))
             })?;

@@ -240,8 +240,8 @@ async fn catch_up(app: &App, head: &Head) -> Result<bool, Failure> {
             _ => Err(Failure::new(
                 ProblemKind::SessionBehind,
                 format!(
-                    "the session has seen index {required} of the log, but after {} ms this node has applied only {}. \
-                     Retry, or use another node",
+                    "the session has seen index {required} of the log, but after {} ms this node \
+                     has applied only {}. Retry, or use another node",
                     wait.as_millis(),
                     app.node.status().applied.0
                 ),
@@ -262,8 +262,8 @@ fn too_stale(bound: Duration, staleness: Option<Duration>) -> Failure {
     Failure::new(
         ProblemKind::TooStale,
         format!(
-            "the state of this node {known}, and the request allows {} ms. No leader is known that could answer. Retry \
-             later, or use consistency=eventual",
+            "the state of this node {known}, and the request allows {} ms. No leader is known \
+             that could answer. Retry later, or use consistency=eventual",
             bound.as_millis()
         ),
     )

@@ -52,7 +52,8 @@ pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered
     } = request::json(&app, body).await?;
     if !accept_data_loss {
         return Err(Failure::malformed(
-            "writes that only the lost members had are lost. To accept that, set accept_data_loss to true",
+            "writes that only the lost members had are lost. To accept that, set accept_data_loss \
+             to true",
         ));
     }
     let lost = lost.map(|lost| lost.into_iter().map(NodeId).collect());
@@ -64,8 +65,9 @@ pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered
     let newest = newest.await?;
     if next <= newest {
         return Err(conflict(format!(
-            "the fencing tokens reach {newest}, but would continue at {next}, the calendar time in microseconds. Nothing was changed. \
-             Correct the clock of this node, or restore a backup with --after"
+            "the fencing tokens reach {newest}, but would continue at {next}, the calendar time \
+             in microseconds. Nothing was changed. Correct the clock of this node, or restore a \
+             backup with --after"
         )));
     }
     let raise = Command {
@@ -95,7 +97,8 @@ fn failure(failed: Failed) -> Failure {
         Failed::Node(RecoverFailed::Stopped) => Failure::stopped(),
         Failed::Node(_) => Failure::new(
             ProblemKind::UnknownOutcome,
-            "this node cannot tell whether the recovery completes. If quorate members shows no leader, retry",
+            "this node cannot tell whether the recovery completes. If quorate members shows no \
+             leader, retry",
         ),
     }
 }
@@ -103,21 +106,38 @@ fn failure(failed: Failed) -> Failure {
 fn advice(error: &RecoverError) -> String {
     const REMOVE: &str = "Remove lost members one by one: quorate members remove ID";
     match error {
-        RecoverError::HasLeader { leader } => format!("node {} leads, so a majority still works. {REMOVE}", leader.0),
-        RecoverError::HasQuorum => format!("a majority answers, and is electing a leader. {REMOVE}"),
+        RecoverError::HasLeader { leader } => format!(
+            "node {} leads, so a majority still works. {REMOVE}",
+            leader.0
+        ),
+        RecoverError::HasQuorum => {
+            format!("a majority answers, and is electing a leader. {REMOVE}")
+        }
         RecoverError::OthersAreSilent { silent } => {
             let silent = Vec::from_iter(silent.iter().map(|id| id.0.to_string()));
-            let silent = if silent.is_empty() { "none".to_owned() } else { silent.join(", ") };
-            format!("the members that do not answer are: {silent}. Start those that are not lost, and name exactly the others with --lost")
+            let silent = if silent.is_empty() {
+                "none".to_owned()
+            } else {
+                silent.join(", ")
+            };
+            format!(
+                "the members that do not answer are: {silent}. Start those that are not lost, and \
+                 name exactly the others with --lost"
+            )
         }
         RecoverError::Behind { newer } => format!(
-            "node {0} has newer writes than this node, which would be lost. Run the command with --server set to node {0}",
+            "node {0} has newer writes than this node, which would be lost. Run the command with \
+             --server set to node {0}",
             newer.0
         ),
-        RecoverError::CanNotLead => {
-            "this node has not caught up since it joined, or no longer belongs to the cluster. Run the command at another node, or restore a backup".to_owned()
-        }
-        RecoverError::OldVersion { member } => format!("node {} runs an older version. Upgrade it, and retry", member.0),
+        RecoverError::CanNotLead => "this node has not caught up since it joined, or no longer \
+                                     belongs to the cluster. Run the command at another node, or \
+                                     restore a backup"
+            .to_owned(),
+        RecoverError::OldVersion { member } => format!(
+            "node {} runs an older version. Upgrade it, and retry",
+            member.0
+        ),
         other => other.to_string(),
     }
 }

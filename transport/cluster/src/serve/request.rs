@@ -146,7 +146,8 @@ impl Head {
     /// The consistency level of a read. Default: linearizable.
     pub(super) fn level(&self) -> Result<Level, Failure> {
         let query: ReadQuery = self.query(
-            "consistency=<level>, with the level linearizable, lease, session, bounded-<milliseconds> or eventual",
+            "consistency=<level>, with the level linearizable, lease, session, \
+             bounded-<milliseconds> or eventual",
         )?;
         parse_level(query.consistency.as_deref())
     }
@@ -218,7 +219,8 @@ impl Head {
         match self.preconditions()?.of_write()? {
             WriteCondition::Simple(Condition::Always) => Ok(()),
             _ => Err(Failure::malformed(
-                "If-Match and If-None-Match work only in PUT and DELETE of /v1/kv/{key}. Remove them",
+                "If-Match and If-None-Match work only in PUT and DELETE of /v1/kv/{key}. Remove \
+                 them",
             )),
         }
     }
@@ -230,8 +232,8 @@ impl Head {
         };
         let malformed = || {
             Failure::malformed(format!(
-                "Fencing-Token is {text:?}; it must be <lease name>:<token>, such as disk:7, with the name \
-                 percent-encoded"
+                "Fencing-Token is {text:?}; it must be <lease name>:<token>, such as disk:7, with \
+                 the name percent-encoded"
             ))
         };
         let (lease, token) = text.rsplit_once(':').ok_or_else(malformed)?;

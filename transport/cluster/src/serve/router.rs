@@ -158,8 +158,9 @@ fn check(app: &App, request: &Request, needs: Needs, query: Query) -> Result<(),
     app.credentials.tokens.check(needs, headers)?;
     if query == Query::Refused && request.uri().query().is_some_and(|text| !text.is_empty()) {
         return Err(Failure::malformed(format!(
-            "{method} takes no query at this path, and nothing was done. Remove the query, or write %3F for a question mark \
-             in a name. To write a key under a condition, send the header If-Match or If-None-Match"
+            "{method} takes no query at this path, and nothing was done. Remove the query, or \
+             write %3F for a question mark in a name. To write a key under a condition, send the \
+             header If-Match or If-None-Match"
         )));
     }
     Ok(())
@@ -175,7 +176,8 @@ async fn not_found() -> Failure {
 async fn method_not_allowed() -> Failure {
     Failure::new(
         ProblemKind::MethodNotAllowed,
-        "this path does not support the method. The Allow header lists the methods that it supports",
+        "this path does not support the method. The Allow header lists the methods that it \
+         supports",
     )
 }
 

@@ -203,8 +203,8 @@ fn warn_about_missing_addresses(options: &ServeOptions, own: &Advertised) {
         if addresses.http.is_none() {
             tracing::warn!(
                 peer = id.0,
-                "the HTTP address of this peer is missing. While the peer is the leader, clients may get 503 instead of a \
-                 redirect. Add the address: --peer {}={},HTTP_ADDR",
+                "the HTTP address of this peer is missing. While the peer is the leader, clients \
+                 may get 503 instead of a redirect. Add the address: --peer {}={},HTTP_ADDR",
                 id.0,
                 addresses.raft
             );

@@ -65,7 +65,8 @@ fn use_https() -> String {
     )
     .json();
     format!(
-        "HTTP/1.1 400 Bad Request\r\ncontent-type: {}\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}",
+        "HTTP/1.1 400 Bad Request\r\ncontent-type: {}\r\ncontent-length: {}\r\nconnection: \
+         close\r\n\r\n{body}",
         Problem::CONTENT_TYPE,
         body.len()
     )

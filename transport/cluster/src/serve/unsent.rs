@@ -100,13 +100,17 @@ impl Unsent {
 
     fn counted(&self, bytes: Vec<u8>) -> Result<Arc<Counted>, Failure> {
         let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-        let room = self.room.clone().try_acquire_many_owned(size).map_err(|_| {
-            let detail = format!(
-                "clients of this node have not accepted {MAX_UNSENT_BYTES} bytes of lists and events \
-                 yet, the limit. Retry later"
-            );
-            Failure::new(ProblemKind::Overloaded, detail)
-        })?;
+        let room = self
+            .room
+            .clone()
+            .try_acquire_many_owned(size)
+            .map_err(|_| {
+                let detail = format!(
+                    "clients of this node have not accepted {MAX_UNSENT_BYTES} bytes of lists and \
+                     events yet, the limit. Retry later"
+                );
+                Failure::new(ProblemKind::Overloaded, detail)
+            })?;
         Ok(Arc::new(Counted {
             // The spare capacity would take memory that is not counted.
             bytes: bytes.into_boxed_slice(),

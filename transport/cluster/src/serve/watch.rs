@@ -62,7 +62,8 @@ async fn open(app: Arc<App>, head: &Head, headers: HeaderMap) -> Answered {
         Failure::new(
             ProblemKind::Overloaded,
             format!(
-                "this node has {} watchers, the limit: a quarter of --max-connections. Use another node",
+                "this node has {} watchers, the limit: a quarter of --max-connections. Use \
+                 another node",
                 app.max_watchers
             ),
         )
@@ -126,8 +127,9 @@ async fn begin(app: &App, since: Option<u64>) -> Result<u64, Failure> {
         Some(since) if since > applied => Err(Failure::new(
             ProblemKind::RevisionGone,
             format!(
-                "this cluster has no revision {since}; the newest is {applied}. Revision {since} is from another cluster, \
-                 or was lost. List the keys again, and watch from the revision of the list"
+                "this cluster has no revision {since}; the newest is {applied}. Revision {since} \
+                 is from another cluster, or was lost. List the keys again, and watch from the \
+                 revision of the list"
             ),
         )),
         Some(since) if since < forgotten => Err(missed(since)),
@@ -213,8 +215,8 @@ fn behind(app: &App, since: Option<u64>, applied: u64) -> Failure {
     Failure::new(
         ProblemKind::SessionBehind,
         format!(
-            "this node has applied only revision {applied}, {lacks}. No leader has told it the newest one within {wait} ms. Retry, \
-             or use another node"
+            "this node has applied only revision {applied}, {lacks}. No leader has told it the \
+             newest one within {wait} ms. Retry, or use another node"
         ),
     )
 }
@@ -223,8 +225,8 @@ fn missed(position: u64) -> Failure {
     Failure::new(
         ProblemKind::RevisionGone,
         format!(
-            "this node does not know all changes since revision {position} any more. List the keys again, and watch from \
-             the revision of the list"
+            "this node does not know all changes since revision {position} any more. List the \
+             keys again, and watch from the revision of the list"
         ),
     )
 }

@@ -101,7 +101,8 @@ pub(super) async fn acquire(
     let ttl_ms = checked_ttl(ttl_ms)?;
     if queue && head.idempotency_key()?.is_none() {
         return Err(Failure::malformed(
-            "queue=true needs an Idempotency-Key, which identifies the waiter. Send the same key with each retry",
+            "queue=true needs an Idempotency-Key, which identifies the waiter. Send the same key \
+             with each retry",
         ));
     }
     let operation = if queue && has_queues(&app, &head).await? {
@@ -196,7 +197,8 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
         Some(key) => Some(app.running_keys.enter(key).ok_or_else(|| {
             Failure::new(
                 ProblemKind::KeyInFlight,
-                "the first request with this Idempotency-Key is still running. Retry later to get its answer",
+                "the first request with this Idempotency-Key is still running. Retry later to get \
+                 its answer",
             )
         })?),
     };
@@ -221,8 +223,8 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
         Answer::KeyReused => {
             return Err(Failure::new(
                 ProblemKind::KeyReused,
-                "this Idempotency-Key was used for a request with another method, path, body or condition. Use a new \
-                 key for each request",
+                "this Idempotency-Key was used for a request with another method, path, body or \
+                 condition. Use a new key for each request",
             ));
         }
         Answer::KeysFull { retry_after } => return Err(app.keys_full(retry_after).await),
@@ -305,8 +307,8 @@ fn unknown_outcome(why: &str) -> Failure {
     Failure::new(
         ProblemKind::UnknownOutcome,
         format!(
-            "{why}. It may have happened, or may happen later. Retry with the same Idempotency-Key; without a key, the \
-             write may happen twice"
+            "{why}. It may have happened, or may happen later. Retry with the same \
+             Idempotency-Key; without a key, the write may happen twice"
         ),
     )
 }

@@ -93,7 +93,8 @@ pub(crate) enum FormatError {
     #[error("it is no backup as quorate writes it: {0}")]
     Converted(&'static str),
     #[error(
-        "it has the format version {found}, and this program reads version {VERSION}. Use the version of quorate that wrote it"
+        "it has the format version {found}, and this program reads version {VERSION}. Use the \
+         version of quorate that wrote it"
     )]
     Version { found: u32 },
     #[error("it is incomplete: it ends after line {lines}. Copy it again, or use another backup")]

@@ -21,8 +21,8 @@ pub enum CodecError {
     Trailing { left: usize },
     // Not damage: the log and its snapshots have checksums.
     #[error(
-        "cannot read format version {found}: this program reads versions up to {newest}. Run the version of quorate that \
-         wrote it"
+        "cannot read format version {found}: this program reads versions up to {newest}. Run the \
+         version of quorate that wrote it"
     )]
     Version { found: u8, newest: u8 },
     /// A field has a value that is not allowed.

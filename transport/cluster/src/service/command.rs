@@ -362,7 +362,8 @@ impl Operation {
         let kind = reader.u8()?;
         if kind > 1 {
             return Err(CodecError::invalid(format!(
-                "an operation of kind {kind} cannot have revisions; only a put (0) or delete (1) can"
+                "an operation of kind {kind} cannot have revisions; only a put (0) or delete (1) \
+                 can"
             )));
         }
         let write = Self::decode_simple(kind, reader, source)?;

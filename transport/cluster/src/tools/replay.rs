@@ -110,8 +110,9 @@ fn replay(recording: &Recording, args: &ReplayArgs) -> (String, bool) {
                 None => writeln!(text, "the replay gives the recorded state"),
                 Some(step) => writeln!(
                     text,
-                    "the replay differs from the recording from step {step} on. Either another build \
-                     of quorate recorded it, or something other than these calls changed the node"
+                    "the replay differs from the recording from step {step} on. Either another \
+                     build of quorate recorded it, or something other than these calls changed \
+                     the node"
                 ),
             }
         }

@@ -164,7 +164,8 @@ impl<P: Process> World<P> {
         }
         if self.fabric.agenda.is_overfull() {
             self.broken = Some(
-                "too many messages: a million events are scheduled. Do nodes answer each message with several?"
+                "too many messages: a million events are scheduled. Do nodes answer each message \
+                 with several?"
                     .into(),
             );
         }

@@ -102,7 +102,8 @@ impl<P: Process> World<P> {
             polls += given;
             if polls >= MAX_POLLS {
                 self.broken = Some(format!(
-                    "endless polls: {id} returned {polls} writes, messages and events in one turn, and has more"
+                    "endless polls: {id} returned {polls} writes, messages and events in one \
+                     turn, and has more"
                 ));
                 return;
             }
@@ -202,8 +203,8 @@ impl<P: Process> World<P> {
         self.turn(at, order, |machine, now| machine.handle_timeout(now));
         if self.nodes[at].machine.as_ref().is_some_and(due) {
             self.broken = Some(format!(
-                "repeated timeout: {id} handled its timeout at {now}, but `poll_timeout` still returns that time or an \
-                 earlier one"
+                "repeated timeout: {id} handled its timeout at {now}, but `poll_timeout` still \
+                 returns that time or an earlier one"
             ));
         }
     }

@@ -255,7 +255,8 @@ impl Reply {
             self.finish(Kind::Answer, answer);
         } else {
             let reason = format!(
-                "the node is busy, and dropped the answer of {bytes} bytes; make fewer calls at once"
+                "the node is busy, and dropped the answer of {bytes} bytes; make fewer calls at \
+                 once"
             );
             self.finish(Kind::Lost, reason.into());
         }

@@ -65,7 +65,8 @@ pub(super) enum End {
     #[error("the peer closed it")]
     Closed,
     #[error(
-        "the peer moved less than {STEP_BYTES} bytes in {0:?}; check the network, and whether the peer is overloaded"
+        "the peer moved less than {STEP_BYTES} bytes in {0:?}; check the network, and whether the \
+         peer is overloaded"
     )]
     Stuck(Duration),
     #[error("the peer announced a message of {0} bytes, the limit is {1}")]

@@ -181,7 +181,8 @@ impl Dialer {
                 "the node is busy with too many connections; retry later",
             ))),
             Ok((_, Verdict::Forbidden)) => Err(CallError::Refused(text(
-                "the node refuses this caller; check the name in the certificate, and see the node's log",
+                "the node refuses this caller; check the name in the certificate, and see the \
+                 node's log",
             ))),
             Err(error) if is_permanent(&error) => Err(CallError::Refused(text(&error.to_string()))),
             Err(error) => Err(CallError::NotSent(text(&error.to_string()))),

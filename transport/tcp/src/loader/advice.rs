@@ -19,20 +19,27 @@ pub fn advice(error: &Error) -> Option<String> {
         }
         CertificateError::NotValidYetContext { time, not_before } => {
             let span = span(not_before.as_secs().saturating_sub(time.as_secs()));
-            format!("the certificate becomes valid in {span}; wait, or check the clocks of this machine and the issuer")
+            format!(
+                "the certificate becomes valid in {span}; wait, or check the clocks of this \
+                 machine and the issuer"
+            )
         }
         CertificateError::NotValidForNameContext { .. } => {
             format!("{error}; check the address, or issue a certificate with that subjectAltName")
         }
-        _ if is("InvalidPurpose") => format!("{error}; issue it with extendedKeyUsage=serverAuth,clientAuth"),
-        _ if is("CaUsedAsEndEntity") => {
-            "the certificate is that of an authority; issue one with `-addext basicConstraints=critical,CA:FALSE`".to_owned()
+        _ if is("InvalidPurpose") => {
+            format!("{error}; issue it with extendedKeyUsage=serverAuth,clientAuth")
         }
-        _ if is("UnsupportedCertVersion") => {
-            "the certificate is X.509 version 1; issue it with a subjectAltName, which `openssl x509 -req` keeps only with `-copy_extensions copy`".to_owned()
-        }
+        _ if is("CaUsedAsEndEntity") => "the certificate is that of an authority; issue one with \
+                                         `-addext basicConstraints=critical,CA:FALSE`"
+            .to_owned(),
+        _ if is("UnsupportedCertVersion") => "the certificate is X.509 version 1; issue it with a \
+                                              subjectAltName, which `openssl x509 -req` keeps \
+                                              only with `-copy_extensions copy`"
+            .to_owned(),
         _ if is("UnsupportedSignatureAlgorithm") => format!(
-            "the signature of the certificate is not supported; sign with SHA-256 or SHA-384, by an authority whose key is {KEYS}"
+            "the signature of the certificate is not supported; sign with SHA-256 or SHA-384, by \
+             an authority whose key is {KEYS}"
         ),
         _ => return None,
     })

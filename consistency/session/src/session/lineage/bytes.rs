@@ -133,8 +133,8 @@ pub enum LineageBytesError {
     Truncated,
     /// More than [`Lineage::MAX_ORIGINS`] origins or ancestors.
     #[error(
-        "the lineage claims {count} origins or ancestors, the limit is {}. Copy it again from a replica of \
-         the shard",
+        "the lineage claims {count} origins or ancestors, the limit is {}. Copy it again from a \
+         replica of the shard",
         Lineage::MAX_ORIGINS
     )]
     TooMany {

@@ -341,8 +341,8 @@ pub enum LineageError {
     },
     /// More than [`Lineage::MAX_ORIGINS`].
     #[error(
-        "the lineage has more than {} earlier logs or shards. Call Lineage::forget or Lineage::disown for those to \
-         which no session token refers",
+        "the lineage has more than {} earlier logs or shards. Call Lineage::forget or \
+         Lineage::disown for those to which no session token refers",
         Lineage::MAX_ORIGINS
     )]
     TooManyOrigins,

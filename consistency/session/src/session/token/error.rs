@@ -44,7 +44,8 @@ pub enum TokenError {
     },
     /// The token is sealed. [Open](super::SealedToken::open) it first.
     #[error(
-        "the session token is sealed. Parse it as a SealedToken and open it with the key of the service"
+        "the session token is sealed. Parse it as a SealedToken and open it with the key of the \
+         service"
     )]
     Sealed,
     /// A character that is not valid base64url without padding.
@@ -116,8 +117,8 @@ impl From<Truncated> for TokenError {
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Error, Hash, PartialEq)]
 #[error(
-    "cannot merge the session tokens: together they have {entries} entries, the limit is {}. Shrink one \
-     with Token::fit first",
+    "cannot merge the session tokens: together they have {entries} entries, the limit is {}. \
+     Shrink one with Token::fit first",
     Token::MAX_ENTRIES
 )]
 pub struct MergeError {

@@ -182,13 +182,14 @@ pub struct TagError {
 pub enum OpenError {
     /// The token has no tag.
     #[error(
-        "the session token has no tag, and this service requires one. Start a new session without a token"
+        "the session token has no tag, and this service requires one. Start a new session without \
+         a token"
     )]
     NotSealed,
     /// The tag does not match: the token was changed, or the key is another one.
     #[error(
-        "the tag of the session token does not match. Send the token exactly as the last answer returned \
-         it, or start a new session without a token"
+        "the tag of the session token does not match. Send the token exactly as the last answer \
+         returned it, or start a new session without a token"
     )]
     Forged,
     /// The rest is not a valid token.

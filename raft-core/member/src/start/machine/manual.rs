@@ -245,7 +245,8 @@ impl Start {
         let wanted = request.nodes as usize;
         if found > wanted {
             return Err(InitAnswer::Refused(format!(
-                "there are {found} nodes, not {wanted}: {names}. Name the number of all nodes, without read replicas"
+                "there are {found} nodes, not {wanted}: {names}. Name the number of all nodes, \
+                 without read replicas"
             )));
         }
         if found < wanted || answers.iter().any(|answer| answer.card.is_err()) {
@@ -306,7 +307,8 @@ impl Start {
         let names = Vec::from_iter(empty.iter().map(NodeId::to_string)).join(", ");
         format!(
             "this node has no data, and finds no cluster. The empty nodes are {names}{failures}. \
-             For a new installation, run `quorate init --nodes N` once. Otherwise, check the volumes"
+             For a new installation, run `quorate init --nodes N` once. Otherwise, check the \
+             volumes"
         )
     }
 }

@@ -463,13 +463,15 @@ impl Admission {
         if self.awaits_charter() {
             let founding = self.founding;
             return Some(format!(
-                "has an empty disk, and waits for a cluster or for the other founders (founding: {founding})"
+                "has an empty disk, and waits for a cluster or for the other founders (founding: \
+                 {founding})"
             ));
         }
         if let Some(doubter) = self.doubters.first() {
             return Some(format!(
-                "is known to {doubter} on another disk. Check the directory of this node and the address of {doubter}. \
-                 If the disk was lost, replace this node by a new one with another id"
+                "is known to {doubter} on another disk. Check the directory of this node and the \
+                 address of {doubter}. If the disk was lost, replace this node by a new one with \
+                 another id"
             ));
         }
         let waits = "has a new disk, and votes once a quorum remembers that disk";
@@ -489,8 +491,8 @@ fn seated(members: &Members, id: NodeId) -> Option<KnownDisk> {
 
 fn abstains(witness: NodeId) -> String {
     format!(
-        "does not vote, because its directory is an older copy: {witness} remembers a later start. \
-         Replace this node by a new one with another id"
+        "does not vote, because its directory is an older copy: {witness} remembers a later \
+         start. Replace this node by a new one with another id"
     )
 }
 

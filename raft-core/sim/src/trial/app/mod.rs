@@ -180,14 +180,16 @@ impl<A: Stored, M: Model> Debug for AppTrial<A, M> {
 pub(super) fn advice(what: &str) -> &'static str {
     match what.split_once(':').map_or("", |(name, _)| name) {
         "position" => {
-            "In a `Stored` state, the note has the position. `commit` must save each note in the transaction of its commands, and sync if \
-             `must_sync` is set. `copy` must include the notes.\n"
+            "In a `Stored` state, the note has the position. `commit` must save each note in the \
+             transaction of its commands, and sync if `must_sync` is set. `copy` must include the \
+             notes.\n"
         }
         // An error of the encoding names its own cause.
         "snapshot" if !what.starts_with(Way::Restored.mistake(false, false)) => "",
         "snapshot" | "read after restore" => {
-            "The snapshot of an `App` in memory is what serde writes: look for `#[serde(skip)]`, and for `untagged` variants that look \
-             alike. A `cheap_copy` must be complete. The snapshot of a `Stored` state is its `copy`.\n"
+            "The snapshot of an `App` in memory is what serde writes: look for `#[serde(skip)]`, \
+             and for `untagged` variants that look alike. A `cheap_copy` must be complete. The \
+             snapshot of a `Stored` state is its `copy`.\n"
         }
         "linearizability" => {
             "If a member answers wrongly after a restart or a snapshot, look for `#[serde(skip)]` \
@@ -202,12 +204,13 @@ pub(super) fn advice(what: &str) -> &'static str {
 pub(super) fn upgrade_advice(what: &str) -> &'static str {
     match what.split_once(':').map_or("", |(name, _)| name) {
         "members" | "linearizability" => {
-            "The members were upgraded one by one. An old command must do the same in both types. `App::upgrade` must set each new \
-             field from the old fields alone, and no answer may depend on a new field before that.\n"
+            "The members were upgraded one by one. An old command must do the same in both types. \
+             `App::upgrade` must set each new field from the old fields alone, and no answer may \
+             depend on a new field before that.\n"
         }
         "command" | "stops" => {
-            "The members were upgraded one by one. A new command needs a higher `App::VERSION` and `App::since`, and a new field \
-             needs `#[serde(default)]`.\n"
+            "The members were upgraded one by one. A new command needs a higher `App::VERSION` and \
+             `App::since`, and a new field needs `#[serde(default)]`.\n"
         }
         _ => "",
     }

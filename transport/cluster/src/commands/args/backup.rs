@@ -16,12 +16,11 @@ use crate::serve::numbering::MAX_START;
 #[derive(Clone, Debug, Parser)]
 #[command(
     name = "backup",
-    after_help = "EXAMPLE:\n  \
-        quorate backup --server 127.0.0.1:8101 monday.jsonl\n  \
-        quorate backup - | gzip > monday.jsonl.gz\n  \
-        quorate backup --raft 127.0.0.1:7001 --cluster bank monday.backup\n\n\
-        `quorate restore` begins a new cluster with the file.\n\n\
-        EXIT CODES: 0 done; 1 no complete backup (an older FILE is unchanged); 2 invalid option, or\naccess denied; 130 interrupted by Ctrl-C."
+    after_help = "EXAMPLE:\n  quorate backup --server 127.0.0.1:8101 monday.jsonl\n  quorate \
+                  backup - | gzip > monday.jsonl.gz\n  quorate backup --raft 127.0.0.1:7001 \
+                  --cluster bank monday.backup\n\n`quorate restore` begins a new cluster with the \
+                  file.\n\nEXIT CODES: 0 done; 1 no complete backup (an older FILE is unchanged); \
+                  2 invalid option, or\naccess denied; 130 interrupted by Ctrl-C."
 )]
 #[non_exhaustive]
 pub struct BackupArgs {
@@ -78,12 +77,11 @@ pub struct BackupArgs {
 #[derive(Clone, Debug, Parser)]
 #[command(
     name = "restore",
-    after_help = "EXAMPLE:\n  \
-        quorate restore monday.jsonl --id 1 --data ./new1 --cluster new\n  \
-        quorate serve --id 1 --data ./new1 --cluster new --listen 127.0.0.1:7201 --http 127.0.0.1:8201 &\n  \
-        quorate serve --id 2 --data ./new2 --cluster new --listen 127.0.0.1:7202 --http 127.0.0.1:8202 \\\n      \
-        --join 127.0.0.1:8201\n\n\
-        EXIT CODES: 0 done; 1 nothing was restored; 2 invalid option."
+    after_help = "EXAMPLE:\n  quorate restore monday.jsonl --id 1 --data ./new1 --cluster new\n  \
+                  quorate serve --id 1 --data ./new1 --cluster new --listen 127.0.0.1:7201 --http \
+                  127.0.0.1:8201 &\n  quorate serve --id 2 --data ./new2 --cluster new --listen \
+                  127.0.0.1:7202 --http 127.0.0.1:8202 \\\n      --join 127.0.0.1:8201\n\nEXIT \
+                  CODES: 0 done; 1 nothing was restored; 2 invalid option."
 )]
 #[non_exhaustive]
 pub struct RestoreArgs {

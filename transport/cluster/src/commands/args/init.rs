@@ -16,13 +16,13 @@ use crate::serve::numbering::MAX_START;
 #[derive(Clone, Debug, Parser)]
 #[command(
     name = "init",
-    after_help = "EXAMPLES:\n  \
-        quorate init --nodes 3 --server 127.0.0.1:8101\n  \
-        quorate init --nodes 3 --from /backups/monday.jsonl\n  \
-        quorate init --nodes 3 --raft 127.0.0.1:7001 --cluster bank\n\n\
-        EXIT CODES: 0 the cluster takes writes, whether it is new or not; 1 nothing was created, and\n\
-        a retry does not help, as for --from beside a cluster; 2 invalid option, or the token was not\n\
-        accepted; 3 nothing was created in time; 4 the cluster may exist, or not all nodes vote yet."
+    after_help = "EXAMPLES:\n  quorate init --nodes 3 --server 127.0.0.1:8101\n  quorate init \
+                  --nodes 3 --from /backups/monday.jsonl\n  quorate init --nodes 3 --raft \
+                  127.0.0.1:7001 --cluster bank\n\nEXIT CODES: 0 the cluster takes writes, \
+                  whether it is new or not; 1 nothing was created, and\na retry does not help, as \
+                  for --from beside a cluster; 2 invalid option, or the token was not\naccepted; \
+                  3 nothing was created in time; 4 the cluster may exist, or not all nodes vote \
+                  yet."
 )]
 #[non_exhaustive]
 pub struct InitArgs {

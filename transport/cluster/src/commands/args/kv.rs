@@ -13,15 +13,13 @@ use crate::terminal::unescaped_name;
 #[command(
     name = "kv",
     arg_required_else_help = true,
-    after_help = "EXAMPLES:\n  \
-        quorate kv put colour red          write a key\n  \
-        quorate kv get colour              read it\n  \
-        quorate kv list                    list all keys\n  \
-        quorate kv watch                   show each change\n  \
-        quorate kv put --help              explain how to write only if a condition holds\n\n\
-        EXIT CODES: 0 done; 1 refused: there is no such key, or a condition does not hold; 2 invalid\n\
-        option, or the token was not accepted; 3 the cluster did not answer, and nothing was written; 4 the\n\
-        write may have happened, or may happen later."
+    after_help = "EXAMPLES:\n  quorate kv put colour red          write a key\n  quorate kv get \
+                  colour              read it\n  quorate kv list                    list all \
+                  keys\n  quorate kv watch                   show each change\n  quorate kv put \
+                  --help              explain how to write only if a condition holds\n\nEXIT \
+                  CODES: 0 done; 1 refused: there is no such key, or a condition does not hold; 2 \
+                  invalid\noption, or the token was not accepted; 3 the cluster did not answer, \
+                  and nothing was written; 4 the\nwrite may have happened, or may happen later."
 )]
 #[non_exhaustive]
 pub struct KvArgs {
@@ -41,8 +39,10 @@ pub enum KvCommand {
     ///
     /// A file or a pipe gets exactly the bytes of the value. On a terminal, control characters are
     /// escaped.
-    #[command(after_help = "EXAMPLE: copy a file out of the cluster\n  \
-        quorate kv get backup.tar > backup.tar")]
+    #[command(
+        after_help = "EXAMPLE: copy a file out of the cluster\n  quorate kv get backup.tar > \
+                      backup.tar"
+    )]
     Get {
         /// The key to read.
         #[arg(value_parser = NonEmptyStringValueParser::new())]
@@ -52,11 +52,13 @@ pub enum KvCommand {
         level: LevelArgs,
     },
     /// Write a key, and print its new revision.
-    #[command(after_help = "EXAMPLES:\n  \
-        quorate kv put colour red                    write a text\n  \
-        quorate kv put backup.tar --file backup.tar  write a file\n  \
-        date | quorate kv put now                    write what another program prints\n  \
-        quorate kv put colour blue --if-revision 17  write only if nobody has changed the key since")]
+    #[command(
+        after_help = "EXAMPLES:\n  quorate kv put colour red                    write a text\n  \
+                      quorate kv put backup.tar --file backup.tar  write a file\n  date | quorate \
+                      kv put now                    write what another program prints\n  quorate \
+                      kv put colour blue --if-revision 17  write only if nobody has changed the \
+                      key since"
+    )]
     Put {
         /// The key to write.
         #[arg(value_parser = NonEmptyStringValueParser::new())]

@@ -15,11 +15,11 @@ use crate::service::Guard;
 #[command(
     name = "lease",
     arg_required_else_help = true,
-    after_help = "EXAMPLES:\n  \
-        quorate lease run backup -- ./backup.sh      run a command on one machine at a time\n  \
-        quorate lease list                           show who holds which lease\n\n\
-        EXIT CODES: 0 done; 1 refused: somebody else holds the lease, or nobody does; 2 invalid option;\n\
-        3 the cluster did not answer, and nothing was changed; 4 the change may have happened."
+    after_help = "EXAMPLES:\n  quorate lease run backup -- ./backup.sh      run a command on one \
+                  machine at a time\n  quorate lease list                           show who \
+                  holds which lease\n\nEXIT CODES: 0 done; 1 refused: somebody else holds the \
+                  lease, or nobody does; 2 invalid option;\n3 the cluster did not answer, and \
+                  nothing was changed; 4 the change may have happened."
 )]
 #[non_exhaustive]
 pub struct LeaseArgs {
@@ -57,10 +57,9 @@ pub enum LeaseCommand {
     },
     /// Acquire a lease, and print it as NAME:TOKEN.
     #[command(
-        after_help = "EXAMPLE: write a key only until somebody else gets the lease\n  \
-        export QUORATE_LEASE=$(quorate lease acquire backup --ttl 60)\n  \
-        quorate kv put last-backup monday\n  \
-        quorate lease release $QUORATE_LEASE"
+        after_help = "EXAMPLE: write a key only until somebody else gets the lease\n  export \
+                      QUORATE_LEASE=$(quorate lease acquire backup --ttl 60)\n  quorate kv put \
+                      last-backup monday\n  quorate lease release $QUORATE_LEASE"
     )]
     #[command(mut_arg("hold", |hold| hold.hide(true)))]
     #[command(mut_arg("linger", |linger| linger.hide(true)))]
@@ -103,11 +102,13 @@ pub enum LeaseCommand {
     /// cannot be ended. Processes that leave the command's process group are found only on Linux,
     /// if /proc shows them. Only the fencing token protects data in all these cases.
     #[command(
-        after_help = "EXAMPLE: a cron job on several machines, which runs once if they start it within 5 minutes\n  \
-        quorate lease run --hold 300 backup -- ./backup.sh\n\n\
-        EXIT CODES: that of the command, or 128 and the number of its signal; 2 invalid option or token;\n\
-        124 somebody else holds the lease, or it was lost while the command ran; 125 another failure, such\n\
-        as a cluster that does not answer; 126 the command cannot be started; 127 it does not exist."
+        after_help = "EXAMPLE: a cron job on several machines, which runs once if they start it \
+                      within 5 minutes\n  quorate lease run --hold 300 backup -- \
+                      ./backup.sh\n\nEXIT CODES: that of the command, or 128 and the number of \
+                      its signal; 2 invalid option or token;\n124 somebody else holds the lease, \
+                      or it was lost while the command ran; 125 another failure, such\nas a \
+                      cluster that does not answer; 126 the command cannot be started; 127 it \
+                      does not exist."
     )]
     Run {
         #[allow(missing_docs)]

@@ -9,12 +9,11 @@ use super::{ClientArgs, RaftArgs};
 #[derive(Clone, Debug, Parser)]
 #[command(
     name = "members",
-    after_help = "EXAMPLES:\n  \
-        quorate members                    list the members\n  \
-        quorate members remove 3           remove node 3\n  \
-        quorate members replace 2 4        let node 4 take the place of node 2\n\n\
-        To add a member, start it with `quorate serve --join ADDR`. It adds itself.\n\n\
-        EXIT CODES: 0 done; 1 refused, or no answer; 2 invalid option, or the token was not accepted."
+    after_help = "EXAMPLES:\n  quorate members                    list the members\n  quorate \
+                  members remove 3           remove node 3\n  quorate members replace 2 4        \
+                  let node 4 take the place of node 2\n\nTo add a member, start it with `quorate \
+                  serve --join ADDR`. It adds itself.\n\nEXIT CODES: 0 done; 1 refused, or no \
+                  answer; 2 invalid option, or the token was not accepted."
 )]
 #[non_exhaustive]
 pub struct MembersArgs {
@@ -60,7 +59,8 @@ pub enum MembersCommand {
     ///
     /// With --raft, the command waits until the new member runs and votes.
     #[command(
-        after_help = "EXAMPLE:\n  quorate members add 4 --address 127.0.0.1:7104 --http 127.0.0.1:8104"
+        after_help = "EXAMPLE:\n  quorate members add 4 --address 127.0.0.1:7104 --http \
+                      127.0.0.1:8104"
     )]
     Add {
         /// The --id of the new node.
@@ -110,7 +110,8 @@ pub enum MembersCommand {
     ///
     /// With --raft, a member without TLS needs QUORATE_INSECURE_ADMIN=true.
     #[command(
-        after_help = "EXAMPLE:\n  quorate members recover --server 127.0.0.1:8101 --lost 2,3 --accept-data-loss"
+        after_help = "EXAMPLE:\n  quorate members recover --server 127.0.0.1:8101 --lost 2,3 \
+                      --accept-data-loss"
     )]
     Recover {
         /// Recover, and accept that writes are lost which only the lost members had.

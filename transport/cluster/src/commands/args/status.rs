@@ -8,11 +8,12 @@ use super::{ConnectArgs, RaftArgs};
 #[derive(Clone, Debug, Parser)]
 #[command(
     name = "status",
-    after_help = "EXAMPLE:\n  \
-        quorate status --server 127.0.0.1:8101,127.0.0.1:8102\n  \
-        quorate status --raft 127.0.0.1:7001 --cluster bank\n\n\
-        EXIT CODES: 0 there is a leader; 1 there is none, or the cluster is paused; 2 invalid option,\n\
-        or the token was not accepted; 3 no member answered; 4 there is a leader, but a voter is\nsilent, a node is of another cluster, or a member stalls, heals, has a slow disk or different data."
+    after_help = "EXAMPLE:\n  quorate status --server 127.0.0.1:8101,127.0.0.1:8102\n  quorate \
+                  status --raft 127.0.0.1:7001 --cluster bank\n\nEXIT CODES: 0 there is a leader; \
+                  1 there is none, or the cluster is paused; 2 invalid option,\nor the token was \
+                  not accepted; 3 no member answered; 4 there is a leader, but a voter \
+                  is\nsilent, a node is of another cluster, or a member stalls, heals, has a slow \
+                  disk or different data."
 )]
 #[non_exhaustive]
 pub struct StatusArgs {

@@ -24,7 +24,8 @@ enum BackupError {
     #[error("cannot get a backup: {0}")]
     Cluster(#[from] CommandError),
     #[error(
-        "cannot get a current backup: {0}. To save the state of a node without a leader, which may lack the newest writes, add --allow-stale"
+        "cannot get a current backup: {0}. To save the state of a node without a leader, which \
+         may lack the newest writes, add --allow-stale"
     )]
     NotCurrent(CommandError),
     #[error("cannot get a backup from {node}: {what}")]

@@ -141,7 +141,8 @@ pub(super) fn warning(unapplied: u64) -> String {
         return stale.to_owned();
     }
     format!(
-        "{stale}. The log of the node has {} later entries, which it applies only with a leader. `quorate members recover` keeps them",
+        "{stale}. The log of the node has {} later entries, which it applies only with a leader. \
+         `quorate members recover` keeps them",
         grouped(unapplied)
     )
 }

@@ -68,8 +68,9 @@ async fn newest(client: &mut Client, path: &str) -> Option<Result<Source, Backup
         if status.applied == 0 {
             return Some(Err(BackupError::Node {
                 node: format!("node {}", status.id),
-                what: "it has had no leader since its start, and has no snapshot, so its state is empty. Start a majority of the \
-                       nodes, or see `quorate members recover --help`"
+                what: "it has had no leader since its start, and has no snapshot, so its state is \
+                       empty. Start a majority of the nodes, or see `quorate members recover \
+                       --help`"
                     .to_owned(),
             }));
         }

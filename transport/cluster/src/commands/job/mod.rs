@@ -201,7 +201,8 @@ impl Job {
                     .map(|it| Pid::from_child(&it.process));
                 let labels = root.map(family::labels).unwrap_or_default();
                 let message = format!(
-                    "the command has ended, but its remaining processes keep the lease [{}]. To end them, use --linger",
+                    "the command has ended, but its remaining processes keep the lease [{}]. To \
+                     end them, use --linger",
                     labels.join(", ")
                 );
                 // A full stderr must not delay the renewals.

@@ -115,7 +115,8 @@ async fn ask_service(
         }
         MembersCommand::Recover { .. } if servers.len() > 1 => {
             return Err(CommandError::Input(format!(
-                "only one node can recover the cluster, but --server names {}. Name the one with the newest data",
+                "only one node can recover the cluster, but --server names {}. Name the one with \
+                 the newest data",
                 servers.len()
             )));
         }
@@ -170,7 +171,8 @@ async fn client_of(
         }
     }
     Err(CommandError::Refused(format!(
-        "node {id} has not answered at a known address. Start it, or add its own address to --server"
+        "node {id} has not answered at a known address. Start it, or add its own address to \
+         --server"
     )))
 }
 
@@ -283,8 +285,8 @@ fn table(members: &Members, silent: &[u64]) -> String {
     if lacks_majority(members, silent) {
         let silent: Vec<_> = silent.iter().map(u64::to_string).collect();
         table += &format!(
-            "Too few voters answer; these do not: {}. Start them again. If they are lost for good, run\n\
-             `quorate members recover` at one of the others. It shows a plan first.\n",
+            "Too few voters answer; these do not: {}. Start them again. If they are lost for \
+             good, run\n`quorate members recover` at one of the others. It shows a plan first.\n",
             silent.join(", ")
         );
     } else {

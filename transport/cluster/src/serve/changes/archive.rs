@@ -158,7 +158,8 @@ impl Archive {
         if let Some(free) = free.ok().filter(|free| *free < self.reserved_bytes) {
             tracing::warn!(
                 free,
-                "the disk is nearly full, so this node drops older changes for watchers. Enlarge the disk"
+                "the disk is nearly full, so this node drops older changes for watchers. Enlarge \
+                 the disk"
             );
             let mut changes = lock(&self.changes);
             while !changes.blocks.is_empty() {

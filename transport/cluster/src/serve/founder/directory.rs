@@ -145,7 +145,8 @@ fn check_unused(path: &Path) -> io::Result<()> {
         return Ok(());
     }
     Err(io::Error::other(format!(
-        "{} is not empty: it has the {FILE} or the {LOG_DIRECTORY} of a node. Nothing was changed. Move them away, or use another directory",
+        "{} is not empty: it has the {FILE} or the {LOG_DIRECTORY} of a node. Nothing was \
+         changed. Move them away, or use another directory",
         path.display()
     )))
 }

@@ -15,8 +15,9 @@ use super::answer::typed;
 
 /// Only files of this node, and no frames on other sites, whose visitors could be led to click on a
 /// button.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; \
-                      base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src \
+                      'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors \
+                      'none'";
 
 /// Browsers get the page. Others get the list of routes.
 pub(super) async fn page(headers: HeaderMap, listing: fn() -> String) -> Response {

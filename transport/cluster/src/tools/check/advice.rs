@@ -11,23 +11,28 @@ use quorate_consistency::isolation::{
 use quorate_consistency::{Action, Outcome, Seen, Transactions};
 
 const DURABILITY: &str = "\
-A crash or a failover can lose commits at every isolation level. Check durability: synchronous_commit in PostgreSQL,
+A crash or a failover can lose commits at every isolation level. Check durability: \
+                          synchronous_commit in PostgreSQL,
 innodb_flush_log_at_trx_commit in MySQL, and whether replication is synchronous.";
 
 const OLD_STATE: &str = "\
-Replicas and caches can return old states. Read from the primary, or wait until the replica has caught up.";
+Replicas and caches can return old states. Read from the primary, or wait until the replica has \
+                         caught up.";
 
 const ONE_CLOCK: &str =
     "This proof relies on the recorded times. Check that all clients used the same clock.";
 
 const DUPLICATE: &str = "\
-A write took effect twice. Look for a client, driver or proxy that retries a write whose answer was lost.";
+A write took effect twice. Look for a client, driver or proxy that retries a write whose answer \
+                         was lost.";
 
 const NO_ISOLATION: &str = "\
-PostgreSQL and MySQL prevent this at every level. Check that the statements ran in one transaction, on one connection.";
+PostgreSQL and MySQL prevent this at every level. Check that the statements ran in one \
+                            transaction, on one connection.";
 
 const NO_TRANSACTION: &str = "\
-PostgreSQL and MySQL prevent this at READ COMMITTED. Check that the statements ran in one transaction, on one connection.";
+PostgreSQL and MySQL prevent this at READ COMMITTED. Check that the statements ran in one \
+                              transaction, on one connection.";
 
 const ABORTED_READ: &str = "\
 MySQL allows this at READ UNCOMMITTED, and PostgreSQL at no level.
@@ -38,7 +43,8 @@ MySQL allows this at READ UNCOMMITTED, and PostgreSQL at no level.
 Check that the statements of the writer ran in one transaction, on one connection.";
 
 const REWRITTEN_LIST: &str = "\
-A write disappeared or moved. A client that appends by writing back a whole list can cause this by a lost update.";
+A write disappeared or moved. A client that appends by writing back a whole list can cause this by \
+                              a lost update.";
 
 const EMPTY_REGISTER: &str = "\
 A row was missing. If the keys have no value before the test, leave out --initial.";
@@ -50,7 +56,8 @@ In both, reading with SELECT ... FOR UPDATE prevents them if the row exists.";
 
 const NO_SNAPSHOT: &str = "\
 On a single server, PostgreSQL prevents this at REPEATABLE READ, and MySQL at SERIALIZABLE.
-At REPEATABLE READ, MySQL reads from a snapshot but updates the newest rows, so a transaction that writes can see both states.";
+At REPEATABLE READ, MySQL reads from a snapshot but updates the newest rows, so a transaction that \
+                           writes can see both states.";
 
 const WRITE_SKEW: &str = "\
 Snapshot isolation allows this, and so does REPEATABLE READ in PostgreSQL and MySQL.
@@ -123,8 +130,9 @@ fn found_no_value(anomaly: &Anomaly, history: &Transactions) -> bool {
 /// Names `--initial` only if one value explains all reads of unwritten values.
 fn on_unwritten(history: &Transactions, options: &Options) -> String {
     const SETUP: &str = "\
-        If the keys had values before the test, empty them, or record their setup as the first transaction.\n\
-        Otherwise, check that the recorder notes every write, and writes a value the same way each time.";
+        If the keys had values before the test, empty them, or record their setup as the first \
+                         transaction.\nOtherwise, check that the recorder notes every write, and \
+                         writes a value the same way each time.";
     let mut written = HashSet::new();
     let mut appended = HashSet::new();
     for action in history.operations.iter().flat_map(|one| &one.input) {

@@ -22,32 +22,36 @@ pub(super) enum Undecided {
     )]
     Time { seconds: u64, progress: Progress },
     #[error(
-        "no answer within {mib} MiB. Raise --memory, or record with fewer concurrent clients, fewer timeouts \
-         or more keys"
+        "no answer within {mib} MiB. Raise --memory, or record with fewer concurrent clients, \
+         fewer timeouts or more keys"
     )]
     Memory { mib: u64 },
     #[error(
-        "no write is known to have had a visible effect, so the history proves nothing. Check why the writes failed"
+        "no write is known to have had a visible effect, so the history proves nothing. Check why \
+         the writes failed"
     )]
     NoWrites,
     #[error("no read was answered, so the history proves nothing. Check why the reads failed")]
     NoReads,
     #[error(
-        "the history has no linearizable read, so it proves nothing. Read the set at the end of the test"
+        "the history has no linearizable read, so it proves nothing. Read the set at the end of \
+         the test"
     )]
     OnlyConfirmations,
     #[error(
-        "no update was acknowledged, so the history proves nothing. Check that the test could reach the store"
+        "no update was acknowledged, so the history proves nothing. Check that the test could \
+         reach the store"
     )]
     NoUpdates,
     /// `of` names the key, if the history has keys.
     #[error(
-        "there is no final read{of}, so the history proves nothing. After the last update, let the replicas \
-         converge, and read once more with every client"
+        "there is no final read{of}, so the history proves nothing. After the last update, let \
+         the replicas converge, and read once more with every client"
     )]
     NoFinalRead { of: String },
     #[error(
-        "the additions without an answer have too many possible sums. Record with fewer timeouts or smaller amounts"
+        "the additions without an answer have too many possible sums. Record with fewer timeouts \
+         or smaller amounts"
     )]
     TooManySums,
     #[error("{0}")]

@@ -9,7 +9,8 @@ use super::cause::{Cause, causes};
 use super::describe::Describe;
 use super::name::Name;
 
-const PAIRS: &str = "hint: the pairs were read as values of one object. If they are [key value], name the key in each request, as in [key nil], or add a :key";
+const PAIRS: &str = "hint: the pairs were read as values of one object. If they are [key value], \
+                     name the key in each request, as in [key nil], or add a :key";
 
 pub(crate) struct Explained {
     pub(crate) text: Vec<String>,
@@ -238,7 +239,8 @@ mod tests {
             [
                 "the register: no order of the operations explains the marked answer",
                 "    client 1, 0.000000 to 0.000010 s: write \"a\": written",
-                "  > client 2, 1.500000 to 1.500001 s: read: nothing (expected: \"a\", for example)",
+                "  > client 2, 1.500000 to 1.500001 s: read: nothing (expected: \"a\", for \
+                 example)",
             ]
         );
         let events = explained(Times::Events).join("");

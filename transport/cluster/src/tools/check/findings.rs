@@ -72,7 +72,8 @@ pub(super) fn report(
         ),
     };
     let mut text = format!(
-        "{heading} ({} transactions, {failed} failed, {unknown} without an answer; format: {format})\n\n",
+        "{heading} ({} transactions, {failed} failed, {unknown} without an answer; format: \
+         {format})\n\n",
         history.len()
     );
     text += &table(diagnosis);
@@ -172,7 +173,8 @@ fn summary(expected: Promise, diagnosis: &Diagnosis, examples: &[Example<'_>]) -
         let names: Vec<_> = broken.iter().map(ToString::to_string).collect();
         let _ = writeln!(
             text,
-            "  The check passes, because {expected} allows them. They break {}.\n  To fail on them, pass --expect {}",
+            "  The check passes, because {expected} allows them. They break {}.\n  To fail on \
+             them, pass --expect {}",
             names.join(", "),
             names[0].replace(' ', "-")
         );
@@ -205,7 +207,9 @@ fn table(diagnosis: &Diagnosis) -> String {
     let mut legend = Vec::new();
     for (_, reason) in diagnosis.undecided() {
         let line = match reason {
-            Inconclusive::Stopped => "  ? is undecided: the time was up. --expect LEVEL decides that level first, with all of --seconds.\n".to_owned(),
+            Inconclusive::Stopped => "  ? is undecided: the time was up. --expect LEVEL decides \
+                                      that level first, with all of --seconds.\n"
+                .to_owned(),
             reason => format!("  ? is undecided: {reason}.\n"),
         };
         if !legend.contains(&line) {

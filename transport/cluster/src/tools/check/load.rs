@@ -76,7 +76,8 @@ pub(super) enum LoadError {
         error: FormatError,
     },
     #[error(
-        "unknown format: expected JSON lines, events in EDN or JSON, a log of Jepsen, or a file of AWDIT or Plume"
+        "unknown format: expected JSON lines, events in EDN or JSON, a log of Jepsen, or a file \
+         of AWDIT or Plume"
     )]
     NoFormat,
     #[error("the file holds transactions (its format looks like {0})")]
@@ -94,7 +95,8 @@ pub(super) enum LoadError {
     #[error("the file holds no operation")]
     Empty,
     #[error(
-        "the file holds no operation to check: all {weaker} are reads at a weaker level than linearizable"
+        "the file holds no operation to check: all {weaker} are reads at a weaker level than \
+         linearizable"
     )]
     OnlyWeaker { weaker: usize },
 }

@@ -52,7 +52,8 @@ pub(super) enum CheckError {
     #[error("undecided: {0}")]
     Undecided(#[from] Undecided),
     #[error(
-        "undecided: the checker found an order that is wrong. Please report this history as a bug: {0}"
+        "undecided: the checker found an order that is wrong. Please report this history as a \
+         bug: {0}"
     )]
     Contradiction(#[from] CertificateError),
 }

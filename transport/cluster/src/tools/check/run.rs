@@ -51,7 +51,8 @@ pub(super) fn run_with(
 ) -> ExitCode {
     if args.html.is_some() && args.files.len() > 1 {
         eprintln!(
-            "quorate check: --html draws one history, but {} files are given; give only the file to draw",
+            "quorate check: --html draws one history, but {} files are given; give only the file \
+             to draw",
             args.files.len()
         );
         return ExitCode::from(2);

@@ -31,7 +31,8 @@ fn recognise(words: &[&str]) -> Option<(&'static str, &'static str)> {
         ),
         ["f" | "invoke", "broadcast", _] => (
             "Maelstrom's workload broadcast",
-            "To check it as a set, rename the function broadcast to add, and use --model set --eventual",
+            "To check it as a set, rename the function broadcast to add, and use --model set \
+             --eventual",
         ),
         ["f" | "invoke", "transfer", _] => (
             "Jepsen's workload bank",

@@ -55,12 +55,13 @@ enum Exceeded {
     #[error("no answer within {0} MiB. Raise --memory, or check a shorter history")]
     Memory(u64),
     #[error(
-        "no answer within the {0} MiB of this container. Give it more memory, or check a shorter history"
+        "no answer within the {0} MiB of this container. Give it more memory, or check a shorter \
+         history"
     )]
     Container(u64),
     #[error(
-        "the check ended without an answer ({0}), most likely because the system had no more memory for it. Check `ulimit -v` \
-         and the free memory, or check a shorter history"
+        "the check ended without an answer ({0}), most likely because the system had no more \
+         memory for it. Check `ulimit -v` and the free memory, or check a shorter history"
     )]
     Ended(ExitStatus),
 }

@@ -121,10 +121,12 @@ impl SimOptions {
             .conflicts_with_all(["protocol", "scene", "futures", "branch", "plant"])
             .help("Simulate the whole service instead of the Raft core")
             .long_help(
-                "Simulate the whole service instead of the Raft core: the code of `quorate serve` with its log, snapshots and HTTP \
-                 routes, but without sockets. Processes die and lose power inside file operations. Clients write, read, watch and \
-                 hold leases, while operators add, replace, remove and restart nodes. --seconds is 10 by default, and --operations \
-                 counts simulated milliseconds. These faults do not apply: amnesia, churn, lying-syncs, bit-rot, misdirected-writes.",
+                "Simulate the whole service instead of the Raft core: the code of `quorate serve` \
+                 with its log, snapshots and HTTP routes, but without sockets. Processes die and \
+                 lose power inside file operations. Clients write, read, watch and hold leases, \
+                 while operators add, replace, remove and restart nodes. --seconds is 10 by \
+                 default, and --operations counts simulated milliseconds. These faults do not \
+                 apply: amnesia, churn, lying-syncs, bit-rot, misdirected-writes.",
             );
         sim.arg(real).mut_arg("seconds", |seconds| {
             seconds.default_value_if("real", "true", "10")

@@ -228,7 +228,8 @@ impl Display for Broken<'_> {
         if let Some(lost) = self.lost {
             writeln!(
                 f,
-                "too late    step {}, {}: if the faults had ended before it, the cluster would have recovered",
+                "too late    step {}, {}: if the faults had ended before it, the cluster would \
+                 have recovered",
                 grouped(lost.step),
                 lost.at
             )?;

@@ -43,7 +43,8 @@ pub(crate) fn run_any(options: &SimOptions) -> ExitCode {
         && let Some(fault) = named.find(|fault| real::LEFT_OUT.contains(fault))
     {
         eprintln!(
-            "quorate sim: --real does not simulate the fault {fault}. Remove it from --faults, or run without --real"
+            "quorate sim: --real does not simulate the fault {fault}. Remove it from --faults, or \
+             run without --real"
         );
         return ExitCode::from(2);
     }

@@ -67,7 +67,8 @@ impl Partition {
 
     pub(super) fn situation(&self) -> String {
         format!(
-            "For {:.1} s, the leader, node {}, could not reach the other nodes. Clients could still reach it.",
+            "For {:.1} s, the leader, node {}, could not reach the other nodes. Clients could \
+             still reach it.",
             Duration::from_nanos(self.attack.span.nanos()).as_secs_f64(),
             self.attack.node
         )
@@ -77,7 +78,8 @@ impl Partition {
         let answered = percent(self.elsewhere);
         match (self.attack.next_leader, self.attack.failover_ms) {
             (Some(leader), Some(millis)) => format!(
-                "The others elected node {leader} after {millis} ms, and answered {answered} of all reads and writes."
+                "The others elected node {leader} after {millis} ms, and answered {answered} of \
+                 all reads and writes."
             ),
             _ => format!("The others answered {answered} of all reads and writes."),
         }

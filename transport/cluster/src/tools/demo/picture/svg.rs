@@ -45,7 +45,8 @@ impl Picture<'_> {
         let verdicts = &report.verdicts;
         let kept = verdicts.iter().filter(|v| v.judgement == Judgement::Kept);
         format!(
-            "{} nodes, {:.0} s, {} requests, seed {}. {} of {} promises were kept. Made by quorate demo {}.",
+            "{} nodes, {:.0} s, {} requests, seed {}. {} of {} promises were kept. Made by \
+             quorate demo {}.",
             report.nodes,
             report.seconds,
             grouped(report.requests),

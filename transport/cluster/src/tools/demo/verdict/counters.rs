@@ -43,7 +43,8 @@ pub(super) fn judge(additions: &[Addition], last: &BTreeMap<Arc<str>, i64>) -> V
     let retried = additions.iter().filter(|a| a.attempts > 1).count();
     let replayed = additions.iter().filter(|a| a.replay.is_some()).count();
     let mut evidence = format!(
-        "{} increments acknowledged, {}; {} were sent more than once, {} of them again after their answer",
+        "{} increments acknowledged, {}; {} were sent more than once, {} of them again after \
+         their answer",
         grouped(acknowledged),
         if wrong.is_empty() && complete {
             "each counted exactly once"
@@ -84,10 +85,12 @@ fn sum(counter: &str, additions: &[&Addition], last: Option<i64>) -> Option<Stri
     match audit.verdict(last) {
         CounterVerdict::Exact { .. } => None,
         CounterVerdict::Lost { at_least } => Some(format!(
-            "{counter} holds {last}, but increments of {least} were acknowledged: at least {at_least} was lost"
+            "{counter} holds {last}, but increments of {least} were acknowledged: at least \
+             {at_least} was lost"
         )),
         CounterVerdict::Duplicated { at_least } => Some(format!(
-            "{counter} holds {last}, but increments of only {most} were sent: at least {at_least} was counted twice"
+            "{counter} holds {last}, but increments of only {most} were sent: at least {at_least} \
+             was counted twice"
         )),
     }
 }

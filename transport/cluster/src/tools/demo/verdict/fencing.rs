@@ -60,9 +60,9 @@ pub(super) fn judge(ops: &[Op], pauses: &[Pause], guarded: &[GuardedWrite]) -> V
     let accepted = count(&|pause| pause.stale_write == StaleWrite::Accepted);
     let phases: BTreeSet<_> = pauses.iter().map(|pause| pause.phase).collect();
     let evidence = format!(
-        "{} lease holders were paused until their lease ended, in {} of {} phases; {} late writes were \
-         refused, {by_lease} because the lease was granted again and {by_key} because the key had seen a newer \
-         token; {} were accepted; {} writes under a lease",
+        "{} lease holders were paused until their lease ended, in {} of {} phases; {} late writes \
+         were refused, {by_lease} because the lease was granted again and {by_key} because the \
+         key had seen a newer token; {} were accepted; {} writes under a lease",
         grouped(pauses.len()),
         phases.len(),
         Phase::ALL.len(),

@@ -39,7 +39,8 @@ pub(super) fn judge(ops: &[Op], records: &[Record], writes: &Writes) -> Verdict 
         Checked::Holds(order) => {
             if let Err(error) = verify(&KeyValue, &history, &order) {
                 undecided = Some(format!(
-                    "the checker found an order that is wrong. Please report this as a bug: {error}"
+                    "the checker found an order that is wrong. Please report this as a bug: \
+                     {error}"
                 ));
             }
         }
@@ -107,7 +108,8 @@ fn describe((op, _, missed): &StaleRead<'_>) -> String {
         phase => format!(" ({})", phase.name()),
     };
     format!(
-        "{}: client {} read {} at level {level} at {} from node {}, but {} was already acknowledged at {}{attack}",
+        "{}: client {} read {} at level {level} at {} from node {}, but {} was already \
+         acknowledged at {}{attack}",
         op.key,
         op.session,
         shown(value),

@@ -71,8 +71,8 @@ pub(super) fn judge(all: &[Op], records: &[Record], writes: &Writes, trials: usi
                 {
                     example.get_or_insert_with(|| stale_read(all, op, read_at, required));
                     wrong.push(format!(
-                        "{}: client {} read {} (revision {read_at}) at {} from node {}, but had already \
-                         seen revision {}, so it must see revision {required} of this key",
+                        "{}: client {} read {} (revision {read_at}) at {} from node {}, but had \
+                         already seen revision {}, so it must see revision {required} of this key",
                         op.key,
                         op.session,
                         shown(value),
@@ -92,8 +92,8 @@ pub(super) fn judge(all: &[Op], records: &[Record], writes: &Writes, trials: usi
         wrong.push(violation.to_string());
     }
     let evidence = format!(
-        "{} session reads in {} sessions; {} had to show an earlier read or write of the session; {} asked a \
-         node that was cut off for a write of the session that it had missed",
+        "{} session reads in {} sessions; {} had to show an earlier read or write of the session; \
+         {} asked a node that was cut off for a write of the session that it had missed",
         grouped(reads),
         grouped(sessions.len()),
         grouped(demanding),

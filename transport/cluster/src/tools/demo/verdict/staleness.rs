@@ -58,8 +58,8 @@ pub(super) fn judge(ops: &[Op], writes: &Writes, trials: usize) -> Verdict {
         }
     }
     let mut evidence = format!(
-        "{} bounded reads, {} of them stale by at most {} ms; {} asked a node that was cut off for a write \
-         that it had missed for longer than the bound",
+        "{} bounded reads, {} of them stale by at most {} ms; {} asked a node that was cut off \
+         for a write that it had missed for longer than the bound",
         grouped(reads),
         grouped(behind),
         worst.div_ceil(1_000_000),

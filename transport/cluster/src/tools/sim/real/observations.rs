@@ -175,7 +175,8 @@ impl Observations {
                 || value.is_some_and(|value| !values.insert(value))
             {
                 return Err(format!(
-                    "refused or repeated write: {key} became {value:?} at revision {revision}, which no answer allows"
+                    "refused or repeated write: {key} became {value:?} at revision {revision}, \
+                     which no answer allows"
                 ));
             }
         }
@@ -210,7 +211,8 @@ impl Observations {
             return Ok(());
         }
         Err(format!(
-            "watches: a watcher of {prefix:?} from revision {since} to {until} got {revisions:?}, but the changes are {expected:?}"
+            "watches: a watcher of {prefix:?} from revision {since} to {until} got {revisions:?}, \
+             but the changes are {expected:?}"
         ))
     }
 
@@ -239,7 +241,8 @@ impl Observations {
             return Ok(());
         }
         Err(format!(
-            "lists: the list of {prefix:?} at revision {revision} has {keys:?}, but the changes give {expected:?}"
+            "lists: the list of {prefix:?} at revision {revision} has {keys:?}, but the changes \
+             give {expected:?}"
         ))
     }
 
@@ -256,7 +259,8 @@ impl Observations {
         match later.find(|hold| hold.token < wait.token) {
             None => Ok(()),
             Some(hold) => Err(format!(
-                "leases: {} was granted with token {} to a client that asked later than the waiter who got token {}",
+                "leases: {} was granted with token {} to a client that asked later than the \
+                 waiter who got token {}",
                 wait.name, hold.token, wait.token
             )),
         }
@@ -281,7 +285,8 @@ impl Observations {
                     continue;
                 };
                 return Err(format!(
-                    "leases: {} was granted with token {}, and {} with token {} at revision {}, but {broken}",
+                    "leases: {} was granted with token {}, and {} with token {} at revision {}, \
+                     but {broken}",
                     old.name, old.token, new.name, new.token, new.revision
                 ));
             }

@@ -71,7 +71,10 @@ impl User {
             revision, entries, ..
         } = self.session.expect(list, &[]).ok()?;
         if level == Level::Linearizable && revision < newest {
-            self.computer.fail(format!("lists: a linearizable list has revision {revision}, but {newest} was acknowledged before"));
+            self.computer.fail(format!(
+                "lists: a linearizable list has revision {revision}, but {newest} was \
+                 acknowledged before"
+            ));
         }
         for entry in &entries {
             let value = number(entry.value.as_deref());

@@ -86,35 +86,40 @@ fn play() -> Played {
     let seen = run();
     let [at_once, later] = seen.sides;
     let views = vec![
-            View::table("Just after the cut", table(&at_once)).outcome(
-                "The old leader still holds a lease: the other replicas have promised not to elect another leader \
-                 before it ends. So there can be no newer value, and the old leader may answer from its own state. \
-                 The write needs a majority, and times out.",
-            ),
-            View::picture("The side of three elects a leader", seen.ladder.last(24)),
-            View::table(
-                "The side of three has written \"green\", and the client has seen it",
-                table(&later),
-            )
-            .outcome(
-                "The side of two still answers eventual reads, with the old value. It refuses everything else.",
-            ),
-];
+        View::table("Just after the cut", table(&at_once)).outcome(
+            "The old leader still holds a lease: the other replicas have promised not to elect \
+             another leader before it ends. So there can be no newer value, and the old leader \
+             may answer from its own state. The write needs a majority, and times out.",
+        ),
+        View::picture("The side of three elects a leader", seen.ladder.last(24)),
+        View::table(
+            "The side of three has written \"green\", and the client has seen it",
+            table(&later),
+        )
+        .outcome(
+            "The side of two still answers eventual reads, with the old value. It refuses \
+             everything else.",
+        ),
+    ];
     Played {
-        story: "Five replicas of one value agree by Raft, and n1 is the leader. The value is \"blue\". Then the \
-                network splits: n1 and n2 are on one side, and n3, n4 and n5 on the other. Clients ask both sides to \
-                write, and to read at five consistency levels.",
+        story: "Five replicas of one value agree by Raft, and n1 is the leader. The value is \
+                \"blue\". Then the network splits: n1 and n2 are on one side, and n3, n4 and n5 \
+                on the other. Clients ask both sides to write, and to read at five consistency \
+                levels.",
         views,
-        lesson: "A replica without a majority has two choices: refuse a request, or answer with a weaker guarantee. \
-                 Each is right for some operations, so choose for each operation and not for the whole system: refuse \
-                 to show a bank balance, but show a timeline. `Policy` of quorate-consistency records these choices, \
-                 and a choice that cannot be kept does not compile.",
+        lesson: "A replica without a majority has two choices: refuse a request, or answer with a \
+                 weaker guarantee. Each is right for some operations, so choose for each \
+                 operation and not for the whole system: refuse to show a bank balance, but show \
+                 a timeline. `Policy` of quorate-consistency records these choices, and a choice \
+                 that cannot be kept does not compile.",
         answers: Answers {
-            network: "That it can split, and that nobody can tell a split from slow nodes. It may last for any time.",
-            consistency: "In a majority for every write. Each read pays only for the level that it asks for.",
-            partition: "This scene shows it. The side with a majority elects a leader and continues. The other side \
-                        refuses each request whose guarantee it cannot keep. With two halves of the same size, both \
-                        would refuse.",
+            network: "That it can split, and that nobody can tell a split from slow nodes. It may \
+                      last for any time.",
+            consistency: "In a majority for every write. Each read pays only for the level that \
+                          it asks for.",
+            partition: "This scene shows it. The side with a majority elects a leader and \
+                        continues. The other side refuses each request whose guarantee it cannot \
+                        keep. With two halves of the same size, both would refuse.",
         },
     }
 }

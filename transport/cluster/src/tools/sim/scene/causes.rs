@@ -157,9 +157,9 @@ fn play() -> Played {
     let (arriving, _) = view("Shown in order of arrival", false);
     let (causal, chat) = view("Each message shown after its causes", true);
     Played {
-        story: "Ann (n1) tells Bob (n2) and Cid (n3) that she lost her ring. A little later she tells them that she \
-                found it, and Bob replies that he is glad. Ann's messages take a slow path to Cid, so Bob's reply \
-                reaches him first.",
+        story: "Ann (n1) tells Bob (n2) and Cid (n3) that she lost her ring. A little later she \
+                tells them that she found it, and Bob replies that he is glad. Ann's messages \
+                take a slow path to Cid, so Bob's reply reaches him first.",
         views: vec![
             arriving,
             causal,
@@ -168,22 +168,25 @@ fn play() -> Played {
                 relations(&chat.said),
             )
             .outcome(
-                "\"Concurrent\" means that neither message can have caused the other, such as the lost ring and Cid's \
-                 remark about the rain. A clock that is a single number cannot show this.",
+                "\"Concurrent\" means that neither message can have caused the other, such as the \
+                 lost ring and Cid's remark about the rain. A clock that is a single number \
+                 cannot show this.",
             ),
         ],
-        lesson: "Wall clocks do not help here, and are not needed. Each message carries a version vector, which \
-                 counts the messages of each member that its sender had seen. For any two messages, the vectors show \
-                 whether one can have caused the other. A message that arrives before its causes waits for them. The \
-                 chat uses `CausalBroadcast` of quorate-clocks.",
+        lesson: "Wall clocks do not help here, and are not needed. Each message carries a version \
+                 vector, which counts the messages of each member that its sender had seen. For \
+                 any two messages, the vectors show whether one can have caused the other. A \
+                 message that arrives before its causes waits for them. The chat uses \
+                 `CausalBroadcast` of quorate-clocks.",
         answers: Answers {
-            network: "That every message arrives eventually, in any order. A lost message must be sent again. The \
-                      vectors show which one is missing.",
-            consistency: "In waiting: a reply is shown only after the message that it replies to. Independent \
-                          messages may appear in a different order to each reader.",
-            partition: "Each side keeps talking, and nothing is refused. When the sides reconnect, they exchange what \
-                        they missed, still with every cause before its effect. Causal consistency is about the \
-                        strongest guarantee that a side without a majority can keep.",
+            network: "That every message arrives eventually, in any order. A lost message must be \
+                      sent again. The vectors show which one is missing.",
+            consistency: "In waiting: a reply is shown only after the message that it replies to. \
+                          Independent messages may appear in a different order to each reader.",
+            partition: "Each side keeps talking, and nothing is refused. When the sides \
+                        reconnect, they exchange what they missed, still with every cause before \
+                        its effect. Causal consistency is about the strongest guarantee that a \
+                        side without a majority can keep.",
         },
     }
 }

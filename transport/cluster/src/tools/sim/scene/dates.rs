@@ -134,27 +134,29 @@ fn run() -> (Ladder, [&'static str; 2]) {
 fn play() -> Played {
     let (ladder, [by_date, by_stamp]) = run();
     Played {
-        story: "Ann (n1) writes \"draft\" to a store (n3) and tells Bob (n2) that it is his turn. Bob then writes \
-                \"final\". Each write carries the time of its writer's wall clock, and a stamp of a hybrid logical \
-                clock. The latest write wins. But Ann's wall clock is 80 ms ahead of Bob's, which is a small error in \
-                practice.",
+        story: "Ann (n1) writes \"draft\" to a store (n3) and tells Bob (n2) that it is his turn. \
+                Bob then writes \"final\". Each write carries the time of its writer's wall \
+                clock, and a stamp of a hybrid logical clock. The latest write wins. But Ann's \
+                wall clock is 80 ms ahead of Bob's, which is a small error in practice.",
         views: vec![View::picture("", ladder).outcome(format!(
-            "By wall-clock time, the store ends with {by_date:?}. By hybrid stamp, it ends with {by_stamp:?}."
+            "By wall-clock time, the store ends with {by_date:?}. By hybrid stamp, it ends with \
+             {by_stamp:?}."
         ))],
-        lesson: "Bob wrote 20 ms after Ann, because of her message, but his wall clock showed an earlier time. His \
-                 write is lost, and nobody is told. No two machines agree exactly on what time it is. A hybrid \
-                 logical clock keeps the order of cause and effect instead: Ann's message carries her stamp, and \
-                 everything that Bob does afterwards gets a later stamp, whatever his own clock shows. This is \
+        lesson: "Bob wrote 20 ms after Ann, because of her message, but his wall clock showed an \
+                 earlier time. His write is lost, and nobody is told. No two machines agree \
+                 exactly on what time it is. A hybrid logical clock keeps the order of cause and \
+                 effect instead: Ann's message carries her stamp, and everything that Bob does \
+                 afterwards gets a later stamp, whatever his own clock shows. This is \
                  `HybridClock` of quorate-clocks.",
         answers: Answers {
-            network: "That every message carries the stamp of its sender. Wall-clock times assume more: that all \
-                      clocks differ by less than the time between two writes.",
-            consistency: "In eight bytes per message. They buy one guarantee: an effect has a later stamp than its \
-                          cause. The order of two independent writes is still arbitrary. Version vectors can detect \
-                          such writes.",
-            partition: "Both sides keep writing. When they reconnect, one write of each key wins, the same one on \
-                        every node, and the other is lost. Where that is not acceptable, keep both values in a \
-                        `DottedSet`.",
+            network: "That every message carries the stamp of its sender. Wall-clock times assume \
+                      more: that all clocks differ by less than the time between two writes.",
+            consistency: "In eight bytes per message. They buy one guarantee: an effect has a \
+                          later stamp than its cause. The order of two independent writes is \
+                          still arbitrary. Version vectors can detect such writes.",
+            partition: "Both sides keep writing. When they reconnect, one write of each key wins, \
+                        the same one on every node, and the other is lost. Where that is not \
+                        acceptable, keep both values in a `DottedSet`.",
         },
     }
 }

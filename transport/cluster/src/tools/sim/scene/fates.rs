@@ -52,13 +52,13 @@ fn play() -> Played {
         let heard = heard(seen.told);
         let [then, at_last] = seen.balances;
         View::picture(caption, seen.ladder).outcome(format!(
-            "After one second the client has heard {heard}, and the account holds {then}. At the end it holds \
-             {at_last}."
+            "After one second the client has heard {heard}, and the account holds {then}. At the \
+             end it holds {at_last}."
         ))
     };
     Played {
-        story: "A client (n1) asks its bank (n2) to withdraw 100 of 500 and waits for one second. No answer comes. \
-                What happened to the money?",
+        story: "A client (n1) asks its bank (n2) to withdraw 100 of 500 and waits for one second. \
+                No answer comes. What happened to the money?",
         views: vec![
             view("The request is lost", Fate::NeverArrives),
             view(
@@ -70,16 +70,18 @@ fn play() -> Played {
                 Fate::RunsLater,
             ),
         ],
-        lesson: "The client sees the same in all three runs: nothing. A timeout does not say whether the request ran, \
-                 and no protocol can remove this doubt, because its own last message may be lost too. If the client \
-                 gives up, the withdrawal may never happen. If it retries, the withdrawal may happen twice. The scene \
-                 `retries` shows the way out.",
+        lesson: "The client sees the same in all three runs: nothing. A timeout does not say \
+                 whether the request ran, and no protocol can remove this doubt, because its own \
+                 last message may be lost too. If the client gives up, the withdrawal may never \
+                 happen. If it retries, the withdrawal may happen twice. The scene `retries` \
+                 shows the way out.",
         // The questions are in `Answers::each`.
         answers: Answers {
-            network: "Nothing: a message may be lost in either direction, or arrive late by any time.",
+            network: "Nothing: a message may be lost in either direction, or arrive late by any \
+                      time.",
             consistency: "Nowhere yet. The client can only guess the balance.",
-            partition: "Every request across the cut has one of these three fates. The client cannot tell which one \
-                        before the network is repaired.",
+            partition: "Every request across the cut has one of these three fates. The client \
+                        cannot tell which one before the network is repaired.",
         },
     }
 }

@@ -186,26 +186,31 @@ fn play() -> Played {
         View::picture(caption, ladder).outcome(outcome)
     };
     Played {
-        story: "Ann (n2) gets a lock for ten seconds from a lock service (n1). She checks that she holds it, and then \
-                her process stops right before it writes: a garbage collection, or a suspended virtual machine. The \
-                service cannot tell a stopped process from a dead one, so after ten seconds it gives the lock to Bob \
-                (n3). He writes to the file (n4). Then Ann wakes up and writes too.",
+        story: "Ann (n2) gets a lock for ten seconds from a lock service (n1). She checks that \
+                she holds it, and then her process stops right before it writes: a garbage \
+                collection, or a suspended virtual machine. The service cannot tell a stopped \
+                process from a dead one, so after ten seconds it gives the lock to Bob (n3). He \
+                writes to the file (n4). Then Ann wakes up and writes too.",
         views: vec![
             view("Without a fence", None),
             view("With a fence at the file", Some(Fence::new())),
         ],
-        lesson: "No duration of the lease solves this. Neither does another check by Ann, because the pause may come \
-                 right after it. The file itself must protect its content. Every grant of the lock has a higher \
-                 number than the grants before, its fencing token. Every write carries this token, and the file \
-                 refuses a token that is lower than one it has seen. The old leader of a cluster is the same case, \
-                 and its term is the token. This scene uses `LeaseTable` and `Fence` of quorate-leases.",
+        lesson: "No duration of the lease solves this. Neither does another check by Ann, because \
+                 the pause may come right after it. The file itself must protect its content. \
+                 Every grant of the lock has a higher number than the grants before, its fencing \
+                 token. Every write carries this token, and the file refuses a token that is \
+                 lower than one it has seen. The old leader of a cluster is the same case, and \
+                 its term is the token. This scene uses `LeaseTable` and `Fence` of \
+                 quorate-leases.",
         answers: Answers {
-            network: "Nothing, about messages or clocks. Only the lease needs clocks that run at about the same rate, \
-                      so that another worker gets the lock eventually. The fence alone ensures that only one of them \
-                      has an effect.",
-            consistency: "In one number per write, and one comparison at the file, in the same step as the write.",
-            partition: "If the holder and the lock service are on different sides, there is a second holder as soon \
-                        as the lease ends. Both may reach the file, but only the newer one can change it.",
+            network: "Nothing, about messages or clocks. Only the lease needs clocks that run at \
+                      about the same rate, so that another worker gets the lock eventually. The \
+                      fence alone ensures that only one of them has an effect.",
+            consistency: "In one number per write, and one comparison at the file, in the same \
+                          step as the write.",
+            partition: "If the holder and the lock service are on different sides, there is a \
+                        second holder as soon as the lease ends. Both may reach the file, but \
+                        only the newer one can change it.",
         },
     }
 }

@@ -91,19 +91,21 @@ fn play() -> Played {
             .outcome("A redirected client also pays for the way there and back: 160 ms."),
     ];
     Played {
-        story: "Three replicas are on three continents, and nothing fails. The leader (n1) is 20 ms away from n2 and \
-                80 ms away from n3. The value has just changed from \"old\" to \"new\". One client asks the leader, \
-                another one asks n3.",
+        story: "Three replicas are on three continents, and nothing fails. The leader (n1) is 20 \
+                ms away from n2 and 80 ms away from n3. The value has just changed from \"old\" \
+                to \"new\". One client asks the leader, another one asks n3.",
         views,
-        lesson: "CAP is about partitions, which are rare. PACELC adds the other days: even without a partition, you \
-                 choose between latency and consistency. A read that must be newer than the nearest replica has to \
-                 wait for the network, and nothing is faster than light. So decide for each read how old its answer \
-                 may be. Allowing two seconds turns the slowest read into the fastest.",
+        lesson: "CAP is about partitions, which are rare. PACELC adds the other days: even \
+                 without a partition, you choose between latency and consistency. A read that \
+                 must be newer than the nearest replica has to wait for the network, and nothing \
+                 is faster than light. So decide for each read how old its answer may be. \
+                 Allowing two seconds turns the slowest read into the fastest.",
         answers: Answers {
-            network: "Nothing about its delays. Only the lease assumes anything about time: that clocks run at about \
-                      the same rate.",
-            consistency: "In waiting. A write waits for the nearest majority, a linearizable read for the leader and \
-                          its majority, and a session read for the client's own writes. The other reads do not wait.",
+            network: "Nothing about its delays. Only the lease assumes anything about time: that \
+                      clocks run at about the same rate.",
+            consistency: "In waiting. A write waits for the nearest majority, a linearizable read \
+                          for the leader and its majority, and a session read for the client's \
+                          own writes. The other reads do not wait.",
             partition: "The strong guarantees end at n3 first: see the scene `cap`.",
         },
     }

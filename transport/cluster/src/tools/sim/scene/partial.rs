@@ -71,20 +71,22 @@ fn play() -> Played {
         )),
     ];
     Played {
-        story: "One machine either works or does not. In a cluster some machines fail while others work, and the \
-                others cannot tell a dead machine from a slow one: both are silent. Here three replicas store a \
-                value, and any two of them can decide.",
+        story: "One machine either works or does not. In a cluster some machines fail while \
+                others work, and the others cannot tell a dead machine from a slow one: both are \
+                silent. Here three replicas store a value, and any two of them can decide.",
         views,
-        lesson: "The others wait for a while, and then decide without the silent node, dead or not. That is safe \
-                 because any two majorities share a member: an old leader that is still alive finds no majority for \
-                 its decisions. So a decision needs a majority and never all nodes, and a cluster of 2f + 1 members \
-                 survives the loss of f.",
+        lesson: "The others wait for a while, and then decide without the silent node, dead or \
+                 not. That is safe because any two majorities share a member: an old leader that \
+                 is still alive finds no majority for its decisions. So a decision needs a \
+                 majority and never all nodes, and a cluster of 2f + 1 members survives the loss \
+                 of f.",
         answers: Answers {
-            network: "That a majority can communicate some of the time. Meanwhile a slow node counts as dead, which \
-                      does no harm.",
-            consistency: "In writing to the disks of a majority. A value on a single disk would be lost with that disk.",
-            partition: "To each side the other one looks dead. Only one side can have a majority, so only one \
-                        continues.",
+            network: "That a majority can communicate some of the time. Meanwhile a slow node \
+                      counts as dead, which does no harm.",
+            consistency: "In writing to the disks of a majority. A value on a single disk would \
+                          be lost with that disk.",
+            partition: "To each side the other one looks dead. Only one side can have a majority, \
+                        so only one continues.",
         },
     }
 }

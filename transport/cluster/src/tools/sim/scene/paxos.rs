@@ -278,38 +278,43 @@ fn play() -> Played {
     let (lost, [writer, reader]) = lost_accept();
     let mut views = vec![
         View::picture("n1 and n2 write at the same time", duel).outcome(format!(
-            "Both clients want to set the colour only if it has no value. The client of n1 is told: {red}. The client \
-             of n2 is told: {blue}. A client is told \"unknown\" if its node proposed the value before it met that of \
-             the other. To find out, it reads the colour."
+            "Both clients want to set the colour only if it has no value. The client of n1 is \
+             told: {red}. The client of n2 is told: {blue}. A client is told \"unknown\" if its \
+             node proposed the value before it met that of the other. To find out, it reads the \
+             colour."
         )),
         View::picture("The writer dies", lost).outcome(format!(
-            "The client of n1 is told: {writer}. Its value has reached n3, but not n2. n2 cannot know whether a \
-             majority has accepted it, so it finishes the write before it answers: {reader}."
+            "The client of n1 is told: {writer}. Its value has reached n3, but not n2. n2 cannot \
+             know whether a majority has accepted it, so it finishes the write before it answers: \
+             {reader}."
         )),
     ];
     if let Some(raft) = raft_loses_its_leader() {
         let table = table(&paxos_loses_a_node(), &raft);
         views.push(View::table("The same in Raft", table).outcome(
-            "The node that dies is the one that has written, and in Raft the leader. Raft's other nodes wait for an \
-             election timeout, at least 500 ms, and then elect a new leader (median of 15 runs). In Paxos no node is \
-             special.",
+            "The node that dies is the one that has written, and in Raft the leader. Raft's other \
+             nodes wait for an election timeout, at least 500 ms, and then elect a new leader \
+             (median of 15 runs). In Paxos no node is special.",
         ));
     }
     Played {
-        story: "Three nodes store a colour. Each message takes 10 ms. Any node can write: it asks the others to \
-                promise that they ignore older rounds (prepare), and then proposes its value (accept). A majority \
-                decides in both steps.",
+        story: "Three nodes store a colour. Each message takes 10 ms. Any node can write: it asks \
+                the others to promise that they ignore older rounds (prepare), and then proposes \
+                its value (accept). A majority decides in both steps.",
         views,
-        lesson: "Raft elects a leader once and then needs one round for each write, but waits when the leader dies. \
-                 Paxos without a leader needs two rounds, or one if the same node writes again, and never waits for \
-                 a dead node. Take Raft for a log that many clients append to, and Paxos for small records that are \
-                 written from several places.",
+        lesson: "Raft elects a leader once and then needs one round for each write, but waits \
+                 when the leader dies. Paxos without a leader needs two rounds, or one if the \
+                 same node writes again, and never waits for a dead node. Take Raft for a log \
+                 that many clients append to, and Paxos for small records that are written from \
+                 several places.",
         answers: Answers {
-            network: "Nothing for its safety: messages may be late, lost, repeated and in any order. To make progress, \
-                      a majority must answer, and competing writers must leave each other time.",
-            consistency: "In a majority for every write, and in a second round for every new writer.",
-            partition: "The side with a majority continues at once, without an election. The other side can neither \
-                        write nor read.",
+            network: "Nothing for its safety: messages may be late, lost, repeated and in any \
+                      order. To make progress, a majority must answer, and competing writers must \
+                      leave each other time.",
+            consistency: "In a majority for every write, and in a second round for every new \
+                          writer.",
+            partition: "The side with a majority continues at once, without an election. The \
+                        other side can neither write nor read.",
         },
     }
 }

@@ -26,14 +26,15 @@ fn play() -> Played {
         let (ladder, bank) = run(bank);
         let told = heard(bank.told);
         View::picture(caption, ladder).outcome(format!(
-            "The client asked {} times for the same 100. The bank paid out {}, and the client was told {told}.",
+            "The client asked {} times for the same 100. The bank paid out {}, and the client was \
+             told {told}.",
             bank.asked,
             500 - bank.balance
         ))
     };
     Played {
-        story: "The client (n1) wants to be sure, so it asks the bank (n2) again every second until an answer \
-                arrives. The answer to its first request is lost.",
+        story: "The client (n1) wants to be sure, so it asks the bank (n2) again every second \
+                until an answer arrives. The answer to its first request is lost.",
         views: vec![
             view("Without an idempotency key", Bank::new(5)),
             view(
@@ -41,18 +42,20 @@ fn play() -> Played {
                 Bank::new(5).with_keys(),
             ),
         ],
-        lesson: "A message cannot be delivered exactly once, but a request can take effect exactly once. The client \
-                 retries until it gets an answer, so the request runs at least once. The server recognizes a retry by \
-                 its key and repeats the first answer, so the request runs at most once. The bank in this scene uses \
-                 `KeyStore` of quorate-idempotency.",
+        lesson: "A message cannot be delivered exactly once, but a request can take effect \
+                 exactly once. The client retries until it gets an answer, so the request runs at \
+                 least once. The server recognizes a retry by its key and repeats the first \
+                 answer, so the request runs at most once. The bank in this scene uses `KeyStore` \
+                 of quorate-idempotency.",
         answers: Answers {
-            network: "That a request and its answer arrive eventually if the client keeps retrying. The key makes \
-                      lost, late and duplicated messages harmless.",
-            consistency: "In the server's storage. It keeps each key with its answer for longer than any client \
-                          retries, and makes both durable together with the effect.",
-            partition: "The client keeps retrying and gets its answer when the network is repaired. A server on the \
-                        other side must not answer unless it has the keys too, so replicate them together with the \
-                        account.",
+            network: "That a request and its answer arrive eventually if the client keeps \
+                      retrying. The key makes lost, late and duplicated messages harmless.",
+            consistency: "In the server's storage. It keeps each key with its answer for longer \
+                          than any client retries, and makes both durable together with the \
+                          effect.",
+            partition: "The client keeps retrying and gets its answer when the network is \
+                        repaired. A server on the other side must not answer unless it has the \
+                        keys too, so replicate them together with the account.",
         },
     }
 }

@@ -78,20 +78,22 @@ fn play() -> Played {
         View::table("Results of ten seconds", table),
     ];
     Played {
-        story: "There are three members, and the leader sends a heartbeat every 250 ms. The administrator of n3 has \
-                read that elections should be fast, and sets its election timeout to 100 ms.",
+        story: "There are three members, and the leader sends a heartbeat every 250 ms. The \
+                administrator of n3 has read that elections should be fast, and sets its election \
+                timeout to 100 ms.",
         views,
-        lesson: "Some node always runs an old version, has a different setting, or a clock that was set by hand. In \
-                 Raft as first published, one such member removes every leader. Here each member first asks whether \
-                 it could win (a pre-vote), and the others refuse while they hear the leader (Raft thesis, section \
-                 9.6). If a setting can be wrong, it will be wrong somewhere. Make wrong values harmless, or refuse \
-                 them.",
+        lesson: "Some node always runs an old version, has a different setting, or a clock that \
+                 was set by hand. In Raft as first published, one such member removes every \
+                 leader. Here each member first asks whether it could win (a pre-vote), and the \
+                 others refuse while they hear the leader (Raft thesis, section 9.6). If a \
+                 setting can be wrong, it will be wrong somewhere. Make wrong values harmless, or \
+                 refuse them.",
         answers: Answers {
-            network: "That a majority roughly agrees on how long a silence may last. The nodes need not agree on the \
-                      time of day.",
+            network: "That a majority roughly agrees on how long a silence may last. The nodes \
+                      need not agree on the time of day.",
             consistency: "Nowhere. A wrong timeout costs time, but breaks no guarantee.",
-            partition: "The impatient member gives up on the other side sooner than the others do, but still needs a \
-                        majority.",
+            partition: "The impatient member gives up on the other side sooner than the others \
+                        do, but still needs a majority.",
         },
     }
 }

@@ -151,21 +151,23 @@ fn play() -> Played {
         );
     }
     Played {
-        story: "A node (n1) sends a heartbeat ten times a second. Another node (n2) takes it for dead after half a \
-                second without one. Then n1 sends a file of 10 MB over the same link, which carries 10 MB per second.",
+        story: "A node (n1) sends a heartbeat ten times a second. Another node (n2) takes it for \
+                dead after half a second without one. Then n1 sends a file of 10 MB over the same \
+                link, which carries 10 MB per second.",
         views: vec![
             View::picture("The file in one message", whole),
             View::table("The larger the parts, the longer the silence", table),
         ],
-        lesson: "Nothing was lost and no node was slow: the heartbeats waited in a queue behind the file. In the same \
-                 way, a leader that sends a snapshot may be replaced by an election. Send large data in parts, few of \
-                 them at a time, and give urgent messages a lane of their own. `bulk` and `Lane` of quorate-transport \
-                 do this.",
+        lesson: "Nothing was lost and no node was slow: the heartbeats waited in a queue behind \
+                 the file. In the same way, a leader that sends a snapshot may be replaced by an \
+                 election. Send large data in parts, few of them at a time, and give urgent \
+                 messages a lane of their own. `bulk` and `Lane` of quorate-transport do this.",
         answers: Answers {
             network: "That a link has a fixed capacity, which all its users share.",
             consistency: "Nowhere. A false alarm costs an election, but breaks no guarantee.",
-            partition: "When the network is repaired, everything that waited is sent at once, with the same effect as \
-                        this file. Limit the length of queues, and let urgent messages pass them.",
+            partition: "When the network is repaired, everything that waited is sent at once, \
+                        with the same effect as this file. Limit the length of queues, and let \
+                        urgent messages pass them.",
         },
     }
 }

@@ -62,17 +62,18 @@ fn play() -> Played {
     let picture = View::picture("64 writes in one batch", run(3, WRITES).0);
     let counts = View::table("64 writes of 100 bytes each", table);
     Played {
-        story: "Three or five members store a write of 100 bytes. Each message costs a header, a system call, an \
-                interrupt at the receiver and, between data centres, money.",
+        story: "Three or five members store a write of 100 bytes. Each message costs a header, a \
+                system call, an interrupt at the receiver and, between data centres, money.",
         views: vec![picture, counts],
-        lesson: "Most of the cost is per message, not per byte. So send together what waits anyway: the cost falls \
-                 from several messages per write to a fraction of one. The bytes remain, because every other member \
-                 needs a copy.",
+        lesson: "Most of the cost is per message, not per byte. So send together what waits \
+                 anyway: the cost falls from several messages per write to a fraction of one. The \
+                 bytes remain, because every other member needs a copy.",
         answers: Answers {
             network: "That each message has a price, however small it is.",
-            consistency: "In copies. With more members, more of them may fail, and each write costs more.",
-            partition: "Messages to the other side are paid for and lost. So the leader sends little to a silent \
-                        member until it answers.",
+            consistency: "In copies. With more members, more of them may fail, and each write \
+                          costs more.",
+            partition: "Messages to the other side are paid for and lost. So the leader sends \
+                        little to a silent member until it answers.",
         },
     }
 }

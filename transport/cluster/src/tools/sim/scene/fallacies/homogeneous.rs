@@ -36,21 +36,22 @@ fn play() -> Played {
     let mut table = vec![row(["slow members, of 5", "a write takes"])];
     table.extend((0..MEMBERS).map(|slow| vec![slow.to_string(), run(slow).1.time()]));
     Played {
-        story: "There are five replicas, and the links to some of them are 200 times slower than the others: a cheap \
-                uplink, a full disk, a neighbour who runs a backup.",
+        story: "There are five replicas, and the links to some of them are 200 times slower than \
+                the others: a cheap uplink, a full disk, a neighbour who runs a backup.",
         views: vec![
             View::picture("A write with two slow members, n4 and n5", run(2).0),
             View::table("How long a write takes", table),
         ],
-        lesson: "A write does not wait for the slowest member, but for a majority. Two slow members of five cost \
-                 nothing. With a third one, every write is slow at once. So look after slow members while they still \
-                 do no harm: `Raft::explain` says which ones lag, and why.",
+        lesson: "A write does not wait for the slowest member, but for a majority. Two slow \
+                 members of five cost nothing. With a third one, every write is slow at once. So \
+                 look after slow members while they still do no harm: `Raft::explain` says which \
+                 ones lag, and why.",
         answers: Answers {
             network: "Nothing about its speed. The first answers count.",
-            consistency: "In the delay of the median link. A slow member lags behind, and reports that when a read \
-                          needs fresh data.",
-            partition: "A cut is an infinitely slow link. The other members continue as above while they are a \
-                        majority.",
+            consistency: "In the delay of the median link. A slow member lags behind, and reports \
+                          that when a read needs fresh data.",
+            partition: "A cut is an infinitely slow link. The other members continue as above \
+                        while they are a majority.",
         },
     }
 }

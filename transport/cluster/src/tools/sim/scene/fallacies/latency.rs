@@ -48,8 +48,8 @@ fn play() -> Played {
         "1 message, 100 questions",
     ]);
     Played {
-        story: "A page needs the answers to many questions, and its code asks for one after another. When it was \
-                written, the server ran on the same machine.",
+        story: "A page needs the answers to many questions, and its code asks for one after \
+                another. When it was written, the server ran on the same machine.",
         views: vec![
             View::picture("One question per message", picture(1)),
             View::picture("All questions in one message", picture(4)),
@@ -58,15 +58,16 @@ fn play() -> Played {
                 std::iter::once(head).chain(times).collect(),
             ),
         ],
-        lesson: "Light takes 67 ms to travel around half of the world, and nothing is faster. But you can wait less \
-                 often. Count the round trips of a design before you count its machines.",
+        lesson: "Light takes 67 ms to travel around half of the world, and nothing is faster. But \
+                 you can wait less often. Count the round trips of a design before you count its \
+                 machines.",
         answers: Answers {
-            network: "That messages take time. A call over the network looks like a local one, and can take a million \
-                      times as long.",
-            consistency: "Nowhere. But each guarantee costs round trips, and this scene shows their price: see also \
-                          the scene `pacelc`.",
-            partition: "A partition is endless latency. Every wait needs a time limit, and code for the case that it \
-                        expires.",
+            network: "That messages take time. A call over the network looks like a local one, \
+                      and can take a million times as long.",
+            consistency: "Nowhere. But each guarantee costs round trips, and this scene shows \
+                          their price: see also the scene `pacelc`.",
+            partition: "A partition is endless latency. Every wait needs a time limit, and code \
+                        for the case that it expires.",
         },
     }
 }

@@ -52,8 +52,9 @@ fn play() -> Played {
         ]);
     }
     Played {
-        story: "A client (n1) asks a server (n2) one question after another, over a link that loses some of the \
-                messages. Every real link does: a switch restarts, a queue is full, a cable is moved.",
+        story: "A client (n1) asks a server (n2) one question after another, over a link that \
+                loses some of the messages. Every real link does: a switch restarts, a queue is \
+                full, a cable is moved.",
         views: vec![
             View::picture(
                 "Five questions, while 30 % of the messages are lost",
@@ -61,16 +62,17 @@ fn play() -> Played {
             ),
             View::table("Two thousand questions", table),
         ],
-        lesson: "Without retries, the client loses answers at about twice the rate of the messages, because the \
-                 question or the answer can be lost. With retries, it gets all answers, but some of them take much \
-                 longer. The server then gets the same question twice, which must do no harm: see the scene \
-                 `retries`.",
+        lesson: "Without retries, the client loses answers at about twice the rate of the \
+                 messages, because the question or the answer can be lost. With retries, it gets \
+                 all answers, but some of them take much longer. The server then gets the same \
+                 question twice, which must do no harm: see the scene `retries`.",
         answers: Answers {
             network: "That a message arrives eventually if it is sent again and again.",
-            consistency: "In the waiting time of unlucky requests, and in a server that recognizes a repeated question.",
-            partition: "All messages are lost for a while. Clients that retry at once and for ever overload the link \
-                        when it returns. Wait longer after each attempt, and not all for the same time, as `Backoff` \
-                        of quorate-transport does.",
+            consistency: "In the waiting time of unlucky requests, and in a server that \
+                          recognizes a repeated question.",
+            partition: "All messages are lost for a while. Clients that retry at once and for \
+                        ever overload the link when it returns. Wait longer after each attempt, \
+                        and not all for the same time, as `Backoff` of quorate-transport does.",
         },
     }
 }

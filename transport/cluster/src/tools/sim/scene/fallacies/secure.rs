@@ -110,23 +110,25 @@ fn play() -> Played {
     let rows = rows.map(|(what, heard)| row([what, &said(heard)]));
     let head = row(["on its way, the message is", "the bank"]);
     Played {
-        story: "A client (n1) sends \"pay 100\" to its bank (n3) three times, each time in a frame with a checksum. A \
-                machine between them (n2) forwards the first message, flips one bit of the second, and replaces the \
-                third.",
+        story: "A client (n1) sends \"pay 100\" to its bank (n3) three times, each time in a \
+                frame with a checksum. A machine between them (n2) forwards the first message, \
+                flips one bit of the second, and replaces the third.",
         views: vec![View {
             ladder: Some(ladder),
             table: std::iter::once(head).chain(rows).collect(),
             ..View::default()
         }],
-        lesson: "A checksum detects accidents, and they do happen: memory without error correction, a broken switch. \
-                 It does not stop an attacker, who can compute a checksum too. Only cryptographic keys prove who sent \
-                 a message, and that nobody read or changed it. Use mutual TLS, with the name of each node in its \
+        lesson: "A checksum detects accidents, and they do happen: memory without error \
+                 correction, a broken switch. It does not stop an attacker, who can compute a \
+                 checksum too. Only cryptographic keys prove who sent a message, and that nobody \
+                 read or changed it. Use mutual TLS, with the name of each node in its \
                  certificate.",
         answers: Answers {
             network: "With checksums alone: that nobody attacks it. With TLS: nothing.",
-            consistency: "Nowhere. But consensus relies on it that a message from n2 really is from n2.",
-            partition: "An attacker who can change messages can also drop them, and so cause a partition. No key \
-                        prevents that. A majority survives it.",
+            consistency: "Nowhere. But consensus relies on it that a message from n2 really is \
+                          from n2.",
+            partition: "An attacker who can change messages can also drop them, and so cause a \
+                        partition. No key prevents that. A majority survives it.",
         },
     }
 }

@@ -87,19 +87,20 @@ fn play() -> Played {
         ];
     }
     Played {
-        story: "There are three replicas, n1 to n3, and the client has only the address of n1 in its settings. The \
-                machine of n1 must be replaced while clients keep working: n4 copies the log first, and then takes \
-                the place of n1.",
+        story: "There are three replicas, n1 to n3, and the client has only the address of n1 in \
+                its settings. The machine of n1 must be replaced while clients keep working: n4 \
+                copies the log first, and then takes the place of n1.",
         views,
-        lesson: "Machines come, go and move, so any address in a file will be wrong one day. Clients should know \
-                 several members, and learn more from every answer. The list of members is itself an entry in the \
-                 log, decided by consensus. Otherwise two lists of members could each find a majority of their own \
-                 (Raft, section 6).",
+        lesson: "Machines come, go and move, so any address in a file will be wrong one day. \
+                 Clients should know several members, and learn more from every answer. The list \
+                 of members is itself an entry in the log, decided by consensus. Otherwise two \
+                 lists of members could each find a majority of their own (Raft, section 6).",
         answers: Answers {
             network: "That a client finds one member that knows the others.",
-            consistency: "In one more decision. While new members replace old ones, it needs a majority of both.",
-            partition: "The side without a majority cannot change the list of members, so it cannot declare itself \
-                        the whole cluster.",
+            consistency: "In one more decision. While new members replace old ones, it needs a \
+                          majority of both.",
+            partition: "The side without a majority cannot change the list of members, so it \
+                        cannot declare itself the whole cluster.",
         },
     }
 }
