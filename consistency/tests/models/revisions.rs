@@ -466,3 +466,54 @@ fn a_lost_update_is_found_behind_many_timeouts() {
         );
     }
 }
+
+#[test]
+fn a_few_timeouts_hide_no_stale_read_and_no_second_grant() {
+    let key = Bytes::new;
+    let put = |value: String| KeyValueInput::Put {
+        key: key(),
+        value: value.into(),
+    };
+    let mut history =
+        History::from_iter((0..24).map(|at| Operation::unknown(at, put(at.to_string()), at)));
+    let written = KeyValueOutput::Written {
+        revision: Some(100),
+    };
+    history.push(Operation::ok(1, put("a".into()), written, 100, 110));
+    let swap = KeyValueInput::CompareAndSet {
+        key: key(),
+        expected: Expected::Revision(100),
+        value: Some("b".into()),
+    };
+    let swapped = KeyValueOutput::Swapped {
+        swapped: true,
+        revision: Some(101),
+    };
+    history.push(Operation::ok(1, swap, swapped, 120, 130));
+    let stale = KeyValueOutput::Got {
+        value: Some("a".into()),
+        revision: Some(100),
+    };
+    history.push(Operation::ok(
+        2,
+        KeyValueInput::Get { key: key() },
+        stale,
+        140,
+        150,
+    ));
+    let verdict = check(&KeyValue, &history, Budget::steps(0));
+    assert_eq!(verdict.violation().unwrap().core.kept, [25, 26]);
+
+    let acquires = (0..24).map(|at| Operation::unknown(at, FencedLeaseInput::Acquire, at));
+    let write = |token| FencedLeaseInput::Write {
+        token,
+        value: token,
+    };
+    let writes = (1..=24).map(|token| Operation::unknown(token, write(token), 50 + token));
+    let granted = FencedLeaseOutput::Granted { token: 100 };
+    let grants = [100, 120]
+        .map(|at| Operation::ok(1, FencedLeaseInput::Acquire, granted.clone(), at, at + 10));
+    let history = History::from_iter(acquires.chain(writes).chain(grants));
+    let verdict = check(&FencedLease::new(), &history, Budget::steps(0));
+    assert_eq!(verdict.violation().unwrap().core.kept, [48, 49]);
+}
