@@ -95,7 +95,7 @@ async fn each_order_is_paid_once_although_servers_are_killed() {
                 let answer = soon("a payment", pay_until_success(&order)).await;
                 // The other clients are in the middle of their requests.
                 let all_paid = paid.fetch_add(1, Ordering::SeqCst) + 1;
-                if all_paid % KILL_EVERY == 0 {
+                if all_paid.is_multiple_of(KILL_EVERY) {
                     let killed = &servers[all_paid / KILL_EVERY % 2];
                     let restarted = block_in_place(|| Server::start(&database));
                     *killed.lock().unwrap() = restarted;
