@@ -27,7 +27,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-PAGES = ["README.md", "raft-core/member/EMBEDDING.md"]
+PAGES = ["README.md", "docs/embedding-raft.md"]
 BLOCK = re.compile(r"^```(\S*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 # For a command that runs until Ctrl-C, including its build.
 PATIENCE_SECONDS = 900

@@ -16,7 +16,7 @@ use super::access::{ADMIN, DATA, bearer};
 use super::processes::start;
 use super::support::{Http, directory, nowhere, options, single};
 
-const PAGE: &str = include_str!("../../API.md");
+const PAGE: &str = include_str!("../../../../docs/http-api.md");
 
 /// A row of the table of routes.
 struct Route {

@@ -13,7 +13,7 @@ use super::processes::{Cluster, Node, leader, put, quorate};
 use super::support::{Answer, Http, fresh_key};
 use super::tls::Authority;
 
-const GUIDE: &str = include_str!("../../OPERATIONS.md");
+const GUIDE: &str = include_str!("../../../../docs/operations.md");
 
 const MANIFESTS: [&str; 2] = [
     include_str!("../../deploy/kubernetes/base/statefulset.yaml"),

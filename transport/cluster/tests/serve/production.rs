@@ -13,7 +13,7 @@ use self::pods::Pods;
 use self::program::Bank;
 use super::tls::Authority;
 
-const GUIDE: &str = include_str!("../../../../raft-core/member/PRODUCTION.md");
+const GUIDE: &str = include_str!("../../../../docs/production.md");
 
 fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
     let (_, rest) = text.split_once(start).unwrap();

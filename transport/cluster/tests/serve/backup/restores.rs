@@ -216,7 +216,7 @@ async fn a_large_state_is_restored_as_files_which_a_new_node_receives() {
 #[tokio::test]
 async fn the_guide_for_systemd_removes_each_variable_of_the_old_cluster() {
     let cluster = Cluster::steady();
-    let guide = include_str!("../../../OPERATIONS.md");
+    let guide = include_str!("../../../../../docs/operations.md");
     let edits = guide.lines().filter_map(|line| line.strip_prefix("# "));
     let edits = Vec::from_iter(edits.filter(|line| line.ends_with("/etc/quorate.env")));
     let start = |id: u64| {
@@ -269,7 +269,7 @@ async fn the_guide_for_systemd_restores_a_file_in_the_data_directory() {
         fs::create_dir(cluster.data(id)).unwrap();
         Node::listening(command, &cluster.http(id))
     });
-    let (_, guide) = include_str!("../../../RECOVERY.md")
+    let (_, guide) = include_str!("../../../../../docs/recovery.md")
         .split_once("put the file where the unit can read it")
         .unwrap();
     let commands = guide.split("```").nth(1).unwrap().lines();
