@@ -1,4 +1,4 @@
-//! Checks that the README copies its Rust code from an example, so that it compiles, and its
+//! Checks that the README and the guides copy their Rust code from tested programs, and their
 //! figures from the comparison.
 
 use crate::read;
@@ -27,24 +27,60 @@ fn the_code_in_the_readme_is_in_the_example() {
     assert_eq!(blocks, tested.len());
 }
 
+fn cells(row: &str) -> Vec<&str> {
+    row.trim_matches('|').split('|').map(str::trim).collect()
+}
+
 #[test]
-fn the_readme_quotes_at_most_eight_rows_of_the_comparison() {
+fn the_figures_in_the_readme_are_those_of_the_comparison() {
     let readme = read("README.md");
     let comparison = read("benches/README.md");
-    let (_, section) = readme.split_once("\n## Compare\n").unwrap();
+    let (_, clusters) = comparison
+        .split_once("\n## Clusters of three processes\n")
+        .unwrap();
+    let measured = clusters.lines().filter(|line| line.starts_with('|'));
+    let measured = Vec::from_iter(measured.map(cells));
+
+    let (_, section) = readme.split_once("\n## How fast is it?\n").unwrap();
     let section = section.split("\n## ").next().unwrap();
-    let table: Vec<_> = section
-        .lines()
-        .filter(|line| line.starts_with('|'))
-        .collect();
-    let [_head, _rule, rows @ ..] = &table[..] else {
-        panic!("the section Compare of README.md has no table");
-    };
-    assert!(rows.len() <= 8, "README.md quotes {} rows", rows.len());
-    for row in &table {
-        assert!(
-            comparison.lines().any(|line| line == *row),
-            "benches/README.md does not contain this row of README.md:\n{row}"
-        );
+    let mut column = 0;
+    let mut checked = 0;
+    for row in section.lines().filter(|line| line.starts_with("| ")) {
+        let [name, ours, theirs, ratio] = cells(row)[..] else {
+            panic!("a table compares two systems: {row}");
+        };
+        if ratio == "ratio" {
+            let mut pairs = measured[0].windows(2);
+            column = pairs.position(|pair| pair == [ours, theirs]).unwrap();
+            continue;
+        }
+        let source = measured.iter().find(|row| row[0] == name).unwrap();
+        let (number, _unit) = theirs.split_once(' ').unwrap();
+        assert_eq!(source[column], ours, "{name}");
+        assert_eq!(source[column + 1], format!("{number} ({ratio})"), "{name}");
+        checked += 1;
+    }
+    assert!(checked > 0);
+}
+
+/// A line `<!-- from PATH -->` names the tested program that the next block of code is taken from.
+#[test]
+fn the_code_in_the_guides_is_in_the_programs_that_they_name() {
+    let lines =
+        |text: &str| -> Vec<String> { text.lines().map(|line| line.trim().to_owned()).collect() };
+    for guide in ["docs/locks-and-keys.md", "docs/read-your-writes.md"] {
+        let text = read(guide);
+        let excerpts = Vec::from_iter(text.split("<!-- from ").skip(1));
+        assert_eq!(excerpts.len(), text.matches("```rust").count(), "{guide}");
+        for excerpt in excerpts {
+            let (source, rest) = excerpt.split_once(" -->").unwrap();
+            let (_language, block) = rest.split("```").nth(1).unwrap().split_once('\n').unwrap();
+            let wanted = lines(block);
+            let found = lines(&read(source));
+            assert!(
+                found.windows(wanted.len()).any(|window| window == wanted),
+                "{source} does not contain this code of {guide}:\n{block}"
+            );
+        }
     }
 }

@@ -23,7 +23,7 @@ pub struct DemoArgs {
     pub history: Option<PathBuf>,
 }
 
-/// The pictures that `quorate demo` draws.
+/// The pictures and tables that `quorate demo` adds to its report.
 #[derive(Args, Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct PictureArgs {
@@ -34,6 +34,9 @@ pub struct PictureArgs {
     /// Draw the run in this file, as an SVG for a README.
     #[arg(long, value_name = "FILE", display_order = 100)]
     pub svg: Option<PathBuf>,
+    /// Print a table of availability, latency and staleness for each attack and consistency level.
+    #[arg(long, display_order = 100)]
+    pub latencies: bool,
 }
 
 /// The options of `quorate holder`, which the demo starts. It prints a line of JSON for each

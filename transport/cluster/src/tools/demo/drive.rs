@@ -129,6 +129,7 @@ async fn run_to_report(
             std::process::exit(i32::from(INTERRUPTED))
         }
     };
+    report.shows_table = pictures.latencies;
     outputs.write(&mut report, &records, &timeline, &mut cluster)?;
     Ok(report)
 }

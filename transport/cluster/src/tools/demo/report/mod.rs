@@ -26,6 +26,9 @@ pub(super) struct Report {
     /// Set if the cluster did not recover from an attack.
     pub(super) outage: Option<String>,
     pub(super) table: Vec<Line>,
+    /// Whether the text has the table. The JSON and the page always have it.
+    #[serde(skip)]
+    pub(super) shows_table: bool,
     pub(super) verdicts: Vec<Verdict>,
     pub(super) history: Option<PathBuf>,
     /// The files of `--html` and `--svg`.
@@ -108,6 +111,7 @@ pub(super) mod tests {
                 healed: true,
             }],
             outage: None,
+            shows_table: true,
             table: vec![
                 Line {
                     phase: "leader killed",

@@ -32,12 +32,52 @@ impl fmt::Display for Report {
             self.seed,
         )?;
         self.write_attacks(f)?;
-        self.write_table(f)?;
-        self.write_verdicts(f)
+        if self.shows_table {
+            self.write_table(f)?;
+        }
+        self.write_verdicts(f)?;
+        writeln!(f, "\n{}", wrapped(&self.conclusion(), COLUMNS, 0))
     }
 }
 
 impl Report {
+    /// The verdict of the whole run, for a reader who does not know the guarantees by name.
+    fn conclusion(&self) -> String {
+        let named = |judgement| {
+            let verdicts = self.verdicts.iter().filter(|it| it.judgement == judgement);
+            Vec::from_iter(verdicts.map(|verdict| verdict.promise))
+        };
+        let mut broken = named(Judgement::Broken);
+        broken.extend(self.outage.as_ref().map(|_| "recovery"));
+        let untested = named(Judgement::NotTested);
+        if !broken.is_empty() {
+            return format!(
+                "FAILED. The cluster did not keep these guarantees: {}. The evidence is above.",
+                broken.join(", ")
+            );
+        }
+        if self.interrupted {
+            return "INCOMPLETE. The run was interrupted. Until then, no guarantee was broken."
+                .to_owned();
+        }
+        if !untested.is_empty() {
+            return format!(
+                "INCOMPLETE. No guarantee was broken, but the run did not test these: {}. Run it \
+                 for longer, with --seconds.",
+                untested.join(", ")
+            );
+        }
+        format!(
+            "PASSED. Clients sent {} requests to {} nodes during {} attacks, and the cluster kept \
+             all its guarantees: no acknowledged write was lost, no retried increment ran twice, \
+             no read was older than its consistency level allows, and no write of a replaced lock \
+             holder was accepted.",
+            grouped(self.requests),
+            self.nodes,
+            self.attacks.len(),
+        )
+    }
+
     fn write_attacks(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for attack in &self.attacks {
             writeln!(f, "{:>7.1} s  {attack}", attack.at_ms as f64 / 1e3)?;
@@ -191,6 +231,25 @@ mod tests {
         assert_eq!(text.matches("leader killed  ").count(), 1, "{text}");
         let eventual = text.lines().find(|line| line.contains("eventual")).unwrap();
         assert!(eventual.ends_with('-'), "{eventual}");
+    }
+
+    #[test]
+    fn the_text_ends_with_the_verdict_and_has_the_table_on_request() {
+        for (judgement, is_interrupted, expected) in [
+            (Judgement::Kept, false, "PASSED. Clients sent 12,345"),
+            (Judgement::Kept, true, "INCOMPLETE. The run was"),
+            (Judgement::NotTested, false, "INCOMPLETE. No guarantee"),
+            (Judgement::Broken, true, "FAILED. The cluster"),
+        ] {
+            let mut report = report(judgement);
+            report.interrupted = is_interrupted;
+            assert!(report.to_string().contains("p99 ms"));
+            report.shows_table = false;
+            let text = report.to_string();
+            let (before, last) = text.rsplit_once("\n\n").unwrap();
+            assert!(last.starts_with(expected), "{text}");
+            assert!(!before.contains("p99 ms"), "{text}");
+        }
     }
 
     #[test]
