@@ -52,7 +52,7 @@
 //! | repeat the last steps of a node that failed | `quorate replay`, see [`replay`] |
 //! | replicate a state machine of your own | the crate `quorate-raft` |
 //!
-//! `transport/cluster/README.md` introduces the command, and lists its exit codes.
+//! `docs/command.md` introduces the command, and lists its exit codes.
 //!
 //! # Limits
 //!
@@ -80,11 +80,84 @@ pub use tools::{check, demo, replay, sim};
 
 /// `quorate backup` and `quorate restore`: saves the keys and counters of a running cluster, and
 /// begins a new cluster with them.
+///
+/// `docs/recovery.md` has the usual steps. This page has the rare cases.
+///
+/// # Replacing a file
+///
+/// A backup replaces an older file, also behind a link, only when it is complete and checked. The
+/// command refuses to replace a file that it cannot read, or that is neither empty nor the
+/// beginning of a backup of the same kind. If the cluster is at an earlier revision than the old
+/// file, that file is kept as `FILE.revision-N`, or with `--raft` as `FILE.index-N`. With `--raft`,
+/// repeat the backup if the sending member fails.
+///
+/// A stale backup records its age, and `quorate restore` repeats it. It never replaces a file with
+/// a later revision of the same cluster.
+///
+/// # The wall clock
+///
+/// After a restore, revisions and fencing tokens continue at the wall clock in microseconds. With a
+/// correct clock, they exceed those of the old cluster, and of every earlier restore of any backup.
+///
+/// A restore fails if the clock is behind the numbers in the backup. Correct the clock. If the
+/// numbers are ahead because an earlier clock was wrong, add `--after N`, with a number above all
+/// that the old cluster has given out, also after the backup. While `N` is ahead of the clock, each
+/// later restore needs a larger one, also from an older backup. `N` is at most 9 × 10¹⁵, so that
+/// the numbers stay below 2⁵³.
+///
+/// # Restoring into a directory
+///
+/// `quorate restore` writes the directory of a cluster with one node, while that node is stopped.
+/// Restore the file once, and let the other nodes join with empty directories. None may have
+/// `--peer`, `--founder` or their variables: nodes with such a list bootstrap an **empty** cluster.
+///
+/// - The file may be a pipe, or `-` for standard input. An incomplete, damaged or compressed file
+///   is refused, as is one with changed line endings.
+/// - The directory may exist, and may be a link or a mount point. It must not have the `identity`
+///   or the `log` of a node. If root restores, the files get the owner of the directory.
+/// - After an interrupted restore, no node starts on the directory. Run the command again.
+/// - Without `--cluster`, the command adds a random suffix to the old name. All nodes need the new
+///   name.
+/// - With `--accept-data-loss`, the source is the damaged directory of a node. No revision or
+///   fencing token repeats. The source stays unchanged, and the command needs room for a copy of
+///   its log.
 pub mod backup {
     pub use crate::commands::backup::{restore, save};
 }
 
 /// `quorate members`: lists and changes the members of a running cluster.
+///
+/// `docs/operations.md` and `docs/recovery.md` have the usual steps. This page has the rare cases.
+///
+/// A node votes as soon as it has joined and caught up, so `replace` accepts a voter as the new
+/// node. It refuses an initial member, and does not remove one of three working voters.
+///
+/// `--raft` operates a program on `quorate-raft`. Hosts of `Groups` refuse it. So does the
+/// `--listen` port of the service, whose commands all go through `--http` and its tokens.
+///
+/// # The checks of a recovery
+///
+/// Without `--accept-data-loss`, `recover` prints its plan, also with `--json`. A recovery keeps
+/// the members that answer with their data. Without `--lost`, all others count as lost. The
+/// recovery changes nothing, and says what to do, if
+///
+/// - a majority answers and can vote, also while it elects a leader;
+/// - a member that would count as lost answers from its recorded disk, even if only over HTTP, or
+///   while it loads its data. Wait for it, repair the link to it, or stop it;
+/// - a cluster that an earlier recovery has made from this one has a leader;
+/// - damage has left no entries on the remaining nodes. Restore a backup;
+/// - another remaining node has newer writes;
+/// - `--lost` does not name exactly the silent members;
+/// - a remaining node runs an older version;
+/// - the node's wall clock is behind its fencing tokens. New tokens continue at that clock.
+///
+/// The command and the node both ask all recorded HTTP addresses, and the node also those of
+/// `--join`. They send their token only to an address that names this cluster on `/healthz`. A
+/// damaged log may have lost the addresses: then name the other nodes in `--server` for the plan.
+///
+/// A recovery that has begun goes on if you interrupt the command, and `quorate members` shows the
+/// result. If a remaining node has forked or damaged entries, the command names those that it
+/// drops. Lost nodes that come back stand aside while they reach the recovered cluster.
 pub mod members {
     pub use crate::commands::members::run;
 }

@@ -1,4 +1,4 @@
-# Three members of a program called `bank`, with TLS. ../../PRODUCTION.md has the steps.
+# Three members of a program called `bank`, with TLS. docs/operations.md has the steps.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../../../../transport/cluster/deploy/kubernetes/base]

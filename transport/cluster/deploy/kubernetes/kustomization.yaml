@@ -1,4 +1,4 @@
-# Three nodes of `quorate serve`, with TLS, HTTPS and tokens. ../../OPERATIONS.md has the steps.
+# Three nodes of `quorate serve`, with TLS, HTTPS and tokens. docs/operations.md has the steps.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [base]

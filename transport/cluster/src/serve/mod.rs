@@ -29,8 +29,105 @@
 //! The data directory has the `log`, and an `identity` file with the name of the cluster. A node
 //! does not start if its log was deleted: it would forget its vote and the writes that it has
 //! acknowledged. With two such nodes of three, the cluster would lose acknowledged writes.
-//! `transport/cluster/RECOVERY.md` says how to replace such a node. A log that is only damaged is
-//! repaired from the other nodes.
+//! `docs/recovery.md` says how to replace such a node. A log that is only damaged is repaired from
+//! the other nodes.
+//!
+//! `docs/operations.md` says how to deploy the service. The rest of this page has the rare cases.
+//!
+//! # Variables
+//!
+//! An empty variable counts as unset. Variables for keys and tokens take the path of a file.
+//! `QUORATE_PEER` and `QUORATE_FOUNDERS` take several nodes, separated by white space.
+//!
+//! A node refuses to start if a name is close to that of an option without a value, such as
+//! `QUORATE_PEERS` or `QUORATE_DATA_TOKEN`. It also refuses `QUORATE_RESTORE`,
+//! `QUORATE_RESTORE_AFTER`, `QUORATE_REPLACES` and `QUORATE_HOLD_VERSION`, which only the library
+//! `quorate-raft` has. It ignores the names that Kubernetes sets, and warns of other unknown ones.
+//!
+//! # Certificates and tokens
+//!
+//! - At SIGHUP, a node reads all certificates and tokens again, and logs each result. With
+//!   `LoadCredential` of systemd, a new file needs a restart instead.
+//! - A new `--http-cert` with wrong dates is unusable. One with a wrong usage, or without the host
+//!   of `--advertise-http`, does not replace a sound one. At a start, these flaws cause a warning.
+//! - A token file has no comments. A node accepts all its tokens, and the commands send the first.
+//!   A line of fewer than 16 characters that looks like the end of a wrapped token is ignored, with
+//!   a warning.
+//! - To join, a node sends its own first admin token. With a private certificate authority (CA),
+//!   `--join` and `--replaces-itself` need `--http-ca`.
+//! - The node's page asks for a token, and keeps it until its tab closes.
+//! - Pages of other sites cannot make a browser write. Only HTTPS or a data token also stops a site
+//!   that points its own name at the node's address (DNS rebinding).
+//!
+//! # Limits of a node
+//!
+//! - The metrics show each limit as a pair of `quorate_X` and `quorate_max_X`, for
+//!   `http_connections`, `watchers`, `open_requests`, `upload_bytes` and `list_bytes`.
+//! - While the idempotency keys are used up, requests for leases still run and are safe to retry,
+//!   and deletions have 100,000 more keys.
+//! - A node takes `--max-connections` clients, and at most 256 fewer than the hard limit of file
+//!   descriptors (`ulimit -Hn`). One more replaces the client that has been idle longest, or whose
+//!   upload has stalled. Connections without a request close after 75 s.
+//! - The head of a request has at most 400 KiB. With `--max-uploads` or `--max-connections` it has
+//!   at most 64 KiB, and a client takes 200 KiB of memory during an upload instead of 800 KiB.
+//! - A quarter of the connections can be watchers, by default 4,096. A node keeps up to about
+//!   64 MiB of older values in `watch-history/`. It deletes these files at each start, and while
+//!   the disk has less than 64 MiB free; new values then stay in memory. A watcher that needs a
+//!   damaged or missing file must list the keys again.
+//!
+//! # Proxies and addresses
+//!
+//! - If each node has its own host name in `--advertise-http`, clients must send a proxy's password
+//!   after a redirect, too: `curl --location-trusted`.
+//! - Write `//` in a name as `%2F%2F`, because a proxy may join slashes.
+//! - Run the `quorate` commands where they reach the nodes, and name all nodes in `QUORATE_SERVER`.
+//! - Give `--join` the `--http` address of a member. If the new node cannot use the proxy, it looks
+//!   for the leader at the addresses in that member's `--peer` and `--join`, and at that member's
+//!   port on the leader's host. If the leader listens elsewhere, name all members in `--join`.
+//! - Before it adds the first read replica, the leader asks each node for its release at its
+//!   `--advertise-http`, so it must reach all of them there. From then on, it also asks each new
+//!   voter before the promotion.
+//!
+//! # Disks
+//!
+//! A node or a restore creates directories with mode 0700. An existing directory keeps its mode.
+//!
+//! **Room.** With less than 1 GiB free at its start, a node takes snapshots sooner to keep its log
+//! short. With more room, the log can grow to about three times the data, up to about 400 MB or an
+//! eighth of that room, whichever is more, and to about 2 GiB at most. A repair keeps one more copy
+//! of the log, and needs room for a further one while it runs.
+//!
+//! **Damage.** A sector that stays unreadable after a retry counts as damage. The node logs the
+//! start and the end of a repair. It keeps the newest folder `log/damaged-N/`. It deletes an older
+//! one when it has got back all entries that it lost, so never after a recovery has dropped them.
+//! With a log beyond repair and `--replaces-itself`, it asks the nodes of `--join` or `--peer`, or
+//! else those in its log, for a new place before it moves the log. A node without other members
+//! exits with code 4, and keeps its damaged log unchanged.
+//!
+//! A damaged or missing file `identity` is written again, with the name in `--cluster`. If your
+//! cluster has another name, the peers refuse the node: delete that file, and restart with the
+//! option.
+//!
+//! **Loss.** If the log is deleted or moved while the node runs, or its newest segment is replaced,
+//! the node exits with code 6 at its next write, or after about a second. It does not acknowledge
+//! that write.
+//!
+//! **Delays.** A disk counts as slow if each fsync takes 190 ms or more for 1.5 s. The node then
+//! logs a warning. The report ends with a fast fsync, or after 30 s without one. If all disks are
+//! slow, the leader stays, unless its followers wait 1.5 s for one read of its log. After SIGTERM,
+//! a node waits 20 s for a hanging disk, and then exits with code 6.
+//!
+//! # When a second cluster pauses
+//!
+//! In a split brain, the second cluster pauses in two cases, and only while the other node answers:
+//!
+//! - It reaches an initial member of the first cluster that has never taken part in the second one.
+//! - It has had neither a second node nor a recovery, and a node answers whose cluster has this id
+//!   on another disk. That happens to a sole initial member on an empty volume, and to a restore
+//!   beside its old cluster. No node can join during this pause.
+//!
+//! A second cluster from `quorate init` with too few nodes does not pause once its second node has
+//! joined.
 
 mod access;
 mod addresses;

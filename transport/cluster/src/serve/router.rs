@@ -23,7 +23,7 @@ use super::{
 };
 use crate::api::{ProblemKind, header as names};
 
-/// Every route says who may use it, and whether it has a query. `API.md` describes each one.
+/// Every route says who may use it, and whether it has a query. See `docs/http-api.md`.
 #[rustfmt::skip]
 fn routes() -> Vec<Route> {
     use Needs::{Admin, Data, Nothing};

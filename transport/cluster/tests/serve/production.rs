@@ -1,4 +1,4 @@
-//! The production guide of `quorate-raft`: its program, its variables and all its commands.
+//! The guides to operations and recovery: their program on `quorate-raft`, and all its commands.
 
 mod pods;
 mod program;
@@ -13,7 +13,10 @@ use self::pods::Pods;
 use self::program::Bank;
 use super::tls::Authority;
 
-const GUIDE: &str = include_str!("../../../../docs/production.md");
+const GUIDE: &str = concat!(
+    include_str!("../../../../docs/operations.md"),
+    include_str!("../../../../docs/recovery.md"),
+);
 
 fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
     let (_, rest) = text.split_once(start).unwrap();
@@ -68,10 +71,12 @@ fn commands_with(words: &str) -> &'static str {
     blocks().find(|block| block.contains(words)).unwrap()
 }
 
+/// The blocks of commands for the pods of the program. The others are for the service.
 fn blocks() -> impl Iterator<Item = &'static str> {
     GUIDE
         .split("```")
         .filter_map(|it| it.strip_prefix("console\n"))
+        .filter(|it| it.contains("bank") || it.contains("raft-core/member"))
 }
 
 /// Kills the pods, and starts them on empty volumes.

@@ -1,6 +1,6 @@
 //! The HTTP API: paths, header names, JSON bodies and errors. Server and client share these types.
 //!
-//! `transport/cluster/API.md` lists every route with its token, query, headers, statuses and an
+//! `docs/http-api.md` lists every route with its token, query, headers, statuses and an
 //! example. These are the types of the bodies:
 //!
 //! | request | body | answer |
