@@ -43,8 +43,8 @@ pub struct Config {
     /// a minute, until ten minutes pass without one. A node gives its state machine five times as
     /// long. Zero turns all of this off. Default: 1.5 s.
     pub stall_timeout: Duration,
-    /// When this member founds a cluster, if it is a founder on an empty disk and has an
-    /// [`Identity`](crate::Identity). Default: [`Founding::Auto`].
+    /// When this member bootstraps a cluster, if it is an initial member on an empty disk and has
+    /// an [`Identity`](crate::Identity). Default: [`Founding::Auto`].
     pub founding: Founding,
     /// Whether [`Founding::Auto`] also needs a majority of the *other* founders: three of three
     /// founders, or four of five. Then a single lost disk never leads to a second cluster.

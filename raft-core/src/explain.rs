@@ -1,4 +1,4 @@
-//! Why nothing moves, for operators and alarms.
+//! Why nothing moves, for operators and alerts.
 
 mod words;
 

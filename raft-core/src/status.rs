@@ -72,7 +72,7 @@ pub struct Status {
     ///   the leader's id on another disk. The leader then also refuses to add members. After each
     ///   restart, it serves until the other node has reached it.
     pub paused_by: Option<NodeId>,
-    /// The last entry that this member's disk has lost, until it has healed. Meanwhile it does not
+    /// The last entry that this member's disk has lost, until it is repaired. Meanwhile it does not
     /// stand, and votes only for a log that reaches this entry.
     pub lost: Option<Position>,
     /// While entries are [`lost`](Self::lost), the other members that the disk's record names. The

@@ -31,7 +31,8 @@ thread_local! {
 ///
 /// The result of a command must depend only on the state, the command and its [`Context`]. So take
 /// the time and random numbers from [`apply_in`](Self::apply_in), and let nothing depend on the
-/// order of a `HashMap`. [`Member::verify`](crate::Member::verify) says how a slip is found.
+/// order of a `HashMap`. [`Member::verify`](crate::Member::verify) says how to detect
+/// nondeterminism.
 ///
 /// # Upgrades
 ///
@@ -80,14 +81,12 @@ thread_local! {
 /// ```
 ///
 /// * A new command fails with [`Error::NeedsUpgrade`](crate::Error::NeedsUpgrade) until every
-///   member has announced its version. From then on, a program with a lower version stops. To keep
-///   a way back, roll out with [`Settings::hold_version`](crate::Settings::hold_version) first. A
-///   new cluster begins at version 1, so all its founders must run once before it accepts newer
-///   commands.
+///   member has announced its version. From then on, a program with a lower version stops. To allow
+///   a rollback, roll out with [`Settings::hold_version`](crate::Settings::hold_version) first. A
+///   new cluster begins at version 1, so all its initial members must run once before it accepts
+///   newer commands.
 /// * Until `upgrade` sets it, a new field can differ between the members, also for a query: each
 ///   has started the new program at another entry.
-/// * In a cluster that 0.1.0 has founded, never change the `Default` of an old field. That release
-///   runs no migration, so hold the version until its last member or host is gone.
 /// * If you forget to raise the version, an old member stops at the first variant or field that it
 ///   does not know. After an upgrade, it continues there. Serde hides unknown fields inside
 ///   `flatten`, `untagged` and `tag`, and unknown variants with `other`. With these attributes,
@@ -113,10 +112,6 @@ thread_local! {
 /// Serde cannot read an integer of 128 bits under `tag`, `flatten` or `untagged`. A
 /// `deserialize_with` that adds an outer `Some` fails beside a plain `Some(None)` in the same
 /// value.
-///
-/// A cluster that 0.1.0 has founded keeps plain MessagePack until
-/// [`Member::upgrade_encoding`](crate::Member::upgrade_encoding). There, these values become `None`
-/// in responses and snapshots, and addresses under `tag` and `flatten` cannot be read.
 ///
 /// A state may be nested 256 levels deep. Each snapshot is read back before it replaces the log. If
 /// that fails, the member logs a warning and keeps its log. If the state comes back changed, for
@@ -218,8 +213,9 @@ pub trait App: Sized + Send + 'static {
     /// members at the entry at which the cluster reaches it. The rules of [`apply`](Self::apply)
     /// hold, and streams of [changes](crate::Changes) end here.
     ///
-    /// A new cluster runs it for each version from 2. One with a [given first
-    /// state](crate::Member::found) begins at the version that its founder announces. Never change a migration that a cluster has run.
+    /// A new cluster runs it for each version from 2. One with a
+    /// [given first state](crate::Member::found) begins at the version that its initial member
+    /// announces. Never change a migration that a cluster has run.
     fn upgrade(&mut self, to: u32) -> Result<(), StoreError> {
         let _ = to;
         WITHOUT_MIGRATION.set(Some(TypeId::of::<Self>()));
@@ -333,8 +329,8 @@ pub trait App: Sized + Send + 'static {
 /// An `App` in memory has this trait already.
 ///
 /// [`apply`](App::apply) works inside a transaction, which [`commit`](Self::commit) ends. The
-/// transaction also saves a [`Note`], in which the member records how far it has come and what it
-/// has answered. So after a crash, no command is skipped or applied twice. Reads run only between
+/// transaction also saves a [`Note`], in which the member records its last applied entry and its
+/// responses. So after a crash, no command is skipped or applied twice. Reads run only between
 /// two transactions.
 ///
 /// An error is a fault of the disk, and stops this member. `raft-core/recipes` in the

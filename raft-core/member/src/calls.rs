@@ -98,7 +98,7 @@ pub(crate) enum Topic {
 }
 
 impl Link {
-    /// The id of the process at `address`, and its calendar in µs since 1970. The request
+    /// The id of the process at `address`, and its wall clock in µs since 1970. The request
     /// [is too new](is_too_new) exactly for those processes that cannot read format 2.
     pub(crate) async fn clock(
         &self,
@@ -112,7 +112,7 @@ impl Link {
         reply(&(id, self.micros()))
     }
 
-    /// The own calendar in µs since 1970.
+    /// This process's wall clock in µs since 1970.
     pub(crate) fn micros(&self) -> u64 {
         self.env.wall().as_nanos() / 1_000
     }

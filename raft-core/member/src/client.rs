@@ -40,8 +40,7 @@ const OTHER_ANSWER: &str = "the member has sent another kind of answer";
 ///
 /// A client stays with the first cluster that answers it, or with
 /// [`ClientSettings::cluster_id`]. It passes over the members of any other cluster. It follows a
-/// [recovery](crate::Roster::recover), but not two between its calls. Members of 0.1.0 serve every
-/// client.
+/// [recovery](crate::Roster::recover), but not two between its calls.
 ///
 /// ```
 /// # use quorate_raft::{App, Client, ClientSettings, Error, StoreError};

@@ -43,12 +43,12 @@ impl Context {
 
     /// About when the command was proposed. It is never before the time of an earlier command.
     ///
-    /// It follows the median of the members' calendars, or the earlier of two, so one clock that is
-    /// ahead does not move it. A sole member has only its own. If most clocks were far ahead, the
-    /// time runs at half speed until they have caught up with it, by at most 5 minutes for each
-    /// command. If the calendars disagree, such steps can carry it past all of them.
+    /// It follows the median of the members' wall clocks, or the earlier of two, so one clock that
+    /// is ahead does not move it. A sole member has only its own. If most clocks were far ahead,
+    /// the time runs at half speed until they have caught up with it, by at most 5 minutes for each
+    /// command. If the wall clocks disagree, such steps can carry it past all of them.
     ///
-    /// In a cluster that still has the [format](crate#formats) of 0.1.0, this is `UNIX_EPOCH`.
+    /// In a cluster that still has [format 1](crate#formats), this is `UNIX_EPOCH`.
     pub fn time(&self) -> SystemTime {
         static WARNING: Once = Once::new();
         if self.time == SystemTime::UNIX_EPOCH {

@@ -120,7 +120,7 @@ impl Leader<'_> {
         }
     }
 
-    /// Only a monotonic clock advances the time, so a wrong calendar ends no session.
+    /// Only a monotonic clock advances the time, so a wrong wall clock ends no session.
     async fn tick(&self, elapsed: Duration) {
         loop {
             self.local.link.env.sleep(elapsed).await;

@@ -1,6 +1,11 @@
 //! [reference]: #what-to-use
 //! [providers]: quorate_tcp#the-provider-of-rustls
 //! [Other sizes]: #sizes-and-counts
+//! [`App`]: App
+//! [`Settings`]: Settings
+//! [`Member`]: Member
+//! [`Client`]: Client
+//! [`Admin`]: Admin
 //! [`Stored`]: Stored
 //! [`quorate-raft-node`]: quorate_raft_node
 //!
@@ -14,7 +19,7 @@
 //! | bootstrap a cluster, once | [`Admin::init`], or `quorate init` |
 //! | run a command exactly once | [`Member::write`], or [`Client::write`] in another process |
 //! | repeat a command safely after its caller has restarted | [`App::number`] |
-//! | read the state | [`Member::read`], [`Member::read_inline`], or [`Client::read`] |
+//! | read the state | [`Member::read`], or [`Client::read`] in another process |
 //! | keep the state in a storage engine | [`Stored`] |
 //! | await an async engine, or query without delaying writes | [`Stored`](Stored#async-engines-and-long-queries) |
 //! | pass a configuration, a cache or a runtime to the state | [`Handles`] |
@@ -27,7 +32,9 @@
 //! | refuse bad input before the log | [`App::check`] |
 //! | find members whose states differ | [`Member::verify`] |
 //! | back up and restore | [`Member::backup`] and [`Init::from`] |
-//! | begin with existing data, or move it to disk | [`Member::found`], [`Member::found_from`] |
+//! | bootstrap a cluster with existing data | [`Member::found`] |
+//! | move a state from memory to disk | [`Member::found_from`] |
+//! | change the time of a failover | `raft.election_timeout` in [`Settings::tune`] |
 //! | start a member for a unit test | [`Member::for_test`] |
 //! | change the commands or the state in a rolling upgrade | [`App::VERSION`](App#upgrades) |
 //! | remove a member, recover, or stop | the methods of [`Roster`], which every `Member` has. From outside: [`Admin`], or the command `quorate` |
@@ -39,44 +46,62 @@
 //! Each member and each client has a session, and numbers its writes. The sessions are part of the
 //! replicated state, and remember each response until its caller has it. So a call can retry
 //! through elections, lost answers and restarts of members. The promise ends with the call: after
-//! [`Error::Unknown`] or the death of the caller, the command runs at most once.
+//! [`Error::Unknown`] or a crash of the caller, the command runs at most once.
 //!
 //! # Sizes and counts
 //!
 //! | what | limit | at the limit |
 //! |---|---|---|
 //! | a command | 1 MiB, or `raft.max_command_bytes` in [`Settings::tune`] | [`Error::Refused`] |
-//! | a response for a client | 32 MiB; 16 MiB with 0.1.0 | `Refused` for a read, [`Error::ResponseLost`] for a write |
+//! | a response for a client | 32 MiB | `Refused` for a read, [`Error::ResponseLost`] for a write |
 //! | open writes of a member or a client | 4,096 | [`Error::NotDone`] at once |
 //! | open reads of a member | 65,536 | `NotDone` at once |
 //! | connections and open calls of clients | see `quorate_tcp::TcpCalls` | the member refuses at once, and the client retries until its timeout |
-//! | sessions | 65,536, each for about 10 minutes after its last write | those that have been idle longest end (in format 1, the oldest one), and their callers open new ones. A write that has lost an answer is `Unknown` |
+//! | sessions | 65,536, each for about 10 minutes after its last write | those that have been idle longest end, and their callers open new ones. A write that has lost an answer is `Unknown` |
 //! | responses that are kept for retries | 8 MiB for a session, 256 MiB in all | a write that has lost an answer is `Unknown` |
 //! | writers with [numbers](App::number) | 16,384 | `Refused` |
 //! | subscribers of a member | 1,024, each with 16 MiB of changes | `NotDone`; a full stream ends |
+//!
+//! # Bad machines
+//!
+//! A leader whose disk or `apply` hangs hands over, and a [`Client`] turns to another member. Calls
+//! on the stalled [`Member`] itself time out, so let your readiness probe call
+//! [`ready`](Roster::ready). [`NodeStatus::stall`] names the cause.
+//!
+//! With a state in memory, a leader answers when a majority has fsynced, so the other voters can
+//! commit without its own slow disk. It hands over if that disk falls 32 MiB behind, or if its
+//! state is on disk. A member with a slow disk logs a warning, and sets `NodeStatus::slow_sync`.
+//!
+//! A member with a damaged log or snapshot repairs it from its peers when it starts. It logs that,
+//! and keeps the old files in `damaged-<number>` in its directory. After the repair, it deletes all
+//! such folders but the newest. If a snapshot replaces its state on disk meanwhile, the old state
+//! can move to the folder `set-aside`. Delete that folder, unless the cluster was recovered.
+//!
+//! A state on disk can have commands that all logs have lost. [`recover`](Roster::recover) refuses
+//! on such a member. Save that state with `quorate backup --allow-stale`, and restore it. If you
+//! recover on another member instead, this one exits. Or it receives a snapshot, and moves its
+//! state to `set-aside`, which nothing deletes.
+//!
+//! The only member of a cluster has no peers to repair from, so it refuses to start. To go on with
+//! the commands before the damage, call `quorate_raft_log::Log::salvage` on its directory. That
+//! does not help if a state on disk has later commands. If the member has `replaces_itself` and
+//! lists other initial members, it moves all its files to `damaged-<number>`, and waits. Stop it,
+//! and put those files in place of the new ones before you salvage.
 //!
 //! # Formats
 //!
 //! A member's directory is that of a node of `quorate-raft-node`. Its entries, snapshots and notes
 //! have a format of this crate. A member refuses a newer one by name, and data that this crate did
-//! not write.
-//!
-//! | format | adds | a cluster of 0.1.0 gets it |
-//! |---|---|---|
-//! | 1 | | at its founding. Its members can return to 0.1.0 |
-//! | 2 | the [time](Context::time) and [migrations](App::upgrade) | with its next [`App::VERSION`], if no member runs 0.1.0 |
-//! | 2, with the new encoding | values such as [`Some(None)`](App#encoding) | by [`Member::upgrade_encoding`] |
-//!
-//! A new cluster or group begins in the last row, unless a founder or a known host answers as
-//! 0.1.0. That release cannot read format 2, but its clients work with all formats.
+//! not write. A new cluster or group has format 2, which adds the [time](Context::time) and
+//! [migrations](App::upgrade) to format 1. For a cluster in format 1, see
+//! [`Member::upgrade_encoding`].
 //!
 //! The member that creates a cluster has a file `bootstrap` until a second member votes. Its line
-//! is `nodes=` and their number. A member or group that is [marked](Member::verify) has a
-//! file `diverged`, whose line is `index=` and an index. Earlier releases ignore both.
+//! is `nodes=` and their number. A member or group that is [marked](Member::verify) has a file
+//! `diverged`, whose line is `index=` and an index.
 //!
 //! The directory of [`Groups`] is that of a `Host`, with version 2 of the shared log. It also has a
-//! record of each group, in format 1. 0.1.0 skips its field for the replacement of a lost copy. The
-//! file of a backup has format 1.
+//! record of each group, in format 1. The file of a backup has format 1.
 //!
 //! # Features
 //!
@@ -84,9 +109,9 @@
 //! [choose the provider of rustls](quorate_tcp#the-provider-of-rustls). The default is `tls`.
 //!
 //! `metrics` reports each member's status through the `metrics` facade, as `quorate-raft-node`
-//! describes, also as sums for [`Groups`]. It reports the
-//! [certificates](quorate_tcp#renew-certificates) of each member and host. A
-//! member outside of [`Groups`] also has these gauges, with the label `node`:
+//! describes, also as sums for [`Groups`]. It reports the [certificates](quorate_tcp#metrics) of
+//! each member and host. A member outside of [`Groups`] also has these gauges, with the label
+//! `node`:
 //!
 //! | gauge | meaning |
 //! |---|---|
@@ -97,6 +122,11 @@
     test,
     allow(clippy::disallowed_methods, reason = "tests use real files")
 )]
+
+// Rustdoc lists the methods of `Member` in the order of their modules, so these two come first.
+mod start;
+
+mod member;
 
 mod address;
 mod admin;
@@ -124,7 +154,6 @@ mod history;
 mod init;
 mod leading;
 mod local;
-mod member;
 mod notes;
 mod raft_thread;
 mod recovery;
@@ -133,7 +162,6 @@ mod roster;
 mod serve;
 mod settings;
 mod snapshot;
-mod start;
 mod survey;
 mod tcp;
 #[cfg(test)]
@@ -154,12 +182,14 @@ pub use groups::Groups;
 pub use handles::Handles;
 pub use init::{Init, InitMode, Initialized};
 pub use member::Member;
-/// Types of the node, so that you need not depend on `quorate-raft-node`.
+// Types of the node, so that a program need not depend on `quorate-raft-node`.
 pub use quorate_raft_node::{
-    ClusterId, Config, Contact, Counters, Fault, FlightRecorder, Founding, GroupId, Histogram,
-    Index, Membership, NodeId, NodeOptions, NodeStatus, Pace, Position, ReadAt, ReadLevel,
-    Recovery, Rejection, Rest, Role, Stall, Status, StoreError, Term, Times,
+    ClusterId, Config, Fault, Founding, GroupId, Index, Membership, NodeId, NodeOptions,
+    NodeStatus, Position, ReadAt, ReadLevel, Recovery, Rejection, Rest, Role, Stall, Status,
+    StoreError, Term,
 };
+#[doc(no_inline)]
+pub use quorate_raft_node::{Contact, Counters, FlightRecorder, Histogram, Pace, Times};
 #[cfg(feature = "tls-no-provider")]
 pub use quorate_tcp::TlsOptions;
 pub use quorate_tcp::{Connections, Origin};

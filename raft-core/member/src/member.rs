@@ -21,11 +21,41 @@ use crate::replica::Replica;
 use crate::writer::{Missed, read_response};
 use crate::{Changes, Error, Roster, Settings, Stored, leading, serve};
 
-/// A running member of a cluster. Clones are handles of the same member.
+/// A running member of a cluster, through which your program writes and reads.
 ///
-/// The member runs until [`shutdown`](Roster::shutdown), until its last handle is dropped, or until
-/// it fails or is removed. The methods of [`Roster`] change the members of the cluster. The [crate
-/// docs](crate) have a complete program.
+/// ```
+/// # use quorate_raft::{App, Error, Member, ReadLevel, Settings, StoreError};
+/// # #[derive(Default, serde::Deserialize, serde::Serialize)]
+/// # struct Counter(u64);
+/// # impl App for Counter {
+/// #     type Command = u64;
+/// #     type Response = u64;
+/// #     fn apply(&mut self, more: u64) -> Result<u64, StoreError> { self.0 += more; Ok(self.0) }
+/// # }
+/// # async fn run() -> Result<(), Error> {
+/// let counter = Member::<Counter>::start(Settings::from_env()?).await?;
+/// counter.write(5).await?;
+/// let sum = counter.read(ReadLevel::Linearizable, |counter, _| counter.0).await?;
+/// println!("the counter is at {sum}");
+/// counter.shutdown().await?;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// | to | use |
+/// |---|---|
+/// | start or restart the member | [`start`](Self::start) |
+/// | run a command exactly once | [`write`](Self::write) |
+/// | read the state | [`read`](Self::read) |
+/// | answer a readiness probe | [`ready`](Roster::ready) |
+/// | stop at a signal, or stop now | [`run_until`](Roster::run_until), [`shutdown`](Roster::shutdown) |
+/// | add, remove or replace a member | [`change`](Roster::change) |
+///
+/// The last three rows are methods of [`Roster`], which every `Member` has through `Deref`. The
+/// [crate docs](crate) have a complete program, and name the call for each further task.
+///
+/// Clones are handles of the same member. The member runs until `shutdown`, until its last handle
+/// is dropped, or until it fails or is removed.
 pub struct Member<A> {
     local: Arc<Local>,
     /// The member stops when this is dropped. The handle of a leader's task has none.
@@ -123,6 +153,8 @@ impl<A: Stored> Member<A> {
     /// `view` runs on the thread that applies commands, so copy what you need and return. It does
     /// not run if the call has timed out or was dropped before. It runs again only for a `Lease`
     /// read whose member has lost its leadership meanwhile.
+    ///
+    /// For a very quick view, [`read_inline`](Self::read_inline) saves a thread switch.
     pub async fn read<R: Send + 'static>(
         &self,
         level: ReadLevel,
@@ -132,12 +164,12 @@ impl<A: Stored> Member<A> {
         self.local.read(level, view, self.timeout()).await
     }
 
-    /// Like [`read`](Self::read), but `view` can run in a task that awaits such a read, which
-    /// saves a thread switch. Use it for a view that never blocks and needs microseconds, such as a
-    /// lookup in a map.
+    /// An optimisation of [`read`](Self::read) for a view that never blocks and needs microseconds,
+    /// such as a lookup in a map. Use `read` for any other view.
     ///
-    /// That happens while no command is being applied: for a `Linearizable` read on the leader, and
-    /// for a `Local` read outside of [`Groups`](crate::Groups).
+    /// `view` can run in a task that awaits such a read, which saves a thread switch. That happens
+    /// while no command is being applied: for a `Linearizable` read on the leader, and for a
+    /// `Local` read outside of [`Groups`](crate::Groups).
     pub async fn read_inline<R: Send + 'static>(
         &self,
         level: ReadLevel,
@@ -203,7 +235,7 @@ impl<A: Stored> Member<A> {
     /// at once. Writes through the task's handle are safe: they fail with [`Error::Refused`] once a
     /// newer task has started. Send the token with each request to another system, and let that
     /// system refuse lower ones. After a [recovery](Roster::recover), tokens keep growing only if
-    /// the calendar is right.
+    /// the wall clock is right.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -275,10 +307,31 @@ impl<A: Stored> Member<A> {
         self.local.set_mark(None).await.map_err(Error::NotDone)
     }
 
-    /// Switches a cluster that 0.1.0 has founded to the [encoding](crate::App#encoding) that keeps
-    /// every value. All members must answer, and **none can return to 0.1.0** afterwards. Clients
-    /// of 0.1.0 keep working. Each member takes a snapshot, and the call can be repeated. Then
-    /// [`verify`](Self::verify) shows whether an earlier restart has changed a value.
+    /// Switches an older cluster to the [encoding](crate::App#encoding) that keeps every value. A
+    /// new cluster does not need this call.
+    ///
+    /// All members must answer, and **none can return to 0.1.0** afterwards. Each member takes a
+    /// snapshot, and the call can be repeated. Then [`verify`](Self::verify) shows whether an
+    /// earlier restart has changed a value.
+    ///
+    /// # Clusters of 0.1.0
+    ///
+    /// A cluster or group begins in format 1 if 0.1.0 bootstraps it, or if an initial member or a
+    /// known host answers as 0.1.0. That release cannot read format 2, but its clients work with
+    /// all formats. Each group has its own format.
+    ///
+    /// | format | adds | the cluster gets it |
+    /// |---|---|---|
+    /// | 1 | | at its bootstrap. Its members can return to 0.1.0 |
+    /// | 2 | the [time](crate::Context::time) and [migrations](crate::App::upgrade) | with its next [`App::VERSION`](crate::App::VERSION), if no member runs 0.1.0 |
+    /// | 2, with the new encoding | values such as `Some(None)` | by this call |
+    ///
+    /// Until this call, the cluster uses plain MessagePack. `Some(None)` and a JSON `null` in an
+    /// `Option` become `None` in responses and snapshots, and addresses under serde's `tag` and
+    /// `flatten` cannot be read. In format 1, a full table of sessions ends the oldest session.
+    ///
+    /// In such a cluster, never change the `Default` of an old field. 0.1.0 runs no migration, so
+    /// hold the version until its last member or host is gone.
     pub async fn upgrade_encoding(&self) -> Result<(), Error> {
         self.local.upgrade_encoding(self.timeout()).await
     }

@@ -94,13 +94,30 @@ const OF_THE_SERVICE: [Unsupported; 4] = [
 ///
 /// Without `init`, an empty member bootstraps the cluster if it is one of the
 /// [`founders`](Self::founders), replaces nobody, and finds no cluster. Otherwise it joins.
+///
+/// # Split brain
+///
+/// An empty directory looks the same on the first day and after a lost volume, so some operator
+/// errors bootstrap a second cluster. The two clusters never mix, and a [`Client`](crate::Client)
+/// stays with the one that answered it first. A new client knows the right one only from
+/// [`ClientSettings::cluster_id`](crate::ClientSettings::cluster_id).
+///
+/// | situation | result | protection |
+/// |---|---|---|
+/// | most `founders` are empty, and the members with data are silent or not listed | they bootstrap a second cluster. `Status::paused_by` says when it pauses | a manual `init` |
+/// | `quorate init` names too few members, and those with data are missing from `join` | it creates a second cluster | name the number of all members |
+/// | a job or the program itself repeats `init`, and all volumes are lost | it creates an empty cluster | run `init` once, by hand |
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Settings {
     /// This member.
     pub id: NodeId,
-    /// A directory of its own, on a disk that keeps synced data. Never start a member on a copy of
-    /// it.
+    /// A directory of its own, on a disk that honours fsync.
+    ///
+    /// **Never start a member on a copy of it.** The copy lacks the newest votes and entries, and
+    /// the others cannot tell it from the original, so the cluster can lose commands. Give the
+    /// member an empty directory instead. If a tool backs up whole machines, leave out the file
+    /// `disk`, or for [`Groups`](crate::Groups) the whole directory.
     pub data: PathBuf,
     /// The `host:port` on which this member listens for members and clients.
     ///
@@ -129,7 +146,7 @@ pub struct Settings {
     /// When one of the `founders` with an empty directory may bootstrap a cluster. The default is
     /// `Auto`. It replaces a value from [`tune`](Self::tune).
     ///
-    /// | value | founds when these have answered that they are empty |
+    /// | value | bootstraps when these have answered that they are empty |
     /// |---|---|
     /// | `Auto` | a majority of the founders, and each further `join` address that answers within 10 s |
     /// | `All` | all founders and all `join` addresses |
@@ -141,7 +158,7 @@ pub struct Settings {
     /// With a manual [`init`](Self::init), the seeds must lead to all members, and may include this
     /// one. A name then stands for all of its IP addresses, as that of a headless Service does.
     pub join: Vec<String>,
-    /// The lost member whose place this one takes. It may be the own id, after the loss of a disk.
+    /// The lost member whose place this one takes. It may be its own id, after the loss of a disk.
     pub replaces: Option<NodeId>,
     /// Whether a member with an empty directory takes the place that its id has or had. The cluster
     /// refuses that while the old disk answers. Unlike `replaces`, which overrides it, this may be
@@ -160,8 +177,9 @@ pub struct Settings {
     /// decides only for an id that is no member, as after a crash in the middle of a replacement. A
     /// [recovery](crate::Roster::recover) makes the member on which it runs a voter.
     ///
-    /// The first read replica needs an answer from all members, and is refused while one runs 0.1.1
-    /// or earlier. A read replica never bootstraps a cluster, and replaces no other id.
+    /// The first read replica needs an answer from all members, and is refused while one is too old
+    /// to support read replicas. A read replica never bootstraps a cluster, and replaces no other
+    /// id.
     pub read_replica: bool,
     /// Streams that your program makes and accepts, so that Raft shares its port, its TLS and its
     /// service discovery. The member then opens no socket: `listen` only names its address, and
@@ -202,19 +220,20 @@ pub struct Settings {
     /// that, begin again. A new version waits for all founders. Keep the setting on all members
     /// until all founders vote. A state on disk needs room for two copies meanwhile.
     ///
-    /// Only a member that would found a cluster reads the file. One that has data continues, and
-    /// one that finds a cluster joins it. If a cluster appears or vanishes while a founder waits,
-    /// that founder ends with [`Error::Start`]: start it again. **Remove the setting afterwards**,
-    /// or founders that have all lost their disks go back to this backup.
+    /// Only a member that would bootstrap a cluster reads the file. One that has data continues,
+    /// and one that finds a cluster joins it. If a cluster appears or vanishes while a founder
+    /// waits, that founder ends with [`Error::Start`]: start it again. **Remove the setting
+    /// afterwards**, or founders that have all lost their disks go back to this backup.
     ///
     /// The cluster gets a new id, so old members and running clients cannot take part. The writers
-    /// keep their [numbers](App::number) as of the backup. Fencing tokens continue at the calendar
-    /// time in microseconds, so they keep growing if the clocks are right.
+    /// keep their [numbers](App::number) as of the backup. Fencing tokens continue at the wall
+    /// clock time in microseconds, so they keep growing if the clocks are right.
     pub restore: Option<PathBuf>,
     /// The fencing tokens of a restored cluster are above this number, too. A restore needs it if
-    /// the calendar is behind the backup. Choose it above all tokens that were ever given out, also
-    /// after earlier restores: **a number that is used twice repeats tokens.** Until the calendar
-    /// has passed it, [`Admin::recover`](crate::Admin::recover) refuses. The default is `None`.
+    /// the wall clock is behind the backup. Choose it above all tokens that were ever given out,
+    /// also after earlier restores: **a number that is used twice repeats tokens.** Until the wall
+    /// clock has passed it, [`Admin::recover`](crate::Admin::recover) refuses. The default is
+    /// `None`.
     pub restore_after: Option<u64>,
     /// The size above which a snapshot or a backup of a state in memory is not read back. That
     /// saves the memory for a second state. **But a snapshot that the program cannot read then

@@ -40,8 +40,8 @@ struct Started {
 }
 
 impl<A: Stored> Member<A> {
-    /// Starts a member, whether it bootstraps a cluster, joins one, replaces a lost member or
-    /// restarts: see [`Settings`].
+    /// Starts a member. The same call bootstraps a cluster, joins one, replaces a lost member or
+    /// restarts: [`Settings`] says which.
     ///
     /// Call it inside a tokio runtime with I/O and time. It returns when the port and the directory
     /// are open, before there is a leader. Writes and reads wait for one, and so does

@@ -1,5 +1,5 @@
-//! Asks other processes for their calendars. That gives the stamps of commands, and shows who runs
-//! 0.1.0.
+//! Asks other processes for their wall clocks. That gives the stamps of commands, and shows who
+//! runs 0.1.0.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -20,13 +20,13 @@ const REFRESH: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(100);
 /// The monotonic clock drifts, and can stop while a machine sleeps. So an older median is not used.
 const MAX_AGE: Duration = Duration::from_secs(600);
-/// Calendars within this many µs agree.
+/// Wall clocks within this many µs agree.
 const MAX_SKEW: u64 = 1_000_000;
 
 /// The answers of one round.
 pub(crate) struct Survey {
     began: Instant,
-    /// A lower bound for each calendar at `began`, in µs since 1970.
+    /// A lower bound for each wall clock at `began`, in µs since 1970.
     pub(crate) clocks: BTreeMap<NodeId, u64>,
     /// Those that cannot read format 2.
     pub(crate) old: Vec<NodeId>,
@@ -69,7 +69,7 @@ impl Survey {
         survey
     }
 
-    /// The lower median of the calendars. `None` if other voters exist, and nobody has answered.
+    /// The lower median of the wall clocks. `None` if other voters exist, and nobody has answered.
     pub(crate) fn median(&self, members: &Membership) -> Option<u64> {
         debug_assert!(!self.clocks.is_empty(), "the own calendar counts");
         let mut clocks = Vec::from_iter(self.clocks.values().copied());

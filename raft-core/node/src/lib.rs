@@ -57,9 +57,9 @@
 //!
 //! # Members
 //!
-//! [`Config::new`] lists the founders of the cluster. Keep that list for every start, even if the
-//! members change: use [`Node::change_membership`] for that, and [`Config::joining`] for a member
-//! that was added later.
+//! [`Config::new`] lists the initial members (founders). Keep that list for every start, even if
+//! the members change: use [`Node::change_membership`] for that, and [`Config::joining`] for a
+//! member that was added later.
 //!
 //! The members recognise each other's cluster and disk before they exchange anything else. They end
 //! a node with [`Fault::Rejected`] if
@@ -72,8 +72,6 @@
 //! A cluster gets a random [id](Status::cluster) before its first election. An address that leads
 //! to another cluster harms neither: the nodes ignore each other, and log it. In production, set
 //! [`Founding::All`]. [`admission`](quorate_raft_core::admission) has the rules and their limits.
-//! Beside a member of 0.1.0, they need a transport that [reports new
-//! connections](Transport::report_new_connections), as TCP does without a [`Host`] or a `Mux`.
 //!
 //! To replace member 2, whose disk is lost, by member 4:
 //!
@@ -87,7 +85,7 @@
 //! # Backups
 //!
 //! Back up the state, not the directory: export it in a [`Node::read`] with
-//! [`ReadLevel::Linearizable`]. To restore it, found a new cluster on empty directories, and
+//! [`ReadLevel::Linearizable`]. To restore it, bootstrap a new cluster on empty directories, and
 //! propose the data to it. Give the new cluster another id in its transport, so that old members
 //! cannot reach it.
 //!
@@ -106,7 +104,7 @@
 //! command does, read [`changing_code`].
 //!
 //! Members with different versions of this crate understand each other. A new version opens the
-//! directories of all older ones. An old one may refuse the directory of a newer one. To go back
+//! directories of all older ones. An old one may refuse the directory of a newer one. To roll back
 //! then, replace the member.
 //!
 //! # Failures

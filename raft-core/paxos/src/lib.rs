@@ -1,3 +1,5 @@
+//! [reference]: #costs
+//!
 #![doc = include_str!("../README.md")]
 //!
 //! # Driving the machine
@@ -6,6 +8,29 @@
 //! [`Machine`](quorate_transport::Machine) until all three are empty, in any order. You may write
 //! and send at your own pace: a message that depends on a write comes out only once the write is
 //! confirmed.
+//!
+//! # Costs
+//!
+//! The table is for three nodes, one of which is the caller's own.
+//!
+//! | | message delays | disk writes in a row |
+//! |---|---:|---:|
+//! | write a record | 4 | 2 |
+//! | write it again from the same node | 2 | 1 |
+//! | read it | 2 | 0 |
+//! | read it during a write, without retries | up to 6 | up to 2 |
+//! | Raft: write at the leader | 2 | 1 |
+//! | Raft: write elsewhere | 4 | 1 |
+//!
+//! So a Raft leader near the writers is as fast or faster for first writes. A record also needs
+//! several times the processor time of a log entry. The folder `benches` has the measurements.
+//!
+//! If two nodes write the same key at the same time, a write takes about one round trip more. With
+//! eight nodes, it takes several times as long. Send such writes to one node, or use Raft.
+//!
+//! A value that is a slice of a larger buffer keeps that buffer in memory, so copy it before you
+//! write it. A deleted key is removed once *all* members have answered. While a member is down,
+//! deleted keys stay until that member returns or is replaced.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 

@@ -3,8 +3,8 @@
 //!
 //! At any time, an election timeout ends, a leader loses its quorum, any message that was ever sent
 //! arrives (late or again), a client proposes or reads, a disk completes a write, a member crashes
-//! with some of its writes done and restarts, or a log is compacted. `PROOF.md` says what is left
-//! out.
+//! with some of its writes done and restarts, or a log is compacted. `docs/evidence.md` says what
+//! is left out.
 //!
 //! To search with larger bounds:
 //!

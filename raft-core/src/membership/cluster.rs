@@ -37,7 +37,7 @@ impl ClusterId {
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Lineage {
     pub(crate) id: ClusterId,
-    /// The number of recoveries since the founding.
+    /// The number of recoveries since the bootstrap.
     pub(crate) recoveries: u32,
     /// The id before the last recovery.
     pub(crate) previous: Option<ClusterId>,

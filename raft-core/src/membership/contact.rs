@@ -45,7 +45,7 @@ pub struct Contact {
     /// The member's [seat](crate::admission): the only disk whose votes and acknowledgements count.
     /// `None` while the seat is open.
     pub disk: Option<DiskId>,
-    /// Whether the member was added after the founding.
+    /// Whether the member was added after the bootstrap.
     pub has_joined: bool,
     /// The address for other members, such as `host:port`. Empty if unknown.
     pub address: String,

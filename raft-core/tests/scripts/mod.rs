@@ -9,7 +9,7 @@
 //!   role, term, leader, commit index and match index that its output shows for a node must be
 //!   those of this core. `raft-log` and `raft-state` are compared completely, messages not at all.
 //!   A script that shows nothing to compare fails. `intended.rs` lists each value that may differ.
-//!   The test is ignored by default; `PROOF.md` has its command.
+//!   The test is ignored by default; `docs/evidence.md` has its command.
 //!
 //! Our scripts have additional commands (`read`, `read-anywhere`, `reads`, `withhold-snapshots`)
 //! and arguments (`witnesses=(3)`, `w3`, `hand-over=`).

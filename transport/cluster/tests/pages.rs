@@ -78,14 +78,16 @@ fn the_code_of_each_guide_is_in_its_example() {
     // The indentation may differ.
     let lines =
         |text: &str| -> Vec<String> { text.lines().map(str::trim).map(Into::into).collect() };
-    for (folder, guide, example) in [
-        ("raft-core/member", "EMBEDDING.md", "examples/bank.rs"),
-        ("raft-core/node", "EMBEDDING.md", "examples/tcp.rs"),
-        ("transport/sim", "TESTING.md", "examples/primary_backup.rs"),
+    for (guide, example) in [
+        ("embedding-raft.md", "raft-core/member/examples/bank.rs"),
+        ("custom-transport.md", "raft-core/node/examples/tcp.rs"),
+        (
+            "simulating-a-protocol.md",
+            "transport/sim/examples/primary_backup.rs",
+        ),
     ] {
-        let folder = root().join(folder);
-        let text = read(&folder.join(guide));
-        let code = read(&folder.join(example));
+        let text = read(&root().join("docs").join(guide));
+        let code = read(&root().join(example));
         let code = lines(&code);
         assert!(text.contains("```rust\n"), "{guide} shows no code");
         for block in text.split("```rust\n").skip(1) {

@@ -31,7 +31,11 @@ use crate::stream::Stream;
 /// not exist in any DNS. A process that only makes [calls](crate::TcpCalls) needs one for
 /// `client.prod.example`.
 ///
-/// The [crate's front page](crate#certificates) shows how to make and renew them.
+/// The [crate's front page](crate#certificates) shows how to make and renew the certificates. A
+/// node reads changed files within a second, and at [`Certificates::reload`]. If one of the paths
+/// is a pipe, only `reload` reads them again. New connections use the new certificates, and open
+/// ones go on. The log warns in the last quarter of a certificate's life, at most 14 days before it
+/// expires.
 ///
 /// ```
 /// use quorate_clocks::NodeId;
@@ -47,14 +51,14 @@ use crate::stream::Stream;
 /// ```
 #[derive(Clone, Eq, PartialEq)]
 pub struct TlsOptions {
-    /// The end of the names of all nodes: a DNS name. Clusters that share an authority need
+    /// The end of the names of all nodes: a DNS name. Clusters that share a CA need
     /// different domains, or a node of one cluster could pose as a node of the other.
     pub domain: String,
     /// This node's certificate, followed by intermediate ones, if any.
     pub certificate: PathBuf,
     /// The private key of the certificate. Only this node may be able to read it.
     pub key: PathBuf,
-    /// The certificates of the trusted authorities. To replace an authority, use both for a while.
+    /// The trusted certificate authorities (CAs). To replace a CA, use both for a while.
     pub authorities: PathBuf,
 }
 

@@ -38,7 +38,7 @@ const RECOVERY: Duration = Duration::from_secs(90);
 ///
 /// A call tries each member until [`ClientSettings::timeout`]. Like a [`Client`](crate::Client), an
 /// `Admin` stays with one cluster. It follows that cluster through a recovery, unless it misses two
-/// recoveries in a row. Members of 0.1.0 and hosts of groups refuse it.
+/// recoveries in a row. Hosts of groups refuse it.
 ///
 /// | call | with TLS | without TLS |
 /// |---|---|---|

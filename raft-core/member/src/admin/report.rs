@@ -25,7 +25,7 @@ pub struct Report {
     pub last: Position,
     pub commit: Index,
     pub applied: Index,
-    /// Sorted by id. A member that heals also lists those that only its lost entries named.
+    /// Sorted by id. A member under repair also lists those that only its lost entries named.
     pub members: Vec<Seat>,
     /// See [`Status::paused_by`](crate::Status::paused_by).
     pub paused_by: Option<NodeId>,

@@ -30,7 +30,7 @@ const DAMAGED: &str = "it is incomplete or damaged. Copy it again, or use anothe
 #[derive(Deserialize, Serialize)]
 pub(super) struct Head {
     pub(super) backup: Backup,
-    /// The member's calendar, in µs since 1970.
+    /// The member's wall clock, in µs since 1970.
     pub(super) saved_at: u64,
     pub(super) is_in_memory: bool,
     /// The name and the length of each part.

@@ -14,8 +14,9 @@ use crate::{Handles, Stored};
 ///
 /// The old cluster kept running after the backup, and so did every cluster that was restored
 /// before. The file cannot tell which numbers they used. But a cluster uses fewer than a million
-/// numbers per second, so the calendar time in microseconds is beyond all of them. Nothing is added
-/// to the time: a later restore would fall behind a cluster whose numbers are ahead of the clock.
+/// numbers per second, so the wall clock time in microseconds is beyond all of them. Nothing is
+/// added to the time: a later restore would fall behind a cluster whose numbers are ahead of the
+/// clock.
 pub fn continue_after(newest: u64, micros: u64, after: Option<u64>) -> Result<u64, u64> {
     let start = micros.max(after.unwrap_or(0));
     if start < newest {

@@ -42,7 +42,7 @@ impl<A: Stored> Groups<A> {
     /// Opens the host, and restarts all groups in its directory. Call it inside a tokio runtime
     /// with I/O and time.
     ///
-    /// [`Settings::founders`] is the table of the hosts' addresses. It founds nothing, and may
+    /// [`Settings::founders`] is the table of the hosts' addresses. It bootstraps nothing, and may
     /// differ between hosts and between starts. `join` and `replaces` must be empty, and `founding`
     /// is ignored. `tune` changes the options of every group, from the defaults of a host: an
     /// election timeout of 2 s and a heartbeat every 400 ms. All hosts need the same two times.

@@ -11,7 +11,7 @@ impl Roster {
     /// Hands over the leadership to the voter `to`, or with `None` to the one that can lead
     /// soonest. Works on any member, and returns the member that leads afterwards.
     ///
-    /// Writes wait meanwhile, for at most an election timeout. A leader of 0.1.0 refuses the call.
+    /// Writes wait meanwhile, for at most an election timeout.
     pub async fn transfer(&self, to: Option<NodeId>) -> Result<NodeId, Error> {
         self.transfer_from(self.leader().await?, to).await
     }

@@ -20,8 +20,8 @@ use crate::replica::Replica;
 use crate::{Error, Handles, InitMode, Member, Settings, Stored};
 
 impl<A: Stored> Member<A> {
-    /// Like [`start`](Self::start), but a new cluster begins with the state `first`, for example
-    /// with the data of another system.
+    /// Starts a member whose new cluster begins with the state `first`, for example with the data
+    /// of another system. Without such data, use [`start`](Self::start).
     ///
     /// Call it on all members. The cluster gets the value of the member with the lowest id, when
     /// [`Admin::init`](crate::Admin::init) creates it. A member that has data or finds a cluster

@@ -111,7 +111,7 @@ async fn recorded() {
     let docs = [
         include_str!("../../src/lib.rs"),
         include_str!("../../../node/src/lib.rs"),
-        include_str!("../../../../transport/tcp/README.md"),
+        include_str!("../../../../transport/tcp/src/lib.rs"),
     ]
     .concat();
     for series in SERIES.lock().unwrap().keys() {

@@ -27,7 +27,7 @@ pub type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 pub trait Env: Debug + Send + Sync {
     /// The time of the monotonic clock.
     fn now(&self) -> Instant;
-    /// The time of the calendar.
+    /// The time of the wall clock.
     fn wall(&self) -> WallTime;
     /// The clock behind [`now`](Self::now). In a simulation, the two are unrelated.
     fn clock(&self) -> SystemClock;

@@ -193,7 +193,7 @@ impl Host {
     /// A new member is durable after the next [`sync`](Self::sync), or before it votes. Until then,
     /// a crash can take it out of [`groups`](Self::groups).
     ///
-    /// After [`remove`](Self::remove), founding the group here again fails
+    /// After [`remove`](Self::remove), bootstrapping the group here again fails
     /// with [`StartError::Removed`]: the group may live on other hosts.
     ///
     /// The call reads the group's part of the log, and restores its state. The member runs until
@@ -208,8 +208,8 @@ impl Host {
         self.with_open(|open| open.start(open.log.group(group)?, founders, state))?
     }
 
-    /// Founds a group with this host as its only member, and with `first` as its state. Then add
-    /// the other members: each receives `first` as a snapshot, at any size. `state` is an empty
+    /// Bootstraps a group with this host as its only member, and with `first` as its state. Then
+    /// add the other members: each receives `first` as a snapshot, at any size. `state` is an empty
     /// state, as in [`group`](Self::group), which also starts the member from then on.
     ///
     /// For a [`Durable`](crate::Durable), `first` is a state that you have opened in a directory of
@@ -217,8 +217,8 @@ impl Host {
     /// [copied](crate::DurableStateMachine::copy). Delete that directory afterwards.
     ///
     /// The call blocks until the group is durable. After a crash, the group is there completely or
-    /// not at all. If this host has founded the group before, the call starts that member and drops
-    /// `first`. Found each id on one host only.
+    /// not at all. If this host has bootstrapped the group before, the call starts that member and
+    /// drops `first`. Bootstrap each id on one host only.
     pub fn found<S: Replicated>(
         &self,
         group: GroupId,

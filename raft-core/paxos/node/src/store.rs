@@ -2,7 +2,7 @@
 //!
 //! Times count for how long nodes have had the file open, in nanoseconds. After a restart, they
 //! continue from the newest write. So they are never ahead of the time that has really passed,
-//! whatever the calendar shows.
+//! whatever the wall clock shows.
 
 use std::fmt::Debug;
 use std::io;

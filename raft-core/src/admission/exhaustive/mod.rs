@@ -2,7 +2,7 @@
 //!
 //! All disks run at once, and a message for an id can reach either of its disks. The advice of
 //! admission is as bad as it can be: every disk is invited, none is stopped, and each gets entries.
-//! So only the rules keep the cluster safe. `PROOF.md` lists the bounds.
+//! So only the rules keep the cluster safe. `docs/evidence.md` lists the bounds.
 
 mod disk;
 mod world;
