@@ -59,9 +59,9 @@ impl CellError {
         }
     }
 
-    /// Whether retries fail until somebody changes the program or the store: a table or a right is
-    /// missing, the password is wrong, or the value is too large. Errors that a restart or a
-    /// failover causes are not permanent.
+    /// Whether retries fail until somebody changes the program or the store: a table or a
+    /// permission is missing, the password is wrong, or the value is too large. Errors that a
+    /// restart or a failover causes are not permanent.
     ///
     /// A permanent error is [`Unknown`](Self::Unknown) if an earlier copy may have been done.
     pub fn is_permanent(&self) -> bool {

@@ -3,7 +3,24 @@
 //!
 #![doc = include_str!("../README.md")]
 //!
-#![doc = include_str!("../LOST_WRITES.md")]
+//! ## When a store loses writes
+//!
+//! A store that loses acknowledged writes returns to earlier values and versions. A lease can then
+//! have two holders, and the work of a lost key runs again. **If that costs money, keep the key and
+//! the fence in the database of your data, and in the same backup.** The guide
+//! `docs/locks-and-keys.md` lists the events that lose writes in each store, and the guarantees
+//! that remain. These are the details:
+//!
+//! - The old holder of a lease normally stops at its next renewal. After a restore of etcd or
+//!   Kubernetes, versions repeat, so that renewal can instead overwrite the new grant.
+//! - Fencing tokens still grow if the clock is past the lost tokens, and the request starts after
+//!   the loss. A token is at least the time in microseconds: the store's, or else the caller's.
+//! - If that clock is behind, tokens can repeat or go back. A fence that survived then refuses the
+//!   rightful holder (`FenceError::Stale`) until the clock has caught up. A fence that compares
+//!   only tokens can admit both holders.
+//! - An attempt whose key is lost records its answer again, if it ends before a retry arrives. If
+//!   only the answer is lost, the key is in doubt.
+//! - Attempt tokens grow if the clock is past the lost ones.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod clock;

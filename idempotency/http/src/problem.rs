@@ -229,8 +229,8 @@ mod tests {
                     assert!((1..=4).contains(&delay.as_secs()), "{delay:?}");
                 }
                 let name = format!("`{}`", headers[IDEMPOTENT_PROBLEM].to_str().unwrap());
-                let mut rows = include_str!("../README.md").lines();
-                let row = rows.find(|row| row.starts_with("| `") && row.contains(&name));
+                let mut rows = include_str!("lib.rs").lines();
+                let row = rows.find(|row| row.starts_with("//! | `") && row.contains(&name));
                 let cells: Vec<_> = row.expect(&name).split('|').collect();
                 assert!(cells[2].contains(problem.status().as_str()) || of_grpc.contains(&problem));
                 assert!(

@@ -31,7 +31,7 @@ pub const IDEMPOTENT_OMITTED: HeaderName = HeaderName::from_static("idempotent-o
 const VERSION: u8 = 1;
 
 /// The headers and trailers that are recorded, since they describe the answer. All others may be
-/// secrets, such as `Set-Cookie`. The README lists these.
+/// secrets, such as `Set-Cookie`. The crate's docs list these.
 const KEPT: [&str; 19] = [
     "cache-control",
     "content-disposition",
@@ -311,10 +311,10 @@ mod tests {
     }
 
     #[test]
-    fn the_readme_lists_the_headers_that_are_kept() {
+    fn the_docs_list_the_headers_that_are_kept() {
         for name in KEPT {
             let quoted = format!("`{name}`");
-            assert!(include_str!("../README.md").contains(&quoted), "{name}");
+            assert!(include_str!("lib.rs").contains(&quoted), "{name}");
         }
     }
 }

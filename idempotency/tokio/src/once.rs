@@ -24,6 +24,27 @@ const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
 
 /// Runs work once for each key, among all processes that share a store.
 ///
+/// Create it with [`new`](Self::new), and run work with [`call`](Self::call). Use
+/// [`spawn`](Self::spawn) in the handler of a server, [`admit_in`](Self::admit_in) for a message
+/// whose effects are in one transaction, and [`every`](Self::every) for a cron job.
+///
+/// ```
+/// use quorate_cells::MemoryCells;
+/// use quorate_idempotency_tokio::{Key, Once};
+///
+/// # async fn charge(cents: u64) -> std::io::Result<u64> { Ok(cents) }
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let once = Once::new(MemoryCells::new()); // or `PgCells`, `RedisCells`, ...
+/// let key = Key::new("#payments", "4711")?;
+/// let cents = 900;
+/// let first = once.call(&key, &cents, |_| charge(cents)).await?;
+/// let retry = once.call(&key, &cents, |_| charge(cents)).await?; // does not charge again
+/// assert_eq!(first, retry);
+/// # Ok(())
+/// # }
+/// ```
+///
 /// Clones share the store and know each other's running attempts. Their settings can differ.
 #[derive(Clone)]
 pub struct Once {
@@ -77,7 +98,7 @@ pub(crate) enum Ended<T, E> {
 }
 
 impl Once {
-    /// Keeps its records in `store`.
+    /// Creates a `Once` that keeps its keys in `store`. All processes must use the same store.
     pub fn new(store: impl CellStore + 'static) -> Self {
         register();
         Self {
@@ -128,10 +149,10 @@ impl Once {
     }
 
     /// Runs the work again if its key is in doubt. By default the call returns
-    /// [`Outcome::InDoubt`].
+    /// [`InDoubt`](crate::CallError::InDoubt).
     ///
     /// Use this only if the work may run twice: because all its effects are in the transaction of
-    /// [`Run::record_in`], or because it checks [`Run::in_doubt`].
+    /// [`Run::record_result_in`], or because it checks [`Run::in_doubt`].
     #[must_use]
     pub fn repeatable(mut self) -> Self {
         self.is_repeatable = true;
@@ -139,7 +160,7 @@ impl Once {
     }
 
     /// Lets a call wait for a running attempt, at most this long. By default it returns
-    /// [`Outcome::Busy`] at once.
+    /// [`Busy`](crate::CallError::Busy) at once.
     ///
     /// With [`repeatable`](Self::repeatable), a waiting call takes over if that attempt fails or
     /// crashes. The calls that wait for one key share one load every 100 ms. At most 1,000 calls
@@ -170,10 +191,36 @@ impl Once {
         (self.longest_run.unwrap_or(LONG_RUN)).min(self.keys.policy.abandoned)
     }
 
-    /// Runs `work` unless an earlier call with this key has done so, and records its answer.
+    /// Marks `key` as done in a transaction of the caller. Returns whether the key is new.
     ///
-    /// Prefer [`call`](Self::call), which takes your own types. Here the answer is bytes, and work
-    /// loses its key after 10 minutes unless you set [`longest_run`](Self::longest_run).
+    /// Call this first, do the work in the same transaction, and commit. The mark and the work
+    /// become durable together, so nothing is ever in doubt. Of two open transactions that mark one
+    /// key, at most one commits. The SQL stores let the second one wait for the first. It then gets
+    /// [`Mark::Duplicate`], or an error of the database at a strict isolation level. PostgreSQL
+    /// and MariaDB wait for at most 2 seconds, and then fail with an error that `is_locked`.
+    ///
+    /// A mark is kept at least as long as [`Policy::success`] says, by default 24 hours from the
+    /// first call. A duplicate that comes later may count as new. Marks are separate from the keys
+    /// of [`call`](Self::call).
+    ///
+    /// # Errors
+    ///
+    /// [`Store`](OnceError::Store). Roll the transaction back, and retry it.
+    pub async fn admit_in<C: ?Sized>(
+        &self,
+        store: &impl SwapIn<C>,
+        connection: &mut C,
+        key: &Key,
+    ) -> Result<Mark, OnceError> {
+        let mark = self.mark(key);
+        let is_new = is_new(key, store.swap_in_unless_locked(connection, &mark).await)?;
+        Ok(if is_new { Mark::New } else { Mark::Duplicate })
+    }
+
+    /// Use [`call`](Self::call) instead, which takes your own types. This variant records its
+    /// answer as bytes.
+    ///
+    /// The work loses its key after 10 minutes unless you set [`longest_run`](Self::longest_run).
     ///
     /// `fingerprint` stands for the arguments of the work, so that a key which is used for other
     /// arguments is noticed. Pass `Fingerprint(0)` if the key says everything.
@@ -271,37 +318,12 @@ impl Once {
         renewing(&run, attempt).await
     }
 
-    /// Marks `key` as done in a transaction of the caller. Returns whether the key is new.
+    /// Use [`admit_in`](Self::admit_in) instead. This variant writes the same marks, but returns
+    /// `false` for a duplicate.
     ///
-    /// Call this first, do the work in the same transaction, and commit. The mark and the work
-    /// become durable together, so nothing is ever in doubt. Of two open transactions that mark one
-    /// key, at most one commits. The SQL stores let the second one wait for the first. It then gets
-    /// [`Mark::Duplicate`], or an error of the database at a strict isolation level. PostgreSQL
-    /// and MariaDB wait for at most 2 seconds, and then fail with an error that `is_locked`.
-    ///
-    /// A mark is kept at least as long as [`Policy::success`] says, by default 24 hours from the
-    /// first call. A duplicate that comes later may count as new. Marks are separate from the keys
-    /// of [`run`](Self::run).
-    ///
-    /// # Errors
-    ///
-    /// [`Store`](OnceError::Store). Roll the transaction back, and retry it.
-    pub async fn admit_in<C: ?Sized>(
-        &self,
-        store: &impl SwapIn<C>,
-        connection: &mut C,
-        key: &Key,
-    ) -> Result<Mark, OnceError> {
-        let mark = self.mark(key);
-        let is_new = is_new(key, store.swap_in_unless_locked(connection, &mark).await)?;
-        Ok(if is_new { Mark::New } else { Mark::Duplicate })
-    }
-
-    /// Like [`admit_in`](Self::admit_in), with the same marks, but returns `false` for a duplicate.
-    ///
-    /// Prefer `admit_in`. The compiler does not warn about an ignored `bool`, and the work then
-    /// runs twice. And this call waits for as long as the database allows, so the duplicates of a
-    /// frozen transaction can fill your pool.
+    /// The compiler does not warn about an ignored `bool`, and the work then runs twice. This call
+    /// also waits for as long as the database allows, so the duplicates of a frozen transaction can
+    /// fill your pool.
     ///
     /// # Errors
     ///

@@ -18,11 +18,11 @@ const MAX_SLEEP: Duration = Duration::from_secs(1);
 /// since 1970.
 static LATEST: AtomicU64 = AtomicU64::new(0);
 
-/// Sleeps until the next multiple of `period` since 1970 (UTC), and returns the key of the slot
-/// that begins then.
+/// Use [`Once::every`](crate::Once::every) instead. This function only waits for the next slot, and
+/// returns its key.
 ///
-/// Prefer [`Once::every`](crate::Once::every). With this call, a new process does not finish the
-/// current slot, and the runs of two slots can overlap.
+/// A slot begins at each multiple of `period` since 1970 (UTC). With this call, a new process does
+/// not finish the current slot, and the runs of two slots can overlap.
 ///
 /// All processes get the same key for a slot, so [`Once::run`](crate::Once::run) lets one of them
 /// do the job. The key has the scope `#slot`, and a name such as `report@1798369200`, with the

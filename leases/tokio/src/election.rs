@@ -1,4 +1,4 @@
-//! Elections: work that runs on one process at a time.
+//! Leader election: work that runs on one process at a time.
 
 use std::fmt::Display;
 
@@ -9,7 +9,8 @@ use tracing::warn;
 use crate::{Lease, LeaseError, Leases, Term};
 
 impl Leases {
-    /// Runs `work` on one process at a time, of all those that use this name, until `stop` ends.
+    /// Leader election: runs `work` on one process at a time, of all those that use this name,
+    /// until `stop` ends.
     ///
     /// Each time this process becomes the leader, a clone of `work` is called with the new
     /// [`Term`]. So a variable that an `async move` closure changes starts over in each term. The
@@ -94,8 +95,8 @@ impl Leases {
         ended
     }
 
-    /// Like [`lead_until`](Self::lead_until) without a stop, but returns the first result of
-    /// `work`, also an error. Prefer `lead_until` in a service.
+    /// Use [`lead_until`](Self::lead_until) instead. This variant has no stop signal, and returns
+    /// the first result of `work`, also an error.
     ///
     /// Dropping the future drops the work, and then releases the lease in the background. If the
     /// process exits first, nobody leads until the lease has expired.

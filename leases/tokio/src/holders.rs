@@ -61,8 +61,8 @@ impl Leases {
     /// # Errors
     ///
     /// [`LeaseError`] if the name is empty or longer than 255 bytes, if the cell is unreadable, or
-    /// if the store gives no answer for as long as a lease lasts. A missing table or right ends
-    /// the call at once.
+    /// if the store gives no answer for as long as a lease lasts. A missing table or permission
+    /// fails immediately.
     pub async fn holder(&self, name: &str) -> Result<Option<Holder>, LeaseError> {
         let cell = checked_table(self, name)?;
         let driver = self.driver.failing_fast();
@@ -111,7 +111,7 @@ impl Leases {
     ///
     /// The holder [loses](crate::Term::lost) the lease at its next renewal. It may work until then,
     /// so the lease is not free at once: the owner `(revoked)` holds it for the time that was left.
-    /// After that anybody can acquire it, the old holder too.
+    /// After that anybody can acquire it, also the old holder, whose `lead_until` competes again.
     ///
     /// Returns `true` if the grant is revoked, also by an earlier call whose time still runs.
     /// Returns `false`, and changes nothing, if the lease is free or has another token.

@@ -21,11 +21,27 @@ use crate::{Lease, LeaseError, events};
 const DEFAULT_TTL: Duration = Duration::from_secs(10);
 const DEFAULT_KEEP_UNUSED: Duration = Duration::from_secs(30 * 86_400);
 
-/// Acquires leases whose records are in a store. Create one for the process, and clone it.
+/// Distributed locks and leader election in a store. Create one for the process, and clone it.
 ///
-/// The thread that renews the leases runs until the process ends, because the program may still use
-/// connections that the store has opened there. A later `Leases` reuses the thread. A process has
-/// at most 16 such threads: further values share them, so a store must not block its thread.
+/// Use [`acquire`](Self::acquire) to lock one piece of work, and [`lead_until`](Self::lead_until)
+/// for leader election. Each lock is a [`Lease`], which is renewed in the background and expires if
+/// its holder dies.
+///
+/// ```
+/// use quorate_cells::MemoryCells;
+/// use quorate_leases_tokio::Leases;
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let leases = Leases::new(MemoryCells::new()); // or `PgCells`, `RedisCells`, ...
+/// let lease = leases.acquire("invoices").await?;
+///
+/// // The work is dropped if the lease is lost. Send the token with each write.
+/// lease.run_while_held(async { println!("writing with {}", lease.token()) }).await?;
+/// lease.release().await;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone)]
 pub struct Leases {
     /// Remembers how long each cell has been unchanged. Without a store clock, that is how a dead
@@ -44,17 +60,66 @@ type RaiseFence =
     dyn Fn(String, FencingToken) -> BoxFuture<'static, Result<(), Source>> + Send + Sync;
 
 impl Leases {
-    /// Leases in `store`, which a separate thread renews.
+    /// Keeps leases in `store`, and renews them on a separate thread.
     ///
     /// A connection that the program shares with other work can be busy when a lease must be
     /// renewed. Give the leases a connection or a small pool of their own, and open it with
     /// [`connect`](Self::connect).
+    ///
+    /// The thread runs until the process exits, because the program may still use connections that
+    /// the store has opened there. A later `Leases` reuses the thread. A process has at most 16
+    /// such threads, and further values share them, so a store must not block its thread.
     ///
     /// # Panics
     ///
     /// Panics if the operating system cannot start a thread.
     pub fn new(store: impl CellStore + 'static) -> Self {
         Self::of_this_process(store, Renewals::on_own_thread())
+    }
+
+    /// Acquires a lease, and waits while somebody else holds it. Drop the future to stop waiting.
+    ///
+    /// A release wakes the request of this process that has waited longest, also one of another
+    /// `Leases`. Other processes [poll](Self::with_poll), and have no queue. To let them in, a
+    /// process that has handed a lease on for ten poll times leaves it free for two. That pause
+    /// also delays leases of the same name in other stores.
+    ///
+    /// A lease is not reentrant: a task that acquires a name twice waits for itself. After one
+    /// time to live of waiting for a lease that this process holds, the call logs a warning.
+    ///
+    /// The wait is a `tracing` span `acquire` at the level `debug`, with the name.
+    ///
+    /// # Errors
+    ///
+    /// [`LeaseError`] if the name or the owner is empty or longer than 255 bytes, if the fence
+    /// cannot be raised, or if the store gives no answer at all for as long as a lease lasts. A
+    /// store that fails later is retried until it answers.
+    ///
+    /// Configuration errors (no table, no permission, a wrong password) fail immediately. After
+    /// waiting two times to live, the call retries instead, so a standby survives a password
+    /// rotation.
+    pub async fn acquire(&self, name: &str) -> Result<Lease, LeaseError> {
+        let span = tracing::debug_span!("acquire", lease = name);
+        Candidate::new(self, name).win().instrument(span).await
+    }
+
+    /// Acquires a lease, or returns `None` if somebody else holds it. Do the work only for `Some`,
+    /// and keep the lease until the work ends.
+    ///
+    /// If this process has just dropped the lease, the call waits for that release, for at most
+    /// 3 s.
+    ///
+    /// It can also wait if the store has no clock, as etcd, or if its clock went back. If the wall
+    /// clock of this process is then past the other holder's time, or far behind it, the call
+    /// watches the lease. It returns `None` after the next renewal or release, and the lease if
+    /// there is neither for the holder's time to live.
+    ///
+    /// # Errors
+    ///
+    /// As [`acquire`](Self::acquire), but a configuration error always fails immediately.
+    pub async fn try_acquire(&self, name: &str) -> Result<Option<Lease>, LeaseError> {
+        let span = tracing::debug_span!("try_acquire", lease = name);
+        self.request(name, false, None).instrument(span).await
     }
 
     /// Like [`new`](Self::new), but opens the store on the renewing thread. So the leases are
@@ -127,7 +192,7 @@ impl Leases {
     /// an hour.
     ///
     /// Each waiting request then loads its lease up to 200 times a second, so use another clone for
-    /// elections. If you raise fences in an SQL database, also call its `delete_fences` regularly.
+    /// leader election. With fences in an SQL database, also call its `delete_fences` regularly.
     #[must_use]
     pub fn for_short_locks(self) -> Self {
         self.with_poll(Duration::from_millis(5))
@@ -162,7 +227,7 @@ impl Leases {
     /// 1 to 255 bytes. The default is `PID@HOST`, or the process id alone if the name of the host
     /// is unknown.
     ///
-    /// The name gives no rights. Two holders with the same name exclude each other like any others.
+    /// The name is only for display. Two holders with the same name still exclude each other.
     #[must_use]
     pub fn with_owner(self, owner: impl Into<String>) -> Self {
         let owner = owner.into().into();
@@ -211,48 +276,6 @@ impl Leases {
             fence: Some(Arc::new(raise)),
             ..self
         }
-    }
-
-    /// Acquires a lease, and waits while somebody else holds it. To wait no longer, drop the
-    /// future.
-    ///
-    /// A release wakes the request of this process that has waited longest, also one of another
-    /// `Leases`. Other processes [poll](Self::with_poll), and have no queue. To let them in, a
-    /// process that has handed a lease on for ten poll times leaves it free for two.
-    ///
-    /// A lease is not reentrant: a task that acquires a name twice waits for itself. After one
-    /// time to live of waiting for a lease that this process holds, the call logs a warning.
-    ///
-    /// The wait is a `tracing` span `acquire` at the level `debug`, with the name.
-    ///
-    /// # Errors
-    ///
-    /// [`LeaseError`] if the name or the owner is empty or longer than 255 bytes, if the fence
-    /// cannot be raised, or if the store gives no answer at all for as long as a lease lasts. A
-    /// store that fails later is asked again until it answers. A missing table, right or password
-    /// ends the call at once, unless it has already waited twice as long as a lease lasts.
-    pub async fn acquire(&self, name: &str) -> Result<Lease, LeaseError> {
-        let span = tracing::debug_span!("acquire", lease = name);
-        Candidate::new(self, name).win().instrument(span).await
-    }
-
-    /// Acquires a lease, or returns `None` if somebody else holds it. Do the work only for `Some`,
-    /// and keep the lease until the work ends.
-    ///
-    /// If this process has just dropped the lease, the call waits for that release, for at most
-    /// 3 s.
-    ///
-    /// It can also wait if the store has no clock, as etcd, or if its clock went back. If the wall
-    /// clock of this process is then past the other holder's time, or far behind it, the call
-    /// watches the lease. It returns `None` after the next renewal or release, and the lease if
-    /// there is neither for the holder's time to live.
-    ///
-    /// # Errors
-    ///
-    /// As [`acquire`](Self::acquire), but a missing table, right or password always ends it.
-    pub async fn try_acquire(&self, name: &str) -> Result<Option<Lease>, LeaseError> {
-        let span = tracing::debug_span!("try_acquire", lease = name);
-        self.request(name, false, None).instrument(span).await
     }
 
     /// Returns `None` if somebody else holds the lease, or got it before the fence was raised.

@@ -4,8 +4,44 @@
 //! [`quorate-leases`]: quorate_leases
 //!
 #![doc = include_str!("../README.md")]
+//!
+//! ## Clocks
+//!
+//! The clocks may show different times, but their speed may be wrong by at most 600 ppm, as with
+//! NTP. If the store fails over to a server whose clock is ahead, leases end earlier by that time,
+//! and only the fence is safe. If its clock is behind, the lease of a dead holder lasts up to twice
+//! as long.
+//!
+//! A store without a clock, such as etcd, keeps all names. There, [`Leases::try_acquire`] waits for
+//! up to one time to live for the lease of a dead holder. `holder` and `list` show dead holders
+//! until they are replaced: see [`Holder::may_have_expired`].
+//!
+//! ## Events and metrics
+//!
+//! Each row is a `tracing` event with the fields `lease`, `owner` and `token`. The feature
+//! `metrics` also counts it in `quorate_lease_events_total{event}`.
+//!
+//! | `event` | level | when this process |
+//! |---|---|---|
+//! | `granted` | info | acquires a lease |
+//! | `taken_over` | info | acquires a lease that expired without a release; also counts as `granted` |
+//! | `released` | info | releases or drops a lease |
+//! | `lost` | warn | loses a lease, for example to a revocation or a silent store |
+//! | `revoked` | warn | revokes a lease |
+//!
+//! The feature adds two more metrics. Names of leases are never labels. The exporter must use
+//! `metrics` 0.25. Install it before you create `Leases`, which starts the counters and the gauge
+//! at 0.
+//!
+//! - `quorate_leases_held` is the number of leases that this process holds.
+//! - `quorate_cell_call_seconds{call,result}` is the duration of each `load`, `swap` and `list` of
+//!   the store. The result is `ok`, `conflict`, `error`, or `cancelled` if the caller stopped
+//!   waiting.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // A driver reads the clock and starts a thread.
+
+// The page of `Leases` lists its methods in the order of the modules.
+mod leases;
 
 mod cell;
 mod clock;
@@ -15,7 +51,6 @@ mod events;
 mod holders;
 mod keeper;
 mod lease;
-mod leases;
 mod lines;
 mod renewals;
 mod table;

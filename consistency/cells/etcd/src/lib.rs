@@ -2,6 +2,18 @@
 //! [lost writes]: quorate_cells#when-a-store-loses-writes
 //!
 #![doc = include_str!("../README.md")]
+//!
+//! ## Expiry and listings
+//!
+//! Cells expire with leases of etcd. Each such lease carries at most 1,000 keys, and lasts at most
+//! four times their `keep`, or 2 s.
+//!
+//! Each leader election and each restart of etcd starts the time of its leases again. If that
+//! happens more often than the leases last, cells never expire. Enable etcd's lease checkpoints in
+//! such a cluster (`--experimental-enable-lease-checkpoint` in 3.4).
+//!
+//! A listing reads 250 cells with each call. If they have more than 4 MiB together, it reads only
+//! their keys, and then loads each cell.
 
 mod keep;
 mod login;

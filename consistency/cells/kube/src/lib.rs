@@ -2,6 +2,41 @@
 //! [lost writes]: quorate_cells#when-a-store-loses-writes
 //!
 #![doc = include_str!("../README.md")]
+//!
+//! ## The client
+//!
+//! Your program chooses the oldest version of Kubernetes and the TLS stack. `kube` uses rustls by
+//! default. For OpenSSL, give it `default-features = false, features = ["client", "openssl-tls"]`.
+//!
+//! The API server does not tell the time, so deadlines follow the clock of each client: see
+//! `CellClock`.
+//!
+//! ## Errors
+//!
+//! If a permission is missing, the error names it and is permanent, so a call that has just begun
+//! fails at once. That needs `/readyz`, which every account may read by default. A refused token is
+//! retried, since tokens rotate. Kubernetes cannot limit `create` to certain objects, so with
+//! `resourceNames`, give `create` a rule of its own.
+//!
+//! A missing namespace looks empty. The first write fails, and its error names the namespace.
+//!
+//! Every failed write is `CellError::Unknown`, because `kube` itself repeats requests after 429,
+//! 503 and 504. `Leases` limits the time of each call; do the same if you call `KubeCells`
+//! directly.
+//!
+//! ## The objects
+//!
+//! - All objects have the label `app.kubernetes.io/managed-by=quorate`. `kubectl delete lease NAME`
+//!   removes the object of a name that no program uses any more.
+//! - An object's name shows the letters and digits among the first 64 bytes of the lease's name,
+//!   and 128 bits of a hash. A value has at most 128 KiB.
+//! - `HOLDER` is empty after a release. A holder that died is shown until the next one takes over.
+//!   The token is not in `spec`, because it does not fit into `leaseTransitions`; `Leases::holder`
+//!   returns it.
+//! - Labels and annotations of others are kept. Each such edit changes the version, and restarts
+//!   the wait for a dead holder's lease.
+//! - An object that has the name of a cell and other content is never overwritten. Calls for that
+//!   cell fail, and a listing skips the object with a warning.
 
 mod object;
 

@@ -60,7 +60,7 @@ impl MySqlCells {
     /// # Errors
     ///
     /// Fails if the database does not answer. If a table is missing, it also fails without the
-    /// right `create`.
+    /// permission `create`.
     pub async fn create_tables(&self) -> sqlx::Result<()> {
         // `create table if not exists` needs that right even if the table exists.
         let probe = "select 1 from quorate_cell, quorate_fence limit 0";

@@ -83,8 +83,8 @@ impl MySqlCells {
     /// refused too, so choose an `age` that no lease under the prefix reaches.
     ///
     /// The age of a token is that of `Leases`, whose tokens count microseconds since 1970. Do not
-    /// include fences with other tokens. Version 0.1.1 ignores the remaining row, so upgrade all
-    /// holders first. Where several servers take writes, the second row of each fence stays too.
+    /// include fences with other tokens. Where several servers take writes, the second row of each
+    /// fence stays too.
     ///
     /// # Errors
     ///
@@ -128,7 +128,7 @@ impl MySqlCells {
     }
 }
 
-/// The right of one lease holder to begin transactions, until a successor raises the fence.
+/// Permission for one lease holder to begin transactions, until a successor raises the fence.
 #[derive(Clone, Debug)]
 pub struct MySqlFence {
     pool: MySqlPool,

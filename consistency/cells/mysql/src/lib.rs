@@ -2,6 +2,60 @@
 //! [lost writes]: quorate_cells#when-a-store-loses-writes
 //!
 #![doc = include_str!("../README.md")]
+//!
+//! ## Set up your database
+//!
+//! - **Logging in.** `caching_sha2_password`, the default since MySQL 8, needs TLS or RSA. Enable
+//!   `tls-rustls` or `mysql-rsa` in your own dependency on `sqlx`.
+//! - **One primary.** Calls fail on a server with `read_only` or `innodb_read_only`, and close
+//!   their connection. So the pool follows a name that moves. A replica without these settings is
+//!   not noticed.
+//! - **Permissions.** A user needs `select`, `insert`, `update` and `delete` on both tables, and
+//!   `create` only while one is missing.
+//! - **Leave room** in `max_connections`. A cancelled call closes its connection, and the pool
+//!   opens another. If the call waits for a lock, its thread in the server can stay for
+//!   `innodb_lock_wait_timeout`.
+//! - **Logs.** Statements contain the keys and values. If values are secret, turn off the log
+//!   target `sqlx::query` and the server's query logs.
+//! - **Proxies** must pass several statements in one request, and send all of them to the primary.
+//!
+//! ## In your own transaction
+//!
+//! - Roll back after any error, and retry the whole transaction. A deadlock ends the transaction,
+//!   and the server commits each further statement at once. Two duplicates that wait for a third
+//!   one can deadlock when that one rolls back.
+//! - Commit soon after you record a key. A process that freezes before its commit keeps that key
+//!   locked until `wait_timeout`. Retries get `Busy` or 409 meanwhile, and `delete_expired` skips
+//!   the cell. This needs MariaDB 10.6 or MySQL 8.
+//! - A duplicate in `admit_in` waits for `innodb_lock_wait_timeout`, and fails with an error that
+//!   `is_locked`. On MariaDB, 2 s replace the default of 50 s, and further duplicates of that key
+//!   do not wait. **On MySQL, lower that setting**, or duplicates can fill your pool.
+//! - A write compares the newest cell, not your snapshot. With MariaDB's
+//!   `innodb_snapshot_isolation`, a cell that has changed since the snapshot gives error 1020
+//!   instead of a conflict.
+//! - With `autocommit = 0`, `swap_in` cannot notice that a deadlock has ended your transaction. It
+//!   writes the cell in a new transaction, without your earlier statements. A fenced transaction
+//!   notices it at `commit`.
+//! - DDL such as `create table` or `truncate` commits the transaction, also with `if not exists`.
+//!   **Never run DDL in a fenced transaction.** It frees the fence, and further DDL commits the
+//!   statements in between without the fence. `commit` then fails, but cannot undo them.
+//! - sqlx leaves a transaction open in the pool if you cancel its `begin`. The next call of this
+//!   crate on that connection commits it.
+//! - The time to keep a cell counts from before its write waits for a lock.
+//!
+//! ## Galera and Group Replication
+//!
+//! A fence also holds if several servers take writes. Only Galera is tested. Each raise checks
+//! whether the server is part of such a cluster. If so, each fenced commit also writes a second row
+//! of `quorate_fence`, which conflicts with a raise on another server.
+//!
+//! - Connect each process to one server at a time. A holder's transactions can overlap there, and
+//!   commit one after the other. On different servers they conflict, and must be retried.
+//! - Of two transactions that write one cell on different servers, as with `admit_in`, the second
+//!   one fails at its commit. Retry it.
+//! - With several writers, set `wsrep_sync_wait = 1` or `group_replication_consistency = BEFORE`.
+//!   Otherwise a server that is behind answers with old cells and fences, and can refuse the
+//!   rightful holder of a lease or key.
 
 mod cells;
 mod cluster;

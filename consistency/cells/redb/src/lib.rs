@@ -2,6 +2,24 @@
 //! [lost writes]: quorate_cells#when-a-store-loses-writes
 //!
 #![doc = include_str!("../README.md")]
+//!
+//! ## When the disk fails
+//!
+//! - `open` reads the whole file and verifies redb's checksums, so a start takes longer as the file
+//!   grows. It refuses a damaged file. Damage that happens while the file is open is not noticed
+//!   until the next `open`, and can be returned or copied before.
+//! - After a crash, damage in the newest commit looks like an interrupted write, and redb goes back
+//!   to the commit before it. That [loses writes][lost writes], as does a file from a backup.
+//! - An I/O error, such as a full disk, fails the calls that are under way. The next call opens and
+//!   checks the file again.
+//! - After such an error or a crash, the whole file is also written once more, except on Windows: a
+//!   failed fsync can leave data only in the cache of the operating system. That fills the holes of
+//!   the file, as far as there is room.
+//! - If the file is deleted or moved, or on Unix replaced, calls fail from the next write on. For
+//!   `open`, a missing or empty file is a new one.
+//! - While the disk hangs, calls wait, and so does the drop of the last clone. At most 1,280 writes
+//!   are queued. A read that needs the disk keeps one of tokio's blocking threads, also after its
+//!   caller has given up.
 #![allow(
     clippy::disallowed_methods,
     clippy::disallowed_types,

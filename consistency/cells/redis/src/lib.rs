@@ -2,6 +2,61 @@
 //! [lost writes]: quorate_cells#when-a-store-loses-writes
 //!
 #![doc = include_str!("../README.md")]
+//!
+//! ## Other ways to connect
+//!
+//! Use another constructor than `RedisCells::connect` only in these cases:
+//!
+//! | to | use |
+//! |---|---|
+//! | use a service that denies `INFO` | `RedisCells::connect_without_check` |
+//! | share a `ConnectionManager` or a `MultiplexedConnection`; both stay with a silent server | `RedisCells::new`, whose docs say what a failover does to them |
+//! | use Redis Cluster, and leave its silent primaries | `RedisCells::connect_cluster`, with the feature `cluster-async` of `redis` |
+//! | share a connection that resends commands; a `ClusterConnection` stays with a silent primary | `RedisCells::without_check` |
+//!
+//! ## Sentinel
+//!
+//! Enable the feature `sentinel` of `redis`, and ask the Sentinels for each new connection:
+//!
+//! ```rust,no_run
+//! #[tokio::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let connect = || async {
+//!         let mut sentinel = redis::sentinel::Sentinel::build(vec!["redis://localhost:26379"])?;
+//!         let primary = sentinel.async_master_for("main", None).await?;
+//!         primary.get_multiplexed_async_connection().await
+//!     };
+//!     let cells = quorate_cells_redis::RedisCells::connect(connect, "cells:").await?;
+//!     Ok(())
+//! }
+//! ```
+//!
+//! `SENTINEL FAILOVER` alone loses writes, because the old primary acknowledges them until Sentinel
+//! demotes it. A planned failover loses none with these steps:
+//!
+//! 1. Send `CLIENT PAUSE 600000 WRITE` to the primary. Wait until its `ROLE` shows every replica at
+//!    the primary's offset.
+//! 2. Send `SENTINEL FAILOVER main` to a Sentinel. Wait until it names the new primary.
+//! 3. Before the pause ends, send `REPLICAOF` with the new address to the old primary, and then
+//!    `CLIENT UNPAUSE`.
+//!
+//! ## Checks and permissions
+//!
+//! `connect` and `new` send `INFO memory` and `INFO replication` along with a call, at most once a
+//! second. That is how they notice eviction or a replica. Read-only replicas refuse every call,
+//! also without the check.
+//!
+//! In an ACL, `-@dangerous` denies `INFO`. With only `+info|memory`, the check misses a replica
+//! that takes writes. In a cluster, add `+eval`, or loading a script waits for every node.
+//!
+//! ## Listings
+//!
+//! A listing scans all keys of the database, about 500 with each call, and needs `+scan +getrange`.
+//! After a restart or a failover it starts again. Without `+info|server` it cannot notice these,
+//! and may miss cells.
+//!
+//! Redis Cluster refuses a listing, unless the prefix has a hash tag, such as `{cells}:`. The tag
+//! puts all cells on one node.
 
 mod check;
 mod cluster;

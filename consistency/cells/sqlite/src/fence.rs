@@ -91,8 +91,7 @@ impl SqliteCells {
     /// refused too, so choose an `age` that no lease under the prefix reaches.
     ///
     /// The age of a token is that of `Leases`, whose tokens count microseconds since 1970. Do not
-    /// include fences with other tokens. Version 0.1.1 ignores the remaining row, so upgrade all
-    /// holders first.
+    /// include fences with other tokens.
     ///
     /// # Errors
     ///
@@ -116,7 +115,7 @@ impl SqliteCells {
     }
 }
 
-/// The right of one lease holder to begin transactions, until a successor raises the fence.
+/// Permission for one lease holder to begin transactions, until a successor raises the fence.
 #[derive(Clone, Debug)]
 pub struct SqliteFence {
     pool: SqlitePool,

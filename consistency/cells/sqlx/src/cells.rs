@@ -47,7 +47,7 @@ enum Function {
 type Wrap = fn(String) -> String;
 
 const NO_ACTIVE_SQL_TRANSACTION: &str = "25P01";
-/// The function is gone, its schema is gone, or the role lacks a right.
+/// The function is gone, its schema is gone, or the role lacks a permission.
 const CANNOT_CALL: [&str; 3] = ["42883", "3F000", "42501"];
 
 impl PgCells {
@@ -96,7 +96,7 @@ impl PgCells {
     /// Creates the tables if they do not exist. Instances that start at the same time may all call
     /// it. If you have your own migrations, add [`sql::CREATE_TABLES`] to them instead.
     ///
-    /// It never locks or alters a table that exists, and then needs no right to create anything.
+    /// It never locks or alters a table that exists, and then needs no permission to create one.
     ///
     /// A table exists if any schema on the `search_path` has it. With the path `tenant, public` and
     /// tables in `public`, the tenant shares those tables. To give it tables of its own, use

@@ -85,8 +85,7 @@ impl PgCells {
     /// refused too, so choose an `age` that no lease under the prefix reaches.
     ///
     /// The age of a token is that of `Leases`, whose tokens count microseconds since 1970. Do not
-    /// include fences with other tokens. Version 0.1.1 ignores the remaining row, so upgrade all
-    /// holders first.
+    /// include fences with other tokens.
     ///
     /// # Errors
     ///
@@ -115,7 +114,7 @@ impl PgCells {
     }
 }
 
-/// The right of one lease holder to begin transactions, until a successor raises the fence.
+/// Permission for one lease holder to begin transactions, until a successor raises the fence.
 ///
 /// Let functions that change protected data take a [`FencedTransaction`]. Then code that forgot to
 /// raise or to check the fence does not compile:

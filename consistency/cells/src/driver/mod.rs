@@ -136,7 +136,7 @@ impl Driver {
     /// the cell to replace [is locked](CellError::is_locked).
     ///
     /// Use it until work has begun. Renewals, releases and records retry until their deadline,
-    /// because somebody may mend the store in time.
+    /// because somebody may repair the store in time.
     #[must_use]
     pub fn failing_fast(&self) -> Self {
         Self {

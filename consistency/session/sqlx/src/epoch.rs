@@ -1,4 +1,4 @@
-//! Which log a position belongs to. The README has the format.
+//! Which log a position belongs to. The crate's docs have the format.
 
 use quorate_session::session::Position;
 

@@ -1,4 +1,4 @@
-//! The events of `tracing` and the counts of `metrics`. The README lists them.
+//! The events of `tracing` and the counts of `metrics`. The crate's docs list them.
 
 use crate::status::Loss;
 

@@ -1,4 +1,105 @@
 #![doc = include_str!("../README.md")]
+//!
+//! ## Failures
+//!
+//! A lost write is reported once, with the status 409: see [`SessionError`]. The guide
+//! `docs/read-your-writes.md` covers servers that are down. These are the other events:
+//!
+//! | Event | Result |
+//! |---|---|
+//! | a standby restarts, is promoted, or follows an old primary | It serves no session whose writes it lacks. After a promotion, its connections are replaced, in case its name has moved. |
+//! | the primary does not tell its position after a write, or after any `POST` | The answer waits for `with_timeout`. The next read needs the primary. It gets `PossiblyLost` after a restart or failover, or if this process had never reached the primary. |
+//! | a failover, crash or point-in-time recovery cuts the log before the session's position | `Lost` or `PossiblyLost` |
+//! | any number of switchovers or failovers keep the session's position | No error. A process that has not seen them can answer `PossiblyLost`: see below. |
+//! | a point-in-time recovery keeps it, or a dump is restored into a new database | `PossiblyLost` |
+//! | a token is invalid or has more than 512 bytes | `PossiblyLost` |
+//! | a token is forged | It affects only the reads of its sender. No read waits for a position. |
+//!
+//! An ordinary role cannot read the history of timelines, so a process learns it from the servers.
+//! It follows a token through the failovers that it has seen. It also follows the last one before
+//! its start, while some server's last checkpoint is on the previous timeline. Otherwise, or if the
+//! new primary restarted unseen, a token within its lifetime gets `PossiblyLost`.
+//!
+//! Like PostgreSQL, a process that has seen neither of two servers tells them apart by the numbers
+//! of their timelines. Without a shared archive, two standbys that are promoted in turn can choose
+//! the same number. After a third promotion, such a process can miss a write that was lost with the
+//! first of them.
+//!
+//! A primary that goes back without a new timeline (a copied disk, or a crash with
+//! `synchronous_commit = off`) shows the loss only until its next restart. A copy of a stopped
+//! server shows it until its next checkpoint. Restore with `recovery.signal`, and rebuild the
+//! standbys. A dump that is restored into the same database counts as ordinary writes.
+//!
+//! ## Concurrent requests
+//!
+//! - Of two concurrent writes, the token that arrives last counts. It covers the other write,
+//!   unless the two answers passed each other after they left the layer. Of two concurrent
+//!   monotonic reads, the one that is answered last counts.
+//! - A standby shows a commit an instant before it reports the position. A monotonic read in that
+//!   instant can miss this commit in its token.
+//! - A `Writer` can read. A handler that also holds a `Reader` can need two connections to the
+//!   primary.
+//!
+//! ## Metrics and events
+//!
+//! The feature `metrics` adds two counters. The exporter must use `metrics` 0.25. Install it before
+//! `PgReplicas::new`.
+//!
+//! - `quorate_session_losses_total{kind}` counts the reports `lost` and `possibly_lost`, and the
+//!   doubtful tokens that had `expired`.
+//! - `quorate_session_reads_total{server,reason}` counts reads. The server is `primary`, or the
+//!   host and port of a standby.
+//!
+//! | `reason` | Meaning |
+//! |---|---|
+//! | `caught_up` | A standby served the read. With each other reason, the primary did. |
+//! | `behind` | The standby has not replayed the session's position yet. |
+//! | `lagging` | The standby exceeds `with_max_lag`. |
+//! | `down` | The standby does not answer. |
+//! | `foreign` | The standby is promoted, or is on another cluster or timeline. |
+//! | `unconfirmed` | The token is from before a failover or a restart, or the primary could not confirm the standby. |
+//! | `no_standby` | No standby is configured. |
+//!
+//! Each reported loss is also a warning of `tracing`. So is a standby that goes down, and every 5
+//! minutes one that lags, is foreign, or receives no log.
+//!
+//! ## Caches
+//!
+//! A cache stores headers too, and a stored token would replace a newer one. So the layer changes
+//! the answer:
+//!
+//! | The answer | Result |
+//! |---|---|
+//! | has a new token, in the header or a cookie | `Cache-Control: no-store` |
+//! | has no new token, and is for shared caches: `public`, `s-maxage`, or a header such as `CDN-Cache-Control` | It has no token. The client keeps its own. |
+//! | otherwise, with the header | `Vary: session-token` and `Cache-Control: private`. It repeats the token, unless you set `only_new_tokens` or call `wrote_nothing`. |
+//!
+//! A shared cache knows no sessions. With the cookie, neither does the browser's cache. So their
+//! content can be older than the user's writes.
+//!
+//! ## Round trips
+//!
+//! - A read takes no further round trip on a direct connection that has shown the session's
+//!   position. This needs the statement cache of sqlx. Otherwise it asks the standby. The first
+//!   read of a new position also asks the primary, to rule out a failover. That takes one
+//!   connection beside the primary's pool, so a busy pool delays no read on a standby. It has the
+//!   pool's options, but not its `after_connect`.
+//! - A `Writer` takes one afterwards, and at most one before. The layer takes one more at the end
+//!   of each request that can write.
+//! - PgBouncer is detected, and works in transaction and session mode. Each read then begins a
+//!   transaction, checks the position in it, and ends it in the background. Your own prepared
+//!   statements need its `max_prepared_statements`, as always with sqlx. A pool that sends no
+//!   `extra_float_digits`, or changes it with `SET`, counts as a pooler too.
+//! - Monotonic reads take one after each read.
+//!
+//! ## The token
+//!
+//! The token is a `Token` of `quorate-session` for shard 0. Its index is a position in the log, or
+//! 2^63 - 1 if that was not recorded. From the highest bit, its epoch has 24 bits that identify the
+//! database, 24 for the primary's start, and 16 for the timeline. The first two are 0 if unknown,
+//! so a bare timeline is a valid epoch. An entry for shard 1 has the time of the last change in
+//! seconds as its epoch, and a digest of the other entries as its index. The age of a token without
+//! that entry counts from the process's first sight of the new primary.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod caches;

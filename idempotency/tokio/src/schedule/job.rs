@@ -95,7 +95,8 @@ impl Once {
     /// database, or in a shared `Mutex`.
     ///
     /// Dropping the future drops running work, and the slot is retried after a lease. An idle
-    /// process loads two cells each minute.
+    /// process loads the job's two cells each minute: `schedule/NAME` and `schedule-history/NAME`.
+    /// Both have format 1, and are kept for ever.
     ///
     /// Slots have the keys of [`next_slot`](crate::next_slot), with `Fingerprint(0)`. When you
     /// switch from that call, the current slot runs again if its key is no longer kept.

@@ -126,7 +126,7 @@ impl Group {
         })
     }
 
-    /// The recipe of the README.
+    /// The recipe in the crate's docs.
     async fn cells(&self) -> RedisCells<MultiplexedConnection> {
         let connected = async || {
             let sentinels = vec![self.sentinel.url()];
