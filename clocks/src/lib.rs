@@ -1,12 +1,20 @@
+// These definitions precede those of the README, whose links lead to files.
+#![cfg_attr(
+    all(feature = "system-clock", target_has_atomic = "64"),
+    doc = "[`NodeClock`]: NodeClock"
+)]
+#![cfg_attr(
+    not(all(feature = "system-clock", target_has_atomic = "64")),
+    doc = "[`NodeClock`]: #features"
+)]
+//!
 #![doc = include_str!("../README.md")]
 //!
 //! # Which clock to use
 //!
 //! | To | Use | It cannot |
 //! |---|---|---|
-//! | measure time and set timeouts on one machine | [`Instant`] | be compared with those of other machines |
-//! | show a date to people | [`WallTime`] | order events |
-//! | order the events of all machines, close to wall time | `NodeClock`; [`HybridClock`] or [`AtomicHybridClock`] if you pass the time | find conflicts |
+//! | order the events of all machines, close to wall time | [`NodeClock`]; [`HybridClock`] or [`AtomicHybridClock`] if you pass the time | find conflicts |
 //! | do that across crashes | [`DurableHybridClock`], [`AtomicDurableHybridClock`] | start without a disk |
 //! | order events without wall clocks | [`LamportClock`] | find conflicts, or say when an event happened |
 //! | tell a newer version from a conflict | [`VersionVector`], [`VectorClock`] | stay small with thousands of writers |
@@ -18,11 +26,13 @@
 //! | know the time and its possible error | [`IntervalClock`], [`TimeSynchroniser`] to synchronise it | order events that are closer than the error |
 //! | order events even without messages between them | [`CommitWait`] | answer faster than twice the error |
 //! | detect wall clocks that jump, and duplicate node ids | [`ClockWatch`] | repair them |
+//! | measure time and set timeouts on one machine | [`Instant`] | be compared with those of other machines |
+//! | show a date to people | [`WallTime`] | order events |
 //! | keep many deadlines | [`TimingWheel`] | |
 //! | store stamps in JSON or SQL | [`PackedStamp`](PackedStamp#in-json) | |
 //! | test code that reads clocks | [`ManualClock`], [`LyingClocks`] | |
 //!
-//! [`SystemClock`] and `NodeClock` read the machine's clocks. All others are told the time, so
+//! [`SystemClock`] and [`NodeClock`] read the machine's clocks. All others are told the time, so
 //! tests and simulations run the same code as production.
 //!
 //! # Features
@@ -31,7 +41,7 @@
 //!   the crate is `no_std`.
 //! - `alloc` (enabled by `std`): everything that needs a heap. Without it, there are hybrid,
 //!   Lamport, Bloom and interval clocks.
-//! - `system-clock`: [`SystemClock`] and `NodeClock`.
+//! - `system-clock`: [`SystemClock`] and [`NodeClock`].
 //! - `serde`: `Serialize` and `Deserialize` for stamps and identities. For JSON that a browser
 //!   reads, use the module `text`.
 //!
@@ -93,8 +103,12 @@ mod wire;
 #[cfg(target_has_atomic = "64")]
 #[doc(inline)]
 pub use hybrid::AtomicHybridClock;
+#[cfg(all(feature = "system-clock", target_has_atomic = "64"))]
+#[cfg(not(all(test, loom)))]
 #[doc(inline)]
-pub use hybrid::{HybridClock, HybridStamp};
+pub use hybrid::NodeClock;
+#[doc(inline)]
+pub use hybrid::{HybridClock, HybridStamp, NodeStamp};
 pub use identity::{Actor, Incarnation, NodeId};
 pub use instant::Instant;
 #[doc(inline)]

@@ -7,9 +7,6 @@
 //!
 //! | To | Use |
 //! |---|---|
-//! | choose how fresh a read must be | [`Level`] |
-//! | choose a consistency model for an operation, and what to give up in a partition | [`choose::Policy`] |
-//! | let users read their own writes from any replica | [`session::Session`] and its token |
 //! | record what clients see | [`SharedRecorder`] for threads, [`Recorder`] without `std` |
 //! | check a history for linearizability | [`check`], with a model of your data (below) |
 //! | check a long history in steps, with progress | [`Checker`] |
@@ -21,6 +18,9 @@
 //! | draw a history with its violation | [`Picture`] |
 //! | read histories of Jepsen, Knossos, Elle, Porcupine, AWDIT or Plume | [`formats`] |
 //! | store histories as JSON lines | the module `json`, with the feature `json` |
+//! | choose how fresh a read must be | [`Level`] |
+//! | choose a consistency model for an operation, and what to give up in a partition | [`choose::Policy`] |
+//! | let users read their own writes from any replica | [`session::Session`] and its token |
 //!
 //! | Your data | Model |
 //! |---|---|
@@ -63,14 +63,18 @@ pub mod picture;
 mod sync;
 mod verdict;
 
+#[cfg(feature = "std")]
+#[doc(inline)]
+pub use history::SharedRecorder;
 #[doc(inline)]
 pub use history::{History, Operation, Outcome};
 #[doc(inline)]
 pub use linearizability::{Budget, check};
 #[doc(inline)]
-pub use model::{KeyValue, Model, Register};
+pub use model::{KeyValue, Model, Register, RegisterInput, RegisterOutput};
 #[doc(inline)]
 pub use picture::Picture;
+#[doc(no_inline)]
 pub use quorate_session::{Guarantee, Level, LevelParseError, choose, session};
 pub use verdict::{Inconclusive, Verdict};
 

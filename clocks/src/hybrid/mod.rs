@@ -1,8 +1,11 @@
 //! Hybrid logical clocks: stamps that respect cause and effect and stay close to the wall clock.
 //!
-//! Start with [`HybridClock`], or [`AtomicHybridClock`] for several threads. The algorithm is
-//! Figure 5 of S. Kulkarni, M. Demirbas, D. Madappa, B. Avva and M. Leone, "Logical Physical Clocks
-//! and Consistent Snapshots in Globally Distributed Databases", OPODIS 2014.
+//! Start with `NodeClock`, which reads the system's time and needs the feature `system-clock`. To
+//! pass the time yourself, use [`HybridClock`], or [`AtomicHybridClock`] for several threads.
+//!
+//! The algorithm is Figure 5 of S. Kulkarni, M. Demirbas, D. Madappa, B. Avva and M. Leone,
+//! "Logical Physical Clocks and Consistent Snapshots in Globally Distributed Databases", OPODIS
+//! 2014.
 
 mod advance;
 #[cfg(target_has_atomic = "64")]

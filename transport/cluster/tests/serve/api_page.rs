@@ -1,4 +1,5 @@
-//! `API.md` has the routes of the router, with their tokens and queries, and its examples are true.
+//! `docs/http-api.md` has the routes of the router, with their tokens and queries, and its examples
+//! are true.
 
 use std::collections::BTreeSet;
 use std::fs;

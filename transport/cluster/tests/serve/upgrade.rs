@@ -1,4 +1,4 @@
-//! Follows `UPGRADING.md` with two programs: that of a release, and this one.
+//! Follows `docs/upgrading.md` with two programs: that of a release, and this one.
 //! `.ci/long upgrade` runs these tests.
 
 mod load;

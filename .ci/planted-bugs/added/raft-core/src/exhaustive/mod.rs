@@ -1,5 +1,5 @@
-/// Searches small clusters exhaustively for the planted bugs. `PROOF.md` has the command and the
-/// result.
+/// Searches small clusters exhaustively for the planted bugs. `docs/evidence.md` has the command
+/// and the result.
 #[test]
 #[ignore = "takes minutes without --release"]
 fn bugs_of_the_core_are_found() {

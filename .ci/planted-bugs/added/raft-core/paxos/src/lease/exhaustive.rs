@@ -1,4 +1,4 @@
-/// `PROOF.md` has the command and the result.
+/// `docs/evidence.md` has the command and the result.
 #[test]
 fn planted_bugs_of_the_lease_are_found() {
     use quorate_clocks::planted;
