@@ -96,16 +96,16 @@ pub enum ReadError {
 /// assert_eq!(error, StartError::NotAMember { id: NodeId(9) });
 /// assert_eq!(
 ///     error.to_string(),
-///     "n9 is not among the founders; to join a running cluster, start it with `Config::joining`"
+///     "n9 is not among the initial members; to join a running cluster, start it with `Config::joining`"
 /// );
 /// ```
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
 pub enum StartError {
-    /// The log contains no membership yet, and this node is not a founder.
+    /// The log contains no membership yet, and this node is not an initial member.
     #[error(
-        "{id} is not among the founders; to join a running cluster, start it with \
+        "{id} is not among the initial members; to join a running cluster, start it with \
          `Config::joining`"
     )]
     NotAMember { id: NodeId },
@@ -273,8 +273,8 @@ pub enum ChangeError {
     },
     /// Never returned.
     #[error(
-        "{id} was a founder. To add it again, first start {unmet}, which has never reached this \
-         leader, or remove {unmet}; or add a node with a new id"
+        "{id} was an initial member. To add it again, first start {unmet}, which has never reached \
+         this leader, or remove {unmet}; or add a node with a new id"
     )]
     Unmet { id: NodeId, unmet: NodeId },
     /// A witness holds no commands, so it can never become another kind of member. No other member
@@ -428,8 +428,9 @@ pub enum Rejection {
     /// A reachable node was started with other founders. Both lists together could make two
     /// clusters. `peer` is this member itself if its disk has adopted a cluster with `theirs`.
     #[error(
-        "this member was started with the founders {ours}, but {peer} with {theirs}; use the same \
-         list on all founders, or empty its directory, and let it join the running cluster"
+        "this member was started with the initial members {ours}, but {peer} with {theirs}; use \
+         the same list on all of them, or empty its directory, and let it join the running \
+         cluster"
     )]
     OtherFounders {
         peer: NodeId,

@@ -4,7 +4,7 @@
 //! | field | bytes |
 //! |---|---|
 //! | the member's id | 8 |
-//! | the founders, as on the wire | variable |
+//! | the initial members, as on the wire | variable |
 //!
 //! Version 2 has the same fields, and says that the directory has a file [`disk`](crate::own_disk),
 //! too.
@@ -33,7 +33,7 @@ const WITH_DISK_RECORD: u32 = 2;
 /// The owner of every shared log, so that no single member starts on one.
 pub(crate) const SHARED_LOG: NodeId = NodeId(u64::MAX);
 
-/// The member that a log belongs to, and the founders of its cluster.
+/// The member that a log belongs to, and the initial members of its cluster.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct Owner {
     pub(crate) id: NodeId,
@@ -78,10 +78,11 @@ pub enum ClaimError {
         /// The member that was started.
         asked: NodeId,
     },
-    /// The cluster has other founders. Members with different founders can elect two leaders.
+    /// The cluster has other initial members. Members with different initial members can elect two
+    /// leaders.
     #[error(
-        "{id} was started with other founders ({}) than its cluster in {} has ({}). Nothing was changed. Use the original list, \
-         even if the members have changed since",
+        "{id} was started with other initial members ({}) than its cluster in {} has ({}). Nothing \
+         was changed. Use the original list, even if the members have changed since",
         named(asked),
         directory.display(),
         named(found)
@@ -113,8 +114,8 @@ impl From<StoreError> for ClaimError {
     }
 }
 
-/// Checks that a log with this owner belongs to `id`, and that `asked` are the founders of its
-/// cluster. Returns the founders.
+/// Checks that a log with this owner belongs to `id`, and that `asked` are the initial members of
+/// its cluster. Returns the initial members.
 ///
 /// If the owner is lost, the `record` of the disk has the founders. The command line must not
 /// decide: a member that has joined may run with settings that would bootstrap a new cluster.
@@ -163,8 +164,8 @@ fn named(founders: &Membership) -> String {
 }
 
 impl Log {
-    /// Checks that the log belongs to `id` and that `asked` are the founders of its cluster, and
-    /// returns the founders.
+    /// Checks that the log belongs to `id` and that `asked` are the initial members of its cluster,
+    /// and returns the initial members.
     ///
     /// An empty `asked` always matches: a member that has run before need not name its founders,
     /// and a member that joined later has none.

@@ -36,7 +36,7 @@ use crate::snapshot::ReadBack;
 use crate::{Context, Handles, Note, Settings, Stored, codec};
 
 const REPAIR_ADVICE: &str = "If the disk is sound, every member stops at this entry. Start them \
-                             with a mended program; no entry can be skipped";
+                             with a fixed program; no entry can be skipped";
 
 /// A replica before its node has started.
 #[allow(clippy::large_enum_variant, reason = "it exists only during a start")]

@@ -60,7 +60,7 @@ const USE_TLS: &str = "A member checks no tokens. Remove it, and set QUORATE_TLS
 const OF_THE_SERVICE: [Unsupported; 4] = [
     Unsupported {
         name: "QUORATE_PEER",
-        advice: "Remove it, and list all founders in QUORATE_FOUNDERS",
+        advice: "Remove it, and list all initial members in QUORATE_FOUNDERS",
     },
     Unsupported {
         name: "QUORATE_DATA_TOKEN_FILE",
@@ -98,9 +98,9 @@ const OF_THE_SERVICE: [Unsupported; 4] = [
 /// # Split brain
 ///
 /// An empty directory looks the same on the first day and after a lost volume, so some operator
-/// errors bootstrap a second cluster. The two clusters never mix, and a [`Client`](crate::Client)
-/// stays with the one that answered it first. A new client knows the right one only from
-/// [`ClientSettings::cluster_id`](crate::ClientSettings::cluster_id).
+/// errors bootstrap a second cluster (split brain). The two clusters never mix, and a
+/// [`Client`](crate::Client) stays with the one that answered it first. A new client knows the
+/// right one only from [`ClientSettings::cluster_id`](crate::ClientSettings::cluster_id).
 ///
 /// | situation | result | protection |
 /// |---|---|---|
@@ -140,8 +140,8 @@ pub struct Settings {
     /// the same ids, also after the members have changed. The addresses may change. On a directory
     /// with data, the list only gives addresses, and may also name later members.
     ///
-    /// **If the listed members all lose their disks, they bootstrap a second cluster**, even beside
-    /// later members that still have the data.
+    /// **If the listed members all lose their disks, they bootstrap a second cluster** (split
+    /// brain), even beside later members that still have the data.
     pub founders: BTreeMap<NodeId, String>,
     /// When one of the `founders` with an empty directory may bootstrap a cluster. The default is
     /// `Auto`. It replaces a value from [`tune`](Self::tune).
@@ -149,11 +149,11 @@ pub struct Settings {
     /// | value | bootstraps when these have answered that they are empty |
     /// |---|---|
     /// | `Auto` | a majority of the founders, and each further `join` address that answers within 10 s |
-    /// | `All` | all founders and all `join` addresses |
+    /// | `All` | all initial members and all `join` addresses |
     /// | `Never` | never: the member joins or waits |
     pub founding: Founding,
-    /// The seeds: the `host:port` of members, besides the founders. An empty member asks any of
-    /// them for a place. A member without a leader looks there for members that have moved.
+    /// The seeds: the `host:port` of members, besides the initial members. An empty member asks any
+    /// of them for a place. A member without a leader looks there for members that have moved.
     ///
     /// With a manual [`init`](Self::init), the seeds must lead to all members, and may include this
     /// one. A name then stands for all of its IP addresses, as that of a headless Service does.
@@ -165,8 +165,8 @@ pub struct Settings {
     /// set from the first start on. The default is false.
     ///
     /// A damaged log that cannot be repaired then moves to a folder `damaged-<number>`, and the
-    /// member starts empty, unless it is the only founder. With a manual `init`, the log moves only
-    /// when the seeds show a leader. No cluster is bootstrapped beside that folder.
+    /// member starts empty, unless it is the only initial member. With a manual `init`, the log
+    /// moves only when the seeds show a leader. No cluster is bootstrapped beside that folder.
     pub replaces_itself: bool,
     /// Whether a member with an empty directory joins as a read replica, a learner that stays one.
     /// It serves every read level and forwards writes, but never votes, and no commit waits for it.
@@ -214,16 +214,17 @@ pub struct Settings {
     /// A [backup](crate::Member::backup) with which the `founders` begin a **new cluster**. The
     /// default is `None`. With a manual `init`, use [`Init::from`](crate::Init::from) instead.
     ///
-    /// Stop the old members. Give all founders an empty directory and the same file. They wait for
-    /// each other as with [`Founding::All`]. The one with the lowest id restores the state, and the
-    /// others join it. Writes wait until a majority of the founders votes: if a disk is lost before
-    /// that, begin again. A new version waits for all founders. Keep the setting on all members
-    /// until all founders vote. A state on disk needs room for two copies meanwhile.
+    /// Stop the old members. Give all initial members an empty directory and the same file. They
+    /// wait for each other as with [`Founding::All`]. The one with the lowest id restores the
+    /// state, and the others join it. Writes wait until a majority of the initial members votes: if
+    /// a disk is lost before that, begin again. A new version waits for all initial members. Keep
+    /// the setting on all members until all initial members vote. A state on disk needs room for
+    /// two copies meanwhile.
     ///
     /// Only a member that would bootstrap a cluster reads the file. One that has data continues,
-    /// and one that finds a cluster joins it. If a cluster appears or vanishes while a founder
-    /// waits, that founder ends with [`Error::Start`]: start it again. **Remove the setting
-    /// afterwards**, or founders that have all lost their disks go back to this backup.
+    /// and one that finds a cluster joins it. If a cluster appears or vanishes while an initial
+    /// member waits, that member stops with [`Error::Start`]: start it again. **Remove the setting
+    /// afterwards**, or initial members that have all lost their disks go back to this backup.
     ///
     /// The cluster gets a new id, so old members and running clients cannot take part. The writers
     /// keep their [numbers](App::number) as of the backup. Fencing tokens continue at the wall

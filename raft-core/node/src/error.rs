@@ -295,7 +295,8 @@ pub enum StartError {
     /// The log could not be opened.
     #[error(transparent)]
     Log(#[from] quorate_raft_log::OpenError),
-    /// The log belongs to another member, or its cluster has other founders than this start names.
+    /// The log belongs to another member, or its cluster has other initial members than this start
+    /// names.
     #[error("{}{}", .0, advice(.0))]
     Claim(#[from] ClaimError),
     /// A field of [`NodeOptions`](crate::NodeOptions) is out of bounds.
@@ -365,8 +366,8 @@ pub enum StartError {
     },
     /// The member was removed from its cluster, and its directory remembers it.
     #[error(
-        "{id} was removed from its cluster, and {} remembers it. To take part again, add it as a new member with an empty \
-         directory. On a host, start it without founders",
+        "{id} was removed from its cluster, and {} remembers it. To take part again, add it as a \
+         new member with an empty directory. On a host, start it without initial members",
         directory.display()
     )]
     Removed {
@@ -386,7 +387,7 @@ pub enum StartError {
     /// The call was made outside a tokio runtime.
     #[error("a node needs tokio: start it inside a runtime")]
     NoRuntime,
-    /// The founders of a group are too many.
+    /// The initial members of a group are too many.
     #[error(transparent)]
     Founders(#[from] MembershipError),
     /// The group runs on this host.
@@ -396,7 +397,7 @@ pub enum StartError {
     #[error("the host has been shut down. Open it again")]
     HostStopped,
     /// [`Host::found`](crate::Host::found) could not save the first state.
-    #[error("cannot save the first state of {group}, so the group was not founded: {error}")]
+    #[error("cannot save the first state of {group}, so the group was not bootstrapped: {error}")]
     FirstState {
         /// The group.
         group: GroupId,
@@ -431,7 +432,7 @@ pub enum RemoveFailed {
 fn advice(refused: &ClaimError) -> &'static str {
     match refused {
         ClaimError::OtherFounders { .. } => {
-            ", or name no founders with Config::joining. To add or remove members, call \
+            ", or name no initial members with Config::joining. To add or remove members, call \
              Node::change_membership on the leader"
         }
         _ => "",
@@ -532,8 +533,8 @@ pub enum Fault {
         /// The leader's entry.
         theirs: Position,
     },
-    /// The other members do not let this one take part: it was started with other founders, on
-    /// another disk, or it was removed.
+    /// The other members do not let this one take part: it was started with other initial members,
+    /// on another disk, or it was removed.
     #[error(transparent)]
     Rejected(Rejection),
     /// A snapshot from the leader could not be restored. The leader may run another application or

@@ -36,9 +36,9 @@ const SUPERSEDED_FOR: u32 = 4;
 #[allow(missing_docs)]
 pub enum Conflict {
     #[error(
-        "there are two clusters: {peer} was started with the founders {theirs}, and this member \
-         with {ours}. They ignore each other. Decide which one stays, and let the members of the \
-         other join it with empty disks"
+        "there are two clusters: {peer} was started with the initial members {theirs}, and this \
+         member with {ours}. They ignore each other. Decide which one stays, and let the members \
+         of the other join it with empty disks"
     )]
     OtherFounders {
         peer: NodeId,

@@ -74,7 +74,7 @@ impl fmt::Display for Explanation {
                 if unaware.is_empty() {
                     f.write_str("; it waits for the leader to add it")?;
                 }
-                list(f, "; it waits for the founders", unaware)?;
+                list(f, "; it waits for the initial members", unaware)?;
             }
             Leadership::Superseded { by } => write!(
                 f,

@@ -123,8 +123,8 @@ pub enum CreateError {
         error: Box<StartError>,
     },
     #[error(
-        "cannot create {group}: its settings differ from `MultiConfig::groups`; only the founders \
-         may"
+        "cannot create {group}: its settings differ from `MultiConfig::groups`; only the initial \
+         members may"
     )]
     OtherSettings { group: GroupId },
 }

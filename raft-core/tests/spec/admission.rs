@@ -105,8 +105,8 @@ fn two_of_three_founders_are_enough_unless_founding_is_strict() {
         if is_strict {
             let now = cluster.now;
             let why = cluster.raft(1).explain(now).to_string();
-            let expected =
-                "n1 runs on a new disk, and does not vote yet; it waits for the founders n3\n";
+            let expected = "n1 runs on a new disk, and does not vote yet; it waits for the \
+                 initial members n3\n";
             assert!(why.starts_with(expected), "{why}");
         }
         cluster.boot(3, Disk::default());
@@ -133,7 +133,8 @@ fn founders_with_different_lists_refuse_to_start() {
         assert_eq!(cluster.raft(id).role(), Role::Follower);
     }
     let text = rejection(&mut cluster, 2).unwrap().to_string();
-    let expected = "this member was started with the founders voters n1 n2 n3, but n1 with voters n1 n4; use the same list";
+    let expected = "this member was started with the initial members voters n1 n2 n3, but n1 \
+                    with voters n1 n4; use the same list";
     assert!(text.starts_with(expected), "{text}");
 }
 

@@ -27,7 +27,7 @@ fn the_first_claim_fixes_the_owner_and_the_founders() {
             "{other}"
         );
         let edited = log.claim(NodeId(1), &grown).unwrap_err().to_string();
-        let start = "n1 was started with other founders (voters n1 n2 n3 n4 n5) than ";
+        let start = "n1 was started with other initial members (voters n1 n2 n3 n4 n5) than ";
         assert!(edited.starts_with(start), "{edited}");
         assert!(edited.contains("has (voters n1 n2 n3)"), "{edited}");
         // Without founders, `claim` returns the stored ones.

@@ -91,9 +91,10 @@ impl Saved {
         let newest = replica.control.token().max(self.head.saved_at);
         let token = continue_after(newest, micros, after).map_err(|start| {
             format!(
-                "its fencing tokens can reach {newest}, but new ones would continue after \
-                 {start}. They follow the calendar in microseconds. Correct the clock, or set \
-                 `restore_after` (QUORATE_RESTORE_AFTER) above all tokens that were ever given out"
+                "its fencing tokens can reach {newest}, but new ones would continue after {start}. \
+                 They follow the wall clock in microseconds. Correct the clock, or set \
+                 `restore_after` (QUORATE_RESTORE_AFTER) above all tokens that were ever given \
+                 out"
             )
         })?;
         replica.control.restore(token);

@@ -226,13 +226,13 @@ impl Directory {
         Error::Start(match (refusal, self.damage) {
             (Refusal::Damaged, Some(error)) => return Error::of_start(error.into()),
             (Refusal::OtherList, _) if content.stage != Stage::Used => format!(
-                "{data} has no data, but was first started with the founders {recorded}. Keep the \
-                 first list, or empty the directory"
+                "{data} has no data, but was first started with the initial members {recorded}. \
+                 Keep the first list, or empty the directory"
             ),
             (Refusal::OtherList, _) => format!(
-                "{data} belongs to a cluster that was founded by {recorded}, but `founders` names \
-                 {}. Keep the first list, even if the members have changed. A new member starts \
-                 with `join`. For a new cluster, use an empty directory",
+                "{data} belongs to a cluster that was bootstrapped by {recorded}, but `founders` \
+                 names {}. Keep the first list, even if the members have changed. A new member \
+                 starts with `join`. For a new cluster, use an empty directory",
                 list(&Vec::from_iter(self.settings.founders.keys().copied()))
             ),
             (refusal, _) => advice(&self.settings, refusal),
@@ -257,8 +257,8 @@ pub(super) fn advice(settings: &Settings, refusal: Refusal) -> String {
              for a new cluster, or `join` (QUORATE_JOIN) for a running one"
         ),
         Refusal::Unfinished => format!(
-            "{data} has a first state, but its cluster was never founded. Start it again with the \
-             `init` (QUORATE_INIT), `restore` (QUORATE_RESTORE) or `Member::found` of its last \
+            "{data} has a first state, but its cluster was never bootstrapped. Start it again with \
+             the `init` (QUORATE_INIT), `restore` (QUORATE_RESTORE) or `Member::found` of its last \
              start, or empty the directory"
         ),
         Refusal::SplitBrain { address } => format!(
@@ -272,8 +272,9 @@ pub(super) fn advice(settings: &Settings, refusal: Refusal) -> String {
         ),
         Refusal::FirstState(why) => why,
         Refusal::LacksFirstState { address } => format!(
-            "{address} waits to found the cluster with a first state, unlike this founder. Give \
-             all founders the same `restore` (QUORATE_RESTORE) and `founding` (QUORATE_FOUND)"
+            "{address} waits to bootstrap the cluster with a first state, unlike this member. Give \
+             all initial members the same `restore` (QUORATE_RESTORE) and `founding` \
+             (QUORATE_FOUND)"
         ),
         Refusal::ClusterAppeared => "another member has a cluster, so no backup or first state is \
              used. Start this member again to join it, or stop that cluster first"

@@ -136,8 +136,8 @@ impl Local {
             return Ok(());
         }
         Err(format!(
-            "the new cluster takes no writes until {needed} members vote. Check that all founders \
-             run and reach each other"
+            "the new cluster takes no writes until {needed} members vote. Check that all initial \
+             members run and reach each other"
         ))
     }
 }

@@ -250,7 +250,7 @@ async fn founders_wait_until_all_have_the_same_file() {
     stop(&first).await;
     assert_fails(
         Member::<OnDisk>::start(cluster.settings(1)).await,
-        "never founded",
+        "never bootstrapped",
     );
     let first = eventually("the port", async || {
         Member::start(cluster.restoring(1, "1/snapshot-of-monday"))

@@ -148,7 +148,7 @@ async fn a_command_that_stops_a_member_is_named_and_a_check_keeps_the_next_one_o
         .await
         .unwrap_err()
         .to_string();
-    for part in [&entry, "a mended program", "`App::check`"] {
+    for part in [&entry, "a fixed program", "`App::check`"] {
         assert!(why.contains(part), "{why}");
     }
 

@@ -111,7 +111,7 @@ impl<S: Replicated> Driver<'_, S> {
         } else if self.member.disk.is_healing && !is_healing(self.raft) {
             self.member.disk.is_healing = false;
             let id = self.member.id.0;
-            tracing::info!(id, "the node has healed: it takes part in elections again");
+            tracing::info!(id, "the node is repaired: it takes part in elections again");
         }
     }
 }

@@ -20,7 +20,7 @@ const WINDOW_BYTES: usize = 1 << 20;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct HostOptions {
-    /// The settings of every group. They must name no founders and no flight recorder. The
+    /// The settings of every group. They must name no initial members and no flight recorder. The
     /// snapshots over 1 MiB of all groups share
     /// [`snapshot_bytes_per_second`](NodeOptions::snapshot_bytes_per_second), and all groups share
     /// the [budgets](crate::Host#budgets). The other limits are for each group.
@@ -39,7 +39,7 @@ pub struct HostOptions {
     /// Whether leaders move until each host leads about the same share of its groups. Each group
     /// prefers its members in an order that depends on its id. A member that has led for ten
     /// election timeouts hands over to a preferred one that has caught up. In a new group, the
-    /// preferred founder does not wait for an election timeout.
+    /// preferred initial member does not wait for an election timeout.
     ///
     /// Turn it off to place leaders yourself, with
     /// [`Node::transfer_leadership`](crate::Node::transfer_leadership) or
@@ -96,8 +96,8 @@ impl HostOptions {
         let what = if self.apply_threads == 0 {
             "HostOptions::apply_threads is 0; it must be at least 1"
         } else if !self.groups.raft.founders.members().is_empty() {
-            "HostOptions::groups names founders, but each group has its own. Use Config::joining, \
-             and pass them to Host::group"
+            "HostOptions::groups names initial members, but each group has its own. Use \
+             Config::joining, and pass them to Host::group"
         } else if self.groups.flight_recorder.is_some() {
             "HostOptions::groups has a flight recorder, but only a single node can record. Set it \
              to None"

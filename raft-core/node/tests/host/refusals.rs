@@ -66,7 +66,7 @@ async fn a_group_runs_once_and_keeps_its_founders() {
     assert_says(start(&[ID]), "g7 is in use");
     assert_says(host.remove(GroupId(7)), "g7 is in use");
     node.shutdown().await.unwrap();
-    assert_says(start(&[ID, NodeId(2)]), "other founders");
+    assert_says(start(&[ID, NodeId(2)]), "other initial members");
     host.shutdown().await;
     assert_says(start(&[ID]), "has been shut down");
     assert_says(host.remove(GroupId(7)), "has been shut down");
@@ -166,5 +166,5 @@ async fn a_first_state_never_replaces_a_group() {
 
     let joiner = host.group(GroupId(2), [], Ledger::default()).unwrap();
     joiner.shutdown().await.unwrap();
-    assert_says(found(2, 10), "other founders");
+    assert_says(found(2, 10), "other initial members");
 }

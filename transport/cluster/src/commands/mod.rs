@@ -121,8 +121,8 @@ fn advice(failure: &Failure) -> &'static str {
         }
         (Failure::Redirect { .. }, _) => ". Name all members in --server or QUORATE_SERVER",
         _ if failure.needs_tls_advice() => {
-            ". Check that the address serves HTTPS with TLS 1.3. For a private authority, set \
-             --ca-file or QUORATE_CA_FILE. For a program on quorate-raft, use --raft HOST:PORT"
+            ". Check that the address serves HTTPS with TLS 1.3. For a private CA, set --ca-file \
+             or QUORATE_CA_FILE. For a program on quorate-raft, use --raft HOST:PORT"
         }
         (_, Some(ProblemKind::NoLeader)) => ". `quorate status` shows what the cluster waits for",
         _ => "",

@@ -148,7 +148,7 @@ pub(super) fn explain(failure: &Failure) -> String {
              all members in --join"
         ),
         _ if failure.needs_tls_advice() => {
-            format!("{failure}. A private authority needs --http-ca")
+            format!("{failure}. A private CA needs --http-ca")
         }
         _ if failure.problem() == Some(ProblemKind::NoLeader) => format!(
             "{failure}. If a majority has lost its data for good, run quorate members recover at \

@@ -12,9 +12,9 @@ pub(crate) const MAX_START: u64 = 9_000_000_000_000_000;
 pub(crate) enum NumberingError {
     #[error(
         "the revisions and fencing tokens of the backup reach {newest}, but those of the new \
-         cluster would continue after {start}. They continue at the calendar time in \
-         microseconds. Correct the clock of this machine, or add --after N with a number above \
-         all that the old cluster has given out, also after the backup"
+         cluster would continue after {start}. They continue at the wall clock's time in \
+         microseconds. Correct the clock of this machine, or add --after N with a number above all \
+         that the old cluster has given out, also after the backup"
     )]
     Behind { newest: u64, start: u64 },
     #[error(

@@ -35,9 +35,9 @@ pub(super) fn check(
     };
     let ours = raft.cluster.map(|id| format!("the cluster {id}"));
     let detail = format!(
-        "the request is for the cluster {}, but node {} belongs to {}. Ask another node, and \
-         check this node's data directory. If the cluster was restored or founded again on \
-         purpose, restart the client, without the old --cluster-id",
+        "the request is for the cluster {}, but node {} belongs to {}. Ask another node, and check \
+         this node's data directory. If the cluster was restored or bootstrapped again on purpose, \
+         restart the client, without the old --cluster-id",
         String::from_utf8_lossy(pinned.as_bytes()),
         app.id.0,
         ours.as_deref().unwrap_or("no cluster yet")

@@ -58,16 +58,16 @@ pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered
     }
     let lost = lost.map(|lost| lost.into_iter().map(NodeId).collect());
     let survey = survey(&app).await?;
-    // The lost members may have granted leases. Like a restore, continue at the calendar time in
+    // The lost members may have granted leases. Like a restore, continue at the wall clock time in
     // microseconds.
     let next = app.env.wall().as_nanos() / 1_000;
     let newest = app.read_local(|service, _| service.contents().last_token);
     let newest = newest.await?;
     if next <= newest {
         return Err(conflict(format!(
-            "the fencing tokens reach {newest}, but would continue at {next}, the calendar time \
-             in microseconds. Nothing was changed. Correct the clock of this node, or restore a \
-             backup with --after"
+            "the fencing tokens reach {newest}, but would continue at {next}, the wall clock's \
+             time in microseconds. Nothing was changed. Correct the clock of this node, or restore \
+             a backup with --after"
         )));
     }
     let raise = Command {

@@ -71,7 +71,7 @@ async fn a_sole_founder_that_loses_its_whole_log_waits_for_the_others_and_heals(
 
     let _others = [2, 3].map(|id| cluster.join(id, 1));
     holds(&one, "precious").await;
-    one.logs("has healed").await;
+    one.logs("the node is repaired").await;
     assert!(has_kept(&cluster.data(1), b"rubbish"));
 }
 

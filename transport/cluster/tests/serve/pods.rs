@@ -309,7 +309,7 @@ async fn two_pods_without_volumes_wait_for_a_recovery() {
             .all(|id| fs::read_to_string(log(*id)).unwrap().contains(words))
     };
     until("that both wait", || {
-        both_log("waits for the other founders")
+        both_log("waits for the other initial members")
     })
     .await;
     let waiting = Http::new(cluster.http(0));

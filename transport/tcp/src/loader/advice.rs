@@ -30,7 +30,7 @@ pub fn advice(error: &Error) -> Option<String> {
         _ if is("InvalidPurpose") => {
             format!("{error}; issue it with extendedKeyUsage=serverAuth,clientAuth")
         }
-        _ if is("CaUsedAsEndEntity") => "the certificate is that of an authority; issue one with \
+        _ if is("CaUsedAsEndEntity") => "the certificate is that of a CA; issue one with \
                                          `-addext basicConstraints=critical,CA:FALSE`"
             .to_owned(),
         _ if is("UnsupportedCertVersion") => "the certificate is X.509 version 1; issue it with a \
@@ -38,8 +38,8 @@ pub fn advice(error: &Error) -> Option<String> {
                                               only with `-copy_extensions copy`"
             .to_owned(),
         _ if is("UnsupportedSignatureAlgorithm") => format!(
-            "the signature of the certificate is not supported; sign with SHA-256 or SHA-384, by \
-             an authority whose key is {KEYS}"
+            "the signature of the certificate is not supported; sign with SHA-256 or SHA-384, by a \
+             CA whose key is {KEYS}"
         ),
         _ => return None,
     })

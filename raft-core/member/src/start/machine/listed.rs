@@ -91,8 +91,8 @@ impl Start {
             return self.check_seeds();
         }
         self.act(Action::Wait(format!(
-            "this node has no data, and waits for the other founders to tell whether the cluster \
-             exists{}",
+            "this node has no data, and waits for the other initial members to tell whether the \
+             cluster exists{}",
             failures(answers)
         )));
         self.act(self.survey(self.plan.contacts(), PAUSE));
@@ -177,8 +177,8 @@ impl Start {
     fn allow_charter(&mut self, silent: &[String]) {
         if !silent.is_empty() {
             self.act(Action::Warn(format!(
-                "the `join` addresses {} have not answered for 10 s, so this member may found a \
-                 new cluster. To wait for them, set `founding` (QUORATE_FOUND) to `all`",
+                "the `join` addresses {} have not answered for 10 s, so this member may bootstrap \
+                 a new cluster. To wait for them, set `founding` (QUORATE_FOUND) to `all`",
                 silent.join(", ")
             )));
         }

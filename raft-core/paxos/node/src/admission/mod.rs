@@ -46,7 +46,7 @@ use crate::identity::{Identity, has_lost};
 pub(crate) struct Disks {
     /// This node's disk is not admitted by rule 3. A seated disk does not need that.
     pub(crate) is_new: bool,
-    /// The other founder that this one backs, and its disk.
+    /// The other initial member that this one backs, and its disk.
     pub(crate) backs: Option<(NodeId, u64)>,
     /// One entry for each node that was ever a voter. This node has one only for its seat, or if a
     /// peer knows it on another disk.
@@ -172,7 +172,8 @@ impl Admission {
         seated(members, self.id).filter(|seat| seat.disk != self.identity.disk)
     }
 
-    /// Whether this disk is empty, and has no place in these members. A founder then never founds.
+    /// Whether this disk is empty, and has no place in these members. An initial member then never
+    /// bootstraps.
     pub(crate) fn refuses(&mut self, members: &Members) -> bool {
         let rival = self.rival_in(members).filter(|_| self.is_empty());
         if let Some(rival) = rival
@@ -256,7 +257,7 @@ impl Admission {
         true
     }
 
-    /// Whether this node is an empty founder that knows of no cluster without an id.
+    /// Whether this node is an empty initial member that knows of no cluster without an id.
     fn awaits_charter(&self) -> bool {
         let has_unnamed = self.members.all().iter().any(|id| self.is_unnamed(*id));
         self.is_empty() && self.members.epoch() == 1 && !has_unnamed
@@ -279,7 +280,7 @@ impl Admission {
         if self.is_lost() && !needs_all {
             return Err(Fault::LostDisk { id: self.id });
         }
-        // The backed founder may have written a charter with this disk.
+        // The backed initial member may have written a charter with this disk.
         let backs = self.disks.backs.filter(|_| members.epoch() == 1);
         let is_founding =
             self.awaits_charter() || backs.is_some_and(|(id, _)| !self.is_unnamed(id));
@@ -463,8 +464,8 @@ impl Admission {
         if self.awaits_charter() {
             let founding = self.founding;
             return Some(format!(
-                "has an empty disk, and waits for a cluster or for the other founders (founding: \
-                 {founding})"
+                "has an empty disk, and waits for a cluster or for the other initial members \
+                 (founding: {founding})"
             ));
         }
         if let Some(doubter) = self.doubters.first() {
