@@ -21,9 +21,9 @@ pub struct Config {
     /// **Never change this list**, even when members come and go: use
     /// [`Raft::change_membership`](crate::Raft::change_membership) for that. The list is used until
     /// the log or a snapshot names the members. If some members of a cluster of three started with
-    /// five founders, they could elect a second leader. `quorate-raft-log` saves the founders at
-    /// the first start and refuses others. With [`Raft::identify`](crate::Raft::identify), the
-    /// founders also compare their lists.
+    /// five initial members, they could elect a second leader. `quorate-raft-log` saves the initial
+    /// members at the first start and refuses others. With
+    /// [`Raft::identify`](crate::Raft::identify), the initial members also compare their lists.
     pub founders: Membership,
     /// A follower stands for election when it has not heard from a leader for one to two of these.
     /// Default: 500 ms. Minimum: twice `heartbeat_interval`.
@@ -46,9 +46,9 @@ pub struct Config {
     /// When this member bootstraps a cluster, if it is an initial member on an empty disk and has
     /// an [`Identity`](crate::Identity). Default: [`Founding::Auto`].
     pub founding: Founding,
-    /// Whether [`Founding::Auto`] also needs a majority of the *other* founders: three of three
-    /// founders, or four of five. Then a single lost disk never leads to a second cluster.
-    /// Default: false.
+    /// Whether [`Founding::Auto`] also needs a majority of the *other* initial members: three of
+    /// three initial members, or four of five. Then a single lost disk never leads to a split
+    /// brain. Default: false.
     pub strict_founding: bool,
     /// An empty disk whose id is taken or removed waits for a seat, and is not rejected. For a
     /// driver that asks for the replacement itself.
@@ -178,8 +178,8 @@ crate::saved::saved!(enum LogRegression {
 const MEMBERSHIP_BYTES: usize = 4 << 10;
 
 impl Config {
-    /// Settings for a founder of a cluster in which a majority of `voters` decides. The defaults
-    /// suit a local network.
+    /// Settings for an initial member of a cluster in which a majority of `voters` decides. The
+    /// defaults suit a local network.
     ///
     /// ```
     /// use quorate_clocks::NodeId;
@@ -211,7 +211,7 @@ impl Config {
         Self::founding(id, Membership::default())
     }
 
-    /// Settings for a founder of a cluster with any membership: with weights, learners or
+    /// Settings for an initial member of a cluster with any membership: with weights, learners or
     /// witnesses.
     pub const fn founding(id: NodeId, founders: Membership) -> Self {
         Self {

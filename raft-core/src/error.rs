@@ -425,7 +425,7 @@ pub enum MembershipError {
 #[non_exhaustive]
 #[allow(missing_docs)]
 pub enum Rejection {
-    /// A reachable node was started with other founders. Both lists together could make two
+    /// A reachable node was started with other initial members. Both lists together could make two
     /// clusters. `peer` is this member itself if its disk has adopted a cluster with `theirs`.
     #[error(
         "this member was started with the initial members {ours}, but {peer} with {theirs}; use \

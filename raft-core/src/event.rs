@@ -137,7 +137,7 @@ pub enum Event {
     /// be undone. Stay connected to removed members for a while, so that they learn of it. A newer
     /// change replaces one that was not polled.
     MembershipChanged {
-        /// The entry that sets the members; zero for the founders.
+        /// The entry that sets the members; zero for the initial members.
         index: Index,
         membership: Membership,
     },

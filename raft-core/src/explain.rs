@@ -79,8 +79,8 @@ pub enum Leadership {
     /// This member runs on a new disk, and neither votes nor acknowledges entries before the others
     /// know it.
     NotAdmitted {
-        /// The founders that do not know the disk yet. Empty for a member that joins: it waits for
-        /// the leader.
+        /// The initial members that do not know the disk yet. Empty for a member that joins: it
+        /// waits for the leader.
         unaware: Vec<NodeId>,
     },
     /// The other members do not let this one take part.

@@ -288,12 +288,12 @@ pub struct SnapshotReply {
 pub struct Introduction {
     /// The sender's disk.
     pub disk: DiskId,
-    /// The membership that admitted the sender's disk; zero for a founder. `None` while the sender
-    /// neither votes nor acknowledges entries.
+    /// The membership that admitted the sender's disk; zero for an initial member. `None` while the
+    /// sender neither votes nor acknowledges entries.
     pub admitted_since: Option<Index>,
     /// Whether the sender wants an introduction in return.
     pub wants_answer: bool,
-    /// The founders of the sender's cluster. Empty if the sender does not know them yet.
+    /// The initial members of the sender's cluster. Empty if the sender does not know them yet.
     pub founders: Membership,
     pub term: Term,
     /// The sender's address for other members. Empty if it has none to tell.
@@ -333,7 +333,7 @@ pub(crate) struct Credentials {
     pub(crate) origin: Option<Origin>,
 }
 
-/// The sender's part in the founding.
+/// The sender's part in the bootstrap.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Origin {
     /// Sent as 0, and ignored. Version 0.1.1 counts its starts here, and compares two counts only

@@ -16,7 +16,7 @@ impl Raft {
         self.log.members().current()
     }
 
-    /// The entry that set the current members; zero for the founders.
+    /// The entry that set the current members; zero for the initial members.
     pub const fn membership_index(&self) -> Index {
         self.log.members().index()
     }

@@ -40,7 +40,7 @@ pub struct Status {
     /// The last entry that is durable on this member.
     pub durable: Index,
     pub membership: Membership,
-    /// The entry that set the membership; zero for the founders.
+    /// The entry that set the membership; zero for the initial members.
     pub membership_index: Index,
     /// The successor, while the leader transfers its leadership.
     pub transferring: Option<NodeId>,
@@ -49,7 +49,7 @@ pub struct Status {
     /// Whether this member votes and acknowledges entries. One with a new disk must be
     /// [admitted](crate::admission) first.
     pub is_admitted: bool,
-    /// The founders that have not taken part yet. See [`Raft::unaware_founders`].
+    /// The initial members that have not taken part yet. See [`Raft::unaware_founders`].
     pub unaware_founders: Vec<NodeId>,
     /// Why the other members do not let this one take part.
     pub rejected: Option<Rejection>,

@@ -77,8 +77,8 @@ impl CellClock {
         }
     }
 
-    /// The earliest time that the store's clock can show when the own clock shows `own`, or `None`
-    /// if the store has not told its time.
+    /// The earliest time that the store's clock can show when the local clock shows `own`, or
+    /// `None` if the store has not told its time.
     pub fn store_time(&self, own: Instant) -> Option<Instant> {
         let answer = self.latest?;
         let then = Instant::from_nanos(answer.time.as_nanos());
@@ -115,7 +115,7 @@ impl CellClock {
         self.observed.insert(Bytes::copy_from_slice(key), seen);
     }
 
-    /// The time for the next call of the machine in the cell `key`. `wall` is the own wall clock.
+    /// The time for the next call of the machine in the cell `key`. `wall` is the local wall clock.
     /// It only counts for a cell that does not exist, in a store without a clock.
     pub fn now(&self, key: &[u8], own: Instant, wall: WallTime) -> Instant {
         let store_time = self.store_time(own);

@@ -217,7 +217,7 @@ impl Keeper {
             Err(Denied::Refused(Refusal::Held { .. })) if acquires => return Ok(false),
             Err(Denied::Doubtful(_)) => return Ok(false),
             Err(Denied::Refused(refusal)) => refusal,
-            // A holder outlasts even a permanent error, because somebody may mend it in time.
+            // A holder outlasts even a permanent error, because somebody may fix it in time.
             Err(Denied::Failed(Failure::Store(source))) if !(acquires && source.is_permanent()) => {
                 warn!(lease = %self.name, error = %source, "the store did not answer; trying again");
                 self.check_patience(source, now)?;

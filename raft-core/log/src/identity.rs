@@ -5,7 +5,7 @@
 //! | version: that of the file [`disk`](crate::own_disk) with this record, or 1 without one | 1 |
 //! | flags: 1 if a member has claimed the log, 2 if its disk is known | 1 |
 //! | flag 1: the member's id | 8 |
-//! | flag 1: the founders, as on the wire | variable |
+//! | flag 1: the initial members, as on the wire | variable |
 //! | flag 2: the [`DiskRecord`] | variable |
 //!
 //! [`Log`](crate::Log) has the files [`owner`](crate::owner) and [`disk`](crate::own_disk) instead.
@@ -99,7 +99,7 @@ impl dyn LogStore {
     ///
     /// # Errors
     ///
-    /// If the log belongs to another member, or if the cluster has other founders.
+    /// If the log belongs to another member, or if the cluster has other initial members.
     pub fn founders(&mut self, id: NodeId, asked: &Membership) -> Result<Membership, ClaimError> {
         let identity = Identity::decode(&self.identity()?)?;
         let record = identity.disk.as_ref();
@@ -113,8 +113,8 @@ impl dyn LogStore {
     ///
     /// # Errors
     ///
-    /// If the log belongs to another member, if the cluster has other founders, or if the store
-    /// fails.
+    /// If the log belongs to another member, if the cluster has other initial members, or if the
+    /// store fails.
     pub fn claim(&mut self, id: NodeId, asked: &Membership) -> Result<DiskRecord, ClaimError> {
         let disk = self.write_claim(id, asked)?;
         self.sync()?;

@@ -43,7 +43,7 @@
 //! | name | content |
 //! |---|---|
 //! | `lock` | empty; locked with `flock` while the log is open |
-//! | `owner` | the member's id and the founders of its cluster |
+//! | `owner` | the member's id and the initial members of its cluster |
 //! | `disk` | a random id of the disk, whether the member may vote on it, the disks of the other members, and in version 2 the id of the cluster |
 //! | `segment-<number>.log` | records; the numbers have no gaps |
 //! | `end` | how far the segments were durable |

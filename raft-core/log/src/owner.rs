@@ -92,9 +92,9 @@ pub enum ClaimError {
         directory: PathBuf,
         /// The member.
         id: NodeId,
-        /// The founders in the log. Empty for a member that joined later.
+        /// The initial members in the log. Empty for a member that joined later.
         found: Membership,
-        /// The founders of this start.
+        /// The initial members of this start.
         asked: Membership,
     },
     /// The file `owner` could not be written.
@@ -117,8 +117,8 @@ impl From<StoreError> for ClaimError {
 /// Checks that a log with this owner belongs to `id`, and that `asked` are the initial members of
 /// its cluster. Returns the initial members.
 ///
-/// If the owner is lost, the `record` of the disk has the founders. The command line must not
-/// decide: a member that has joined may run with settings that would bootstrap a new cluster.
+/// If the owner is lost, the `record` of the disk has the initial members. The command line must
+/// not decide: a member that has joined may run with settings that would bootstrap a new cluster.
 pub(crate) fn founders(
     owner: Option<&Owner>,
     record: Option<&DiskRecord>,
@@ -167,19 +167,19 @@ impl Log {
     /// Checks that the log belongs to `id` and that `asked` are the initial members of its cluster,
     /// and returns the initial members.
     ///
-    /// An empty `asked` always matches: a member that has run before need not name its founders,
-    /// and a member that joined later has none.
+    /// An empty `asked` always matches: a member that has run before need not name its initial
+    /// members, and a member that joined later has none.
     ///
     /// # Errors
     ///
-    /// Fails if the log belongs to another member, or if the cluster has other founders.
+    /// Fails if the log belongs to another member, or if the cluster has other initial members.
     pub fn founders(&self, id: NodeId, asked: &Membership) -> Result<Membership, ClaimError> {
         let record = self.disk_record.as_ref();
         founders(self.owner.as_ref(), record, id, asked, || self.directory())
     }
 
-    /// Like [`founders`](Self::founders), and durably writes the owner and the founders at the
-    /// first start. Call it before the member votes or acknowledges anything, and after its
+    /// Like [`founders`](Self::founders), and durably writes the owner and the initial members at
+    /// the first start. Call it before the member votes or acknowledges anything, and after its
     /// settings are checked: the owner cannot be changed.
     ///
     /// # Errors

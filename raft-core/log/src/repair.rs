@@ -215,7 +215,7 @@ fn rebuild(disk: &LockedDirectory, way: Way) -> io::Result<Option<(PathBuf, Posi
     // Otherwise each attempt would fill a short disk further.
     copied.inspect_err(|_| drop(disk.remove(&segment_name(number))))?;
     EndFile::open(disk, end)?;
-    // The start names the owner again, with the founders from the record of the disk.
+    // The start names the owner again, with the initial members from the record of the disk.
     let others = [
         (owner::FILE.name, owner.is_none()),
         (LARGE_SNAPSHOTS, start == Position::ZERO),

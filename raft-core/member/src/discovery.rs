@@ -22,7 +22,7 @@ pub(crate) struct Card {
     pub(crate) is_empty: bool,
     /// The [`App::VERSION`](crate::App::VERSION) that its state has reached, or 0 if it is busy.
     version: u32,
-    /// Identifies the first state with which this empty founder waits.
+    /// Identifies the first state with which this empty initial member waits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     first: Option<u32>,
 }

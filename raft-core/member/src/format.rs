@@ -52,7 +52,7 @@ impl Local {
     }
 
     /// The entry for a step, if the members allow it. A new cluster has a `first` state, and does
-    /// not wait for silent founders.
+    /// not wait for silent initial members.
     pub(crate) async fn format_entry(
         &self,
         encoding: Encoding,

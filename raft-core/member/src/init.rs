@@ -73,7 +73,7 @@ impl Init {
     /// [Read replicas](crate::Settings::read_replica) do not count.
     ///
     /// **Never name fewer than exist.** Nodes with data that are missing from the seeds could then
-    /// not prevent a second cluster.
+    /// not prevent a split brain.
     pub const fn nodes(nodes: u32) -> Self {
         Self {
             nodes,

@@ -70,7 +70,7 @@ impl Leader<'_> {
             needed.fetch_max(self.reached().await, Ordering::Relaxed);
             self.local.link.env.sleep(PAUSE).await;
         }
-        // A recovery can lose the newest markers, so tokens also follow the calendar.
+        // A recovery can lose the newest markers, so tokens also follow the wall clock.
         let floor = self.local.link.micros();
         // The marker follows all entries of earlier leaders. So the state is current when the
         // marker has been applied.
@@ -87,7 +87,7 @@ impl Leader<'_> {
     }
 
     /// Switches a new cluster to format 2, and replicates this member's first state. Does nothing
-    /// if a founder answers as 0.1.0.
+    /// if an initial member answers as 0.1.0.
     async fn found(&self) {
         let mut obstacle: Option<String> = None;
         while !self.local.knows(Format::Released) {

@@ -111,7 +111,8 @@ impl Local {
         }
     }
 
-    /// The members, and their addresses. A new cluster has not recorded those of its founders.
+    /// The members, and their addresses. A new cluster has not recorded those of its initial
+    /// members.
     pub(crate) fn members(&self) -> (Membership, BTreeMap<NodeId, String>) {
         let members = self.roster.status().raft.membership;
         let place = |id: &NodeId| {

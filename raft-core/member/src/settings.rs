@@ -319,7 +319,7 @@ impl Settings {
     /// | `QUORATE_FOUND` | `auto`, `all` or `never` | `auto` |
     /// | `QUORATE_DATA` | `/var/lib/bank` | `quorate-data/n2` |
     /// | `QUORATE_LISTEN` | `0.0.0.0:7000` | the address at which others reach this member |
-    /// | `QUORATE_ADVERTISE` | `n2:7000` | its address among the founders, or else `QUORATE_LISTEN` |
+    /// | `QUORATE_ADVERTISE` | `n2:7000` | its address in `founders`, or else `QUORATE_LISTEN` |
     /// | `QUORATE_CLUSTER` | `bank` | `quorate-raft` |
     /// | `QUORATE_HOLD_VERSION` | `1` | none |
     /// | `QUORATE_RESTORE` | `/backups/bank` | none |

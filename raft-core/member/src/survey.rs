@@ -90,8 +90,8 @@ impl Survey {
 }
 
 impl Local {
-    /// Asks the members at all their known addresses. A sole voter also asks the founders, which
-    /// may be about to join it.
+    /// Asks the members at all their known addresses. A sole voter also asks the initial members,
+    /// which may be about to join it.
     pub(crate) fn survey(
         &self,
         is_enough: fn(&Survey, &Membership) -> bool,

@@ -77,7 +77,7 @@ pub(crate) async fn bind<M: Wire + Send + 'static>(
     })
 }
 
-/// Replaces the port 0 in the own addresses.
+/// Replaces the port 0 in this member's own addresses.
 #[allow(clippy::disallowed_types, reason = "the port moves to the Raft thread")]
 async fn open_port(
     settings: &mut Settings,

@@ -1,8 +1,9 @@
 //! The environment variables `QUORATE_*`, for this crate and for the service `quorate`.
 //!
-//! An ignored variable can bootstrap a second cluster or leave a port open, so a misspelt name is
-//! an error. But the prefix is shared with Kubernetes, other commands and the user's program. So a
-//! name counts as misspelt only if it is close to the name of a setting that has no value.
+//! An ignored variable can bootstrap a second cluster (split brain) or leave a port open, so a
+//! misspelt name is an error. But the prefix is shared with Kubernetes, other commands and the
+//! user's program. So a name counts as misspelt only if it is close to the name of a setting that
+//! has no value.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -59,8 +60,8 @@ impl Variables {
         text.split_whitespace().map(str::to_owned).collect()
     }
 
-    /// The spelling of the variable for the founders that is in use. Fails if both are set, and
-    /// differ in more than their separators.
+    /// The spelling of the variable for the initial members that is in use. Fails if both are set,
+    /// and differ in more than their separators.
     pub fn name_of_founders(&self) -> Result<&'static str, String> {
         let [plural, singular] = FOUNDERS;
         match FOUNDERS.map(|name| self.list(name)) {

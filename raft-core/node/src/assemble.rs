@@ -56,7 +56,7 @@ pub(crate) fn assemble<S: Replicated>(
     // The core numbers its requests from the seed. With the seed of an earlier incarnation, it
     // would mistake late answers for answers to new requests.
     let seed = options.seed ^ env.files().random();
-    // A later start need not name the founders.
+    // A later start need not name the initial members.
     config.founders = log.founders(id, &config.founders)?;
     options.check(log.max_record_bytes(), max_message_bytes)?;
     let Opened {

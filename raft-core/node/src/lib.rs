@@ -57,14 +57,15 @@
 //!
 //! # Members
 //!
-//! [`Config::new`] lists the initial members (founders). Keep that list for every start, even if
+//! [`Config::new`] lists the initial members (`founders`). Keep that list for every start, even if
 //! the members change: use [`Node::change_membership`] for that, and [`Config::joining`] for a
 //! member that was added later.
 //!
 //! The members recognise each other's cluster and disk before they exchange anything else. They end
 //! a node with [`Fault::Rejected`] if
 //!
-//! * it is a founder, and another one was started with another list: both would elect a leader;
+//! * it is an initial member, and another one was started with another list: both would elect a
+//!   leader;
 //! * its directory is new, but the member has run before: it has forgotten its vote and the
 //!   commands that it acknowledged;
 //! * it was removed, and its leader has confirmed that.

@@ -90,7 +90,7 @@ pub struct NodeOptions {
     pub marks_diverged: bool,
     /// The version of the state machine's code. Raise it with each change after which the same
     /// commands have other results. The members compare only states of equal versions, so a rolling
-    /// upgrade is no false alarm. The default is 0.
+    /// upgrade causes no false alert. The default is 0.
     pub state_version: u32,
     /// The maximum number of open proposals. Further ones fail with
     /// [`Overloaded`](crate::ProposeFailed::Overloaded). The default is 65,536.
@@ -109,7 +109,7 @@ pub struct NodeOptions {
     pub address: String,
     /// The address at which clients reach this member. It is saved with the membership, for your
     /// own use, such as redirects. The membership of a new cluster gets the addresses once all
-    /// founders have reached a leader. At most 255 bytes. The default is empty.
+    /// initial members have reached a leader. At most 255 bytes. The default is empty.
     pub client_address: String,
     /// Records the last calls of the Raft core, to replay them after a failure. The default is
     /// `None`.

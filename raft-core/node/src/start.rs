@@ -27,9 +27,9 @@ impl<S: Replicated> Node<S> {
     /// docs](crate) have an example. For other settings of the log, use [`start`](Self::start).
     ///
     /// The same call is right for the first start and for every later one. The directory stores the
-    /// id of the member and the founders of its cluster. Later starts must name the same founders,
-    /// or none with [`Config::joining`](quorate_raft_core::Config::joining), even if the members
-    /// have changed since. To change the members, use
+    /// id of the member and the initial members of its cluster. Later starts must name the same
+    /// initial members, or none with [`Config::joining`](quorate_raft_core::Config::joining), even
+    /// if the members have changed since. To change the members, use
     /// [`change_membership`](Self::change_membership).
     ///
     /// If the directory is empty although the member has run before, for example because a volume

@@ -36,8 +36,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// Settings for one of the founders, a majority of which decides. The defaults suit a local
-    /// network.
+    /// Settings for one of the initial members (`founders`), a majority of which decides. The
+    /// defaults suit a local network.
     ///
     /// For weights or zones, set [`founders`](Self::founders).
     pub fn new(id: NodeId, founders: impl IntoIterator<Item = NodeId>) -> Self {
@@ -81,7 +81,7 @@ impl Config {
     }
 }
 
-/// Too many founders are cut to one more than `Paxos::new` accepts.
+/// Too many initial members are cut to one more than `Paxos::new` accepts.
 fn majority(founders: impl IntoIterator<Item = NodeId>) -> QuorumSet {
     let founders: BTreeSet<NodeId> = founders.into_iter().collect();
     let founders = founders.into_iter().take(Members::MAX + 1);

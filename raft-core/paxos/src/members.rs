@@ -106,8 +106,8 @@ impl Members {
         }
     }
 
-    /// The number of the epoch. The founders have epoch 1, and a node that has not joined yet has
-    /// epoch 0.
+    /// The number of the epoch. The initial members have epoch 1, and a node that has not joined
+    /// yet has epoch 0.
     pub const fn epoch(&self) -> u64 {
         self.epoch
     }

@@ -395,8 +395,8 @@ impl Paxos {
         true
     }
 
-    /// Writes the members. Every answer waits for this write, so a restart with other founders
-    /// cannot change the quorum.
+    /// Writes the members. Every answer waits for this write, so a restart with other initial
+    /// members cannot change the quorum.
     pub(crate) fn persist_members(&mut self) {
         let members = Record::Members(Box::new(self.members.clone()));
         self.members_written = self.gate.write(members);

@@ -6,8 +6,8 @@
 //! 1. A node votes only if it [`counts`](Paxos::counts). It votes only in its own epoch, so the
 //!    proposer has the same seats, and need not check them again.
 //! 2. A bound seat never changes while its voter stays a member.
-//! 3. The first seats come from the founders' *charter*. Each later epoch is chosen in the register
-//!    of the members, so two disks never get the same seat.
+//! 3. The first seats come from the initial members' *charter*. Each later epoch is chosen in the
+//!    register of the members, so two disks never get the same seat.
 //!
 //! An epoch that only binds seats copies no keys, because its quorums are those of the last one.
 

@@ -24,7 +24,7 @@ pub enum Standing {
     Unnamed,
     /// To none.
     Empty,
-    /// To none, and it lets this founder on this disk found one.
+    /// To none, and it lets this initial member on this disk bootstrap one.
     Backs(NodeId, u64),
 }
 

@@ -25,7 +25,7 @@ pub async fn run<S: DurableStateMachine<Response = u64>>(
     let [first, second, third] = [1, 2, 3].map(NodeId);
     let mut transports = Memory::mesh([first, second, third], 1_024);
 
-    // One member founds the cluster.
+    // One member bootstraps the cluster.
     let founder = Config::new(first, [first]);
     let node = start(founder.clone(), transports.remove(0))?;
     node.leader().await?;

@@ -35,7 +35,7 @@ pub(crate) fn take_step(world: &mut World<Cluster>, turn: u64) {
     let members = raft.membership();
     let is_settled = !members.is_joint() && raft.membership_index() <= raft.commit();
     if is_settled && world.process().is_growing {
-        // One node has founded the cluster. Each other node becomes a learner, then a voter.
+        // One node has bootstrapped the cluster. Each other node becomes a learner, then a voter.
         let Some(next) = world.ids().find(|id| !members.is_voter(*id)) else {
             world.process_mut().is_growing = false;
             return;
@@ -50,7 +50,7 @@ pub(crate) fn take_step(world: &mut World<Cluster>, turn: u64) {
     let Some(replacement) = world.process().replacement else {
         let mut voters = members.members().to_vec();
         voters.retain(|id| members.is_voter(*id));
-        // A founder may not have started yet.
+        // An initial member may not have started yet.
         let founders = world.process().config.founders.members();
         let newest = world.ids().chain(founders.iter().copied()).max();
         if let (true, Some(newest)) = (is_settled && voters.len() > 2, newest) {

@@ -55,7 +55,7 @@ pub(crate) struct Cluster {
     pub(crate) removed: Vec<NodeId>,
     /// Only in runs in which disks are lost.
     pub(crate) identities: Option<Identities>,
-    /// Whether one node has founded the cluster, and operators still add the others.
+    /// Whether one node has bootstrapped the cluster, and operators still add the others.
     pub(crate) is_growing: bool,
     /// The probability that a replaced node has lost its disk, in parts per million.
     pub(crate) lost_disks_ppm: u32,

@@ -25,10 +25,11 @@ pub(crate) struct Identities {
     pub(crate) stray: Option<usize>,
     /// The first cluster that a disk has adopted durably.
     cluster: Option<ClusterId>,
-    /// The first node that has founded a second cluster. The invariants cover one cluster, so the
-    /// run ends there. Other tests show that two clusters never mix.
+    /// The first node that has bootstrapped a second cluster. The invariants cover one cluster, so
+    /// the run ends there. Other tests show that two clusters never mix.
     pub(crate) founded_again: Option<NodeId>,
-    /// Founders that were removed and added again. They start without the list of founders.
+    /// Initial members that were removed and added again. They start without the list of initial
+    /// members.
     readded: BTreeSet<NodeId>,
 }
 

@@ -33,13 +33,13 @@ const EVERYTHING: [Fault; 9] = [
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Plan {
-    /// The number of founders. Their ids begin with 1.
+    /// The number of initial members. Their ids begin with 1.
     pub nodes: u64,
     /// The faults of the first phase.
     ///
     /// Raft does not tolerate [`Fault::Amnesia`] alone. With [`Fault::Churn`], members recognise
-    /// lost disks, and operators replace the members that lose them. Then some founders also start
-    /// late, replaced disks return, and clients propose on any member.
+    /// lost disks, and operators replace the members that lose them. Then some initial members also
+    /// start late, replaced disks return, and clients propose on any member.
     pub faults: Faults,
     /// A bug to plant, to see that an invariant catches it.
     pub plant: Plant,
@@ -207,7 +207,7 @@ outcome! {
     handed_over,
     /// Reads answered by members that do not lead.
     forwarded,
-    /// Runs with a witness among the founders.
+    /// Runs with a witness among the initial members.
     witnessed,
 }
 

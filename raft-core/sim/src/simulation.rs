@@ -38,7 +38,7 @@ pub(crate) struct Simulation {
     /// When the faults end.
     calm_at: Instant,
     has_leases: bool,
-    /// Founders that have not started yet, and when they do.
+    /// Initial members that have not started yet, and when they do.
     late: Vec<(Instant, NodeId)>,
     invariants: Invariants,
     leader_faults: LeaderFaults,
@@ -71,7 +71,7 @@ impl Simulation {
             if draws.below(SETTING, 7, 7, 0, 4) == 0 {
                 cluster.config.founders = Config::new(ids[0], [ids[0]]).founders;
                 cluster.is_growing = true;
-                // Members that come back then replay the log from the founding on.
+                // Members that come back then replay the log from the bootstrap on.
                 cluster.snapshot_every = u64::MAX;
             } else {
                 late = late_founders(draws, &ids);
@@ -193,7 +193,7 @@ impl Simulation {
     }
 
     /// Runs the second phase: all faults end, then a new command must be applied everywhere, and
-    /// every request must get an answer. A second cluster on lost disks ends it early.
+    /// every request must get an answer. A split brain on lost disks ends it early.
     pub(crate) fn heal(&mut self) -> Result<(), Failure> {
         self.calm();
         let end = self.world.now() + self.plan.liveness;
@@ -410,7 +410,7 @@ fn config(draws: Draws, ids: &[NodeId]) -> Config {
     config
 }
 
-/// The founders that start after the first one. Some never run while there are faults.
+/// The initial members that start after the first one. Some never run while there are faults.
 fn late_founders(draws: Draws, ids: &[NodeId]) -> Vec<(Instant, NodeId)> {
     let others = ids.iter().skip(1).copied();
     let late = others.filter(|id| draws.below(SETTING, 5, id.0, 0, 4) == 0);
@@ -419,7 +419,7 @@ fn late_founders(draws: Draws, ids: &[NodeId]) -> Vec<(Instant, NodeId)> {
         .collect()
 }
 
-/// Sometimes makes the last founder a witness.
+/// Sometimes makes the last initial member a witness.
 fn add_witness(draws: Draws, config: &mut Config) {
     let last = config.founders.members().last().copied();
     if draws.below(SETTING, 3, 3, 0, 4) == 0

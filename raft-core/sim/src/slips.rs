@@ -23,7 +23,7 @@ pub(crate) fn may_lose_disk(world: &World<Cluster>, leader: &Raft, id: NodeId) -
 }
 
 /// Stops a node and replaces its disk by an empty one. If it `joins`, an operator has done this to
-/// add the node again, and starts it without the list of founders.
+/// add the node again, and starts it without the list of initial members.
 pub(crate) fn lose_disk(world: &mut World<Cluster>, id: NodeId, joins: bool) {
     world.crash(id);
     let disk = world.disk(id).cloned().unwrap_or_default();
@@ -68,7 +68,8 @@ fn swap_disks(world: &mut World<Cluster>, at: usize) -> Option<()> {
     Some(())
 }
 
-/// Whether the run has reached a limit: founders on lost disks have founded a second cluster.
+/// Whether the run has reached a limit: initial members on lost disks have bootstrapped a second
+/// cluster.
 ///
 /// # Errors
 ///
@@ -83,7 +84,7 @@ pub(crate) fn has_second_cluster(world: &mut World<Cluster>) -> Result<bool, Fai
     let Some(id) = identities.founded_again else {
         return Ok(false);
     };
-    // Only a sole founder, or a quorum that needs no more, can found again.
+    // Only a sole initial member, or a quorum that needs no more, can bootstrap again.
     let is_exempt = config.founders.members().len() == 1
         || config.founding == Founding::Auto && !config.strict_founding;
     if !is_exempt || identities.lost.is_empty() {
@@ -119,7 +120,7 @@ mod tests {
     use crate::Plan;
     use crate::simulation::Simulation;
 
-    /// A run in which the only founder has just restarted on an empty disk.
+    /// A run in which the only initial member has just restarted on an empty disk.
     fn founder_without_its_disk() -> Simulation {
         let plan = Plan {
             faults: Faults::NONE.with(Fault::Amnesia).with(Fault::Churn),

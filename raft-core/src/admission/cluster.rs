@@ -106,7 +106,7 @@ impl Raft {
 
     /// Why a node cannot belong to this cluster. `None` also if one of the two disks is new.
     pub(super) fn stranger(&self, peer: NodeId, said: &Said) -> Option<Conflict> {
-        // An id proves more than a list of founders, which an operator may have edited.
+        // An id proves more than a list of initial members, which an operator may have edited.
         let has_same_id = said.cluster.is_some() && id(said.cluster) == id(self.claim());
         if let Some(theirs) = said.other_founders.clone().filter(|_| !has_same_id) {
             let ours = self.disk_record()?.founders.clone();

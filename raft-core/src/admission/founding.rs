@@ -1,4 +1,4 @@
-//! How empty founders agree on a charter. [`admission`](super#founding) has the steps.
+//! How empty initial members agree on a charter. [`admission`](super#founding) has the steps.
 
 use alloc::format;
 use alloc::string::String;
@@ -12,8 +12,8 @@ use super::peers::{Peer, Said};
 use crate::membership::{Lineage, Records};
 use crate::{ClusterId, Conflict, Contact, DiskId, Index, Raft, Role, Term};
 
-/// When a founder on an empty disk founds a new cluster. With any value, it joins a running cluster
-/// in which its seat is open.
+/// When an initial member on an empty disk bootstraps a new cluster. With any value, it joins a
+/// running cluster that has not yet recorded a disk for it.
 ///
 /// ```
 /// use quorate_raft_core::Founding;
@@ -24,13 +24,14 @@ use crate::{ClusterId, Conflict, Contact, DiskId, Index, Raft, Role, Term};
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 pub enum Founding {
-    /// When a quorum of the founders is empty, and the others are silent. So two of three founders
-    /// that have lost their disks found a second cluster while the third is down.
+    /// When a quorum of the initial members is empty, and the others are silent. So two of three
+    /// initial members that have lost their disks bootstrap a second cluster (split brain) while
+    /// the third is down.
     #[default]
     Auto,
-    /// When all founders are empty. Use this in production.
+    /// When all initial members are empty. Use this in production.
     All,
-    /// Never. Use this after the first start of a sole founder.
+    /// Never. Use this after the first start of a sole initial member.
     Never,
 }
 
@@ -63,9 +64,9 @@ impl FromStr for Founding {
     }
 }
 
-/// How long a new founder waits for a founder that can be reached and does not answer, in election
-/// timeouts. For one that cannot be reached it waits a single one, so that connections have time to
-/// open.
+/// How long a new initial member waits for an initial member that can be reached and does not
+/// answer, in election timeouts. For one that cannot be reached it waits a single one, so that
+/// connections have time to open.
 const PATIENCE: u32 = 10;
 
 impl Raft {
@@ -80,8 +81,8 @@ impl Raft {
         }
     }
 
-    /// The founders that have not taken part yet. Their seats are open, so the cluster survives
-    /// fewer failures than its size suggests.
+    /// The initial members that have not taken part yet. They cannot vote until a leader has seen
+    /// them once, so the cluster survives fewer failures than its size suggests.
     pub fn unaware_founders(&self) -> Vec<NodeId> {
         let Some(own) = self.admission.as_ref() else {
             return Vec::new();
@@ -98,7 +99,7 @@ impl Raft {
             .collect()
     }
 
-    /// Whether a node has been a member since the founding.
+    /// Whether a node has been a member since the bootstrap.
     pub(super) fn is_founder(&self, id: NodeId) -> bool {
         let members = self.membership();
         let has_joined = members.contact(id).is_some_and(|it| it.has_joined);
@@ -118,7 +119,7 @@ impl Raft {
         self.admission.peers().find(shows_another).map(|it| it.id)
     }
 
-    /// Whether a founder has never been seated here, and belongs to another cluster.
+    /// Whether an initial member has never been seated here, and belongs to another cluster.
     fn is_founder_elsewhere(&self, peer: &Peer) -> bool {
         self.known_disk(peer.id).is_none()
             && self.is_founder(peer.id)
@@ -145,8 +146,8 @@ impl Raft {
             && !members.was_recovered()
     }
 
-    /// The founder and the disk that may write a charter with this disk. At first that is this disk
-    /// itself. `None` if it takes no part in a founding.
+    /// The initial member and the disk that may write a charter with this disk. At first that is
+    /// this disk itself. `None` if it takes no part in a bootstrap.
     pub(super) fn backs(&self) -> Option<(NodeId, DiskId)> {
         let record = self.disk_record()?;
         let itself = (self.config.id, record.disk);
@@ -161,7 +162,7 @@ impl Raft {
             && !self.admission.heard().any(is_member)
     }
 
-    /// Takes the next step of the founding, if there is one.
+    /// Takes the next step of the bootstrap, if there is one.
     pub(super) fn continue_founding(&mut self) {
         self.discount_pause();
         if !self.is_new() || self.rejection().is_some() || self.awaits_greetings() {
@@ -189,8 +190,8 @@ impl Raft {
     }
 
     /// Whether the log begins with a given state, whose only member is this one, and has never had
-    /// a leader. This founder then founds alone, and the others join. So its driver must ask them
-    /// before it [allows](Self::set_founding) the founding.
+    /// a leader. This initial member then bootstraps alone, and the others join. So its driver must
+    /// ask them before it [allows](Self::set_founding) the bootstrap.
     pub(super) fn has_first_state(&self) -> bool {
         let is_given = self.log.members().iter().any(|(index, first)| {
             *index > Index::ZERO
@@ -211,7 +212,7 @@ impl Raft {
         }
     }
 
-    /// Whether a node may still answer that has a cluster, or another list of founders.
+    /// Whether a node may still answer that has a cluster, or another list of initial members.
     fn awaits_greetings(&self) -> bool {
         let Some(own) = self.admission.as_ref() else {
             return false;
@@ -234,7 +235,7 @@ impl Raft {
             && (voters.into_iter()).any(|id| id != self.config.id && may_answer(id))
     }
 
-    /// Whether this founder and those that `agrees` names are enough for a founding.
+    /// Whether this initial member and those that `agrees` names are enough for a bootstrap.
     pub(super) fn are_enough(&self, founding: Founding, agrees: impl Fn(NodeId) -> bool) -> bool {
         let me = self.config.id;
         let founders = &self.config.founders;
@@ -258,8 +259,8 @@ impl Raft {
         backed.filter(|_| self.config.founders.contains(id))
     }
 
-    /// Invariant: a founder leaves a disk only if that disk can write no charter any more. So
-    /// without a lost disk, at most one founder gets enough backers.
+    /// Invariant: an initial member leaves a disk only if that disk can write no charter any more.
+    /// So without a lost disk, at most one initial member gets enough backers.
     fn founder_to_back(&self, (id, disk): (NodeId, DiskId)) -> Option<(NodeId, DiskId)> {
         let me = self.config.id;
         if id == me {
@@ -287,7 +288,7 @@ impl Raft {
         let Some(own) = self.admission.as_mut() else {
             return;
         };
-        // An open seat makes the cluster weaker, so wait for the founders that run.
+        // An open seat makes the cluster weaker, so wait for the initial members that run.
         let waited = self.now.since(*own.backed_since.get_or_insert(self.now));
         if !late.is_empty() && waited < self.config.election_timeout {
             return;
@@ -307,8 +308,8 @@ impl Raft {
         self.adopt(lineage, charter, Index::ZERO);
     }
 
-    /// Lets the only founder and voter continue on a backup, which lacks the record of its disk.
-    /// The cluster may have grown since the backup, so this founds another one.
+    /// Lets the only initial member and voter continue on a backup, which lacks the record of its
+    /// disk. The cluster may have grown since the backup, so this bootstraps another one.
     fn found_on_restored_disk(&mut self) {
         let me = self.config.id;
         let founders = self.config.founders.clone();

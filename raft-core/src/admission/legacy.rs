@@ -4,7 +4,7 @@
 //! Their members may run versions that cannot read seats. So each member remembers durably the
 //! first disk that it hears of for an id, and that disk counts on an open seat. A leader ends this
 //! as soon as all members can read an id: it appends one, and binds all seats to those disks. Until
-//! then, two such clusters with the same founders can mix.
+//! then, two such clusters with the same initial members can mix.
 
 use alloc::vec::Vec;
 
@@ -119,19 +119,20 @@ impl Raft {
         self.hinders_records(next).is_none() && (needs_them || self.others.iter().all(is_met))
     }
 
-    /// Whether this member may tell a founder that it knows no earlier disk of it. A member that
-    /// was added later cannot know that.
+    /// Whether this member may tell an initial member that it knows no earlier disk of it. A member
+    /// that was added later cannot know that.
     pub(super) fn may_confirm(&self, founder: NodeId) -> bool {
         self.lacks_id() && self.admitted_since() == Index::ZERO && self.is_founder(founder)
     }
 
-    /// Admits this founder if enough founders of a cluster without an id know its disk.
+    /// Admits this initial member if enough initial members of a cluster without an id know its
+    /// disk.
     pub(super) fn admit_legacy_founder(&mut self) {
         let Some(own) = self.admission.as_ref() else {
             return;
         };
         let confirms = |id| {
-            // An empty disk with tags founds only by a charter.
+            // An empty disk with tags bootstraps only by a charter.
             let is_confirmation = |said: &Said| {
                 said.knows_me
                     && said.cluster.is_none()
@@ -148,7 +149,7 @@ impl Raft {
         } else {
             self.config.founding
         };
-        // The backed founder could still write a charter with this disk.
+        // The backed initial member could still write a charter with this disk.
         let is_free =
             (own.record.backs).is_none_or(|(id, _)| id == self.config.id || takes_part(id));
         let has_id = self.admission.heard().any(|it| it.cluster.is_some());

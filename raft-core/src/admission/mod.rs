@@ -19,7 +19,7 @@
 //! So Raft runs on pairs of an id and a disk, and a new disk is a new member to it. Only an
 //! operator's [`recover`](Raft::recover) or [`force_membership`](Raft::force_membership), and
 //! clusters without an id (`legacy.rs`), go beyond these rules. Those are clusters of earlier
-//! releases, and a sole founder with a given state until its first commit.
+//! releases, and a sole initial member with a given state until its first commit.
 //!
 //! Everything else is advice. It decides how soon the right disk is seated, and whether a wrong one
 //! is told to stop. Wrong advice can stop a member, but loses no entry:
@@ -27,29 +27,31 @@
 //! - A leader invites the empty disk that greets it for an open seat, and then binds the seat.
 //! - A node on another disk or of another cluster is reported as a [`Conflict`].
 //! - Only a leader of its own cluster ends an admitted member, after a quorum has confirmed the
-//!   leader. An empty founder also ends if a member without a leader knows another disk for its id.
+//!   leader. An empty initial member also ends if a member without a leader knows another disk for
+//!   its id.
 //! - A member that a recovery has given up does not vote while it reaches a survivor.
 //!
 //! # Founding
 //!
 //! The *charter* is the first membership, with seats and a new cluster id. It precedes any vote,
-//! and the first leader appends it. [`Founding`] says how many founders are enough.
+//! and the first leader appends it. [`Founding`] says how many initial members are enough.
 //!
-//! 1. An empty founder that hears enough empty ones durably *backs* the disk of the lowest id.
+//! 1. An empty initial member that hears enough empty ones durably *backs* the disk of the lowest
+//!    id.
 //! 2. It changes that only to follow that disk's own choice, or if that disk is lost.
-//! 3. A founder that backs no other one, and has enough backers, writes the charter with their
-//!    disks. The other seats are open.
-//! 4. A founder that hears a member of a cluster does not found.
+//! 3. An initial member that backs no other one, and has enough backers, writes the charter with
+//!    their disks. The other seats are open.
+//! 4. An initial member that hears a member of a cluster does not bootstrap.
 //!
 //! # Limits
 //!
-//! - Two empty founders beside a silent third cannot tell the first day from two lost disks. With
-//!   [`Founding::Auto`] they found a second cluster, which never mixes with the first. Its leader
-//!   [pauses](crate::Status::paused_by) while the third answers.
-//! - A sole founder on an empty disk or a restored state cannot tell that its cluster has grown. It
-//!   founds a second cluster, and pauses while a member of the first one answers.
-//! - A founder that has never run is no spare. If 1 and 2 found a cluster, and 1 is lost before 3
-//!   is seated, the cluster needs a recovery.
+//! - Two empty initial members beside a silent third cannot tell the first day from two lost disks.
+//!   With [`Founding::Auto`] they bootstrap a second cluster (split brain), which never mixes with
+//!   the first. Its leader [pauses](crate::Status::paused_by) while the third answers.
+//! - A sole initial member on an empty disk or a restored state cannot tell that its cluster has
+//!   grown. It bootstraps a second cluster, and pauses while a member of the first one answers.
+//! - An initial member that has never run cannot vote until a leader has seen it once. If 1 and 2
+//!   bootstrap a cluster, and 1 is lost before 3 is seated, the cluster needs a recovery.
 //! - An older copy of a disk is the same disk to all rules, and can lose committed entries. Leave
 //!   the [`DiskRecord`] out of backups: without it, a copy is a new disk.
 //! - Messages from and to version 0.1.0 have no tag, and are taken for those of the last greeting.
@@ -155,7 +157,7 @@ struct AdmissionState {
     peers: Peers,
     /// The term of the last vote since the start, and the disk that got it.
     vote: Option<(Term, Option<DiskId>)>,
-    /// Since when this founder has enough backers.
+    /// Since when this initial member has enough backers.
     backed_since: Option<Instant>,
     started: Instant,
     rejected: Option<Rejection>,
@@ -221,12 +223,13 @@ impl Raft {
         let founders = &self.config.founders;
         // `==` ignores the seats, so a charter stays.
         let differ = !founders.members().is_empty() && record.founders != *founders;
-        // A disk keeps the founders of the cluster that it has adopted.
+        // A disk keeps the initial members of the cluster that it has adopted.
         let is_fixed = record.cluster().is_some() && !record.founders.members().is_empty();
         if differ && !is_fixed {
             record.founders = founders.with_records(Records::default());
         }
-        // Until the log has a membership, the configured founders would decide about quorums.
+        // Until the log has a membership, the configured initial members would decide about
+        // quorums.
         let is_unsafe = differ && is_fixed && self.membership_index() == Index::ZERO;
         let rejection = is_unsafe.then(|| Rejection::OtherFounders {
             peer: me,

@@ -73,7 +73,7 @@ pub(super) struct Said {
     pub(super) wire: u8,
     pub(super) disk: DiskId,
     pub(super) admitted_since: Option<Index>,
-    /// The sender's founders, if both sides know theirs and the lists differ.
+    /// The sender's initial members, if both sides know theirs and the lists differ.
     pub(super) other_founders: Option<Membership>,
     pub(super) cluster: Option<Lineage>,
     /// The first id in the sender's log, if the sender has not adopted it yet.

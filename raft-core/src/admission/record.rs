@@ -34,15 +34,15 @@ pub struct DiskRecord {
     pub disk: DiskId,
     /// Whether the member may vote and acknowledge entries on this disk.
     pub state: DiskState,
-    /// The founders of the cluster. Empty until the member knows them. On the disks that have
-    /// founded it, this is the [charter](crate::admission#founding).
+    /// The initial members of the cluster. Empty until the member knows them. On the disks that
+    /// have bootstrapped it, this is the [charter](crate::admission#founding).
     pub founders: Membership,
     /// The committed seats of the other members, and before the first commit those that have
     /// admitted this disk. In a cluster without an id, the first disk that this member has heard of
     /// for each. The shorter log after a repair does not change the seats.
     pub others: Disks,
     pub(crate) lineage: Option<Lineage>,
-    /// The founder that this new disk backs.
+    /// The initial member that this new disk backs.
     pub(super) backs: Option<(NodeId, DiskId)>,
     pub(super) lost: Option<Position>,
 }
@@ -106,7 +106,8 @@ impl DiskRecord {
         self.lineage.map(|lineage| lineage.id)
     }
 
-    /// The last entry that the log had before it was damaged, until the member has healed.
+    /// The last entry that the log had before it was damaged, until the member has repaired the
+    /// log.
     pub const fn lost(&self) -> Option<Position> {
         self.lost
     }
@@ -123,11 +124,12 @@ impl DiskRecord {
         !self.others.is_empty() || self.lost.is_some()
     }
 
-    /// The founders with which the member `id` has started on this disk, for a log that has lost
-    /// them. `None` if this record does not tell.
+    /// The initial members with which the member `id` has started on this disk, for a log that has
+    /// lost them. `None` if this record does not tell.
     ///
-    /// A disk that was admitted later can belong to a founder, or to a member that has joined under
-    /// a founder's id. Then `asked`, the founders of this start, decide.
+    /// A disk that was admitted later can belong to an initial member, or to a member that has
+    /// joined under an initial member's id. Then `asked`, the initial members of this start,
+    /// decide.
     #[doc(hidden)]
     pub fn first_founders(&self, id: NodeId, asked: &Membership) -> Option<Membership> {
         let DiskState::Admitted { since } = self.state else {
@@ -148,15 +150,15 @@ impl DiskRecord {
         self.founders.cluster().map(|_| &self.founders)
     }
 
-    /// Appends the record to `out`: the disk 16, the state 1 and 8, the founders as on the wire,
-    /// the number of other disks 4, then the id 8 and the disk 16 of each. With a
+    /// Appends the record to `out`: the disk 16, the state 1 and 8, the initial members as on the
+    /// wire, the number of other disks 4, then the id 8 and the disk 16 of each. With a
     /// [`cluster`](Self::cluster), 128 is added to the state, and the cluster follows as in a
     /// membership. With a [`lost`](Self::lost) entry, 64 is added, and its term 8 and index 8 come
     /// last.
     ///
-    /// The records of the founders carry what earlier releases must be able to skip. Without a
-    /// cluster, their only contact is the backed founder. Their list of removed members is empty,
-    /// and is ignored when read: version 0.1.1 keeps counts of starts there.
+    /// The records of the initial members carry what earlier releases must be able to skip. Without
+    /// a cluster, their only contact is the backed initial member. Their list of removed members is
+    /// empty, and is ignored when read: version 0.1.1 keeps counts of starts there.
     pub fn encode(&self, out: &mut BytesMut) {
         out.put_u128_le(self.disk.0);
         let (state, since) = match self.state {

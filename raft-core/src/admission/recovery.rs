@@ -155,7 +155,8 @@ impl Raft {
             disks,
         }
         .committed();
-        // Each survivor must say whether it holds this entry, so the own report is made again.
+        // Each survivor must say whether it holds this entry, so this member's own report is made
+        // again.
         attempt.survey.committed = committed;
         let own = self.report(me, attempt.survey);
         let survivors = Survivors {

@@ -51,7 +51,7 @@ impl Members {
         &self.newest.1
     }
 
-    /// The entry that set the current membership; zero for the founders.
+    /// The entry that set the current membership; zero for the initial members.
     pub(crate) const fn index(&self) -> Index {
         self.newest.0
     }
@@ -189,7 +189,7 @@ impl Members {
 }
 
 /// A member that joins later starts with an empty membership, because it does not know the
-/// founders.
+/// initial members.
 fn is_known(membership: &Membership) -> bool {
     !membership.members().is_empty()
 }

@@ -145,7 +145,7 @@ impl Log {
             }
             if at == 0 && *index <= covered {
                 // This membership is from a snapshot. The members before it are unknown, and need
-                // not be the founders.
+                // not be the initial members.
                 self.members.reset(*index, membership.clone());
             } else {
                 self.members.push(*index, membership.clone());

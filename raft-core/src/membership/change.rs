@@ -206,7 +206,7 @@ impl MembershipChange {
         )
     }
 
-    /// The entry that set the members before the change; zero for the founders.
+    /// The entry that set the members before the change; zero for the initial members.
     pub const fn base(&self) -> Index {
         self.base
     }

@@ -6,8 +6,8 @@ use quorate_clocks::SplitMix64;
 
 use crate::DiskId;
 
-/// Tells a cluster from others with the same name and the same members. A founder draws it, and a
-/// [recovery](crate::Raft::recover) draws a new one.
+/// Tells a cluster from others with the same name and the same members. An initial member draws it,
+/// and a [recovery](crate::Raft::recover) draws a new one.
 ///
 /// ```
 /// use quorate_raft_core::ClusterId;

@@ -44,7 +44,7 @@ impl MultiRaft {
     /// # Errors
     ///
     /// Those of `create`, and if the member has other settings than
-    /// [`MultiConfig::groups`](super::MultiConfig::groups), besides its founders.
+    /// [`MultiConfig::groups`](super::MultiConfig::groups), besides its initial members.
     pub fn insert(&mut self, group: GroupId, raft: Raft, now: Instant) -> Result<(), CreateError> {
         self.advance(now);
         self.check_room(group)?;

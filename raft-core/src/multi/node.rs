@@ -51,8 +51,8 @@ use crate::{Config, Membership, Message, Raft, Recovered, Role, StartError};
 #[derive(Clone, Debug)]
 pub struct MultiRaft {
     pub(super) config: MultiConfig,
-    /// The settings from which members are rebuilt. Its founders are those of the first group, and
-    /// other groups share them if they can.
+    /// The settings from which members are rebuilt. Its initial members are those of the first
+    /// group, and other groups share them if they can.
     pub(super) template: Config,
     seed: u64,
     /// The latest instant of any call.

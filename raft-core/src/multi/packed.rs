@@ -65,7 +65,7 @@ impl PackedRaft {
     }
 
     /// Rebuilds the member. `template` has its settings, and a plain majority or nobody as
-    /// founders.
+    /// initial members.
     pub(super) fn unpack(&self, template: &Config) -> Raft {
         decode(&self.0, template)
     }

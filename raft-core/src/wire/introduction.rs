@@ -5,7 +5,7 @@
 //! | the sender's disk | 16 |
 //! | flags: 1 admitted, 2 wants an answer, 4 knows the receiver's disk, 8 knows the leader, 16 the receiver is a member, 32 the receiver was removed, 64 a greeting | 1 |
 //! | the term, the entry that decided, and the one that admitted the sender | 8, 8, 8 |
-//! | the founders | as in an entry |
+//! | the initial members | as in an entry |
 //! | the sender's addresses, for members and for clients | length 1 and text each |
 //! | with flag 4, the receiver's disk | 16 |
 //! | with flag 8, the leader and its address | 8, length 1 and text |
@@ -14,7 +14,7 @@
 //! | with further flag 1, the cluster | as in a membership |
 //! | with further flag 4, the recorded disk | 16 |
 //! | with further flag 16, a number that is sent as 0 and ignored | 8 |
-//! | with further flags 16 and 32, the backed founder and its disk | 8, 16 |
+//! | with further flags 16 and 32, the backed initial member and its disk | 8, 16 |
 //! | with further flags 16 and 64, the charter | as in an entry |
 //!
 //! Version 2 has no flag 64. For a node of that version, a greeting is encoded as its introduction.

@@ -4,7 +4,7 @@ use std::task::{Context, Poll, ready};
 
 use quorate_transport::{Received, Refused, Transmit, Transport};
 
-/// Cuts and mends [`Cable`]s. Clones are the same switch.
+/// Cuts and repairs [`Cable`]s. Clones are the same switch.
 #[derive(Clone, Debug, Default)]
 pub struct Switch(Arc<AtomicBool>);
 

@@ -53,8 +53,8 @@ impl Security {
         Ok(Stream::Plain(stream))
     }
 
-    /// For the dialed side. Checks that a trusted authority has signed the certificate. Its name is
-    /// checked after the hello.
+    /// For the dialed side. Checks that a trusted certificate authority (CA) has signed the
+    /// certificate. Its name is checked after the hello.
     pub(crate) async fn accept(&self, stream: TcpStream) -> Result<Stream, HandshakeError> {
         #[cfg(feature = "tls-no-provider")]
         if let Some(tls) = &self.tls {

@@ -419,7 +419,7 @@ pub(crate) fn explain(error: &Error) -> String {
         Error::AlertReceived(alert) => {
             format!("the peer refuses this node's certificate ({alert:?}); its log says why")
         }
-        // A new authority often has the name of the old one.
+        // A new CA often has the name of the old one.
         Error::InvalidCertificate(
             CertificateError::UnknownIssuer | CertificateError::BadSignature,
         ) => "no authority that this node trusts has signed the certificate; check this node's \

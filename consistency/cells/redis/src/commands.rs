@@ -171,7 +171,7 @@ pub(crate) fn classify(error: RedisError) -> CellError {
     }
 }
 
-/// Marks the refusals that no retry mends. Within scripts and logins, only their texts tell.
+/// Marks the refusals that no retry fixes. Within scripts and logins, only their texts tell.
 pub(crate) fn mark_permanent(error: CellError) -> CellError {
     let text = error.to_string().to_uppercase();
     let says = |words: [&str; 3]| words.iter().any(|word| text.contains(word));

@@ -59,8 +59,8 @@ impl GroupLog {
         self.group
     }
 
-    /// Begins an empty log with a snapshot, whose members are the founders. A crash leaves all
-    /// arguments, or none.
+    /// Begins an empty log with a snapshot, whose members are the initial members. A crash leaves
+    /// all arguments, or none.
     #[doc(hidden)]
     pub fn found(&mut self, id: NodeId, first: Snapshot, metadata: Bytes) {
         let identity = Identity {

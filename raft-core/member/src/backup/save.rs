@@ -80,7 +80,7 @@ impl Sink {
             let old = Saved::open(files, path).map(|old| old.head.backup);
             match old.map_err(StoreError::into_inner) {
                 Ok(old) if old.index <= new.index => {}
-                // The cluster may have been founded again by mistake.
+                // The cluster may have been bootstrapped again by mistake.
                 Ok(old) if new.is_current || old.cluster != new.cluster => {
                     keep_copy(&self.unfinished, path, old.index)?
                 }

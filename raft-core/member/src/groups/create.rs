@@ -2,8 +2,8 @@
 //!
 //! 1. Each host reserves the id, in the order of the hosts' ids. So of two calls that share a host,
 //!    exactly one goes on.
-//! 2. The first host founds the group alone. One write saves the first state and the list of the
-//!    hosts.
+//! 2. The first host bootstraps the group alone. One write saves the first state and the list of
+//!    the hosts.
 //! 3. That host adds the others, as in a move. It repeats this step after each start, until it has
 //!    recorded the end. A repeated call on another host that has the group also does this step.
 
@@ -46,7 +46,7 @@ impl<A: Stored> Table<A> {
             hosts: hosts.to_vec(),
         };
         let group = self.exclusive(id, move |table| match table.get(id) {
-            // Ignore a failed reservation: a concurrent `create` may have founded the group
+            // Ignore a failed reservation: a concurrent `create` may have bootstrapped the group
             // meanwhile.
             Some(group) => Ok(group),
             None if table.host.has_removed(id).map_err(of_host)? => Err(Error::Removed),
@@ -161,7 +161,7 @@ impl<A: Stored> Table<A> {
         .await
     }
 
-    /// Founds the group with this host as its only member. Blocks.
+    /// Bootstraps the group with this host as its only member. Blocks.
     fn found(
         self: &Arc<Self>,
         id: GroupId,

@@ -409,7 +409,7 @@ fn add(
             let address = recorded.clone();
             Err(Obstacle::OtherAddress { id, address })
         }
-        // A founder takes its open seat, and the leader must reach it for that.
+        // An initial member takes its open seat, and the leader must reach it for that.
         _ if members.is_voter(id) && disk.is_some() => {
             Ok(Next::Change(steps::unchanged(raft).at(id, address)))
         }

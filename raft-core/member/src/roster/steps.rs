@@ -272,8 +272,8 @@ pub fn remove(raft: &Status, id: NodeId) -> Result<Next, Obstacle> {
 /// Fails if putting `id` in the place of `old` would only remove a voter. In a joint membership,
 /// that replacement may be under way.
 ///
-/// If a newcomer `votes_unasked`, it can do so before the replacement is requested. A founder is no
-/// such newcomer, and neither is the third of three working voters.
+/// If a newcomer `votes_unasked`, it can do so before the replacement is requested. An initial
+/// member is no such newcomer, and neither is the third of three working voters.
 pub(super) fn check_replacement(
     raft: &Status,
     id: NodeId,

@@ -59,7 +59,7 @@ impl Content {
             content.cluster = members.cluster().or_else(|| record.cluster()).map(short_id);
             content.members = newest.map(|it| it.members().to_vec()).unwrap_or_default();
             content.removed = members.removed().to_vec();
-            // The log of a member that heals or catches up may lack the others.
+            // The log of a member that is being repaired or catches up may lack the others.
             content.is_alone = members.members() == [id]
                 && !record.has_peers()
                 && !members.was_recovered()

@@ -143,7 +143,8 @@ impl Local {
 }
 
 impl Settings {
-    /// The founders that have yet to join. Each may have an older program, or hold its version.
+    /// The initial members that have yet to join. Each may have an older program, or hold its
+    /// version.
     pub(crate) fn awaited_founders(&self, raft: &Status) -> Vec<NodeId> {
         let known = [raft.membership.members(), raft.membership.removed()].concat();
         let is_early = raft.previous_cluster.is_none() && known.len() < self.founders.len();

@@ -51,7 +51,7 @@ enum Found {
     Different,
     /// This member has not applied the entry yet.
     Ahead,
-    /// The versions differ, or the own digest is forgotten.
+    /// The versions differ, or this member's own digest is forgotten.
     Incomparable,
 }
 

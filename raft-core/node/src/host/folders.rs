@@ -73,7 +73,7 @@ impl Folders {
         log: &SharedLog,
     ) -> Result<(), StoreError> {
         // The tombstone comes first. A host with neither the member nor its tombstone would let it
-        // start as a founder again, and it would have forgotten its votes.
+        // start as an initial member again, and it would have forgotten its votes.
         if has_run {
             self.tombstones.add(group)?;
         }

@@ -183,8 +183,8 @@ impl Host {
     /// Starts this host's member of a group, like [`Node::open`]: for the first time, or with what
     /// the directory has of it.
     ///
-    /// `founders` are all first members of the group. Name none for a member that joins a running
-    /// group. Later starts can name the same founders, or none.
+    /// `founders` are all initial members of the group. Name none for a member that joins a running
+    /// group. Later starts can name the same initial members, or none.
     ///
     /// `state` is the state before the first command. **It is not replicated**, so it must be the
     /// same on every member and at every start: usually it is empty. To begin with data, for
@@ -300,7 +300,7 @@ impl Host {
     /// are gone. After a crash, the member is there completely or not at all.
     ///
     /// The host remembers the id for good, in 12 bytes. To return, the member must be added to the
-    /// group again, and started without founders.
+    /// group again, and started without initial members.
     pub fn remove(&self, group: GroupId) -> Result<(), RemoveFailed> {
         let mut open = self.0.open.write().unwrap_or_else(PoisonError::into_inner);
         let open = open.as_mut().ok_or(RemoveFailed::HostStopped)?;

@@ -75,8 +75,8 @@ impl Spread {
     }
 }
 
-/// Lets the founder with the highest rank campaign as soon as it is admitted, so that a new group
-/// need not wait for an election timeout.
+/// Lets the initial member with the highest rank campaign as soon as it is admitted, so that a new
+/// group need not wait for an election timeout.
 pub(super) fn hasten_first_election(group: GroupId, raft: &mut Raft, now: Instant) {
     let config = raft.config();
     let founders = config.founders.members().iter();

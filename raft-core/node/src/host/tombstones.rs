@@ -1,5 +1,5 @@
-//! The file `tombstones`: the groups that were removed from this host, and must not be founded here
-//! again.
+//! The file `tombstones`: the groups that were removed from this host, and must not be bootstrapped
+//! here again.
 //!
 //! | field | bytes |
 //! |---|---|

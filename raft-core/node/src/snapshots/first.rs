@@ -1,4 +1,4 @@
-//! The first snapshot of a founder that starts alone, with a state from elsewhere.
+//! The first snapshot of an initial member that starts alone, with a state from elsewhere.
 //!
 //! The log begins after the snapshot. So every later member receives the snapshot, whatever state
 //! it was started with.
@@ -17,8 +17,8 @@ use super::{Folder, Pace, SaveJob, SnapshotJob};
 use crate::env::{Env, System};
 use crate::{Frozen, Replicated, RestoreError, StateMachine};
 
-/// Begins an empty log for the only founder `id`, durably. Its snapshot has `state`, and an index
-/// above `last`.
+/// Begins an empty log for the only initial member `id`, durably. Its snapshot has `state`, and an
+/// index above `last`.
 pub fn found_log(log: &mut Log, id: NodeId, last: Index, state: Frozen) -> Result<(), StoreError> {
     let folder = Folder::in_directory(System::without_runtime(), &log.directory());
     let job = SaveJob {
@@ -35,8 +35,9 @@ pub fn found_log(log: &mut Log, id: NodeId, last: Index, state: Frozen) -> Resul
     write_first(log, first)
 }
 
-/// Like [`found_log`], for one of the founders in `config`. Its disk stays new, so it founds the
-/// cluster only when [`Config::founding`] allows that. A durable state must have applied `last`.
+/// Like [`found_log`], for one of the initial members in `config`. Its disk stays new, so it
+/// bootstraps the cluster only when [`Config::founding`] allows that. A durable state must have
+/// applied `last`.
 pub fn prepare_log<S: Replicated>(
     env: &Arc<dyn Env>,
     log: &mut Log,
@@ -60,7 +61,7 @@ pub fn prepare_log<S: Replicated>(
 }
 
 /// Whether the log of a new disk has nothing but the snapshot of [`prepare_log`], and maybe the
-/// entry of an interrupted founding.
+/// entry of an interrupted bootstrap.
 pub fn is_prepared(id: NodeId, opened: &Opened) -> bool {
     opened.snapshot.as_ref().is_some_and(|first| {
         first.membership.members() == [id]

@@ -233,7 +233,7 @@ impl Peers {
         Ok(())
     }
 
-    /// Takes the next step of the founding, or of the binding of seats.
+    /// Takes the next step of the bootstrap, or of the binding of seats.
     fn take_seat(&mut self, paxos: &mut Paxos, has_waited: bool, now: Instant) {
         // The votes of a node for itself do not pass the admission.
         let is_quorum = paxos.members().voters().is_quorum(|id| id == self.id);
@@ -245,7 +245,7 @@ impl Peers {
             let body = Body::Members(Box::new(charter));
             paxos.handle_message(self.id, Message { key, ballot, body }, now);
         } else if self.admission.changes() > changes {
-            // Tells the founders whom this one backs.
+            // Tells the initial members whom this one backs.
             self.asked.clear();
         } else if let Some(binding) = self.admission.binding() {
             paxos.bind(binding, now);

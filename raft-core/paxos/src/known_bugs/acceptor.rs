@@ -72,7 +72,7 @@ fn no_promise_and_no_vote_leaves_before_it_is_durable() {
     }
 }
 
-/// Two quorums of different lists of founders need not meet.
+/// Two quorums of different lists of initial members need not meet.
 #[test]
 fn other_founders_do_not_count_after_the_first_start() {
     let start = |founders: &[u64], disk| {

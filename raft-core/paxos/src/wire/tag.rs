@@ -4,7 +4,7 @@
 //! |---|---|
 //! | the disk | 8 |
 //! | its standing: 0 member, 1 unnamed, 2 empty, 3 backs | 1 |
-//! | the cluster or the backed founder, and the backed disk | 8, 8: zeros where there is none |
+//! | the cluster or the backed initial member, and the backed disk | 8, 8: zeros where absent |
 
 use bytes::{BufMut, BytesMut};
 use quorate_clocks::NodeId;

@@ -16,7 +16,7 @@ use super::processor::{Owner, Processor};
 use super::shared::{Request, Shared};
 use super::threads::Threads;
 
-/// The calendar at the origin of a node's clock.
+/// The wall clock time at the origin of a node's clock.
 const EPOCH: WallTime = WallTime::from_millis(1_800_000_000_000);
 
 /// After this many polls without a wait, a process counts as stuck in a loop.

@@ -31,7 +31,7 @@ const MAX_MESSAGE_BYTES: usize = 1 << 30;
 /// How often [`Lab::wait_for`] checks its condition.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// The computers of one run. The founders have the ids from 1 to [`Plan::nodes`].
+/// The computers of one run. The initial members have the ids from 1 to [`Plan::nodes`].
 pub struct Lab<P: Program> {
     world: World<Wiring<P>>,
     outside: Computer,
@@ -52,7 +52,7 @@ enum Chore {
 }
 
 impl<P: Program> Lab<P> {
-    /// Starts the founders. The faults begin at once.
+    /// Starts the initial members. The faults begin at once.
     pub fn new(seed: u64, plan: &Plan, program: P) -> Self {
         let mut random = SplitMix64::new(seed);
         let shared = Arc::new(Mutex::new(LabState::new(*plan)));

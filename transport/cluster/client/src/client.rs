@@ -86,8 +86,8 @@ impl Client {
     /// with its redirects.
     ///
     /// An address is `host:port`, or a URL with `http://` or `https://`, which may have the path of
-    /// a proxy. HTTPS needs TLS 1.3, and trusts the authorities of the system. Requests to an
-    /// invalid address fail with [`Failure::Address`](crate::Failure::Address).
+    /// a proxy. HTTPS needs TLS 1.3, and trusts the certificate authorities (CAs) of the system.
+    /// Requests to an invalid address fail with [`Failure::Address`](crate::Failure::Address).
     pub fn new<N: Into<String>>(nodes: impl IntoIterator<Item = N>, timeout: Duration) -> Self {
         let nodes = nodes.into_iter().map(Into::into);
         let nodes = nodes
@@ -148,8 +148,8 @@ impl Client {
         Ok(self)
     }
 
-    /// Also trusts the authorities in this PEM text for HTTPS. Fails if it has no certificate, or a
-    /// damaged one.
+    /// Also trusts the certificate authorities (CAs) in this PEM text for HTTPS. Fails if it has no
+    /// certificate, or a damaged one.
     pub fn with_authorities(mut self, pem: &[u8]) -> Result<Self, CredentialsError> {
         self.pools.trust(pem).map_err(CredentialsError)?;
         self.env = Arc::new(self.pools.clone());
@@ -234,7 +234,8 @@ impl Client {
         }
     }
 
-    /// Reads the authorities of the system now, so that no request waits for a disk.
+    /// Reads the certificate authorities (CAs) of the system now, so that no request waits for a
+    /// disk.
     pub fn load_authorities(&self) {
         if self.nodes.iter().any(|node| is_https(node)) {
             // The request reports an error.

@@ -32,7 +32,7 @@ pub(crate) struct Pools {
     created: Instant,
     connector: HttpConnector,
     http: Pool<HttpConnector, Full<Bytes>>,
-    /// Made at its first use, because reading the system's authorities takes time.
+    /// Made at its first use, because reading the system's CAs takes time.
     https: Arc<OnceLock<HttpsPool>>,
     private_authorities: Arc<RootCertStore>,
     names: Names,
@@ -54,7 +54,7 @@ impl Pools {
         }
     }
 
-    /// Also trusts the authorities in this PEM text.
+    /// Also trusts the certificate authorities (CAs) in this PEM text.
     pub(crate) fn trust(&mut self, pem: &[u8]) -> Result<(), String> {
         let pem = pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(pem);
         let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
@@ -87,7 +87,7 @@ impl Pools {
 
     fn https_pool(&self, builder: ConfigBuilder<ClientConfig, WantsVerifier>) -> HttpsPool {
         let mut authorities = RootCertStore::clone(&self.private_authorities);
-        // A system without authorities can still use the private ones.
+        // A system without CAs can still use the private ones.
         authorities.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         let config = builder
             .with_root_certificates(authorities)

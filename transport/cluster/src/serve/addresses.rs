@@ -16,8 +16,8 @@ pub(super) struct Advertised {
     /// `host:port` for other nodes.
     pub(super) raft: String,
     /// For clients: a URL, or `host:port` if other nodes may know better where clients reach this
-    /// one. That is the case if the node only knows where it listens, and the founders name each
-    /// other's addresses with `--peer`.
+    /// one. That is the case if the node only knows where it listens, and the initial members name
+    /// each other's addresses with `--peer`.
     pub(super) http: String,
 }
 
@@ -152,7 +152,7 @@ impl Addresses {
     /// Whether this node knows nothing of another one. It has joined or was away, and will get the
     /// addresses with the log.
     pub(super) fn is_stranger(&self, members: &Membership, id: NodeId) -> bool {
-        // The contact of a founder has only its disk at first.
+        // The contact of an initial member has only its disk at first.
         let contact = members.contact(id);
         contact.is_none_or(|it| it.address.is_empty() && it.client_address.is_empty())
             && !self.peers.contains_key(&id)

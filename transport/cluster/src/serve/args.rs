@@ -21,12 +21,12 @@ pub struct ServeArgs {
     /// The address to listen on for the other nodes.
     #[arg(long, value_name = "ADDR")]
     pub listen: SocketAddr,
-    /// Another node that founds the cluster: its number, its --listen address as this node reaches
-    /// it, and its --http address as clients reach it. Repeat the option for each other founder,
-    /// with the same numbers on all of them and at every start. Without HTTP_ADDR, clients may get
-    /// status 503 instead of a redirect to that node. Without --peer and --join, this node founds a
-    /// cluster alone, which others can join later. On a directory with data, --peer may also name
-    /// other members, to tell their new addresses.
+    /// Another node that bootstraps the cluster: its number, its --listen address as this node
+    /// reaches it, and its --http address as clients reach it. Repeat the option for each other
+    /// initial member, with the same numbers on all of them and at every start. Without HTTP_ADDR,
+    /// clients may get status 503 instead of a redirect to that node. Without --peer and --join,
+    /// this node bootstraps a cluster alone, which others can join later. On a directory with data,
+    /// --peer may also name other members, to tell their new addresses.
     #[arg(long = "peer", value_name = "ID=ADDR[,HTTP_ADDR]")]
     pub peers: Vec<Peer>,
     /// The address to listen on for clients.
@@ -87,18 +87,18 @@ pub struct MemberArgs {
     /// addresses.
     #[arg(long, value_name = "ADDR", conflicts_with = "peers")]
     pub join: Option<String>,
-    /// Like --peer, but the list has all founders, so it is the same on every node. A founder
-    /// advertises its own entry. Any other node joins through the founders.
+    /// Like --peer, but the list has all initial members, so it is the same on every node. An
+    /// initial member advertises its own entry. Any other node joins through the initial members.
     #[arg(long = "founder", value_name = "ID=ADDR,HTTP_ADDR", conflicts_with_all = ["peers", "join"])]
     pub founders: Vec<Peer>,
-    /// When founders without data begin a new cluster. `auto`: when a majority of them runs without
-    /// data. `all`: when all of them do. `never`: they wait for an existing cluster. --init manual
-    /// ignores it. Default: auto.
+    /// When initial members without data begin a new cluster. `auto`: when a majority of them runs
+    /// without data. `all`: when all of them do. `never`: they wait for an existing cluster. --init
+    /// manual ignores it. Default: auto.
     #[arg(long, value_name = "auto|all|never")]
     pub found: Option<Founding>,
     /// With a data directory that is empty or damaged beyond repair, take the place of the member
-    /// that had this --id. The leader refuses that while the member answers. A founder asks the
-    /// others, so it needs their HTTP addresses.
+    /// that had this --id. The leader refuses that while the member answers. An initial member asks
+    /// the others, so it needs their HTTP addresses.
     #[arg(long)]
     pub replaces_itself: bool,
     /// With an empty data directory, join as a read replica: a member that serves reads and never

@@ -126,7 +126,7 @@ impl Directory {
         self.open.take().map_or_else(reopen, Ok)
     }
 
-    /// The options of a sole founder name no other node, but its damaged log may.
+    /// The options of a sole initial member name no other node, but its damaged log may.
     fn note_damage(&mut self, error: ServeError) -> Result<Disk, ServeError> {
         let dir = self.log_directory();
         let settings = &mut self.settings;
@@ -161,7 +161,7 @@ impl Directory {
         let options = self.settings.log.clone();
         let (mut log, _) = Log::open_in(files.clone(), &path, options).map_err(unopened)?;
         // After a crash before `begin`, the log counts as lost, and the node replaces itself again.
-        // After a later crash, the claim shows that the node is no founder.
+        // After a later crash, the claim shows that the node is no initial member.
         log.disk_record().map_err(unwritten)?;
         let claimed = log.claim(self.settings.options.id, &Membership::default());
         claimed.map_err(|source| ServeError::NotOwner { source })?;

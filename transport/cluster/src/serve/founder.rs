@@ -1,4 +1,4 @@
-//! The data directory of a node that founds a cluster alone, with a state from elsewhere.
+//! The data directory of a node that bootstraps a cluster alone, with a state from elsewhere.
 
 mod directory;
 
@@ -16,7 +16,7 @@ use crate::service::Service;
 
 type AnyError = Box<dyn Error + Send + Sync>;
 
-/// A data directory that is reserved for the founder. A drop before the end of
+/// A data directory that is reserved for the initial member. A drop before the end of
 /// [`found`](Self::found) gives it back.
 pub(crate) struct Founder(Directory);
 

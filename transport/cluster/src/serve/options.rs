@@ -106,13 +106,13 @@ pub struct MemberOptions {
     pub init: InitMode,
     /// The HTTP address of any member of a running cluster, or several with commas between them. At
     /// its first start, the node joins this cluster. Later starts need no answer. Default: none, so
-    /// the node founds a cluster with its [peers](ServeOptions::peers).
+    /// the node bootstraps a cluster with its [peers](ServeOptions::peers).
     pub join: Option<String>,
-    /// When founders without data begin a new cluster. Default: [`Founding::Auto`].
+    /// When initial members without data begin a new cluster. Default: [`Founding::Auto`].
     pub founding: Founding,
     /// Whether a node without data, or with data beyond repair, takes the place of a silent member
-    /// with its id. The first start of a founder then waits until its peers tell whether the
-    /// cluster exists. Default: false.
+    /// with its id. The first start of an initial member then waits until its peers tell whether
+    /// the cluster exists. Default: false.
     pub replaces_itself: bool,
     /// Whether a node without data joins as a member that serves reads and never votes. It needs
     /// [`join`](Self::join). Default: false.
@@ -141,8 +141,8 @@ pub struct MemberOptions {
     pub http_cert: Option<PathBuf>,
     /// The PEM file with the private key of [`http_cert`](Self::http_cert).
     pub http_key: Option<PathBuf>,
-    /// The PEM file with the authorities that this node trusts when it [joins](Self::join) over
-    /// HTTPS. The node also trusts those of the system.
+    /// The PEM file with the certificate authorities (CAs) that this node trusts when it
+    /// [joins](Self::join) over HTTPS. The node also trusts those of the system.
     pub http_ca: Option<PathBuf>,
     /// The file with the bearer tokens for reading and writing, one on each line. Default: none, so
     /// the data is open to all clients.
@@ -221,7 +221,7 @@ impl MemberOptions {
         Ok(options)
     }
 
-    /// The founders are the peers of a founder. Any other node joins through them.
+    /// The initial members are the peers of an initial member. Any other node joins through them.
     fn add_founders(&mut self, founders: Vec<Peer>) -> Result<(), ServeError> {
         let ids = BTreeSet::from_iter(founders.iter().map(|founder| founder.id));
         let http = Vec::from_iter(founders.iter().filter_map(|founder| founder.http.clone()));

@@ -36,7 +36,8 @@ impl Decided {
     }
 }
 
-/// Returns the low 32 bits of the disk of a node with the own id at an address, if one runs there.
+/// Returns the low 32 bits of the disk of a node with this node's id at an address, if one runs
+/// there.
 pub(crate) type FindTwin = dyn Fn(String) -> Boxed<'static, Option<u32>> + Send + Sync;
 
 /// Executes the actions before the start of the Raft node. `client` has no token.

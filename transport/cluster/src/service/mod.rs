@@ -35,7 +35,7 @@
 //!
 //! After every 4,096 entries of the log, the leader compares a digest of each member's state with
 //! its own. Each command updates the digest, so a comparison reads no data. A restored snapshot has
-//! the same digest as its original. A new leader knows no earlier comparisons, so an alarm is
+//! the same digest as its original. A new leader knows no earlier comparisons, so an alert is
 //! silent from a change of the leader until the next comparison.
 //!
 //! | part of the state | the digest covers |

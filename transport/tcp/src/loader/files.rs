@@ -115,8 +115,8 @@ fn read_pem<T: PemObject>(what: &'static str, path: &Path) -> Result<Vec<T>, Tls
     Err(TlsError::file(what, path, reason))
 }
 
-/// Checks a server's certificate as far as possible without its authority: first the dates, then
-/// the usage.
+/// Checks a server's certificate as far as possible without its certificate authority (CA): first
+/// the dates, then the usage.
 pub fn check_alone(certificate: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
     let parsed = ParsedCertificate::try_from(certificate)?;
     let roots = RootCertStore::empty();

@@ -49,7 +49,8 @@ struct Seen {
 /// The values for metrics.
 #[derive(Clone, Copy, Debug)]
 pub struct Health {
-    /// The Unix times of the first expiry in the own chain, and among the authorities.
+    /// The Unix times of the first expiry in this node's own chain, and among the certificate
+    /// authorities (CAs).
     pub expiries: [Option<u64>; 2],
     /// Grows with each check while the files are unusable.
     pub failed_reloads: u64,

@@ -92,7 +92,7 @@ impl Cluster {
     }
 }
 
-/// What the own Raft node shows.
+/// What this member's own Raft node shows.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Standing {
     pub(super) cluster: Cluster,

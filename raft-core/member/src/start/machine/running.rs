@@ -187,7 +187,7 @@ impl Start {
             }
             return self.begin_charter();
         }
-        // A name may lead to other nodes, too. Prefer the addresses of the own cluster.
+        // A name may lead to other nodes, too. Prefer the addresses of this node's own cluster.
         let is_peer = |it: &&Answer| {
             it.cluster()
                 .is_some_and(|it| it.is_related_to(&node.cluster))

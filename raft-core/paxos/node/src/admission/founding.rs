@@ -1,12 +1,14 @@
 //! How a cluster gets its id and its seats.
 //!
-//! Empty founders agree on one *charter*: their members with a random id and with their disks.
+//! Empty initial members agree on one *charter*: their members with a random id and with their
+//! disks.
 //!
-//! 1. A founder that hears enough empty founders *backs* the disk of the lowest id, durably.
-//! 2. From then on, it only follows whom that founder backs.
-//! 3. A founder that backs no other, and has enough backers with itself, writes the charter. It
-//!    seats all empty founders that it hears.
-//! 4. Nobody founds while it hears a node that has a cluster.
+//! 1. An initial member that hears enough empty initial members *backs* the disk of the lowest id,
+//!    durably.
+//! 2. From then on, it only follows whom that initial member backs.
+//! 3. An initial member that backs no other, and has enough backers with itself, writes the
+//!    charter. It seats all empty initial members that it hears.
+//! 4. No node bootstraps while it hears a node that has a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +19,7 @@ use quorate_raft_node::Founding;
 use super::Admission;
 
 impl Admission {
-    /// A founder names whom it backs only if that `is_durable`.
+    /// An initial member names whom it backs only if that `is_durable`.
     pub(crate) fn tag(&self, is_durable: bool) -> Tag {
         let disk = self.identity.disk;
         let (founder, backed) = self.disks.backs.unwrap_or((self.id, disk));
@@ -32,7 +34,7 @@ impl Admission {
     }
 
     /// Takes a step with the peers that were heard `recently`. Returns the charter, if this node
-    /// writes it. `has_waited` says that the silent founders have had their time.
+    /// writes it. `has_waited` says that the silent initial members have had their time.
     pub(crate) fn found(
         &mut self,
         recently: &BTreeSet<NodeId>,

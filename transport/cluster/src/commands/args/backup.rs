@@ -70,7 +70,7 @@ pub struct BackupArgs {
 /// for each cluster: two nodes with the same backup are two clusters.
 ///
 /// Nobody holds a lease in the new cluster. Its revisions and fencing tokens continue at the
-/// calendar time in microseconds. So with a correct clock, they are larger than all of the old
+/// wall clock time in microseconds. So with a correct clock, they are larger than all of the old
 /// cluster, and of earlier restores.
 ///
 /// If a signal ends the restore, no node starts on the directory. Run the restore again.

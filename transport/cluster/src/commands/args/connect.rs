@@ -42,7 +42,8 @@ pub(crate) struct ClientArgs {
     /// A file with the token that the cluster asks for.
     #[arg(long, value_name = "FILE", env = "QUORATE_TOKEN_FILE", hide_env_values = true, value_parser = path(), global = true)]
     pub(crate) token_file: Option<PathBuf>,
-    /// A PEM file with authorities to trust for https://, beside those of the system.
+    /// A PEM file with certificate authorities (CAs) to trust for https://, beside those of the
+    /// system.
     #[arg(long, value_name = "FILE", env = "QUORATE_CA_FILE", hide_env_values = true, value_parser = path(), global = true)]
     pub(crate) ca_file: Option<PathBuf>,
     /// Use only the cluster with this id, which `quorate status` shows. Default: the first cluster

@@ -129,7 +129,8 @@ pub enum MembersCommand {
     /// The exit code is 1 if they differ, and 3 if they cannot be compared.
     #[command(after_help = "EXAMPLE:\n  quorate members verify --raft 127.0.0.1:7001")]
     Verify,
-    /// Switch a cluster that quorate-raft 0.1.0 has founded to the newest encoding. Needs --raft.
+    /// Switch a cluster that quorate-raft 0.1.0 has bootstrapped to the newest encoding. Needs
+    /// --raft.
     ///
     /// Upgrade all members first. Afterwards, none can go back to 0.1.0.
     #[command(after_help = "EXAMPLE:\n  quorate members upgrade-encoding --raft 127.0.0.1:7001")]

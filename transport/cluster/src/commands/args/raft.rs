@@ -23,7 +23,8 @@ pub(crate) struct RaftArgs {
     /// The private key of --tls-cert, in PEM. Default: QUORATE_TLS_KEY.
     #[arg(long, value_name = "FILE", global = true)]
     pub(crate) tls_key: Option<PathBuf>,
-    /// The authorities that sign the members' certificates, in PEM. Default: QUORATE_TLS_CA.
+    /// The certificate authorities (CAs) that sign the members' certificates, in PEM. Default:
+    /// QUORATE_TLS_CA.
     #[arg(long, value_name = "FILE", global = true)]
     pub(crate) tls_ca: Option<PathBuf>,
 }

@@ -73,7 +73,7 @@ async fn run(args: &BackupArgs) -> Result<(), BackupError> {
 }
 
 /// Replaces the file, and prints a summary. A later revision is kept: this backup may be stale, or
-/// of a cluster that was founded by mistake.
+/// of a cluster that was bootstrapped by mistake.
 fn finish(
     args: &BackupArgs,
     target: Target,

@@ -71,7 +71,7 @@ pub(super) fn send_signal(child: &Child, signal: Signal) -> io::Result<()> {
 pub(super) struct Cluster {
     program: PathBuf,
     members: Vec<Member>,
-    /// The option `--peer` for each founder. It never changes.
+    /// The option `--peer` for each initial member. It never changes.
     founders: Vec<(u64, String)>,
     // Last, so that the directory is removed after the nodes are gone.
     directory: Option<TempDir>,
@@ -86,7 +86,7 @@ struct Member {
     log: PathBuf,
     child: Option<Child>,
     frozen: bool,
-    /// The HTTP address for `--join`. `None` for a founder.
+    /// The HTTP address for `--join`. `None` for an initial member.
     joins: Option<SocketAddr>,
 }
 
