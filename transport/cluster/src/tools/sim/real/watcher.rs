@@ -23,6 +23,12 @@ pub(super) struct Stream {
     is_gone: bool,
 }
 
+/// A watch could not be opened.
+pub(super) struct Retry {
+    /// The position for the next attempt. `None` starts again.
+    since: Option<u64>,
+}
+
 pub(super) async fn run(mut user: User) {
     let mut prefix = "";
     let mut position = None;
@@ -52,7 +58,7 @@ pub(super) async fn run(mut user: User) {
                 }
                 position = stream.close(&user);
             }
-            Err(next) => position = next,
+            Err(Retry { since }) => position = since,
         }
     }
 }
@@ -92,12 +98,11 @@ impl User {
         Some(revision)
     }
 
-    /// The error is the position for the next attempt.
     pub(super) async fn watch(
         &mut self,
         prefix: &'static str,
         since: Option<u64>,
-    ) -> Result<Stream, Option<u64>> {
+    ) -> Result<Stream, Retry> {
         let newest = self.cluster.observations().newest;
         let opened = self.client().watch(prefix, since).await;
         let events = match self.session.expect(opened, &[ProblemKind::RevisionGone]) {
@@ -108,9 +113,9 @@ impl User {
                 if problem.detail.contains("has no revision") {
                     self.unexpected(problem.detail);
                 }
-                return Err(None);
+                return Err(Retry { since: None });
             }
-            Outcome::Unknown(_) | Outcome::Failed(_) => return Err(since),
+            Outcome::Unknown(_) | Outcome::Failed(_) => return Err(Retry { since }),
         };
         Ok(Stream {
             events,
