@@ -96,7 +96,8 @@ pub enum ReadError {
 /// assert_eq!(error, StartError::NotAMember { id: NodeId(9) });
 /// assert_eq!(
 ///     error.to_string(),
-///     "n9 is not among the initial members; to join a running cluster, start it with `Config::joining`"
+///     "n9 is not among the initial members; to join a running cluster, start it with \
+///      `Config::joining`"
 /// );
 /// ```
 #[derive(Clone, Debug, Eq, Error, PartialEq)]

@@ -249,7 +249,10 @@ mod tests {
             assert_eq!(kind.name(), name);
             assert_eq!(kind.status(), status);
             let row = format!("| {status} | `{name}` |");
-            assert!(include_str!("../../../../../docs/http-api.md").contains(&row), "{row}");
+            assert!(
+                include_str!("../../../../../docs/http-api.md").contains(&row),
+                "{row}"
+            );
             let problem = Problem::new(kind, "x");
             assert_eq!(problem.kind(), Some(kind));
         }

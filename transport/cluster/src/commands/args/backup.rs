@@ -12,7 +12,8 @@ use crate::serve::numbering::MAX_START;
 /// idempotency keys. Each line is JSON. Only you can read the file.
 ///
 /// With --raft, the file is binary, and has the whole state of your program. The program itself
-/// restores it, with QUORATE_RESTORE. A member without TLS needs QUORATE_INSECURE_ADMIN=true.
+/// restores it, with `quorate init --raft --from` or QUORATE_RESTORE. A member without TLS needs
+/// QUORATE_INSECURE_ADMIN=true.
 #[derive(Clone, Debug, Parser)]
 #[command(
     name = "backup",
