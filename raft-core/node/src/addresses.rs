@@ -56,10 +56,17 @@ struct Entry {
     told_at: Instant,
     /// By source, and then the newest first.
     candidates: Vec<(Source, String)>,
-    /// The first and the last sign that `current` is silent.
-    silence: Option<(Instant, Instant)>,
+    /// Set while `current` is silent.
+    silence: Option<Silence>,
     /// The number of addresses that were given up since the last answer.
     failures: usize,
+}
+
+/// The first and the last sign that an address is silent.
+#[derive(Clone, Copy)]
+struct Silence {
+    since: Instant,
+    last: Instant,
 }
 
 impl AddressBook {
@@ -133,9 +140,9 @@ impl Entry {
 
     /// Returns the next candidate if the current address has been silent for too long.
     fn wait(&mut self, patience: Duration, now: Instant) -> Option<String> {
-        let goes_on = self.silence.filter(|(_, last)| now.since(*last) < patience);
-        let since = goes_on.map_or(now, |(since, _)| since);
-        self.silence = Some((since, now));
+        let goes_on = self.silence.filter(|it| now.since(it.last) < patience);
+        let since = goes_on.map_or(now, |it| it.since);
+        self.silence = Some(Silence { since, last: now });
         let slowdown = MAX_SLOWDOWN.min(1 + self.failures / self.candidates.len());
         let mut limit = patience.saturating_mul(slowdown as u32);
         if slowdown > 1 && self.candidates[0].1 == self.current {

@@ -42,8 +42,9 @@ struct Answer {
 struct Facts {
     id: u64,
     role: String,
-    /// The term, and its leader.
-    leader: (u64, Option<u64>),
+    term: u64,
+    /// The leader of `term`.
+    leader: Option<u64>,
     /// The last, the committed and the applied index.
     positions: [u64; 3],
     /// A line with the size of the service's data, or with the versions of the program.
@@ -176,7 +177,7 @@ async fn survey(args: &StatusArgs) -> Result<Survey, CommandError> {
     let newest = asked
         .iter()
         .filter_map(|asked| asked.answer.status.as_ref().ok());
-    let newest = newest.map(|status| status.leader).max();
+    let newest = newest.map(|status| (status.term, status.leader)).max();
     members.leader = newest.and_then(|(_, leader)| leader);
     if let Some(Answer { view, .. }) = answer_of(members.leader, &asked) {
         members.paused_by = view.paused_by;
@@ -218,7 +219,8 @@ async fn ask(mut client: Client) -> Answer {
     Answer {
         status: Ok(Facts {
             id: status.id,
-            leader: (status.term, status.leader),
+            term: status.term,
+            leader: status.leader,
             positions: [status.last, status.commit, status.applied],
             summary: format!("keys: {keys}, counters: {counters}, leases: {leases}\n"),
             json: json!(status),
@@ -245,7 +247,8 @@ async fn ask_embedded(cluster: &Embedded, address: &str) -> Answer {
         view: cluster.view(&report),
         status: Ok(Facts {
             id: report.id.0,
-            leader: (report.term.0, report.leader.map(|id| id.0)),
+            term: report.term.0,
+            leader: report.leader.map(|id| id.0),
             positions: [report.last.index.0, report.commit.0, report.applied.0],
             summary: summary + "\n",
             json: json!(report),

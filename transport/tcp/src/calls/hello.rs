@@ -20,7 +20,8 @@ const VERSION: u8 = 1;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct CallHello {
-    versions: (u8, u8),
+    min_version: u8,
+    max_version: u8,
     cluster: u128,
     /// What the sender claims to be. With TLS, only its certificate counts.
     pub(super) claim: Origin,
@@ -41,7 +42,8 @@ pub(super) enum Verdict {
 impl CallHello {
     pub(super) const fn new(cluster: u128, claim: Origin) -> Self {
         Self {
-            versions: (VERSION, VERSION),
+            min_version: VERSION,
+            max_version: VERSION,
             cluster,
             claim,
             verdict: Verdict::Accepted,
@@ -60,7 +62,7 @@ impl CallHello {
         let (covered, mut checksum) = hello.split_at_mut(HELLO_BYTES - 4);
         let mut fields = &mut *covered;
         fields.put_slice(MAGIC_AND_LAYOUT);
-        fields.put_slice(&[self.versions.0, self.versions.1, GROUP]);
+        fields.put_slice(&[self.min_version, self.max_version, GROUP]);
         fields.put_u128_le(self.cluster);
         fields.put_u8(u8::from(self.claim == Origin::Client));
         fields.put_u8(self.verdict as u8);
@@ -79,7 +81,8 @@ impl CallHello {
         let max = fields.get_u8();
         let _group = fields.get_u8();
         Some(Self {
-            versions: (min, max),
+            min_version: min,
+            max_version: max,
             cluster: fields.get_u128_le(),
             claim: match fields.get_u8() {
                 0 => Origin::Node,
@@ -102,7 +105,7 @@ impl CallHello {
                 found: self.cluster,
             });
         }
-        let theirs = self.versions.0..=self.versions.1;
+        let theirs = self.min_version..=self.max_version;
         if !theirs.contains(&VERSION) {
             let ours = VERSION..=VERSION;
             return Err(HelloError::NoCommonVersion { ours, theirs });

@@ -287,7 +287,10 @@ impl Watched {
             let Ok(Some(change)) = watched.peek() else {
                 return self.family.reap_except(self.command);
             };
-            let had_terminal = self.terminal.iter().any(|it| it.0.is_with(self.command));
+            let had_terminal = self
+                .terminal
+                .iter()
+                .any(|(terminal, _)| terminal.is_with(self.command));
             // This must happen before the last process of the job is reaped. A job that still needs
             // the terminal gets it again.
             if let Some((terminal, wrapper)) = &self.terminal

@@ -171,8 +171,14 @@ struct Listener {
     key: Arc<str>,
     stopped: Arc<AtomicU64>,
     told: watch::Sender<Progress>,
-    /// The time and the value of a write without a result yet.
-    writing: Option<(u64, u64)>,
+    writing: Option<PendingWrite>,
+}
+
+/// A write without a result yet.
+struct PendingWrite {
+    /// When the write began.
+    call: u64,
+    value: u64,
 }
 
 impl Listener {
@@ -227,7 +233,8 @@ impl Listener {
                 self.told.send_modify(|progress| progress.lease_from = from);
             }
             Line::Writing { call_ns, value } => {
-                self.writing = Some((self.origin.call(call_ns), value));
+                let call = self.origin.call(call_ns);
+                self.writing = Some(PendingWrite { call, value });
             }
             Line::Written {
                 return_ns,
@@ -262,7 +269,7 @@ impl Listener {
 
     /// Records the result of the last write.
     fn wrote(&mut self, ret: u64, result: Change) {
-        if let Some((call, value)) = self.writing.take() {
+        if let Some(PendingWrite { call, value }) = self.writing.take() {
             self.recorder.op(Op {
                 session: self.session,
                 phase: self.recorder.phase_at(call),

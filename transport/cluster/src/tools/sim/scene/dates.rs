@@ -37,8 +37,15 @@ enum Message {
 struct Writers {
     ann: HybridClock,
     bob: HybridClock,
-    by_date: (WallTime, &'static str),
-    by_stamp: (HybridStamp, &'static str),
+    by_date: Written<WallTime>,
+    by_stamp: Written<HybridStamp>,
+}
+
+/// A write, ordered by its time and then by its text.
+#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+struct Written<T> {
+    at: T,
+    text: &'static str,
 }
 
 impl Writers {
@@ -71,8 +78,8 @@ impl Behaviour for Writers {
                 }
             }
             Message::Write { text, date, stamp } => {
-                self.by_date = self.by_date.max((date, text));
-                self.by_stamp = self.by_stamp.max((stamp, text));
+                self.by_date = self.by_date.max(Written { at: date, text });
+                self.by_stamp = self.by_stamp.max(Written { at: stamp, text });
             }
         }
     }
@@ -100,10 +107,10 @@ impl Behaviour for Writers {
 
     fn show(&self, me: NodeId) -> String {
         match me {
-            STORE if !self.by_date.1.is_empty() => {
+            STORE if !self.by_date.text.is_empty() => {
                 format!(
                     "at {:?} by wall clock, {:?} by stamp",
-                    self.by_date.1, self.by_stamp.1
+                    self.by_date.text, self.by_stamp.text
                 )
             }
             _ => String::new(),
@@ -116,8 +123,14 @@ fn run() -> (Ladder, [&'static str; 2]) {
     let writers = Writers {
         ann: HybridClock::new(drift),
         bob: HybridClock::new(drift),
-        by_date: (WallTime::UNIX_EPOCH, ""),
-        by_stamp: (HybridStamp::ZERO, ""),
+        by_date: Written {
+            at: WallTime::UNIX_EPOCH,
+            text: "",
+        },
+        by_stamp: Written {
+            at: HybridStamp::ZERO,
+            text: "",
+        },
     };
     let mut world = new_world(writers, 3);
     world.set_clock(ANN, Clock::new(AHEAD, 0));
@@ -128,7 +141,7 @@ fn run() -> (Ladder, [&'static str; 2]) {
     });
     run_until(&mut world, 100);
     let store = &world.process().0;
-    (world.ladder(), [store.by_date.1, store.by_stamp.1])
+    (world.ladder(), [store.by_date.text, store.by_stamp.text])
 }
 
 fn play() -> Played {
