@@ -50,6 +50,20 @@ const MAX_ANSWERED: usize = 32;
 /// A queue with a larger capacity is freed when it becomes empty.
 const MAX_IDLE_CAPACITY: usize = 64;
 
+/// The number of a round, and when this node sent or answered it.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+struct TimedRound {
+    round: u64,
+    at: Instant,
+}
+
+impl TimedRound {
+    const NONE: Self = Self {
+        round: 0,
+        at: Instant::ORIGIN,
+    };
+}
+
 /// The leaders' side: the support that this node requests from one other node.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct RequestedSupport {
@@ -58,7 +72,7 @@ pub(super) struct RequestedSupport {
     /// withdrawn.
     pub(super) answered: u64,
     /// The round whose reply is awaited, and when it was sent.
-    awaited: (u64, Instant),
+    awaited: TimedRound,
     /// The send time of the newest awaited round that has a reply. Each supported group treats this
     /// as an answered heartbeat.
     pub(super) confirmed_at: Instant,
@@ -77,7 +91,7 @@ impl RequestedSupport {
         Self {
             epoch,
             answered: 0,
-            awaited: (0, Instant::ORIGIN),
+            awaited: TimedRound::NONE,
             confirmed_at: Instant::ORIGIN,
             held: 0,
             proved: 0,
@@ -104,7 +118,7 @@ impl RequestedSupport {
     pub(super) fn begin(&mut self, group: GroupId, term: Term, tag: Tag, round: u64) {
         if self.is_idle() {
             // No round was sent while idle, so none is overdue.
-            self.awaited.0 = self.answered;
+            self.awaited.round = self.answered;
         }
         self.groups += 1;
         self.changes.push_back(SupportChange {
@@ -130,7 +144,7 @@ impl RequestedSupport {
 
     /// The send time of the round whose reply is missing.
     pub(super) fn missed_since(&self) -> Option<Instant> {
-        let (round, sent_at) = self.awaited;
+        let TimedRound { round, at: sent_at } = self.awaited;
         (self.answered < round && !self.is_idle()).then_some(sent_at)
     }
 
@@ -141,8 +155,8 @@ impl RequestedSupport {
             self.proved = self.held;
             self.held = self.answered;
         }
-        if self.answered >= self.awaited.0 {
-            self.awaited = (round, now);
+        if self.answered >= self.awaited.round {
+            self.awaited = TimedRound { round, at: now };
         }
         SupportRound {
             epoch: self.epoch,
@@ -161,8 +175,8 @@ impl RequestedSupport {
     /// Accepts the reply to a round. The caller has handled the withdrawn groups.
     pub(super) fn handle_reply(&mut self, round: u64) {
         self.answered = round;
-        if round >= self.awaited.0 {
-            self.confirmed_at = self.awaited.1;
+        if round >= self.awaited.round {
+            self.confirmed_at = self.awaited.at;
         }
         while self
             .changes
@@ -192,10 +206,10 @@ pub(super) struct GrantedSupport {
     /// Groups whose support is requested, but which are not supported.
     withdrawn: BTreeSet<GroupId>,
     /// Answered rounds, and when they were answered.
-    answered: VecDeque<(u64, Instant)>,
+    answered: VecDeque<TimedRound>,
     /// The newest answered round that is proved: supported groups have all that was committed when
     /// it was answered.
-    proved: (u64, Instant),
+    proved: TimedRound,
 }
 
 impl GrantedSupport {
@@ -208,7 +222,7 @@ impl GrantedSupport {
             groups: 0,
             withdrawn: BTreeSet::new(),
             answered: VecDeque::new(),
-            proved: (0, Instant::ORIGIN),
+            proved: TimedRound::NONE,
         }
     }
 
@@ -270,14 +284,17 @@ impl GrantedSupport {
         let proved = self
             .answered
             .iter()
-            .position(|(answered, _)| *answered == round.proved);
+            .position(|answered| answered.round == round.proved);
         if let Some(proved) = proved.and_then(|at| self.answered.drain(..=at).next_back()) {
             self.proved = proved;
         }
         if self.answered.len() == MAX_ANSWERED {
             self.answered.pop_front();
         }
-        self.answered.push_back((round.round, now));
+        self.answered.push_back(TimedRound {
+            round: round.round,
+            at: now,
+        });
         SupportReply {
             epoch: self.epoch,
             round: round.round,
@@ -299,7 +316,7 @@ impl GrantedSupport {
     /// A group that is supported since round `since` has everything that was committed at this
     /// moment.
     pub(super) fn current_at(&self, since: u64) -> Option<Instant> {
-        let (round, at) = self.proved;
+        let TimedRound { round, at } = self.proved;
         (round >= since).then_some(at)
     }
 }

@@ -57,11 +57,18 @@ pub(super) struct Budget {
     pub(super) restarts: u8,
 }
 
+/// A message that arrives later. `from` and `to` are node ids.
+#[derive(Clone, Copy, Hash, PartialEq)]
+struct DelayedMessage {
+    from: u8,
+    to: u8,
+    message: u32,
+}
+
 #[derive(Clone, Hash)]
 pub(super) struct State {
     disks: Vec<u32>,
-    /// The ids of the sender and the receiver, and the message.
-    delayed: Option<(u8, u8, u32)>,
+    delayed: Option<DelayedMessage>,
     pub(super) budget: Budget,
     /// The disk that leads each cluster and term.
     leaders: BTreeMap<(u32, u8), u8>,
@@ -289,7 +296,7 @@ impl Model for World {
                 );
             }
             add(
-                state.delayed.is_some_and(|it| it.1 == *id),
+                state.delayed.is_some_and(|it| it.to == *id),
                 Step::Arrive(at),
             );
             add(budget.elections > 0, Step::At(at, Input::Stand));
@@ -316,7 +323,7 @@ impl Model for World {
                 (id(to), from, answer, fate)
             }
             Step::Arrive(at) => {
-                let (from, _, message) = next.delayed.take().unwrap();
+                let DelayedMessage { from, message, .. } = next.delayed.take().unwrap();
                 (from, at, Some(message), Fate::Arrives)
             }
             Step::At(at, input) => {
@@ -337,7 +344,11 @@ impl Model for World {
             }
             (Some(message), Fate::Delayed) => {
                 next.budget.delays -= 1;
-                next.delayed = Some((from, id(to), message));
+                next.delayed = Some(DelayedMessage {
+                    from,
+                    to: id(to),
+                    message,
+                });
             }
             _ => {}
         }
