@@ -19,7 +19,6 @@ use crate::decoded;
 /// let mut cluster = MultiCluster::new(10, None);
 /// cluster.round();
 /// cluster.command(7);
-/// assert_eq!(cluster.asleep(), 0);
 /// ```
 #[derive(Clone, Debug)]
 pub struct MultiCluster {
@@ -127,11 +126,6 @@ impl MultiCluster {
         });
         proposed.expect("the group exists");
         assert_eq!(self.deliver_all(), 3 * count);
-    }
-
-    /// Returns how many members sleep, over all groups.
-    pub fn asleep(&self) -> u64 {
-        self.nodes.iter().map(|node| node.counters().asleep).sum()
     }
 
     /// Returns the number of entries that the members have applied.
