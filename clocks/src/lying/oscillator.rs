@@ -17,7 +17,8 @@ pub(super) struct Oscillator {
     /// The speed error in parts per billion of true time.
     ppb: i64,
     /// The smallest and the largest speed error that it ever had for some time.
-    gained: (i64, i64),
+    least_ppb: i64,
+    most_ppb: i64,
     /// Whether it ever caught up after a stop. No speed error explains that.
     jumped: bool,
 }
@@ -30,7 +31,8 @@ impl Oscillator {
             part: 0,
             missed: None,
             ppb: 0,
-            gained: (0, 0),
+            least_ppb: 0,
+            most_ppb: 0,
             jumped: false,
         }
     }
@@ -77,7 +79,6 @@ impl Oscillator {
     pub(super) fn kept(&self, at: u64) -> Option<u32> {
         let mut settled = self.clone();
         settled.settle(at);
-        let (least, most) = settled.gained;
         let off = |gained: i64| {
             let counted = u64::try_from(BILLION + gained).ok()?;
             // A slow clock counts less than true time, so its error is a larger part of what it
@@ -86,7 +87,7 @@ impl Oscillator {
             let off = (counted > 0).then(|| off.div_ceil(u128::from(counted)))?;
             u32::try_from(off).ok()
         };
-        let off = off(least)?.max(off(most)?);
+        let off = off(settled.least_ppb)?.max(off(settled.most_ppb)?);
         (!settled.jumped).then_some(off)
     }
 
@@ -107,8 +108,8 @@ impl Oscillator {
                 self.ppb
             }
         };
-        let (least, most) = self.gained;
-        self.gained = (least.min(gained), most.max(gained));
+        self.least_ppb = self.least_ppb.min(gained);
+        self.most_ppb = self.most_ppb.max(gained);
     }
 
     /// How much the clock counts up to a true time, and the remaining part of a nanosecond.

@@ -80,11 +80,17 @@ pub struct TimeSynchroniser {
     next_round: Instant,
     /// Whether the sources agreed on no time in the last round.
     disagree: bool,
-    /// Whether the sources contradicted our clock in this round, and the number of consecutive
-    /// rounds before it in which they did.
-    contradicted: (bool, u32),
+    contradicted: Contradicted,
     out: VecDeque<(NodeId, TimeMessage)>,
     events: VecDeque<TimeEvent>,
+}
+
+/// When the sources contradicted our clock.
+#[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
+struct Contradicted {
+    in_this_round: bool,
+    /// The number of consecutive rounds before this one in which they did.
+    rounds_before: u32,
 }
 
 /// Maximum number of queued messages, and of queued events. When it is reached, new messages are
@@ -111,7 +117,7 @@ impl TimeSynchroniser {
             random: SplitMix64::new(config.seed),
             next_round: Instant::ORIGIN,
             disagree: false,
-            contradicted: (false, 0),
+            contradicted: Contradicted::default(),
             out: VecDeque::new(),
             events: VecDeque::new(),
             config,
@@ -148,9 +154,13 @@ impl TimeSynchroniser {
             return;
         }
         self.next_round = now.saturating_add(self.config.period);
-        self.contradicted = match self.contradicted {
-            (true, rounds) => (false, rounds.saturating_add(1)),
-            (false, _) => (false, 0),
+        self.contradicted = if self.contradicted.in_this_round {
+            Contradicted {
+                in_this_round: false,
+                rounds_before: self.contradicted.rounds_before.saturating_add(1),
+            }
+        } else {
+            Contradicted::default()
         };
         for at in 0..self.sources.len() {
             let Some(source) = self.sources.get_mut(at) else {
@@ -242,7 +252,7 @@ impl TimeSynchroniser {
         let first = self.clock.now(now) == Err(NotSynchronised::Never);
         match self.clock.synchronise(now, agreed) {
             Ok(()) if first => self.report(TimeEvent::Synchronised { interval: agreed }),
-            Ok(()) => self.contradicted = (false, 0),
+            Ok(()) => self.contradicted = Contradicted::default(),
             Err(disagreement) => self.handle_disagreement(disagreement, now),
         }
     }
@@ -271,11 +281,12 @@ impl TimeSynchroniser {
 
     /// Reports that the sources contradict our clock, or lets the clock jump.
     fn handle_disagreement(&mut self, disagreement: Disagreement, now: Instant) {
-        let (told, rounds) = self.contradicted;
-        self.contradicted = (true, rounds);
+        let told = self.contradicted.in_this_round;
+        let rounds = self.contradicted.rounds_before;
+        self.contradicted.in_this_round = true;
         if self.config.step_after.is_some_and(|limit| rounds >= limit) {
             self.clock.step(now, disagreement.theirs);
-            self.contradicted = (false, 0);
+            self.contradicted = Contradicted::default();
             self.report(TimeEvent::Stepped(disagreement));
         } else if !told && rounds == 0 {
             self.report(TimeEvent::Disagreement(disagreement));

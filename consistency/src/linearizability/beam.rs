@@ -52,8 +52,10 @@ pub(super) struct Beam<'a, M: Model> {
     layer: i128,
     quota: usize,
     width: usize,
-    /// The last layer that was a dead end, and the attempts to pass it.
-    dead_end: (i128, usize),
+    /// The last layer that was a dead end.
+    dead_end: i128,
+    /// The attempts to pass `dead_end`.
+    attempts: usize,
     held_bytes: usize,
 }
 
@@ -132,7 +134,8 @@ impl<'a, M: Model> Beam<'a, M> {
             layer: 0,
             quota: 0,
             width: 1,
-            dead_end: (0, MAX_ATTEMPTS),
+            dead_end: 0,
+            attempts: MAX_ATTEMPTS,
             held_bytes: 0,
         }
     }
@@ -148,24 +151,24 @@ impl<'a, M: Model> Beam<'a, M> {
             self.quota -= 1;
             return self.expand(&from, fuel);
         }
-        let (dead_end, attempts) = &mut self.dead_end;
         if let Some((&next, _)) = self.layers.range(self.layer + 1..).next() {
             self.layer = next;
-            if next > *dead_end {
-                *attempts = 0;
+            if next > self.dead_end {
+                self.attempts = 0;
             }
-        } else if *attempts < MAX_ATTEMPTS {
-            (*dead_end, *attempts) = (self.layer, *attempts + 1);
+        } else if self.attempts < MAX_ATTEMPTS {
+            self.dead_end = self.layer;
+            self.attempts += 1;
             let back = self
                 .layers
                 .keys()
                 .rev()
-                .take((4 * self.width).min(32) * *attempts);
+                .take((4 * self.width).min(32) * self.attempts);
             self.layer = back.min().map_or(0, |first| *first);
         } else {
             return self.start(fuel);
         }
-        self.quota = self.width << *attempts;
+        self.quota = self.width << self.attempts;
         while self.layers.len() > MAX_LAYERS
             && let Some(oldest) = self
                 .layers
@@ -184,7 +187,10 @@ impl<'a, M: Model> Beam<'a, M> {
         }
         self.layers.clear();
         self.trail.clear();
-        (self.layer, self.dead_end, self.held_bytes) = (-1, (-1, 0), 0);
+        self.layer = -1;
+        self.dead_end = -1;
+        self.attempts = 0;
+        self.held_bytes = 0;
         let first = Configuration {
             state: self.model.initial(),
             waiting: Vec::new(),
@@ -202,7 +208,7 @@ impl<'a, M: Model> Beam<'a, M> {
     fn expand(&mut self, from: &Configuration<M::State>, fuel: &mut Fuel) -> Result<(), End> {
         let now = self.operations[from.waiting[0]].ret;
         let answered = from.waiting.iter().filter(|&&at| !self.is_observation[at]);
-        let is_blind = self.dead_end.1 >= BLIND_ATTEMPT || !self.growth.is_empty();
+        let is_blind = self.attempts >= BLIND_ATTEMPT || !self.growth.is_empty();
         let needs_help = is_blind || self.step(&from.state, from.waiting[0], fuel).is_none();
         let twins = self.twins.iter().take_while(|_| needs_help);
         let unknown = twins.enumerate().filter_map(|(group, twins)| {

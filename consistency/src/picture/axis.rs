@@ -88,10 +88,16 @@ pub(super) struct Axis {
     /// The position of each event, and then the end of the drawing.
     xs: Vec<u64>,
     pub(super) cuts: Vec<Cut>,
-    /// A width, and the time that it stands for.
-    pub(super) scale: (u64, u64),
+    scale: Scale,
     /// Whether the axis shows only the order of the events, without a scale.
     is_proof: bool,
+}
+
+/// A width, and the time that it stands for.
+#[derive(Clone, Copy, Debug)]
+struct Scale {
+    width: u64,
+    mean: u64,
 }
 
 impl Axis {
@@ -119,7 +125,7 @@ impl Axis {
         let mut axis = Self {
             xs: Vec::with_capacity(events.len() + 1),
             cuts: Vec::new(),
-            scale: (width, mean),
+            scale: Scale { width, mean },
             is_proof: bars.is_proof,
             events,
         };
@@ -187,7 +193,7 @@ impl Axis {
     /// The times to write on the axis: the first one after each cut, and round ones.
     pub(super) fn ticks(&self, origin: u64, unit: Times) -> Vec<Tick> {
         let since = |time: u64| time.saturating_sub(origin);
-        let (width, mean) = self.scale;
+        let Scale { width, mean } = self.scale;
         let apart = u128::from(MIN_TICK_DISTANCE) * u128::from(mean) / u128::from(width.max(1));
         let apart = if self.is_proof { apart / 100 } else { apart };
         let step = round(u64::try_from(apart).unwrap_or(u64::MAX));
@@ -280,7 +286,7 @@ fn typical(gaps: &[Gap]) -> (u64, u64, u64) {
     (1, 1, 1)
 }
 
-fn scaled(time: u64, (width, mean): (u64, u64)) -> u64 {
+fn scaled(time: u64, Scale { width, mean }: Scale) -> u64 {
     let scaled = u128::from(time) * u128::from(width) / u128::from(mean.max(1));
     u64::try_from(scaled).unwrap_or(u64::MAX)
 }

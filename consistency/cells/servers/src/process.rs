@@ -49,8 +49,14 @@ pub(crate) fn find(name: &str) -> Option<PathBuf> {
 /// A temporary directory, and who runs the programs in it.
 pub(crate) struct Home {
     directory: TempDir,
-    /// User and group, if this process is root. PostgreSQL and PgBouncer refuse to run as root.
-    nobody: Option<(u32, u32)>,
+    /// Set if this process is root. PostgreSQL and PgBouncer refuse to run as root.
+    nobody: Option<Account>,
+}
+
+#[derive(Clone, Copy)]
+struct Account {
+    user: u32,
+    group: u32,
 }
 
 impl Home {
@@ -58,7 +64,7 @@ impl Home {
         let directory = Self::of_this_user().directory;
         let owner = fs::metadata(directory.path()).expect("the directory exists");
         let nobody = (owner.uid() == 0).then(nobody);
-        if let Some((user, group)) = nobody {
+        if let Some(Account { user, group }) = nobody {
             chown(directory.path(), Some(user), Some(group)).expect("root may change the owner");
         }
         Self { directory, nobody }
@@ -88,7 +94,7 @@ impl Home {
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("a file can be opened twice"))
             .stderr(log);
-        if let Some((user, group)) = self.nobody {
+        if let Some(Account { user, group }) = self.nobody {
             command.uid(user).gid(group);
         }
         command
@@ -145,13 +151,16 @@ impl Home {
 }
 
 /// The user and group that every system has for programs without rights.
-fn nobody() -> (u32, u32) {
+fn nobody() -> Account {
     let users = fs::read_to_string("/etc/passwd").expect("the system has a list of users");
     users
         .lines()
         .find_map(|line| {
             let mut fields = line.strip_prefix("nobody:")?.split(':').skip(1);
-            Some((fields.next()?.parse().ok()?, fields.next()?.parse().ok()?))
+            Some(Account {
+                user: fields.next()?.parse().ok()?,
+                group: fields.next()?.parse().ok()?,
+            })
         })
         .expect("the system has a user `nobody`")
 }

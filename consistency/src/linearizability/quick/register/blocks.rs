@@ -2,6 +2,7 @@
 
 use alloc::vec;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use super::super::Quick;
 use super::super::steps::step;
@@ -11,7 +12,7 @@ use super::{Analysis, INITIAL, Kind, NONE, Step};
 /// and so on.
 pub(super) struct Block {
     /// The operations in order, as a range of `Analysis::placed`.
-    range: (usize, usize),
+    range: Range<usize>,
     /// The first return; `None` for the block of the initial state.
     first: Option<u64>,
     first_at: usize,
@@ -61,7 +62,7 @@ impl Analysis {
     fn block(&mut self, write: Option<u32>) -> Result<Block, Quick> {
         let begin = self.placed.len();
         let mut block = Block {
-            range: (begin, begin),
+            range: begin..begin,
             first: None,
             first_at: begin,
             last: None,
@@ -82,9 +83,9 @@ impl Analysis {
                 break;
             };
             let swap = value.swap;
-            let reads = value.reads;
+            let reads = value.reads.clone();
             let mut after = before;
-            for at in reads.0..reads.1 {
+            for at in reads {
                 step();
                 if let Some(&read) = self.reads.get(at as usize) {
                     let next = self.place(&mut block, read, before)?;
@@ -118,7 +119,7 @@ impl Analysis {
         };
         let place = self.placed.len();
         self.placed.push(at);
-        if block.range.0 == place || block.first.is_some_and(|first| step.ret < first) {
+        if block.range.start == place || block.first.is_some_and(|first| step.ret < first) {
             block.first = Some(step.ret);
             block.first_at = place;
         }
@@ -126,7 +127,7 @@ impl Analysis {
             block.last = Some(step.call);
             block.last_at = place;
         }
-        block.range.1 = place + 1;
+        block.range.end = place + 1;
         if let Some((call, other)) = before
             && step.ret < call
         {
@@ -140,10 +141,10 @@ impl Analysis {
         let mut end = places.iter().max().copied().unwrap_or(0);
         if block.swaps <= MAX_SWAPS {
             // Include what follows, so that the verification need not try orders without it.
-            end = block.range.1;
+            end = block.range.end;
         }
         let mut kept = Vec::new();
-        for place in block.range.0..block.range.1.min(end + 1) {
+        for place in block.range.start..block.range.end.min(end + 1) {
             let Some(&at) = self.placed.get(place) else {
                 continue;
             };
@@ -227,7 +228,7 @@ impl Analysis {
         });
         let mut order = Vec::with_capacity(self.placed.len());
         for Block { range, .. } in blocks {
-            order.extend(self.placed.get(range.0..range.1).unwrap_or(&[]));
+            order.extend(self.placed.get(range).unwrap_or(&[]));
         }
         order
     }

@@ -18,6 +18,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 use core::hash::Hash;
+use core::ops::Range;
 
 use super::steps::step;
 use super::{MAX_OPERATIONS, Quick, Timed};
@@ -102,7 +103,7 @@ struct Value {
     /// The compare-and-set that replaced the value.
     swap: u32,
     /// The reads of this value, as a range of `Analysis::reads`.
-    reads: (u32, u32),
+    reads: Range<u32>,
 }
 
 struct Analysis {
@@ -167,7 +168,7 @@ impl Analysis {
             writer: NONE,
             seen: false,
             swap: NONE,
-            reads: (0, 0),
+            reads: 0..0,
         };
         let values = vec![value; values.len() + 1];
         Some(Self {
@@ -298,10 +299,10 @@ impl Analysis {
                 Kind::Read(number) => {
                     let end = self.reads.len() as u32;
                     if let Some(value) = self.values.get_mut(number as usize) {
-                        if value.reads.0 == value.reads.1 {
-                            value.reads = (end, end);
+                        if value.reads.start == value.reads.end {
+                            value.reads = end..end;
                         }
-                        value.reads.1 = end + 1;
+                        value.reads.end = end + 1;
                     }
                     self.reads.push(at);
                 }
