@@ -122,8 +122,10 @@ fn a_short_run_keeps_every_promise() {
     assert!(at_victim("eventual") > at_victim("bounded"), "{shown}");
     assert!(at_victim("eventual") > at_victim("linearizable"), "{shown}");
 
+    let (details, verdict) = shown.rsplit_once("\n\n").unwrap();
+    assert!(verdict.starts_with("PASSED. Clients sent"), "{shown}");
     assert!(
-        shown.ends_with(&format!("picture: {}\n", page.display())),
+        details.ends_with(&format!("picture: {}", page.display())),
         "{shown}"
     );
     let page = std::fs::read_to_string(&page).unwrap();
