@@ -204,7 +204,7 @@ async fn a_read_replica_gets_a_vote_only_from_an_operator() {
         let more: &[_] = if id == 1 { &["--read-replica"] } else { &[] };
         cluster.start_manual(id, 3, more).await
     };
-    let mut nodes = vec![start(1).await, start(2).await, start(3).await];
+    let mut nodes = [start(1).await, start(2).await, start(3).await];
     cluster.init(1, &["--nodes", "2"], 0, "");
     let members = |arguments: &[&str]| {
         let mut command = quorate(&["members", "--server", &cluster.servers()[..3].join(",")]);
