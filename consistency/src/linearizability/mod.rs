@@ -38,8 +38,8 @@
 //! them now.
 //!
 //! If this takes long, a beam search gets half of the steps. It often finds an order among many
-//! clients, but never shows that there is none. If both stall, short windows of the whole history
-//! are checked from every possible state, which finds a local contradiction behind the hard part.
+//! clients, but cannot prove a violation. If both stall, short windows of the whole history are
+//! checked from every possible state, which finds a local contradiction behind the hard part.
 //! That needs an object with at most 128 states.
 
 mod beam;

@@ -56,7 +56,7 @@ impl Schedule {
         Self { catches_up, ..self }
     }
 
-    /// Gives a slot up after this many attempts of all processes together. An attempt that crashed
+    /// Abandons a slot after this many attempts, counted over all processes. A crashed attempt
     /// counts, too. By default a slot gets five attempts, and more until the next one is due.
     ///
     /// With 1, the work runs **at most once** in each slot, as in cron. Use that for work that

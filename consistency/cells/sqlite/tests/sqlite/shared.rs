@@ -55,7 +55,7 @@ async fn a_deleted_fence_still_refuses_its_old_tokens() {
         fence.begin().await.unwrap().commit().await.unwrap();
     }
 
-    // Five fences are left. The row with the deleted tokens is none.
+    // Five fences are left. The row that records the deleted tokens does not count as a fence.
     let mut deleted = 0;
     eventually("five deleted fences", async || {
         deleted += cells.delete_fences("", Duration::ZERO).await.unwrap();

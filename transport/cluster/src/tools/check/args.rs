@@ -52,7 +52,7 @@ pub struct CheckOptions {
     #[arg(long = "memory", value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..=1 << 20))]
     pub memory_mib: Option<u64>,
     /// Print a JSON object for each history, with the evidence: a valid order of the operations, or
-    /// the whole proof that there is none. Operations are numbered from 0 in the order of the file.
+    /// the whole proof of the violation. Operations are numbered from 0 in the order of the file.
     /// A drain appears once for each value that it took, and once for its end.
     #[arg(long)]
     pub json: bool,
