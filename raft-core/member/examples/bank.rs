@@ -30,8 +30,12 @@ impl App for Bank {
 #[tokio::main]
 async fn main() -> Result<(), Error> {
     let bank = Member::<Bank>::start(Settings::from_env()?).await?;
-    let (from, to, amount) = ("ann".into(), "bob".into(), 5);
-    bank.write(Transfer { from, to, amount }).await?; // runs exactly once, on any member
+    let transfer = Transfer {
+        from: "ann".into(),
+        to: "bob".into(),
+        amount: 5,
+    };
+    bank.write(transfer).await?; // runs exactly once, on any member
     let balances = bank.read(ReadLevel::Linearizable, |bank, _| bank.0.clone());
     println!("{:?}", balances.await?);
     bank.run_until(tokio::signal::ctrl_c()).await
