@@ -1,4 +1,4 @@
-//! Runs the fuzz targets on random bytes. `fuzz/run` searches for better ones.
+//! Runs the fuzz targets on random bytes. `.ci/fuzz/run` searches for better ones.
 // The targets are shared with a program that is not part of the workspace.
 #![allow(clippy::allow_attributes_without_reason, missing_docs, unreachable_pub)]
 
