@@ -25,10 +25,8 @@ TEST = re.compile(r"^ *#\[(?:tokio::)?test\b[^\\\n]*$.*?\bfn (\$?\w+)", re.MULTI
 LOOM_MODULE = re.compile(r"^mod loom_tests \{.*?^\}", re.MULTILINE | re.DOTALL)
 # Folders that the given command does not build, and the command in `.ci/long` that tests each.
 ELSEWHERE = {
-    ".ci/paxos-upgrade/tests": ".ci/beside-release .ci/paxos-upgrade",
     ".ci/planted-bugs/added": "planted cargo thorough",
-    ".ci/rolling-deploy/tests": ".ci/beside-release .ci/rolling-deploy",
-    ".ci/rolling-members/tests": ".ci/beside-release .ci/rolling-members",
+    ".ci/rolling-upgrades/tests": ".ci/rolling-upgrades/check",
     ".ci/tls": ".ci/tls/check",
     "benches/compare/src": "--package quorate-compare --lib",
 }

@@ -22,7 +22,7 @@ jobs:
           - hot_paths
           - clusters rivals
           - slow_servers small_bounds start_search
-          - rolling_deploy rolling_members upgrade paxos_upgrade hanging_disk alerts
+          - rolling_upgrades upgrade hanging_disk alerts
           - lowest_versions newest_versions
     uses: ./.github/workflows/steps.yml
     with:

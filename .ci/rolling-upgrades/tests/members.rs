@@ -1,5 +1,6 @@
 //! Three nodes change their version one by one, while clients of both versions count. At last, they
 //! switch the encoding. Since 0.1.1, they can roll back even after that.
+#![cfg(feature = "since-0-1-0")]
 
 use std::any::Any;
 use std::pin::Pin;

@@ -1,4 +1,5 @@
 //! Nodes of a release and of this workspace add to one number over TCP, and replace each other.
+#![cfg(feature = "since-0-1-0")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -17,8 +18,8 @@ enum Version {
 }
 
 enum Node {
-    Old(old::Node),
-    New(new::Node),
+    Old(old_paxos::Node),
+    New(new_paxos::Node),
 }
 
 struct Cluster {
@@ -97,8 +98,8 @@ impl Cluster {
 
     async fn start(&mut self, id: u64, version: Version) {
         let node = match version {
-            Old => Node::Old(open!(old, old_tcp, self, id).unwrap()),
-            New => Node::New(open!(new, new_tcp, self, id).unwrap()),
+            Old => Node::Old(open!(old_paxos, old_tcp, self, id).unwrap()),
+            New => Node::New(open!(new_paxos, new_tcp, self, id).unwrap()),
         };
         self.nodes.insert(id, node);
     }
@@ -122,11 +123,11 @@ impl Cluster {
     async fn change(&self, on: u64, voters: [u64; 3]) {
         match &self.nodes[&on] {
             Node::Old(node) => {
-                let voters = old::QuorumSet::majority(voters.map(old::NodeId)).unwrap();
+                let voters = old_paxos::QuorumSet::majority(voters.map(old_paxos::NodeId)).unwrap();
                 node.change_members(voters, PATIENCE).await.unwrap();
             }
             Node::New(node) => {
-                let voters = new::QuorumSet::majority(voters.map(new::NodeId)).unwrap();
+                let voters = new_paxos::QuorumSet::majority(voters.map(new_paxos::NodeId)).unwrap();
                 node.change_members(voters, PATIENCE).await.unwrap();
             }
         }
@@ -169,14 +170,16 @@ async fn a_cluster_goes_back_before_its_last_upgrade_and_gets_an_id_after_it() {
         cluster.stop(3).await;
     } else {
         cluster.stop(3).await;
-        let refused = open!(old, old_tcp, cluster, 3).unwrap_err().to_string();
+        let refused = open!(old_paxos, old_tcp, cluster, 3)
+            .unwrap_err()
+            .to_string();
         assert!(refused.contains("has format 2"), "{refused}");
     }
     std::fs::remove_dir_all(cluster.directory.path().join("n3")).unwrap();
-    let wiped = open!(old, old_tcp, cluster, 3).unwrap();
+    let wiped = open!(old_paxos, old_tcp, cluster, 3).unwrap();
     let fault = soon("the end of the node", wiped.failed()).await;
     assert!(
-        matches!(fault, Some(old::Fault::LostDisk { .. })),
+        matches!(fault, Some(old_paxos::Fault::LostDisk { .. })),
         "{fault:?}"
     );
 }
