@@ -11,7 +11,7 @@
 //! ```
 //!
 //! The lists in `bugs/` say which text each bug replaces. If the check fails because the source has
-//! changed, mend the list.
+//! changed, fix the list.
 //!
 //! The copy contains all bugs, each behind a switch that is off. To turn one on, a test calls
 //! `quorate_clocks::planted::with`, and a program reads the environment variable `PLANT_BUG`.
@@ -126,7 +126,8 @@ fn update(root: &Path, copy: &Path, changed: &BTreeMap<PathBuf, String>) -> io::
         }
     }
     for path in sources.iter().chain(changed.keys()) {
-        let (from, to) = (root.join(path), copy.join(path));
+        let from = root.join(path);
+        let to = copy.join(path);
         fs::create_dir_all(to.parent().unwrap_or(copy))?;
         let current = fs::read(&to).ok();
         if let Some(text) = changed.get(path) {

@@ -35,7 +35,8 @@ pub fn plant(root: &Path, bugs: &[Bug]) -> Result<BTreeMap<PathBuf, String>, Str
     let changed = files.into_iter().map(|(path, file)| match file.changed() {
         Ok(text) => Ok((path.clone(), text)),
         Err([one, other]) => {
-            let (one, other) = (&bugs[one].name, &bugs[other].name);
+            let one = &bugs[one].name;
+            let other = &bugs[other].name;
             Err(format!(
                 "{one} and {other} replace the same text in {}",
                 path.display()
@@ -46,7 +47,8 @@ pub fn plant(root: &Path, bugs: &[Bug]) -> Result<BTreeMap<PathBuf, String>, Str
 }
 
 fn misfit(bug: &Bug, edit: &Edit, count: usize) -> String {
-    let (Bug { name, list, .. }, file) = (bug, edit.file.display());
+    let Bug { name, list, .. } = bug;
+    let file = edit.file.display();
     let Edit {
         before, old, after, ..
     } = edit;
@@ -108,7 +110,8 @@ struct Packed {
 
 impl Packed {
     fn new(original: &str) -> Self {
-        let (mut text, mut offsets) = (String::new(), Vec::new());
+        let mut text = String::new();
+        let mut offsets = Vec::new();
         for (at, char) in original
             .char_indices()
             .filter(|(_, char)| !char.is_whitespace())
