@@ -115,7 +115,12 @@ pub enum Refused<M> {
     #[error("the {} queue to {} is full; retry later", .0.lane, .0.to)]
     Full(Transmit<M>),
     /// The message is larger than [`Transport::max_message_bytes`]. A retry fails again.
-    #[error("the {} message to {} is larger than the transport allows (max_message_bytes); send less at once, or raise the limit", .0.lane, .0.to)]
+    #[error(
+        "the {} message to {} is larger than the transport allows (max_message_bytes); send less \
+         at once, or raise the limit",
+        .0.lane,
+        .0.to
+    )]
     TooLarge(Transmit<M>),
     /// There is no connection to that peer. Retry later.
     #[error("there is no connection to {}; retry later", .0.to)]

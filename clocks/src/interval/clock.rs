@@ -226,8 +226,8 @@ pub enum NotSynchronised {
 /// [`DriftRate`].
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq, thiserror::Error)]
 #[error(
-    "the clock disagrees with a time source by {:?}: at {at} the source says {theirs}, and the clock {ours}; the source \
-     is wrong, or the clock drifts by more than its limit",
+    "the clock disagrees with a time source by {:?}: at {at} the source says {theirs}, and the \
+     clock {ours}; the source is wrong, or the clock drifts by more than its limit",
     self.distance()
 )]
 #[non_exhaustive]

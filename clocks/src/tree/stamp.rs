@@ -242,8 +242,8 @@ impl fmt::Debug for TreeStamp {
 pub enum TreeForkError {
     /// The only part of the id is the smallest possible one.
     #[error(
-        "cannot fork: the id of this stamp was halved {} times, and the limit is {MAX_DEPTH}; fork the stamp of another \
-         member, or join the stamps of members that left",
+        "cannot fork: the id of this stamp was halved {} times, and the limit is {MAX_DEPTH}; \
+         fork the stamp of another member, or join the stamps of members that left",
         .stamp.depth()
     )]
     TooDeep {
@@ -272,8 +272,8 @@ pub enum TreeForkError {
 pub enum TreeJoinError {
     /// The ids overlap.
     #[error(
-        "cannot join: the ids {} and {} overlap, so one stamp is a copy or was restored from before a fork; merge what it \
-         knows, and drop it",
+        "cannot join: the ids {} and {} overlap, so one stamp is a copy or was restored from \
+         before a fork; merge what it knows, and drop it",
         .stamps.0.id, .stamps.1.id
     )]
     Overlap {

@@ -408,8 +408,8 @@ impl<V> DottedPutError<V> {
 /// ```
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error(
-    "two replicas have different values for event {dot}: two replicas use the identity {}, or one lost its state; give \
-     one a new incarnation and write its values again",
+    "two replicas have different values for event {dot}: two replicas use the identity {}, or one \
+     lost its state; give one a new incarnation and write its values again",
     dot.actor
 )]
 #[non_exhaustive]

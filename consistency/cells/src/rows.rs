@@ -136,7 +136,8 @@ impl Holder {
 pub enum FenceError<E> {
     /// The fence refuses this holder. Stop the work that the lease protects, and release the lease.
     #[error(
-        "the fence of {resource:?} is at {newest} and refuses token {token}. Stop the work and release the lease. {}",
+        "the fence of {resource:?} is at {newest} and refuses token {token}. Stop the work and \
+         release the lease. {}",
         cause(*token, *newest)
     )]
     #[non_exhaustive]

@@ -418,7 +418,8 @@ fn many_registers_are_told_apart_by_the_key_in_the_value() {
 
 #[test]
 fn all_sets_are_read_as_they_were_told() {
-    let text = "{:process 0, :type :invoke, :f :read} {:process 0, :type :ok, :f :read, :value [2 1 \"a\"]}";
+    let text = "{:process 0, :type :invoke, :f :read} {:process 0, :type :ok, :f :read, :value [2 \
+        1 \"a\"]}";
     let history = read_events(
         &Set::new(),
         text.as_bytes(),
@@ -466,7 +467,8 @@ fn elles_transactions_are_read_with_and_without_questions() {
     let said = error_of(read("{:type :ok, :f :txn, :value [[:swap 7 8]]}"));
     assert!(said.contains("found [:swap 7 8], expected"), "{said}");
     let said = error_of(read(
-        "{:process 1, :type :invoke, :f :txn, :value [[:w 7 8]]} {:process 1, :type :ok, :f :txn, :value [[:w 7 9]]}",
+        "{:process 1, :type :invoke, :f :txn, :value [[:w 7 8]]} {:process 1, :type :ok, :f :txn, \
+         :value [[:w 7 9]]}",
     ));
     assert!(said.contains("another transaction"), "{said}");
 }

@@ -38,8 +38,8 @@ pub struct Options {
 #[allow(missing_docs)]
 pub enum Unusable {
     #[error(
-        "transactions {first} and {second} both wrote {} to {}, so a read does not show which one it saw. Write each \
-         value once, also when you retry",
+        "transactions {first} and {second} both wrote {} to {}, so a read does not show which one \
+         it saw. Write each value once, also when you retry",
         text(.value), name_of(.key)
     )]
     WrittenTwice {
@@ -49,14 +49,14 @@ pub enum Unusable {
         second: usize,
     },
     #[error(
-        "transaction {operation} uses {} in another way than the ones before. Use a key as a register, a list, a set or a \
-         counter, but not as two of them",
+        "transaction {operation} uses {} in another way than the ones before. Use a key as a \
+         register, a list, a set or a counter, but not as two of them",
         name_of(.key)
     )]
     MixedKey { key: Bytes, operation: usize },
     #[error(
-        "transaction {operation} added {} to the counter {}, so its sums do not show what was added. Add each power \
-         of two once",
+        "transaction {operation} added {} to the counter {}, so its sums do not show what was \
+         added. Add each power of two once",
         text(.value), text(.key)
     )]
     Increment {

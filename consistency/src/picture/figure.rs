@@ -52,7 +52,8 @@ impl<'a> Figure<'a> {
         let width = Px(self.axis.xs().last().copied().unwrap_or(0));
         writeln!(
             out,
-            "<div class=\"scroll\"><svg width=\"{width}\" height=\"{height}\" role=\"img\" aria-label=\"Operations over time\">"
+            "<div class=\"scroll\"><svg width=\"{width}\" height=\"{height}\" role=\"img\" \
+             aria-label=\"Operations over time\">"
         )?;
         self.write_axis(height, out)?;
         for (bar, spot) in self.bars.bars.iter().zip(&self.spots) {
@@ -89,7 +90,8 @@ impl<'a> Figure<'a> {
             let x = self.axis.x(tick.place);
             writeln!(
                 out,
-                "<path class=\"tick\" d=\"M{x} 22V{height}\"/><text class=\"tick\" x=\"{x}\" y=\"16\">{}</text>",
+                "<path class=\"tick\" d=\"M{x} 22V{height}\"/><text class=\"tick\" x=\"{x}\" \
+                 y=\"16\">{}</text>",
                 tick.time
             )?;
         }
@@ -108,7 +110,8 @@ impl<'a> Figure<'a> {
             }
             writeln!(
                 out,
-                "</title><rect x=\"{x}\" y=\"0\" width=\"{width}\" height=\"{height}\"/><text x=\"{}\" y=\"30\">{gap}</text></g>",
+                "</title><rect x=\"{x}\" y=\"0\" width=\"{width}\" height=\"{height}\"/><text \
+                 x=\"{}\" y=\"30\">{gap}</text></g>",
                 Px(x.0 + width.0 / 2)
             )?;
         }
@@ -141,7 +144,8 @@ impl<'a> Figure<'a> {
             }
             End::Answered | End::Failed => write!(
                 out,
-                "<rect class=\"body\" x=\"{from}\" y=\"{y}\" width=\"{width}\" height=\"{BAR}\" rx=\"3\"/>"
+                "<rect class=\"body\" x=\"{from}\" y=\"{y}\" width=\"{width}\" height=\"{BAR}\" \
+                 rx=\"3\"/>"
             )?,
         }
         if bar.role == Role::Blocked {
@@ -187,7 +191,8 @@ impl<'a> Figure<'a> {
             let y = center(row);
             writeln!(
                 out,
-                "<circle class=\"order\" cx=\"{x}\" cy=\"{y}\" r=\"7\"/><text class=\"order\" x=\"{x}\" y=\"{}\">{}</text>",
+                "<circle class=\"order\" cx=\"{x}\" cy=\"{y}\" r=\"7\"/><text class=\"order\" \
+                 x=\"{x}\" y=\"{}\">{}</text>",
                 y + 3,
                 place + 1
             )?;
@@ -222,7 +227,8 @@ impl<'a> Figure<'a> {
     pub(super) fn write_table(&self, out: &mut impl Write) -> fmt::Result {
         out.write_str(
             "<details><summary>As a table</summary>\n<table><tr><th>operation</th><th>process</th>\
-             <th>input</th><th>output</th><th>from</th><th>to</th><th>order</th><th>verdict</th></tr>\n",
+             <th>input</th><th>output</th><th>from</th><th>to</th><th>order</th>\
+             <th>verdict</th></tr>\n",
         )?;
         let since = |time: u64| length(time.saturating_sub(self.origin), self.unit);
         for bar in &self.bars.bars {

@@ -58,8 +58,9 @@ pub(super) fn write<M: Model>(
     let objects = objects(picture);
     write_verdict(picture, labels, &objects, out)?;
     out.write_str(
-        "<svg display=\"block\" width=\"0\" height=\"0\" aria-hidden=\"true\"><defs><pattern id=\"hatch\" width=\"6\" height=\"6\" \
-         patternUnits=\"userSpaceOnUse\"><path d=\"M0 6L6 0\" stroke=\"#8888\"/></pattern></defs></svg>\n",
+        "<svg display=\"block\" width=\"0\" height=\"0\" aria-hidden=\"true\"><defs><pattern \
+         id=\"hatch\" width=\"6\" height=\"6\" patternUnits=\"userSpaceOnUse\"><path d=\"M0 6L6 \
+         0\" stroke=\"#8888\"/></pattern></defs></svg>\n",
     )?;
     for object in objects.iter().take(MAX_OBJECTS) {
         write_object(picture, labels, object, out)?;
@@ -110,7 +111,8 @@ fn write_verdict<M: Model>(
         let end = if *class == "open" { "" } else { "z" };
         write!(
             out,
-            "<svg width=\"22\" height=\"14\" class=\"{class}\"><path class=\"body\" d=\"M21 1H1V13H21{end}\"/></svg>{meaning}"
+            "<svg width=\"22\" height=\"14\" class=\"{class}\"><path class=\"body\" d=\"M21 \
+             1H1V13H21{end}\"/></svg>{meaning}"
         )?;
     }
     out.write_str("</p>\n")

@@ -78,13 +78,15 @@ fn published_histories_get_their_verdicts() {
         let count = times.len();
         assert!(
             count >= 4,
-            "MANIFEST.md lists {count} histories in the format {format}, and at least 4 are expected"
+            "MANIFEST.md lists {count} histories in the format {format}, and at least 4 are \
+             expected"
         );
         times.sort();
         let sum: Duration = times.iter().map(|(time, _)| *time).sum();
         let (slowest, file) = times.last().unwrap();
         println!(
-            "{format}: {} histories in {sum:?}, the median in {:?}, the slowest ({file}) in {slowest:?}",
+            "{format}: {} histories in {sum:?}, the median in {:?}, the slowest ({file}) in \
+             {slowest:?}",
             times.len(),
             times[times.len() / 2].0,
         );

@@ -35,8 +35,8 @@ async fn a_cron_job_does_not_repeat_its_slot_after_the_store_has_lost_everything
     let (once, pool) = replica(&postgres.url()).await;
     let runs = AtomicU32::new(0);
     // Registered as of 1970, so that the first replica runs the slot of the last New Year.
-    let history = "insert into quorate_cell values ('schedule-history/invoices', gen_random_uuid(), \
-        '\\x0100000000000000000000000000000000'::bytea || '@yearly in utc')";
+    let history = "insert into quorate_cell values ('schedule-history/invoices', \
+        gen_random_uuid(), '\\x0100000000000000000000000000000000'::bytea || '@yearly in utc')";
     let is_closed = "select exists (select from quorate_cell \
         where key = 'schedule/invoices' and get_byte(value, 21) = 0)";
     let is_registered = "select exists (select from quorate_cell)";
@@ -95,7 +95,8 @@ async fn work_that_blocks_its_thread_keeps_its_claim() {
         // Each heartbeat is a new version of one cell. Four of them outlast the first lease.
         let mut beats = std::collections::BTreeSet::new();
         eventually("five heartbeats", async || {
-            let beat = "select write_id::text from quorate_cell where key like 'alive/%' || $1::text::bytea";
+            let beat = "select write_id::text from quorate_cell where key like 'alive/%' || \
+                $1::text::bytea";
             let beat = query_scalar::<_, String>(beat).bind(key.name());
             beats.extend(beat.fetch_optional(&pool).await.unwrap());
             (beats.len() >= 5).then_some(())

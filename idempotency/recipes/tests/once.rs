@@ -226,13 +226,15 @@ async fn slow_the_report_of_the_night_is_written_once_through_a_deploy_and_a_fai
 
     let standby = primary.standby().unwrap();
     let next = PgPool::connect(&standby.url()).await.unwrap();
-    let have_looked = "select count(*) >= 3 from pg_stat_activity where state = 'idle' and query ~* '^\\s*select.*quorate_cell'";
+    let have_looked = "select count(*) >= 3 from pg_stat_activity where state = 'idle' and query \
+        ~* '^\\s*select.*quorate_cell'";
     until_true(&pool, have_looked).await;
     fail_over.send_replace(standby.port());
     drop((pool, primary));
     raw_sql("select pg_promote()").execute(&next).await.unwrap();
     until_true(&next, IS_DONE).await;
-    let at_three = "select from report where (to_timestamp(substr(slot, 8)::bigint) at time zone 'Europe/Berlin')::time = '03:00'";
+    let at_three = "select from report where (to_timestamp(substr(slot, 8)::bigint) at time zone \
+        'Europe/Berlin')::time = '03:00'";
     assert_ne!(count(&next, at_three).await, 0);
     assert_eq!(count(&next, TWICE).await, 0);
 }

@@ -33,7 +33,8 @@ pub enum SharedCompleteError {
     /// The response is larger than [`Limits::response_bytes`](crate::Limits::response_bytes). The
     /// attempt still runs.
     #[error(
-        "the response has {} bytes, and `Limits::response_bytes` is {limit}. Complete the attempt with a shorter one",
+        "the response has {} bytes, and `Limits::response_bytes` is {limit}. Complete the attempt \
+         with a shorter one",
         response.len()
     )]
     #[allow(missing_docs)]

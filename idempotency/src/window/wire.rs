@@ -94,7 +94,11 @@ pub enum WindowDecodeError {
     )]
     UnknownVersion { version: u8, newest: u8 },
     /// The window has another width, in numbers.
-    #[error("the window remembers {width} numbers, and {expected} were expected. Read it with `WORDS = {}`", width / 64)]
+    #[error(
+        "the window remembers {width} numbers, and {expected} were expected. Read it with `WORDS \
+         = {}`",
+        width / 64
+    )]
     OtherWidth { width: u64, expected: u64 },
     #[error("the window has {len} bytes, and {expected} were expected")]
     WrongLength { len: usize, expected: usize },

@@ -278,7 +278,14 @@ pub async fn report(run: &Run, mut ending: Ending) -> Result<Reported, OnceError
             );
         }
         Err(error) => {
-            note!(error, "failed", key, token, %error, "the answer to a request could not be recorded, so its retries are in doubt");
+            note!(
+                error,
+                "failed",
+                key,
+                token,
+                %error,
+                "the answer to a request could not be recorded, so its retries are in doubt"
+            );
         }
     }
     reported

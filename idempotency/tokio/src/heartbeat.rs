@@ -112,7 +112,11 @@ impl Heartbeat {
             {
                 Ok(changed) => known = changed.known,
                 Err(error) => {
-                    tracing::warn!(cell = ?self.name, %error, "cannot renew the lease of a request; a retry may replace it")
+                    tracing::warn!(
+                        cell = ?self.name,
+                        %error,
+                        "cannot renew the lease of a request; a retry may replace it"
+                    )
                 }
             }
             pause.await;

@@ -265,7 +265,12 @@ impl Once {
                 if let Err(error) = &result {
                     let scope = key.scope();
                     let key = key.name();
-                    tracing::warn!(scope, key, %error, "the work failed, but its transaction was committed");
+                    tracing::warn!(
+                        scope,
+                        key,
+                        %error,
+                        "the work failed, but its transaction was committed"
+                    );
                 }
                 Ok(Outcome::Ran(
                     record.or_else(|| result.ok()).unwrap_or_default(),

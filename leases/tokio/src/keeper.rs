@@ -219,7 +219,11 @@ impl Keeper {
             Err(Denied::Refused(refusal)) => refusal,
             // A holder outlasts even a permanent error, because somebody may fix it in time.
             Err(Denied::Failed(Failure::Store(source))) if !(acquires && source.is_permanent()) => {
-                warn!(lease = %self.name, error = %source, "the store did not answer; trying again");
+                warn!(
+                    lease = %self.name,
+                    error = %source,
+                    "the store did not answer; trying again"
+                );
                 self.check_patience(source, now)?;
                 Refusal::Unavailable
             }

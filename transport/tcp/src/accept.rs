@@ -138,7 +138,8 @@ impl<M: Wire + Send + 'static> Acceptor<M> {
                     Err(error) => {
                         warn!(
                             %error,
-                            "cannot accept connections, retrying; if there are too many open files, raise the limit (ulimit -n)"
+                            "cannot accept connections, retrying; if there are too many open \
+                             files, raise the limit (ulimit -n)"
                         );
                         sleep(ACCEPT_PAUSE).await;
                         continue;
@@ -149,7 +150,8 @@ impl<M: Wire + Send + 'static> Acceptor<M> {
                 count(&self.inbound.setup.counters.connections_refused, 1);
                 warn!(
                     %address,
-                    "refused a connection: too many others are in their handshake; they connect again, so check who else connects to this port"
+                    "refused a connection: too many others are in their handshake; they connect \
+                     again, so check who else connects to this port"
                 );
                 continue;
             };
@@ -251,7 +253,13 @@ impl<M: Wire> Inbound<M> {
             Ok(end) => info!(%peer, %group, %address, "an incoming connection ended: {end}"),
             Err(error) => {
                 count(&self.setup.counters.frames_bad, 1);
-                warn!(%peer, %group, %address, %error, "closed an incoming connection that sent invalid data");
+                warn!(
+                    %peer,
+                    %group,
+                    %address,
+                    %error,
+                    "closed an incoming connection that sent invalid data"
+                );
             }
         }
     }

@@ -101,8 +101,9 @@ pub(crate) enum HandshakeError {
     )]
     TooManyStrangers { node: NodeId, limit: usize },
     #[error(
-        "{node} has incarnation {}, but was already here with {}; it is admitted when it answers at the address of \
-         {node}. That is normal after a replacement, but if it lasts, correct that address on this node",
+        "{node} has incarnation {}, but was already here with {}; it is admitted when it answers \
+         at the address of {node}. That is normal after a replacement, but if it lasts, correct \
+         that address on this node",
         found.0, known.0
     )]
     OldIncarnation {
@@ -111,8 +112,8 @@ pub(crate) enum HandshakeError {
         known: Incarnation,
     },
     #[error(
-        "{node} has incarnation {}, but another process answers at the address of {node} with {}; stop one of them, or \
-         correct the address of {node} on this node",
+        "{node} has incarnation {}, but another process answers at the address of {node} with {}; \
+         stop one of them, or correct the address of {node} on this node",
         found.0, known.0
     )]
     Elsewhere {

@@ -213,7 +213,8 @@ impl TcpPeers {
             let path = file.path().display();
             error!(
                 %peer, %path, %reason,
-                "cannot save that a peer was removed; this node knows it again after a restart, unless a later change is saved"
+                "cannot save that a peer was removed; this node knows it again after a restart, \
+                 unless a later change is saved"
             );
         }
         true
@@ -239,7 +240,11 @@ impl TcpPeers {
         addresses.connected.remove(&peer);
         addresses.options.remove(&peer);
         if let Some(address) = addresses.set.get(&peer) {
-            debug!(%peer, address, "the protocol has disconnected a peer; it stays until TcpPeers::remove is called");
+            debug!(
+                %peer,
+                address,
+                "the protocol has disconnected a peer; it stays until TcpPeers::remove is called"
+            );
         }
         self.follow(peer, &addresses);
     }
@@ -379,7 +384,10 @@ pub enum PeerError {
     )]
     TooMany { peer: NodeId, limit: usize },
     /// The address cannot be saved, so the peer was not changed.
-    #[error("cannot save the address of {peer} to {}: {reason}; the peer was not changed", path.display())]
+    #[error(
+        "cannot save the address of {peer} to {}: {reason}; the peer was not changed",
+        path.display()
+    )]
     NotStored {
         peer: NodeId,
         /// The [`peers_file`](crate::TcpOptions::peers_file).

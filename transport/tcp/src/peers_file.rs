@@ -178,11 +178,15 @@ pub enum PeersFileError {
     #[error("cannot read peers_file {}: {source}", path.display())]
     Read { path: PathBuf, source: io::Error },
     /// The file does not exist, and cannot be created.
-    #[error("cannot create peers_file {}: {source}; its directory must exist and be writable", path.display())]
+    #[error(
+        "cannot create peers_file {}: {source}; its directory must exist and be writable",
+        path.display()
+    )]
     Write { path: PathBuf, source: io::Error },
     /// The file is damaged, or was edited.
     #[error(
-        "line {line} of peers_file {} is invalid; correct it, or delete the file and set the changed peers again",
+        "line {line} of peers_file {} is invalid; correct it, or delete the file and set the \
+         changed peers again",
         path.display()
     )]
     Malformed {

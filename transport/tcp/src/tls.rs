@@ -134,7 +134,8 @@ pub enum TlsError {
     },
     /// Other nodes would refuse this node's certificate.
     #[error(
-        "the certificate in {} does not prove to the authorities in {} that this is {name}: {reason}",
+        "the certificate in {} does not prove to the authorities in {} that this is {name}: \
+         {reason}",
         certificate.display(), authorities.display()
     )]
     Certificate {

@@ -378,7 +378,8 @@ async fn options_that_cannot_work_are_refused_by_name() {
         assert_eq!(
             refused(&change).await,
             format!(
-                "the address of n4 is \"{address}\"; it must be host:port with a port from 1 to 65535"
+                "the address of n4 is \"{address}\"; it must be host:port with a port from 1 to \
+                 65535"
             )
         );
     }

@@ -173,7 +173,8 @@ async fn invalid_peers_are_refused_and_change_nothing() {
     let error = peers.set(NodeId(4_098), &address).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "cannot add n4098: the limit is 4096 peers; remove those that are gone with TcpPeers::remove"
+        "cannot add n4098: the limit is 4096 peers; remove those that are gone with \
+         TcpPeers::remove"
     );
     peers.set(TWO, nowhere()).unwrap();
     assert!(peers.remove(TWO));

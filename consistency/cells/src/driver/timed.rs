@@ -64,7 +64,13 @@ struct Timer {
 
 impl Drop for Timer {
     fn drop(&mut self) {
-        histogram!(description: "Duration of the calls of a cell store", unit: Unit::Seconds, NAME, "call" => self.call, "result" => self.result)
-            .record(self.started.elapsed());
+        histogram!(
+            description: "Duration of the calls of a cell store",
+            unit: Unit::Seconds,
+            NAME,
+            "call" => self.call,
+            "result" => self.result
+        )
+        .record(self.started.elapsed());
     }
 }

@@ -101,8 +101,8 @@ pub enum Refusal {
     },
     /// The replica is partitioned, and its state is older than the policy allows or of unknown age.
     #[error(
-        "this replica has lost the majority and its data is {}, the limit is {bound:?}. Ask another replica, \
-         or raise the limit",
+        "this replica has lost the majority and its data is {}, the limit is {bound:?}. Ask \
+         another replica, or raise the limit",
         Age(*staleness)
     )]
     TooStale {

@@ -56,7 +56,8 @@ fn an_answer_may_have_a_version_that_the_request_did_not_know() {
         ),
     ] {
         let log = alloc::format!(
-            "0 :invoke :write {request}\n0 :ok :write {answer}\n0 :invoke :read nil\n0 :ok :read {read}\n"
+            "0 :invoke :write {request}\n0 :ok :write {answer}\n0 :invoke :read nil\n0 :ok :read \
+             {read}\n"
         );
         assert_eq!(
             judged(&Register::new(), &log).unwrap(),
@@ -65,7 +66,8 @@ fn an_answer_may_have_a_version_that_the_request_did_not_know() {
         );
     }
     // A value may be a pair.
-    let pairs = "0 :invoke :write [nil 3]\n0 :ok :write [nil 3]\n0 :invoke :read nil\n0 :ok :read [nil 3]\n";
+    let pairs = "0 :invoke :write [nil 3]\n0 :ok :write [nil 3]\n0 :invoke :read nil\n0 :ok :read \
+        [nil 3]\n";
     assert_eq!(
         judged(&Register::new(), pairs).unwrap(),
         (true, String::new())
@@ -95,7 +97,8 @@ fn a_lost_write_is_a_violation_in_every_notation() {
 fn the_answer_of_a_write_only_confirms_it() {
     let write = |answer: &str| {
         let log = alloc::format!(
-            "0 :invoke :write 3\n:nemesis :info :cut nil\n0 :ok :write {answer}\n0 :invoke :read nil\n0 :ok :read 3\n"
+            "0 :invoke :write 3\n:nemesis :info :cut nil\n0 :ok :write {answer}\n0 :invoke :read \
+             nil\n0 :ok :read 3\n"
         );
         judged(&Register::new(), &log)
     };

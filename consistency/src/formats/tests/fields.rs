@@ -328,7 +328,8 @@ fn a_list_of_actions_is_a_transaction_whatever_its_function() {
     let other = text(":f :write", ":f :audit", ":value [[:r 1]]");
     assert_eq!(elle(&other).unwrap(), elle(&usual).unwrap());
     assert_eq!(in_real_time(&other), Ok(true));
-    let log = "0 :invoke :write [[:w 1 1]]\n0 :ok :write [[:w 1 1]]\n1 :invoke :read [[:r 1]]\n1 :ok :read [[:r 1 1]]";
+    let log = "0 :invoke :write [[:w 1 1]]\n0 :ok :write [[:w 1 1]]\n1 :invoke :read [[:r 1]]\n1 \
+        :ok :read [[:r 1 1]]";
     let logged = read_elle_file(log.as_bytes(), Notation::Log, ReadLimits::default());
     assert_eq!(logged.unwrap(), elle(&usual).unwrap());
 
@@ -374,7 +375,8 @@ fn clients_may_have_names() {
     assert_eq!(processes, [7, 1, 0, 2, 7]);
     assert_eq!(
         file.ignored.to_string(),
-        "2 events of processes that are no clients, the names of clients (c7 is process 7, ann is process 1, d7 is process 2)"
+        "2 events of processes that are no clients, the names of clients (c7 is process 7, ann is \
+         process 1, d7 is process 2)"
     );
     let history = registers(&text, Notation::Edn).unwrap();
     assert!(
@@ -474,7 +476,8 @@ fn an_answer_under_another_process_than_its_request_is_refused() {
         ("NaN", "found the process NaN"),
     ] {
         let text = format!(
-            "{{:process {process}, :type :invoke, :value [[:r 1 nil]]}} {{:process 0, :type :ok, :value [[:r 1 nil]]}}"
+            "{{:process {process}, :type :invoke, :value [[:r 1 nil]]}} {{:process 0, :type :ok, \
+             :value [[:r 1 nil]]}}"
         );
         let said = error_of(elle(&text));
         assert!(said.contains(expected), "{said}");

@@ -43,11 +43,13 @@ fn the_logs_of_all_versions_mean_the_same() {
         ),
         (
             "2021-02-26 11:42:48,806{GMT}\tINFO\t[jepsen worker 1] jepsen.util: ",
-            "2021-02-26 11:42:48,806{GMT}\tINFO\t[jepsen nemesis] jepsen.util: :nemesis\t:info\t:cut\t#<Grudge \"\n",
+            "2021-02-26 11:42:48,806{GMT}\tINFO\t[jepsen nemesis] jepsen.util: \
+             :nemesis\t:info\t:cut\t#<Grudge \"\n",
         ),
         (
             "2021-02-26 11:42:48,806{GMT}\tINFO\t[jepsen worker 1] jepsen.util: ",
-            "2021-02-26 11:42:48,806{GMT}\tINFO\t[main] jepsen.core: {:valid? true,\n :type :ok, :f :read}\n",
+            "2021-02-26 11:42:48,806{GMT}\tINFO\t[main] jepsen.core: {:valid? true,\n :type :ok, \
+             :f :read}\n",
         ),
         (
             "",
@@ -56,7 +58,8 @@ fn the_logs_of_all_versions_mean_the_same() {
         // Since Jepsen 0.3.12.
         (
             "INFO [2026-01-30 15:28:17,423] jepsen worker 2 - jepsen.print ",
-            "INFO [2026-01-30 15:28:17,424] jepsen nemesis - jepsen.print :nemesis\t:info\t:cut\tnil\n",
+            "INFO [2026-01-30 15:28:17,424] jepsen nemesis - jepsen.print \
+             :nemesis\t:info\t:cut\tnil\n",
         ),
         (
             "2026-02-26 11:42:48,806{GMT}\tINFO\t[jepsen worker 1] jepsen.print: ",
@@ -174,7 +177,8 @@ fn line_endings_and_byte_order_marks_do_not_matter() {
             read_plume(text, ReadLimits::default())
         }),
         (
-            "{:type :ok, :f nil, :process 0, :value [[:w 0 1]]}\n{:type :ok, :process 0, :value [[:r 0 1]]}\n",
+            "{:type :ok, :f nil, :process 0, :value [[:w 0 1]]}\n{:type :ok, :process 0, :value \
+             [[:r 0 1]]}\n",
             |text| read_elle(text, ReadLimits::default()),
         ),
     ];
@@ -261,7 +265,8 @@ fn events_in_json_mean_the_same() {
 #[test]
 fn transactions_are_read_from_logs_too() {
     let log = "0\t:invoke\t:txn\t[[:append 9 1] [:r 8 nil]]\n:nemesis\t:info\t:cut\tnil\n\
-        1\t:invoke\t:txn\t[[:r 9 nil]]\n0\t:ok\t:txn\t[[:append 9 1] [:r 8 [-2 \"a b\"]]]\n1\t:info\t:txn\t:timeout\n";
+        1\t:invoke\t:txn\t[[:r 9 nil]]\n0\t:ok\t:txn\t[[:append 9 1] [:r 8 [-2 \"a b\"]]]\n\
+        1\t:info\t:txn\t:timeout\n";
     let edn = "[{:process 0, :type :invoke, :f :txn, :value [[:append 9 1] [:r 8 nil]]} {:process :nemesis, :type :info, :f :cut}
         {:process 1, :type :invoke, :f :txn, :value ((:r 9 nil))} #jepsen.history.Op{:value [[:append 9 1] [:r 8 (-2 \"a b\")]],
         :type :ok, :process 0, :time 12} #_{:type :ok} {:process 1, :type :info, :value :timeout, :error [:a {:b 1}]}]";

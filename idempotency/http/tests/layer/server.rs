@@ -26,7 +26,8 @@ async fn a_request_goes_on_when_its_client_hangs_up() {
     let address = serve(app.clone()).await;
 
     let mut connection = TcpStream::connect(address).await.unwrap();
-    let request = "POST /pay HTTP/1.1\r\nhost: x\r\nuser: ann\r\nidempotency-key: \"a\"\r\ncontent-length: 0\r\n\r\n";
+    let request = "POST /pay HTTP/1.1\r\nhost: x\r\nuser: ann\r\nidempotency-key: \"a\"\r\n\
+        content-length: 0\r\n\r\n";
     connection.write_all(request.as_bytes()).await.unwrap();
     work.has_begun.notified().await;
     drop(connection);

@@ -98,7 +98,8 @@ fn cut_and_overlong_snapshots() {
     many[73..81].fill(0xff);
     let error = ClientSessions::restore(&many).unwrap_err();
     expect![
-        "the snapshot is truncated: 18446744073709551615 bytes are needed at byte 81, and 250 are left"
+        "the snapshot is truncated: 18446744073709551615 bytes are needed at byte 81, and 250 are \
+         left"
     ]
     .assert_eq(&error.to_string());
 }

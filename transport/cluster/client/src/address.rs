@@ -119,8 +119,8 @@ mod tests {
 
     #[test]
     fn what_cannot_work_is_refused() {
-        let texts = ",8101,:8101,a:,a:0,a:65536,a:b,::1,::1:8101,[::1,[a]:1,a:1 b:1,a:1;b:1,tcp://a:1,http://,http:/a:1,\
-            me@a:1,a:1?x,a:1#x,a:1/v1/kv,a:1/p/v1/leases/x,a:1/<,é:1";
+        let texts = ",8101,:8101,a:,a:0,a:65536,a:b,::1,::1:8101,[::1,[a]:1,a:1 \
+            b:1,a:1;b:1,tcp://a:1,http://,http:/a:1,me@a:1,a:1?x,a:1#x,a:1/v1/kv,a:1/p/v1/leases/x,a:1/<,é:1";
         for text in texts.split(',') {
             assert!(normalize(text).is_err(), "{text}");
         }

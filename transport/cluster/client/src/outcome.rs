@@ -87,7 +87,10 @@ pub enum Failure {
     #[error("cannot connect to {node} with TLS: {detail}")]
     Tls { node: String, detail: String },
     /// The request may have been sent.
-    #[error("the connection to {node} was lost before the answer was complete: {}", cause(&**source))]
+    #[error(
+        "the connection to {node} was lost before the answer was complete: {}",
+        cause(&**source)
+    )]
     ConnectionLost {
         node: String,
         source: Box<dyn std::error::Error + Send + Sync>,

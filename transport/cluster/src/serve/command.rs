@@ -94,6 +94,9 @@ fn allow_descriptors() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
     if let Err(error) = setrlimit(Resource::Nofile, limit) {
-        tracing::warn!(%error, "cannot raise the limit of file descriptors (ulimit -n), so fewer clients may connect");
+        tracing::warn!(
+            %error,
+            "cannot raise the limit of file descriptors (ulimit -n), so fewer clients may connect"
+        );
     }
 }

@@ -65,7 +65,8 @@ impl Credentials {
                 Ok(()) => tracing::info!("reloaded the {what} of {option}"),
                 Err(error) => tracing::error!(
                     %error,
-                    "cannot reload the {what} of {option}, and keeps the old content. Correct the file, and send SIGHUP again"
+                    "cannot reload the {what} of {option}, and keeps the old content. Correct the \
+                     file, and send SIGHUP again"
                 ),
             }
         }

@@ -89,8 +89,9 @@ pub enum ServeError {
     HttpFailed { source: io::Error },
     /// The data directory is a copy of that of a running node.
     #[error(
-        "{} is a copy of the data of node {}, which runs at {original}. A copy lacks the newest writes, so delete it. To move a node, stop \
-         it before you copy its data. To add one, use an unused --id, an empty directory and --join ADDR",
+        "{} is a copy of the data of node {}, which runs at {original}. A copy lacks the newest \
+         writes, so delete it. To move a node, stop it before you copy its data. To add one, use \
+         an unused --id, an empty directory and --join ADDR",
         data.display(),
         id.0
     )]

@@ -57,15 +57,18 @@ pub enum IdentityError {
     #[error("{} is damaged: {what}. To continue, {REPLACE}", path.display())]
     Damaged { path: PathBuf, what: String },
     /// There is a log, but no identity file.
-    #[error("{} has a log, but no {FILE} file. If it was moved, put it back. Otherwise, {REPLACE}", dir.display())]
+    #[error(
+        "{} has a log, but no {FILE} file. If it was moved, put it back. Otherwise, {REPLACE}",
+        dir.display()
+    )]
     Missing {
         /// The data directory.
         dir: PathBuf,
     },
     /// The log was deleted or emptied.
     #[error(
-        "the log in {} is missing or empty, but this node has used it before. Nothing was changed. Check that the right \
-         volume is mounted. If the log is lost, {REPLACE}",
+        "the log in {} is missing or empty, but this node has used it before. Nothing was \
+         changed. Check that the right volume is mounted. If the log is lost, {REPLACE}",
         dir.display()
     )]
     LogLost {
@@ -73,8 +76,8 @@ pub enum IdentityError {
         dir: PathBuf,
     },
     #[error(
-        "{} belongs to the cluster {found:?}, not to {wanted:?}. Nothing was changed. Use --cluster {found}, or \
-         another directory with --data",
+        "{} belongs to the cluster {found:?}, not to {wanted:?}. Nothing was changed. Use \
+         --cluster {found}, or another directory with --data",
         dir.display()
     )]
     Foreign {
@@ -85,13 +88,15 @@ pub enum IdentityError {
     },
     // The checksum does not cover the first line.
     #[error(
-        "{} has the line {line:?}. Either a newer version of quorate has written it, or the file is damaged. Nothing was \
-         changed. If this node has run with a newer version, start it with that one. Otherwise, {REPLACE}",
+        "{} has the line {line:?}. Either a newer version of quorate has written it, or the file \
+         is damaged. Nothing was changed. If this node has run with a newer version, start it \
+         with that one. Otherwise, {REPLACE}",
         path.display()
     )]
     Newer { path: PathBuf, line: String },
     #[error(
-        "a restore into {} has not finished. Nothing was changed. Wait for it, or run quorate restore again",
+        "a restore into {} has not finished. Nothing was changed. Wait for it, or run quorate \
+         restore again",
         dir.display()
     )]
     UnfinishedRestore { dir: PathBuf },

@@ -298,7 +298,8 @@ impl MemberOptions {
         let advertised = self.advertise_http.as_deref().unwrap_or_default();
         if self.http_cert.is_some() && advertised.to_lowercase().starts_with("http://") {
             return Err(ServeError::usage(format!(
-                "--advertise-http is {advertised}, but with --http-cert this node speaks only HTTPS. Use https://"
+                "--advertise-http is {advertised}, but with --http-cert this node speaks only \
+                 HTTPS. Use https://"
             )));
         }
         self.join_addresses()?;

@@ -213,7 +213,8 @@ fn warn_about_missing_addresses(options: &ServeOptions, own: &Advertised) {
     if own.raft.is_empty() && !options.peers.is_empty() {
         tracing::warn!(
             listen = %options.listen,
-            "only the nodes that name this one with --peer can reach it. Before others join, set --advertise HOST:PORT"
+            "only the nodes that name this one with --peer can reach it. Before others join, set \
+             --advertise HOST:PORT"
         );
     }
 }
@@ -222,8 +223,8 @@ fn warn_about_missing_tls(options: &ServeOptions) {
     if options.tls.is_none() && !options.listen.ip().is_loopback() {
         tracing::warn!(
             listen = %options.listen,
-            "connections between nodes are not encrypted or authenticated. Use --tls-cert on all nodes, or let only \
-             the nodes reach this address"
+            "connections between nodes are not encrypted or authenticated. Use --tls-cert on all \
+             nodes, or let only the nodes reach this address"
         );
     }
 }

@@ -92,8 +92,9 @@ impl<'a> Drawing<'a> {
         let height = bottom + verdict * ROW + 10;
         writeln!(
             out,
-            "<svg xmlns=\"http://www.w3.org/2000/svg\" class=\"ladder\" width=\"{width}\" height=\"{height}\" \
-             viewBox=\"0 0 {width} {height}\" role=\"img\" aria-label=\"Messages between nodes over time\">\n\
+            "<svg xmlns=\"http://www.w3.org/2000/svg\" class=\"ladder\" width=\"{width}\" \
+             height=\"{height}\" viewBox=\"0 0 {width} {height}\" role=\"img\" \
+             aria-label=\"Messages between nodes over time\">\n\
              <style>{STYLE}</style>"
         )?;
         if has_names {
@@ -128,8 +129,8 @@ impl<'a> Drawing<'a> {
         let width = self.width;
         writeln!(
             out,
-            "<svg class=\"ladder heads\" width=\"{width}\" height=\"30\" viewBox=\"0 0 {width} 30\" \
-             aria-hidden=\"true\">"
+            "<svg class=\"ladder heads\" width=\"{width}\" height=\"30\" viewBox=\"0 0 {width} \
+             30\" aria-hidden=\"true\">"
         )?;
         self.write_names(out)?;
         out.write_str("</svg>\n")
@@ -169,7 +170,8 @@ impl<'a> Drawing<'a> {
         let class = kind.map_or_else(|| "quiet".into(), |kind| format!("k{}", colour(kind)));
         writeln!(
             out,
-            "<g class=\"row {class}\"><rect class=\"hit\" x=\"0\" y=\"{}\" width=\"{width}\" height=\"{ROW}\"/>",
+            "<g class=\"row {class}\"><rect class=\"hit\" x=\"0\" y=\"{}\" width=\"{width}\" \
+             height=\"{ROW}\"/>",
             y - ROW / 2
         )?;
         let left = self.left - 40;
@@ -374,8 +376,8 @@ fn write_state(x: usize, y: usize, state: &str, out: &mut String) -> fmt::Result
     let strong = if is_strong(state) { " strong" } else { "" };
     writeln!(
         out,
-        "<g class=\"state{strong}\"><rect x=\"{}\" y=\"{}\" width=\"{width}\" height=\"18\" rx=\"9\"/>\
-         <text x=\"{}\" y=\"{}\">{}</text></g>",
+        "<g class=\"state{strong}\"><rect x=\"{}\" y=\"{}\" width=\"{width}\" height=\"18\" \
+         rx=\"9\"/><text x=\"{}\" y=\"{}\">{}</text></g>",
         x + 8,
         y - 9,
         x + 14,

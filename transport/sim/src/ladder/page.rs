@@ -48,7 +48,8 @@ impl Ladder {
         for kind in 0..=COLOURS {
             write!(
                 style,
-                "li.k{kind}{{--c:var(--c{kind})}}body:has(#k{kind}:not(:checked)) .row.k{kind}{{opacity:.13}}"
+                "li.k{kind}{{--c:var(--c{kind})}}body:has(#k{kind}:not(:checked)) \
+                 .row.k{kind}{{opacity:.13}}"
             )?;
         }
         style.push_str("body:has(#quiet:not(:checked)) .row.quiet{opacity:.13}");
@@ -67,9 +68,10 @@ impl Ladder {
         }
         self.write_keys(out)?;
         out.write_str(
-            "<p class=\"how\">Time runs down, with one row per event. A node's line is solid while it runs, dashed while \
-             it is paused and dotted while it is down. It is wide and yellow while the state of the node is written in \
-             capitals. A cross is a lost message, a triangle is a fault of a disk or a clock.</p>\n</header>\n",
+            "<p class=\"how\">Time runs down, with one row per event. A node's line is solid \
+             while it runs, dashed while it is paused and dotted while it is down. It is wide and \
+             yellow while the state of the node is written in capitals. A cross is a lost \
+             message, a triangle is a fault of a disk or a clock.</p>\n</header>\n",
         )?;
         let drawing = Drawing::new(self);
         drawing.write_heads(out)?;
@@ -88,8 +90,8 @@ impl Ladder {
         let mut key = |id: &str, name: &str| {
             write!(
                 out,
-                "<li class=\"ladder {id}\" style=\"background:none\"><label><input type=\"checkbox\" id=\"{id}\" \
-                 checked/>{}</label></li>",
+                "<li class=\"ladder {id}\" style=\"background:none\"><label><input \
+                 type=\"checkbox\" id=\"{id}\" checked/>{}</label></li>",
                 Escaped(name)
             )
         };

@@ -201,7 +201,8 @@ async fn invalid_certificates_are_reported_at_the_start() {
 
     let foreign = other.certify(mine);
     let error = refused(files.write(1, &foreign, &authority.pem())).await;
-    let cause = "no authority that this node trusts has signed the certificate; check this node's file of authorities";
+    let cause = "no authority that this node trusts has signed the certificate; check this node's \
+        file of authorities";
     assert_eq!(error, unproved + cause);
 
     let mut tls = good();

@@ -61,7 +61,9 @@ async fn strangers_without_a_valid_certificate_are_refused() {
         ),
         (
             Some(authority.certify(&format!("node-3.{DOMAIN}"))),
-            "the peer claims to be n2, but does not prove it: certificate not valid for name \"node-2.test.example\"; certificate is only valid for DnsName(\"node-3.test.example\")",
+            "the peer claims to be n2, but does not prove it: certificate not valid for name \
+             \"node-2.test.example\"; certificate is only valid for \
+             DnsName(\"node-3.test.example\")",
         ),
         (
             Some(authority.certify("node-2.other.example")),

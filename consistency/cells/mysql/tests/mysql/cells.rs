@@ -28,7 +28,8 @@ async fn settings_of_a_connection_change_no_key_value_or_time() {
     let Some(db) = Database::new().await else {
         return;
     };
-    let settings = "set sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES', time_zone = '+09:00', names latin1, completion_type = 'CHAIN'";
+    let settings = "set sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES', time_zone = '+09:00', \
+        names latin1, completion_type = 'CHAIN'";
     let lax = MySqlCells::new(db.single(db.port, settings));
     let longest = "k".repeat(1_024);
     for key in ["a", "A", "a ", "'\\é", &longest] {

@@ -118,7 +118,8 @@ async fn four_rights_suffice_and_a_wrong_setup_ends_a_call_at_once() {
         ("reader", "select"),
     ] {
         let grant = format!(
-            "create user {user}; grant {rights} on quorate_cell to {user}; grant {rights} on quorate_fence to {user}"
+            "create user {user}; grant {rights} on quorate_cell to {user}; grant {rights} on \
+             quorate_fence to {user}"
         );
         execute(&db.pool, &grant).await;
     }

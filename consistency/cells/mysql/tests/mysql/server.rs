@@ -68,8 +68,9 @@ impl Database {
 
     /// Waits until `count` statements wait for the lock of a row.
     pub(crate) async fn blocked(&self, count: i64) {
-        let select = "select count(*) from information_schema.innodb_trx join information_schema.processlist \
-            on id = trx_mysql_thread_id where db = database() and trx_state = 'LOCK WAIT'";
+        let select = "select count(*) from information_schema.innodb_trx join \
+            information_schema.processlist on id = trx_mysql_thread_id where db = database() and \
+            trx_state = 'LOCK WAIT'";
         let look = async || {
             // The server only refreshes this table if nobody has read it for 100 ms. So the tests
             // take turns.

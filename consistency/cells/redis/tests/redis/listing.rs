@@ -25,7 +25,8 @@ async fn a_listing_keeps_the_contract_and_has_only_cells_of_its_own_prefix() {
     assert_eq!(page.cells, [("ours".into(), Some("value".into()))]);
 
     // The permissions that the crate's docs name, without `INFO`.
-    let rights = "ACL SETUSER default -@all +evalsha +script|load +get +getex +set +time +scan +getrange resetkeys ~cells:*";
+    let rights = "ACL SETUSER default -@all +evalsha +script|load +get +getex +set +time +scan \
+        +getrange resetkeys ~cells:*";
     command(&connection, rights).await.expect("it is up");
     let cells = RedisCells::without_check(connection, "cells:");
     let checked = contract::check_listing(Arc::new(cells)).await;

@@ -40,7 +40,8 @@ async fn a_raise_that_is_overtaken_does_not_lower_the_fence() {
     db.cells.raise_fence_for("report", 1, 1).await.unwrap();
     // SQLite does not show who waits for a lock. So a trigger overtakes the raise between its read
     // and its write.
-    let overtake = "create trigger overtake before insert on quorate_fence begin update quorate_fence set newest = 3; end";
+    let overtake = "create trigger overtake before insert on quorate_fence begin update \
+        quorate_fence set newest = 3; end";
     execute(&db.pool, overtake).await;
     stale(
         db.cells.raise_fence_for("report", 2, 2).await,

@@ -113,7 +113,8 @@ async fn a_row_with_its_own_fence_refuses_old_tokens() {
     };
     execute(
         &pool,
-        "alter table fenced_row add fence bigint not null default 0; insert into fenced_row values (0)",
+        "alter table fenced_row add fence bigint not null default 0; insert into fenced_row \
+         values (0)",
     )
     .await;
     let write = async |token: i64| {
@@ -234,7 +235,8 @@ async fn a_fence_is_found_by_the_index() -> sqlx::Result<()> {
     let Some((_, pool)) = in_schema("indexed").await else {
         return Ok(());
     };
-    let fill = "insert into quorate_fence select n::text, 1 from generate_series(1, 5000) as n; analyze quorate_fence";
+    let fill = "insert into quorate_fence select n::text, 1 from generate_series(1, 5000) as n; \
+        analyze quorate_fence";
     execute(&pool, fill).await;
     let explain = AssertSqlSafe(format!("explain {}", sql::check_fence("7", 1)));
     let plan = raw_sql(explain).fetch_all(&pool).await?;

@@ -89,9 +89,9 @@ async fn the_function_belongs_to_the_owner_of_the_table() -> Result<(), Box<dyn 
     let Some((_, admin)) = in_schema("rotated").await else {
         return Ok(());
     };
-    let roles = "drop function quorate_cell_1; create role keeper; alter table quorate_cell owner to keeper; \
-        create role monday login; create role tuesday login in role keeper; create schema authorization tuesday; \
-        grant usage, create on schema rotated to public";
+    let roles = "drop function quorate_cell_1; create role keeper; alter table quorate_cell owner \
+        to keeper; create role monday login; create role tuesday login in role keeper; create \
+        schema authorization tuesday; grant usage, create on schema rotated to public";
     execute(&admin, roles).await;
     let url = SERVER.as_ref().expect("it runs").url();
     for (role, functions) in [("monday", 0), ("tuesday", 1)] {
@@ -111,8 +111,9 @@ async fn only_a_function_of_the_owner_or_a_superuser_is_called() -> Result<(), B
     let Some((_, admin)) = in_schema("trusted").await else {
         return Ok(());
     };
-    let replace = "create role landlord; create role stranger; alter table quorate_cell owner to landlord; \
-        create or replace function quorate_cell_1(bytea, uuid, bytea, float8, uuid, boolean) returns text language sql as $$ select '0' $$";
+    let replace = "create role landlord; create role stranger; alter table quorate_cell owner to \
+        landlord; create or replace function quorate_cell_1(bytea, uuid, bytea, float8, uuid, \
+        boolean) returns text language sql as $$ select '0' $$";
     execute(&admin, replace).await;
     for (owner, called) in [("stranger", false), ("landlord", true), ("postgres", true)] {
         let give = format!("alter function quorate_cell_1 owner to {owner}");

@@ -91,8 +91,9 @@ async fn a_connection_with_another_search_path_uses_its_table_and_the_checked_fu
     let Some((_, admin)) = in_schema("checked").await else {
         return Ok(());
     };
-    let other = "create schema unchecked; create table unchecked.quorate_cell (like quorate_cell including all); \
-        create function unchecked.quorate_cell_1(bytea, uuid, bytea, float8, uuid, boolean) returns text language sql as $$ select '0' $$";
+    let other = "create schema unchecked; create table unchecked.quorate_cell (like quorate_cell \
+        including all); create function unchecked.quorate_cell_1(bytea, uuid, bytea, float8, \
+        uuid, boolean) returns text language sql as $$ select '0' $$";
     execute(&admin, other).await;
     let pool = PgPoolOptions::new().max_connections(1);
     let pool = pool.connect_lazy_with((*admin.connect_options()).clone());

@@ -165,7 +165,8 @@ async fn the_expiry_changes_only_if_it_is_too_early_or_much_too_late() -> sqlx::
         let mut swap = Swap::new(key.clone(), version, "value");
         swap.keep = keep.map(Duration::from_secs);
         version = Some(done(cells.swap(&swap).await));
-        let read = "select keep_until::text, date_part('epoch', keep_until - now()) from quorate_cell where key = $1";
+        let read = "select keep_until::text, date_part('epoch', keep_until - now()) from \
+            quorate_cell where key = $1";
         let read = sqlx::query_as(read).bind(&key[..]).fetch_one(&pool);
         let (until, left): (Option<String>, Option<f64>) = read.await?;
         assert_eq!(until != before, changes, "{keep:?}");

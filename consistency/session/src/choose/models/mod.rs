@@ -69,7 +69,8 @@ macro_rules! menu {
         above [$($above:ident)*] so [$($so:ident)*]
     })*) => {
         concat!(
-            "| Model | Provides | Costs | Prevents | Still allows | In a partition |\n|---|---|---|---|---|---|\n",
+            "| Model | Provides | Costs | Prevents | Still allows | In a partition |\n\
+             |---|---|---|---|---|---|\n",
             $("| `", $name, "` | ", $buys, " | ", $costs, " | ", $forbids, " | ", $allows, " | ",
                 stringify!($available), " |\n",)*
         )

@@ -255,8 +255,8 @@ fn lineages_are_bounded() {
     assert_eq!(error, LineageError::TooManyOrigins);
     assert_eq!(
         error.to_string(),
-        "the lineage has more than 256 earlier logs or shards. Call Lineage::forget or Lineage::disown for those to \
-         which no session token refers"
+        "the lineage has more than 256 earlier logs or shards. Call Lineage::forget or \
+         Lineage::disown for those to which no session token refers"
     );
     assert_eq!(shard, before);
     assert_eq!(Lineage::heir(1, 1_000, &[(&shard, 1)]), Err(error));

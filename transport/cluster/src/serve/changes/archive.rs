@@ -109,7 +109,12 @@ impl Archive {
                 // The file of forgotten changes may be removed at any time.
                 next()?;
                 let file = self.path(piece.position);
-                tracing::warn!(%error, file = %file.display(), "cannot read older changes, so a watcher must list the keys again. Check the disk");
+                tracing::warn!(
+                    %error,
+                    file = %file.display(),
+                    "cannot read older changes, so a watcher must list the keys again. Check the \
+                     disk"
+                );
                 return Err(NoPiece::Gone);
             }
         }
@@ -143,7 +148,12 @@ impl Archive {
             }
             if let Err(error) = self.write_up_to(revision, &mut written).await {
                 let directory = self.directory.display();
-                tracing::warn!(%error, %directory, "cannot write older changes for watchers, so they stay in memory. Check the disk");
+                tracing::warn!(
+                    %error,
+                    %directory,
+                    "cannot write older changes for watchers, so they stay in memory. Check the \
+                     disk"
+                );
                 write_at = self.env.now() + RETRY;
             } else {
                 news.notified().await;

@@ -181,7 +181,11 @@ fn give_to_owner_of(directory: &Path, path: &Path) -> io::Result<()> {
         // Root lacks this right on many network file systems and in containers. A node of the same
         // user can still use the files.
         Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-            tracing::warn!(file = %path.display(), %error, "cannot give the file to the owner of its directory");
+            tracing::warn!(
+                file = %path.display(),
+                %error,
+                "cannot give the file to the owner of its directory"
+            );
             Ok(())
         }
         changed => changed,

@@ -55,8 +55,8 @@ fn draw_cycle(names: &[usize], cycle: &[Edge], page: &mut String) {
     let _ = writeln!(
         page,
         "<svg width=\"{width}\" height=\"{height}\" viewBox=\"0 0 {width} {height}\" role=\"img\">\
-         <defs><marker id=\"end\" viewBox=\"0 0 10 10\" refX=\"9\" refY=\"5\" markerWidth=\"8\" markerHeight=\"8\" \
-         orient=\"auto\"><path d=\"M0 0L10 5L0 10z\"/></marker></defs>"
+         <defs><marker id=\"end\" viewBox=\"0 0 10 10\" refX=\"9\" refY=\"5\" markerWidth=\"8\" \
+         markerHeight=\"8\" orient=\"auto\"><path d=\"M0 0L10 5L0 10z\"/></marker></defs>"
     );
     let place = |at: f64, radius: f64| {
         let angle = std::f64::consts::TAU * at / cycle.len() as f64 - std::f64::consts::FRAC_PI_2;
@@ -85,8 +85,9 @@ fn draw_cycle(names: &[usize], cycle: &[Edge], page: &mut String) {
         };
         let _ = writeln!(
             page,
-            "<path class=\"{class}\" marker-end=\"url(#end)\" d=\"M{x1:.1} {y1:.1}A{ring} {ring} 0 0 1 {x2:.1} {y2:.1}\"/>\
-             <text x=\"{x:.1}\" y=\"{y:.1}\" text-anchor=\"{anchor}\">{label}</text>"
+            "<path class=\"{class}\" marker-end=\"url(#end)\" d=\"M{x1:.1} {y1:.1}A{ring} {ring} \
+             0 0 1 {x2:.1} {y2:.1}\"/><text x=\"{x:.1}\" y=\"{y:.1}\" \
+             text-anchor=\"{anchor}\">{label}</text>"
         );
         let (x, y) = place(at, ring);
         let number = names
@@ -95,7 +96,8 @@ fn draw_cycle(names: &[usize], cycle: &[Edge], page: &mut String) {
             .map_or(0, |place| place + 1);
         let _ = writeln!(
             page,
-            "<circle cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"{NODE}\"/><text x=\"{x:.1}\" y=\"{:.1}\" text-anchor=\"middle\">T{number}</text>",
+            "<circle cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"{NODE}\"/><text x=\"{x:.1}\" y=\"{:.1}\" \
+             text-anchor=\"middle\">T{number}</text>",
             y + 5.0
         );
     }

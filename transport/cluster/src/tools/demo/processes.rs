@@ -38,7 +38,10 @@ pub(super) enum ProcessError {
         program: PathBuf,
         source: io::Error,
     },
-    #[error("node {id} stopped unexpectedly with {status}; its log {} ends with:\n{tail}", log.display())]
+    #[error(
+        "node {id} stopped unexpectedly with {status}; its log {} ends with:\n{tail}",
+        log.display()
+    )]
     Ended {
         id: u64,
         status: ExitStatus,

@@ -25,7 +25,8 @@ impl Sheet {
 
     pub(super) fn rectangle(&mut self, x: f64, y: f64, width: f64, height: f64, class: &str) {
         self.element(format_args!(
-            "<rect x=\"{x:.1}\" y=\"{y:.1}\" width=\"{width:.1}\" height=\"{height:.1}\" class=\"{class}\"/>"
+            "<rect x=\"{x:.1}\" y=\"{y:.1}\" width=\"{width:.1}\" height=\"{height:.1}\" \
+             class=\"{class}\"/>"
         ));
     }
 
@@ -45,8 +46,8 @@ impl Sheet {
         let description = Escaped(description);
         let width = WIDTH - left;
         format!(
-            "<svg xmlns=\"http://www.w3.org/2000/svg\" class=\"quorate\" viewBox=\"{left} 0 {width} {height:.0}\" \
-             width=\"{width}\" height=\"{height:.0}\" role=\"img\">\n\
+            "<svg xmlns=\"http://www.w3.org/2000/svg\" class=\"quorate\" viewBox=\"{left} 0 \
+             {width} {height:.0}\" width=\"{width}\" height=\"{height:.0}\" role=\"img\">\n\
              <title>{title}</title>\n<desc>{description}</desc>\n\
              <style>\n{STYLE}</style>\n\
              <rect class=\"paper\" width=\"{WIDTH}\" height=\"{height:.0}\"/>\n{}</svg>\n",
