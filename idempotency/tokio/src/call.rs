@@ -1,17 +1,37 @@
-//! Work with the caller's own types for its input, its result and its error.
+//! The main calls of [`Once`]: its constructor, and work with the caller's own types for the input,
+//! the result and the error.
 
 use std::panic::resume_unwind;
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_cells::SwapIn;
+use quorate_cells::{CellStore, SwapIn};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tracing::{Instrument as _, Span};
 
+use crate::drain::Tasks;
+use crate::events::register;
+use crate::keys::Keys;
 use crate::once::Ended;
-use crate::{BoxError, CallError, Fingerprint, Key, Once, OnceError, Run, canonical};
+use crate::{BoxError, CallError, Fingerprint, Key, Once, OnceError, Policy, Run, canonical};
 
 impl Once {
+    /// Creates a `Once` that keeps its keys in `store`. All processes must use the same store.
+    pub fn new(store: impl CellStore + 'static) -> Self {
+        register();
+        Self {
+            keys: Keys::new(Arc::new(store), Policy::default()),
+            is_repeatable: false,
+            longest_wait: Duration::ZERO,
+            longest_run: None,
+            is_typed: false,
+            waiting: Arc::default(),
+            tasks: Tasks::default(),
+        }
+    }
+
     /// Runs `work` unless an earlier call with this key has done so. Returns the result of the one
     /// run, so `Ok` always means that the work is done.
     ///

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_cells::{CellError, CellStore, Swap, SwapIn, Swapped};
+use quorate_cells::{CellError, Swap, SwapIn, Swapped};
 use quorate_clocks::internal::catch_panic;
 use quorate_idempotency::{
     AttemptToken, Claim, Class, Fingerprint, Key, KeyStore, Limits, Policy, PolicyError, Remember,
@@ -14,7 +14,7 @@ use quorate_idempotency::{
 
 use crate::attempt::{Ending, LONG_RUN, Reported, renewing, report};
 use crate::drain::Tasks;
-use crate::events::{count_store_error, note, register};
+use crate::events::{count_store_error, note};
 use crate::keys::{Keys, cell_name};
 use crate::waiting::Waiting;
 use crate::{BoxError, MAX_CLOCK_SKEW, OnceError, Run, admission};
@@ -98,20 +98,6 @@ pub(crate) enum Ended<T, E> {
 }
 
 impl Once {
-    /// Creates a `Once` that keeps its keys in `store`. All processes must use the same store.
-    pub fn new(store: impl CellStore + 'static) -> Self {
-        register();
-        Self {
-            keys: Keys::new(Arc::new(store), Policy::default()),
-            is_repeatable: false,
-            longest_wait: Duration::ZERO,
-            longest_run: None,
-            is_typed: false,
-            waiting: Arc::default(),
-            tasks: Tasks::default(),
-        }
-    }
-
     /// Sets how long answers, marks and keys in doubt are kept. Default: 24 hours. Choose more than
     /// the time for which senders retry. Less than a second counts as a second.
     ///
@@ -128,7 +114,8 @@ impl Once {
     }
 
     /// Sets how long keys are kept, and how long after a crash an attempt counts as running. Use
-    /// the same policy in all processes.
+    /// the same policy in all processes. To set only how long keys are kept, use
+    /// [`keep_for`](Self::keep_for).
     ///
     /// Three fields count here: [`Policy::success`] for answers and marks (default: 24 hours),
     /// [`Policy::abandoned`] for keys in doubt (24 hours), and [`Policy::lease`] (30 seconds). If
@@ -140,7 +127,7 @@ impl Once {
     pub fn policy(mut self, mut policy: Policy) -> Result<Self, PolicyError> {
         KeyStore::new(Limits::default()).set_policy(policy)?;
         if let Remember::Replay { retain } | Remember::Applied { retain } = policy.success
-            && policy.abandoned == Policy::default().abandoned
+            && chosen_abandoned(&policy).is_none()
         {
             policy.abandoned = policy.abandoned.max(retain);
         }
@@ -351,6 +338,13 @@ impl Once {
         }
         mark
     }
+}
+
+/// Returns [`Policy::abandoned`] if the caller has set it.
+///
+/// The field is a public `Duration`, so only its default value can stand for "unset".
+fn chosen_abandoned(policy: &Policy) -> Option<Duration> {
+    (policy.abandoned != Policy::default().abandoned).then_some(policy.abandoned)
 }
 
 fn is_new(key: &Key, swapped: Result<Swapped, CellError>) -> Result<bool, OnceError> {
