@@ -47,7 +47,7 @@ pub struct TimingWheel<T> {
     /// One bit for each slot of each level: whether it contains deadlines.
     occupied: [u64; LEVELS],
     /// The first and the last node of each slot, level by level.
-    lists: Vec<(u32, u32)>,
+    lists: Vec<Ends>,
     /// The slot whose deadlines are being moved to lower levels. It gets no new ones: `elapsed` is
     /// where the slot begins, so they differ from `elapsed` only in lower digits.
     begun: usize,
@@ -55,6 +55,20 @@ pub struct TimingWheel<T> {
     /// The first free node.
     free: u32,
     len: usize,
+}
+
+/// The first and the last node of a list.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+struct Ends {
+    first: u32,
+    last: u32,
+}
+
+impl Ends {
+    const EMPTY: Self = Self {
+        first: NONE,
+        last: NONE,
+    };
 }
 
 #[derive(Clone, Debug)]
@@ -274,14 +288,14 @@ impl<T> TimingWheel<T> {
 
     fn append(&mut self, index: u32, list: usize) {
         if self.lists.is_empty() {
-            self.lists.resize(LEVELS * SLOTS, (NONE, NONE));
+            self.lists.resize(LEVELS * SLOTS, Ends::EMPTY);
         }
         let Some(ends) = self.lists.get_mut(list) else {
             return;
         };
-        let last = core::mem::replace(&mut ends.1, index);
+        let last = core::mem::replace(&mut ends.last, index);
         if last == NONE {
-            ends.0 = index;
+            ends.first = index;
         }
         if let Some(node) = self.nodes.get_mut(index as usize) {
             (node.previous, node.next) = (last, NONE);
@@ -306,7 +320,7 @@ impl<T> TimingWheel<T> {
             return;
         };
         match previous {
-            NONE => ends.0 = next,
+            NONE => ends.first = next,
             _ => {
                 if let Some(previous) = self.nodes.get_mut(previous as usize) {
                     previous.next = next;
@@ -314,14 +328,14 @@ impl<T> TimingWheel<T> {
             }
         }
         match next {
-            NONE => ends.1 = previous,
+            NONE => ends.last = previous,
             _ => {
                 if let Some(next) = self.nodes.get_mut(next as usize) {
                     next.previous = previous;
                 }
             }
         }
-        if ends.0 == NONE {
+        if ends.first == NONE {
             self.clear(list);
         }
     }
@@ -333,7 +347,7 @@ impl<T> TimingWheel<T> {
     }
 
     fn first(&self, list: usize) -> Option<u32> {
-        let (first, _) = self.lists.get(list)?;
+        let Ends { first, .. } = self.lists.get(list)?;
         (*first != NONE).then_some(*first)
     }
 

@@ -444,11 +444,14 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
             let message = dot;
             return Err(BroadcastReceiveError::UnknownCause { message, actor });
         }
-        if let Some((actor, counter, last)) = self.matrix.first_uncounted(vector) {
+        if let Some(uncounted) = self.matrix.first_uncounted(vector) {
             return Err(BroadcastReceiveError::BeyondLast {
                 message: dot,
-                cause: Dot { actor, counter },
-                last,
+                cause: Dot {
+                    actor: uncounted.removed,
+                    counter: uncounted.seen,
+                },
+                last: uncounted.last,
             });
         }
         Ok(false)

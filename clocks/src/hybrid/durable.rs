@@ -50,7 +50,8 @@ use crate::{NodeId, WallTime};
 /// use core::time::Duration;
 /// use quorate_clocks::{DurableHybridClock, HybridNowError, HybridStamp, WallTime};
 ///
-/// let (drift, look_ahead) = (Duration::from_millis(500), Duration::from_millis(200));
+/// let drift = Duration::from_millis(500);
+/// let look_ahead = Duration::from_millis(200);
 /// let mut disk = HybridStamp::ZERO.to_bytes();
 /// let wall = WallTime::from_millis(60_000);
 ///

@@ -9,18 +9,27 @@ const BILLION: i64 = 1_000_000_000;
 pub(super) struct Oscillator {
     /// The true time of the last fault.
     at: u64,
-    /// What the clock showed then: nanoseconds, and billionths of a nanosecond.
+    /// What the clock showed then, in whole nanoseconds.
     shown: u64,
+    /// The remainder of `shown`, in billionths of a nanosecond.
     part: u64,
     /// What the clock would have counted since it stopped, if it is stopped.
     missed: Option<u64>,
     /// The speed error in parts per billion of true time.
     ppb: i64,
-    /// The smallest and the largest speed error that it ever had for some time.
+    /// The speed error of the clock when it was slowest. At most 0.
     least_ppb: i64,
+    /// The speed error of the clock when it was fastest. At least 0.
     most_ppb: i64,
     /// Whether it ever caught up after a stop. No speed error explains that.
     jumped: bool,
+}
+
+/// The time that a clock has counted.
+struct Counted {
+    nanos: u64,
+    /// The remainder, in billionths of a nanosecond.
+    part: u64,
 }
 
 impl Oscillator {
@@ -41,7 +50,7 @@ impl Oscillator {
     pub(super) fn shows(&self, at: u64) -> u64 {
         match self.missed {
             Some(_) => self.shown,
-            None => self.shown.saturating_add(self.counts(at).0),
+            None => self.shown.saturating_add(self.counts(at).nanos),
         }
     }
 
@@ -96,15 +105,16 @@ impl Oscillator {
         if at <= self.at {
             return;
         }
-        let (counted, part) = self.counts(at);
-        (self.at, self.part) = (at, part);
+        let Counted { nanos, part } = self.counts(at);
+        self.at = at;
+        self.part = part;
         let gained = match &mut self.missed {
             Some(missed) => {
-                *missed = missed.saturating_add(counted);
+                *missed = missed.saturating_add(nanos);
                 -BILLION
             }
             None => {
-                self.shown = self.shown.saturating_add(counted);
+                self.shown = self.shown.saturating_add(nanos);
                 self.ppb
             }
         };
@@ -113,15 +123,16 @@ impl Oscillator {
     }
 
     /// How much the clock counts up to a true time, and the remaining part of a nanosecond.
-    fn counts(&self, at: u64) -> (u64, u64) {
+    fn counts(&self, at: u64) -> Counted {
         let passed = at.saturating_sub(self.at);
         // `ppb` is at least minus a billion, so this is not negative.
         let speed = (BILLION + self.ppb).unsigned_abs();
         let billion = u128::from(BILLION.unsigned_abs());
         let parts = u128::from(passed) * u128::from(speed) + u128::from(self.part);
-        let counted = u64::try_from(parts / billion).unwrap_or(u64::MAX);
+        let nanos = u64::try_from(parts / billion).unwrap_or(u64::MAX);
         // The remainder is below a billion.
-        (counted, (parts % billion) as u64)
+        let part = (parts % billion) as u64;
+        Counted { nanos, part }
     }
 }
 

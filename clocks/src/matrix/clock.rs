@@ -80,6 +80,13 @@ pub struct MatrixClock {
     pub(super) removed: Vec<(Actor, u64)>,
 }
 
+/// A vector has seen events of a removed member after the last one that counts.
+pub(crate) struct Uncounted {
+    pub(crate) removed: Actor,
+    pub(crate) seen: u64,
+    pub(crate) last: u64,
+}
+
 impl MatrixClock {
     /// The maximum number of members, and of removed members that are remembered.
     pub const MAX_MEMBERS: usize = 1024;
@@ -175,7 +182,12 @@ impl MatrixClock {
             let limit = Self::MAX_MEMBERS;
             return Err(MatrixJoinError::TooMany { member, limit });
         }
-        if let Some((removed, seen, last)) = self.first_uncounted(start) {
+        if let Some(Uncounted {
+            removed,
+            seen,
+            last,
+        }) = self.first_uncounted(start)
+        {
             return Err(MatrixJoinError::BeyondLast {
                 member,
                 removed,
@@ -365,7 +377,11 @@ impl MatrixClock {
         }
         match self.first_uncounted(seen) {
             None => Ok(()),
-            Some((removed, seen, last)) => Err(MatrixRecordError::BeyondLast {
+            Some(Uncounted {
+                removed,
+                seen,
+                last,
+            }) => Err(MatrixRecordError::BeyondLast {
                 member,
                 removed,
                 seen,
@@ -382,10 +398,14 @@ impl MatrixClock {
     }
 
     /// The first removed member of which `seen` has more events than count, with both numbers.
-    pub(crate) fn first_uncounted(&self, seen: &VersionVector) -> Option<(Actor, u64, u64)> {
+    pub(crate) fn first_uncounted(&self, seen: &VersionVector) -> Option<Uncounted> {
         self.removed()
-            .map(|(removed, last)| (removed, seen.get(removed), last))
-            .find(|(_, seen, last)| seen > last)
+            .map(|(removed, last)| Uncounted {
+                removed,
+                seen: seen.get(removed),
+                last,
+            })
+            .find(|events| events.seen > events.last)
     }
 
     /// The first actor in a vector that never was a member.

@@ -8,14 +8,20 @@ use crate::{Disagreement, DriftRate, Instant, IntervalClock, NodeId, TimeInterva
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct Source {
     pub(super) node: NodeId,
-    /// The nonce of the open request, and when it was sent.
-    request: Option<(u64, Instant)>,
+    request: Option<OpenRequest>,
     /// The intersection of all answers.
     clock: IntervalClock,
     /// When the latest answer arrived.
     last_answer: Option<Instant>,
     /// Whether it was reported to contradict the others.
     pub(super) reported: bool,
+}
+
+/// A request that the source has not answered yet.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+struct OpenRequest {
+    nonce: u64,
+    sent_at: Instant,
 }
 
 impl Source {
@@ -30,7 +36,10 @@ impl Source {
     }
 
     pub(super) const fn set_request(&mut self, nonce: u64, now: Instant) {
-        self.request = Some((nonce, now));
+        self.request = Some(OpenRequest {
+            nonce,
+            sent_at: now,
+        });
     }
 
     /// Handles an answer. Returns `None` if it does not match the open request, and an error if it
@@ -46,7 +55,7 @@ impl Source {
         held: Duration,
         now: Instant,
     ) -> Option<Result<(), Disagreement>> {
-        let (_, sent_at) = self.request.filter(|(open, _)| *open == nonce)?;
+        let sent_at = self.request.filter(|open| open.nonce == nonce)?.sent_at;
         if now < sent_at {
             return None;
         }

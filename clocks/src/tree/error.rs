@@ -42,9 +42,11 @@ pub struct TreeAmnesia {
 impl TreeAmnesia {
     pub(super) fn check(id: &Id, ours: &TreeEvent, theirs: &TreeEvent) -> Result<(), Self> {
         let mut end = 0;
-        for (depth, ours, theirs) in ours.overlaps(theirs) {
+        for part in ours.overlaps(theirs) {
+            let ours = part.left;
+            let theirs = part.right;
             let start = end;
-            end += width(depth);
+            end += width(part.depth);
             if theirs > ours && id.owns_some_of(start, end) {
                 return Err(Self { ours, theirs });
             }

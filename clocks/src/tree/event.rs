@@ -86,9 +86,9 @@ impl TreeEvent {
         }
         let mut more = false;
         let mut less = false;
-        for (_, x, y) in self.overlaps(other) {
-            more |= x > y;
-            less |= x < y;
+        for part in self.overlaps(other) {
+            more |= part.left > part.right;
+            less |= part.left < part.right;
             if more && less {
                 break;
             }
@@ -139,7 +139,7 @@ impl TreeEvent {
     pub(super) fn upper_bound(&self, other: &Self) -> Self {
         Self::from_leaves(
             self.overlaps(other)
-                .map(|(depth, x, y)| Leaf::new(depth, x.max(y))),
+                .map(|part| Leaf::new(part.depth, part.left.max(part.right))),
         )
     }
 
@@ -210,6 +210,15 @@ pub(super) struct Overlaps<'a> {
     right_end: u128,
 }
 
+/// A part of the interval on which two functions are constant.
+pub(super) struct Overlap {
+    pub(super) depth: u32,
+    /// The height of the first function.
+    pub(super) left: u64,
+    /// The height of the second function.
+    pub(super) right: u64,
+}
+
 impl<'a> Overlaps<'a> {
     fn new(left: &'a [Leaf], right: &'a [Leaf]) -> Self {
         let mut left = left.iter();
@@ -230,7 +239,7 @@ impl<'a> Overlaps<'a> {
 }
 
 impl Iterator for Overlaps<'_> {
-    type Item = (u32, u64, u64);
+    type Item = Overlap;
 
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
@@ -248,7 +257,11 @@ impl Iterator for Overlaps<'_> {
             self.right_end += next_y.map_or(0, Leaf::width);
         }
         self.current = next_x.zip(next_y);
-        Some((x.depth().max(y.depth()), x.height(), y.height()))
+        Some(Overlap {
+            depth: x.depth().max(y.depth()),
+            left: x.height(),
+            right: y.height(),
+        })
     }
 }
 

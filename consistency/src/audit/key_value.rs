@@ -23,10 +23,8 @@ use crate::{KeyValueInput, KeyValueOutput, Level, Outcome, Record};
 ///     key_value_accesses,
 /// };
 ///
-/// let (put, get) = (
-///     KeyValueInput::Put { key: "colour".into(), value: "red".into() },
-///     KeyValueInput::Get { key: "colour".into() },
-/// );
+/// let put = KeyValueInput::Put { key: "colour".into(), value: "red".into() };
+/// let get = KeyValueInput::Get { key: "colour".into() };
 /// let written = KeyValueOutput::Written { revision: Some(7) };
 /// let missing = KeyValueOutput::Got { value: None, revision: None };
 /// let of_session = |operation| Record { session: Some(1), ..Record::from(operation) };

@@ -39,11 +39,11 @@ enum Rank {
 #[derive(Default)]
 pub(super) struct Timeline {
     /// The time of each event. Incomplete if `untimed` is set.
-    times: Vec<(Moment, Rank)>,
+    times: Vec<SortKey>,
     /// The first event that needs a time and has none.
     untimed: Option<Place>,
-    /// For each process, its last event with a time, and the number of that event.
-    last: BTreeMap<u64, (Moment, Place, EventKind, usize)>,
+    /// For each process, its last event with a time.
+    last: BTreeMap<u64, TimedEvent>,
     latest: Option<(Moment, Place)>,
     latest_request: Option<Moment>,
     last_index: Option<i64>,
@@ -58,6 +58,21 @@ pub(super) struct Timeline {
     are_requests_mixed: bool,
     /// Whether any operation took time; `None` before the first answer to a request.
     has_durations: Option<bool>,
+}
+
+/// Orders events by time, and those with equal times by rank.
+#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+struct SortKey {
+    time: Moment,
+    rank: Rank,
+}
+
+#[derive(Clone, Copy)]
+struct TimedEvent {
+    time: Moment,
+    place: Place,
+    kind: EventKind,
+    number: usize,
 }
 
 impl Timeline {
@@ -82,7 +97,16 @@ impl Timeline {
             let number = self.times.len();
             self.add_time(time, place, kind);
             if let Some(process) = process {
-                self.follow(process, (time, place, kind, number), clients);
+                self.follow(
+                    process,
+                    TimedEvent {
+                        time,
+                        place,
+                        kind,
+                        number,
+                    },
+                    clients,
+                );
             }
         } else {
             self.untimed.get_or_insert(place);
@@ -123,33 +147,34 @@ impl Timeline {
     }
 
     /// Checks that a process does one thing after the other.
-    fn follow(
-        &mut self,
-        process: u64,
-        event @ (time, place, kind, number): (Moment, Place, EventKind, usize),
-        clients: &Clients,
-    ) {
-        let Some((before, other, started, previous)) = self.last.insert(process, event) else {
+    fn follow(&mut self, process: u64, event: TimedEvent, clients: &Clients) {
+        let TimedEvent {
+            time,
+            place,
+            kind,
+            number,
+        } = event;
+        let Some(previous) = self.last.insert(process, event) else {
             return;
         };
-        if time < before && self.refusal.is_none() {
+        if time < previous.time && self.refusal.is_none() {
             self.refusal = Some(meaningless(
                 place,
                 format!(
                     "process {} goes back in time: this :time is before that in line {}; give \
                      each client its own :process, and read all times from one monotonic clock",
                     clients.name(process),
-                    other.line
+                    previous.place.line
                 ),
             ));
         }
-        let follows_answer = started != EventKind::Invoke && kind == EventKind::Invoke;
-        if follows_answer && time == before && self.untimed.is_none() {
-            self.times[previous].1 = Rank::Consecutive;
-            self.times[number].1 = Rank::Consecutive;
+        let follows_answer = previous.kind != EventKind::Invoke && kind == EventKind::Invoke;
+        if follows_answer && time == previous.time && self.untimed.is_none() {
+            self.times[previous.number].rank = Rank::Consecutive;
+            self.times[number].rank = Rank::Consecutive;
         }
-        if started == EventKind::Invoke && kind != EventKind::Invoke {
-            *self.has_durations.get_or_insert(false) |= time > before;
+        if previous.kind == EventKind::Invoke && kind != EventKind::Invoke {
+            *self.has_durations.get_or_insert(false) |= time > previous.time;
         }
     }
 
@@ -178,7 +203,7 @@ impl Timeline {
                 EventKind::Invoke => Rank::Request,
                 _ => Rank::Answer,
             };
-            self.times.push((time, rank));
+            self.times.push(SortKey { time, rank });
         }
     }
 

@@ -281,7 +281,7 @@ impl Graph {
         let mut search = Search {
             graph: self,
             components,
-            reached: vec![(NONE, NONE, Kind::Same); components.len()],
+            reached: vec![Reached::NEVER; components.len()],
             seen: vec![0; components.len()],
             round: 0,
             steps: 0,
@@ -453,11 +453,27 @@ type PathEdge = (Node, Node, Kind);
 struct Search<'a> {
     graph: &'a Graph,
     components: &'a [u32],
-    /// For each node seen in this round, the node before it, the distance, and the edge.
-    reached: Vec<(Node, u32, Kind)>,
+    /// For each node seen in this round, how the search reached it.
+    reached: Vec<Reached>,
     seen: Vec<u32>,
     round: u32,
     steps: u64,
+}
+
+/// The last edge of the shortest known path to a node, and the length of that path.
+#[derive(Clone, Copy)]
+struct Reached {
+    before: Node,
+    distance: u32,
+    kind: Kind,
+}
+
+impl Reached {
+    const NEVER: Self = Self {
+        before: NONE,
+        distance: NONE,
+        kind: Kind::Same,
+    };
 }
 
 impl Search<'_> {
@@ -467,7 +483,7 @@ impl Search<'_> {
         self.round += 1;
         let mut queue = VecDeque::from([(first, 0)]);
         while let Some((node, distance)) = queue.pop_front() {
-            if node != first && self.reached[node as usize].1 < distance {
+            if node != first && self.reached[node as usize].distance < distance {
                 continue;
             }
             for &(to, kind) in self.graph.ends(node) {
@@ -484,11 +500,15 @@ impl Search<'_> {
                     continue;
                 }
                 let is_new = self.seen[to as usize] != self.round;
-                if !is_new && self.reached[to as usize].1 <= distance {
+                if !is_new && self.reached[to as usize].distance <= distance {
                     continue;
                 }
                 self.seen[to as usize] = self.round;
-                self.reached[to as usize] = (node, distance, kind);
+                self.reached[to as usize] = Reached {
+                    before: node,
+                    distance,
+                    kind,
+                };
                 if to == first {
                     return Some((distance, self.path(first)));
                 }
@@ -506,7 +526,7 @@ impl Search<'_> {
         let mut path = Vec::new();
         let mut node = first;
         loop {
-            let (before, _, kind) = self.reached[node as usize];
+            let Reached { before, kind, .. } = self.reached[node as usize];
             path.push((before, node, kind));
             node = before;
             if node == first {

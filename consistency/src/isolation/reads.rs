@@ -96,11 +96,18 @@ struct Reader<'a, 'b> {
     returned: Vec<u32>,
     /// The number of reads of sets so far, including the impossible ones.
     set_reads: u32,
-    /// The possible reads of sets: their keys, and where their observations begin and end.
-    sets: Vec<(u32, usize, usize)>,
+    /// The possible reads of sets.
+    sets: Vec<SetRead>,
     initial: Option<&'b Bytes>,
     unanswered: Unanswered,
     ambiguous: Ambiguous,
+}
+
+/// A read of a set, whose observations are at `from..to`.
+struct SetRead {
+    key: u32,
+    from: usize,
+    to: usize,
 }
 
 impl Reads {
@@ -426,7 +433,8 @@ impl Reader<'_, '_> {
             write: NONE,
             misses: true,
         });
-        self.sets.push((key, from, self.reads.observations.len()));
+        let to = self.reads.observations.len();
+        self.sets.push(SetRead { key, from, to });
         Ok(())
     }
 
@@ -475,7 +483,7 @@ impl Reader<'_, '_> {
             }
         }
         self.returned.fill(0);
-        for (read, &(key, from, to)) in self.sets.iter().enumerate() {
+        for (read, &SetRead { key, from, to }) in self.sets.iter().enumerate() {
             let read = read as u32 + 1;
             let Some((&reader, seen)) = self.reads.observations[from..to].split_last() else {
                 continue;

@@ -49,11 +49,20 @@ struct Simulation<'a, 'b> {
     reader: Vec<u32>,
     /// For each open version, the first return and the last call of the transactions that wrote or
     /// read it.
-    spans: Vec<(u64, u64)>,
+    spans: Vec<Span>,
     /// The versions of each object, the open ones in the order of their spans.
     at: Vec<u32>,
     /// For each object, the first place in `at` whose writer may still wait.
     writer: Vec<u32>,
+}
+
+/// The times of the transactions that write or read a version.
+#[derive(Clone, Copy, Default)]
+struct Span {
+    /// The first return.
+    ret: u64,
+    /// The last call.
+    call: u64,
 }
 
 /// Returns all committed transactions, in an order in which they may have run. With `is_serial`,
@@ -66,7 +75,7 @@ pub(super) fn simulate(facts: &Facts<'_>, is_serial: bool) -> Vec<TransactionId>
         let open = facts.objects[object as usize].open as usize..facts.span(object).end as usize;
         if open.len() > 1 {
             at[open].sort_by_key(|version| {
-                let (ret, call) = spans[*version as usize];
+                let Span { ret, call } = spans[*version as usize];
                 ret.min(call)
             });
         }
@@ -160,10 +169,10 @@ impl Simulation<'_, '_> {
         self.writer[object as usize] = first;
         // A version is older than this one if a transaction that used it returned before the last
         // user of this one was called.
-        let (_, last_call) = self.spans[version as usize];
+        let last_call = self.spans[version as usize].call;
         for place in first..end {
             let (other, other_writer) = writer_at(&self.at, place);
-            let (ret, call) = self.spans[other as usize];
+            let Span { ret, call } = self.spans[other as usize];
             if ret.min(call) >= last_call {
                 break;
             }
@@ -193,15 +202,18 @@ impl Simulation<'_, '_> {
     }
 }
 
-fn spans(facts: &Facts<'_>) -> Vec<(u64, u64)> {
-    let mut spans = vec![(0, 0); facts.versions.len()];
+fn spans(facts: &Facts<'_>) -> Vec<Span> {
+    let mut spans = vec![Span::default(); facts.versions.len()];
     for object in 0..facts.objects.len() as u32 - 1 {
         for version in facts.objects[object as usize].open..facts.span(object).end {
             let writer = facts.versions[version as usize].writer;
-            let mut span = (facts.ret(writer), facts.call(writer));
+            let mut span = Span {
+                ret: facts.ret(writer),
+                call: facts.call(writer),
+            };
             for reader in facts.readers(version) {
-                span.0 = span.0.min(facts.ret(reader.operation));
-                span.1 = span.1.max(facts.call(reader.operation));
+                span.ret = span.ret.min(facts.ret(reader.operation));
+                span.call = span.call.max(facts.call(reader.operation));
             }
             spans[version as usize] = span;
         }

@@ -173,7 +173,11 @@ pub(super) fn forbids_all(isolation: Isolation, proof: &Proof) -> bool {
 }
 
 /// Assumes that the first transaction wrote the key before the second one.
-type Assumed<'a> = (&'a Bytes, usize, usize);
+struct Assumed<'a> {
+    key: &'a Bytes,
+    first: usize,
+    second: usize,
+}
 
 struct Verifier<'a> {
     history: &'a Transactions,
@@ -230,11 +234,10 @@ impl<'a> Verifier<'a> {
                     writes(first) && writes(second) && first != second,
                     "both writes of a key",
                 )?;
-                for (proof, order) in proofs
-                    .iter()
-                    .zip([(key, *first, *second), (key, *second, *first)])
+                for (proof, (first, second)) in
+                    proofs.iter().zip([(*first, *second), (*second, *first)])
                 {
-                    assumed.push(order);
+                    assumed.push(Assumed { key, first, second });
                     self.proof(proof, assumed)?;
                     assumed.pop();
                 }
@@ -484,9 +487,9 @@ impl<'a> Verifier<'a> {
             next += 1;
             let before = assumed
                 .iter()
-                .filter(|(of, _, after)| *of == key && *after == one);
+                .filter(|order| order.key == key && order.second == one);
             let before = before
-                .map(|(_, before, _)| *before)
+                .map(|order| order.first)
                 .chain(self.replaced(one, key));
             for one in before {
                 if !reached.contains(&one) {

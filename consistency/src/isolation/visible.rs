@@ -21,17 +21,47 @@ struct Search<'a, 'b> {
     /// For each place of a version, the first call of the transactions that wrote this or a later
     /// version.
     calls: Vec<u64>,
-    /// For each object, the round in which it was last read, and the reader's read of its oldest
-    /// version.
-    oldest: Vec<(u32, u32)>,
-    /// For each [`Node`], the round in which it was reached, its step towards the reader, and
-    /// whether the rest of the path has a read.
-    reached: Vec<(u32, Step, bool)>,
+    /// One entry for each object.
+    oldest: Vec<OldestRead>,
+    /// One entry for each [`Node`].
+    reached: Vec<Reached>,
     round: u32,
 }
 
+/// The reader's read of the oldest version of an object.
+#[derive(Clone, Copy, Default)]
+struct OldestRead {
+    /// The round in which the object was last read.
+    round: u32,
+    /// The index among the reads of the reader.
+    at: u32,
+}
+
+/// How the search reached a [`Node`].
+#[derive(Clone, Copy)]
+struct Reached {
+    round: u32,
+    /// The step towards the reader.
+    step: Step,
+    /// Whether the rest of the path has a read.
+    after_read: bool,
+}
+
 /// A transaction, and whether the way from it to the reader has a [`Why::Read`].
-type Node = (u32, bool);
+#[derive(Clone, Copy)]
+struct Node {
+    transaction: u32,
+    after_read: bool,
+}
+
+impl Node {
+    const fn new(transaction: u32, after_read: bool) -> Self {
+        Self {
+            transaction,
+            after_read,
+        }
+    }
+}
 
 /// Returns cycles with one [`Why::Missed`]; none if every transaction saw what it had to see. There
 /// must be no cycle without one. `has_times` says that the same is true in real time, so that calls
@@ -63,8 +93,15 @@ pub(super) fn missed(
         scope,
         promise,
         calls,
-        oldest: vec![(0, 0); facts.objects.len()],
-        reached: vec![(0, nowhere, false); 2 * scope.members.len()],
+        oldest: vec![OldestRead::default(); facts.objects.len()],
+        reached: vec![
+            Reached {
+                round: 0,
+                step: nowhere,
+                after_read: false
+            };
+            2 * scope.members.len()
+        ],
         round: 0,
     };
     let mut cycles = Vec::new();
@@ -134,12 +171,12 @@ impl Search<'_, '_> {
         let first_return = returns.before_time(facts, since);
         // The returns that were visited, before and after a read.
         let mut returned = [first_return; 2];
-        let mut queue = vec![(reader, false)];
+        let mut queue = vec![Node::new(reader, false)];
         let mut next = 0;
         while let Some(&node) = queue.get(next) {
             next += 1;
             meter.spend(1)?;
-            let (one, _) = node;
+            let one = node.transaction;
             if one != reader
                 && let Some(missed) = self.missed_by(reader, one)
             {
@@ -154,7 +191,8 @@ impl Search<'_, '_> {
     /// Adds the transactions that this one read from, or whose writes it replaced.
     fn dependencies(&mut self, reader: u32, node: Node, since: u64, queue: &mut Vec<Node>) {
         let facts = self.scope.facts;
-        let (one, after_read) = node;
+        let one = node.transaction;
+        let after_read = node.after_read;
         let may_read = match self.promise.isolation {
             Isolation::ReadAtomic => one == reader,
             Isolation::Pram => !after_read,
@@ -168,7 +206,7 @@ impl Search<'_, '_> {
                 action: read.action,
             };
             let from = facts.versions[read.version as usize].writer;
-            self.reach((from, true), node, why, since, queue);
+            self.reach(Node::new(from, true), node, why, since, queue);
         }
         if self.promise.isolation == Isolation::ParallelSnapshot {
             for &later in facts.writes(one) {
@@ -177,14 +215,15 @@ impl Search<'_, '_> {
                 let first = self.scope.sequence.at[place as usize - 1];
                 let from = facts.versions[first as usize].writer;
                 let why = Why::Overwritten { first, later };
-                self.reach((from, after_read), node, why, since, queue);
+                self.reach(Node::new(from, after_read), node, why, since, queue);
             }
         }
     }
 
     /// Adds the transactions that the order puts before this one.
     fn earlier(&mut self, node: Node, since: u64, returned: &mut [u32; 2], queue: &mut Vec<Node>) {
-        let (one, after_read) = node;
+        let one = node.transaction;
+        let after_read = node.after_read;
         let sees_directly = self.promise.isolation == Isolation::ReadAtomic;
         if self.promise.order == Order::Any || sees_directly && after_read {
             return;
@@ -192,33 +231,38 @@ impl Search<'_, '_> {
         let facts = self.scope.facts;
         let from = facts.previous[one as usize];
         let why = Why::Session;
-        self.reach((from, after_read), node, why, since, queue);
+        self.reach(Node::new(from, after_read), node, why, since, queue);
         if self.promise.order == Order::RealTime {
             let returns = self.scope.returns;
             let visited = &mut returned[usize::from(after_read)];
             let before = returns.before(one);
             for &from in returns.between(*visited, before) {
                 let why = Why::RealTime;
-                self.reach((from, after_read), node, why, since, queue);
+                self.reach(Node::new(from, after_read), node, why, since, queue);
             }
             *visited = before.max(*visited);
         }
     }
 
     fn reach(&mut self, node: Node, next: Node, why: Why, since: u64, queue: &mut Vec<Node>) {
-        let (one, after_read) = node;
+        let one = node.transaction;
+        let after_read = node.after_read;
         let is_member = one != NONE && self.scope.members[one as usize];
         if !is_member || self.scope.facts.ret(one) < since {
             return;
         }
         let step = Step {
             from: one,
-            to: next.0,
+            to: next.transaction,
             why,
         };
         let reached = &mut self.reached[2 * one as usize + usize::from(after_read)];
-        if reached.0 != self.round {
-            *reached = (self.round, step, next.1);
+        if reached.round != self.round {
+            *reached = Reached {
+                round: self.round,
+                step,
+                after_read: next.after_read,
+            };
             queue.push(node);
         }
     }
@@ -233,8 +277,11 @@ impl Search<'_, '_> {
             let version = facts.reads(reader)[at as usize].version;
             self.scope.sequence.place[version as usize]
         };
-        if oldest.0 != self.round || place(at as u32) <= place(oldest.1) {
-            *oldest = (self.round, at as u32);
+        if oldest.round != self.round || place(at as u32) <= place(oldest.at) {
+            *oldest = OldestRead {
+                round: self.round,
+                at: at as u32,
+            };
         }
     }
 
@@ -246,7 +293,7 @@ impl Search<'_, '_> {
         }
         facts.writes(writer).iter().find_map(|&later| {
             let object = facts.versions[later as usize].object;
-            let (round, at) = self.oldest[object as usize];
+            let OldestRead { round, at } = self.oldest[object as usize];
             if round != self.round {
                 return None;
             }
@@ -267,11 +314,13 @@ impl Search<'_, '_> {
 
     fn path(&self, from: Node, reader: u32, missed: Step) -> Vec<Step> {
         let mut steps = Vec::new();
-        let (mut one, mut after_read) = from;
+        let mut one = from.transaction;
+        let mut after_read = from.after_read;
         while one != reader {
-            let (_, step, next) = self.reached[2 * one as usize + usize::from(after_read)];
-            steps.push(step);
-            (one, after_read) = (step.to, next);
+            let reached = self.reached[2 * one as usize + usize::from(after_read)];
+            steps.push(reached.step);
+            one = reached.step.to;
+            after_read = reached.after_read;
         }
         steps.push(missed);
         steps

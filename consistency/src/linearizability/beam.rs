@@ -46,8 +46,8 @@ pub(super) struct Beam<'a, M: Model> {
     /// The sums that operations have found, sorted. No order may skip one.
     sums: Vec<i128>,
     layers: BTreeMap<i128, Layer<M::State>>,
-    /// A tree of all orders: each placed operation, after the index of the one before it.
-    trail: Vec<(usize, usize)>,
+    /// A tree of all orders.
+    trail: Vec<Placed>,
     /// The current layer, and how many more configurations are taken from it.
     layer: i128,
     quota: usize,
@@ -57,6 +57,14 @@ pub(super) struct Beam<'a, M: Model> {
     /// The attempts to pass `dead_end`.
     attempts: usize,
     held_bytes: usize,
+}
+
+/// An operation in the tree of orders.
+struct Placed {
+    /// The index in `trail` of the operation before this one.
+    before: usize,
+    /// The index of the operation.
+    at: usize,
 }
 
 struct Layer<S> {
@@ -249,8 +257,12 @@ impl<'a, M: Model> Beam<'a, M> {
     }
 
     fn place(&mut self, to: &mut Configuration<M::State>, at: usize, state: M::State) {
-        self.trail.push((to.last, at));
-        (to.state, to.last) = (state, self.trail.len() - 1);
+        self.trail.push(Placed {
+            before: to.last,
+            at,
+        });
+        to.state = state;
+        to.last = self.trail.len() - 1;
         to.waiting.retain(|&other| other != at);
         if let Some(&(adds, found)) = self.growth.get(at) {
             to.sum += i128::from(adds);
@@ -276,8 +288,9 @@ impl<'a, M: Model> Beam<'a, M> {
             self.observe(at, &mut new, fuel);
         }
         let Some(&first) = new.waiting.first() else {
-            let back = core::iter::successors(self.trail.get(new.last), |it| self.trail.get(it.0));
-            let mut order: Vec<_> = back.map(|&(_, at)| self.operations[at].position).collect();
+            let back =
+                core::iter::successors(self.trail.get(new.last), |it| self.trail.get(it.before));
+            let mut order: Vec<_> = back.map(|it| self.operations[it.at].position).collect();
             order.reverse();
             return Err(End::Order(order));
         };

@@ -12,7 +12,7 @@ use super::fuel::Fuel;
 use super::interner::Interner;
 use super::part::asked;
 use super::partition::{Partition, Remaining, has_bit, set_bit};
-use super::transitions::Transitions;
+use super::transitions::{Cached, Transitions};
 use super::visited::Visited;
 use crate::{History, Model, Outcome};
 
@@ -441,8 +441,8 @@ impl<'a, M: Model> Search<'a, M> {
             Operation::Unknown(number) => self.partition.answered.len() as u32 + number,
         };
         let next = match self.transitions.get(self.state, number) {
-            Some(known) => known,
-            None => {
+            Cached::Hit(known) => known,
+            Cached::Miss => {
                 let stepped = self.ask(operation, fuel);
                 // The model may have stopped early, so its answer must not be cached.
                 if fuel.has_run_out() {

@@ -12,6 +12,13 @@ pub(super) struct Transitions {
     places: Vec<Known>,
 }
 
+/// The result of a look-up.
+pub(super) enum Cached {
+    /// The next state, or `None` if the model refuses the operation.
+    Hit(Option<u32>),
+    Miss,
+}
+
 #[derive(Clone, Copy)]
 struct Known {
     state: u32,
@@ -37,12 +44,14 @@ impl Transitions {
         Self { places: Vec::new() }
     }
 
-    /// Returns the next state, `Some(None)` if the model refuses the operation, or `None` if the
-    /// answer is not cached.
-    pub(super) fn get(&self, state: u32, operation: u32) -> Option<Option<u32>> {
-        let known = self.places.get(self.place(state, operation)?)?;
-        let is_it = known.state == state && known.operation == operation;
-        is_it.then_some((known.next != NONE).then_some(known.next))
+    pub(super) fn get(&self, state: u32, operation: u32) -> Cached {
+        let place = self.place(state, operation);
+        match place.and_then(|at| self.places.get(at)) {
+            Some(known) if known.state == state && known.operation == operation => {
+                Cached::Hit((known.next != NONE).then_some(known.next))
+            }
+            _ => Cached::Miss,
+        }
     }
 
     /// Adds an answer. `states` is the number of known states.

@@ -10,13 +10,19 @@ pub(super) struct Visited {
     table: Table,
     /// All keys, concatenated.
     words: Vec<u64>,
-    /// For each key, its end in `words`, and its first set plus 1.
-    keys: Vec<(u32, u32)>,
+    keys: Vec<KeyEntry>,
     /// The sets, with `stride` words each.
     sets: Vec<u64>,
     /// For each set, the next one of the same key plus 1, or 0.
     next: Vec<u32>,
     stride: usize,
+}
+
+struct KeyEntry {
+    /// Where the key ends in `words`.
+    end: u32,
+    /// The number of the key's first set, plus 1.
+    first_set: u32,
 }
 
 impl Visited {
@@ -48,11 +54,17 @@ impl Visited {
         let Some(number) = found else {
             self.words.extend_from_slice(key);
             let set = self.add_set(unknown, 0);
-            self.keys.push((self.words.len() as u32, set));
+            self.keys.push(KeyEntry {
+                end: self.words.len() as u32,
+                first_set: set,
+            });
             self.table.insert(hash);
             return true;
         };
-        let first = self.keys.get(number as usize).map_or(0, |key| key.1);
+        let first = self
+            .keys
+            .get(number as usize)
+            .map_or(0, |key| key.first_set);
         let mut set = first;
         let mut larger = None;
         while let Some(at) = set.checked_sub(1) {
@@ -77,7 +89,7 @@ impl Visited {
             None => {
                 let set = self.add_set(unknown, first);
                 if let Some(key) = self.keys.get_mut(number as usize) {
-                    key.1 = set;
+                    key.first_set = set;
                 }
             }
         }
@@ -93,10 +105,10 @@ impl Visited {
     fn key(&self, number: u32) -> Option<&[u64]> {
         let number = number as usize;
         let start = match number.checked_sub(1) {
-            Some(before) => self.keys.get(before)?.0 as usize,
+            Some(before) => self.keys.get(before)?.end as usize,
             None => 0,
         };
-        self.words.get(start..self.keys.get(number)?.0 as usize)
+        self.words.get(start..self.keys.get(number)?.end as usize)
     }
 
     fn set(&self, at: u32) -> &[u64] {

@@ -115,7 +115,11 @@ impl Axis {
         events.sort_unstable();
         events.dedup();
         let gaps = gaps(&events, bars);
-        let (mean, longest, longest_idle) = typical(&gaps);
+        let Typical {
+            mean,
+            longest,
+            longest_idle,
+        } = typical(&gaps);
         let is_cut = |gap: &Gap| gap.length > if gap.is_busy { longest } else { longest_idle };
         let shown = gaps.iter().filter(|gap| !is_cut(gap));
         let shown: u128 = shown.map(|gap| u128::from(gap.length)).sum();
@@ -267,8 +271,16 @@ fn gaps(events: &[u64], bars: &Bars) -> Vec<Gap> {
         .collect()
 }
 
-/// The mean gap, the longest busy gap that is drawn in full, and the longest idle one.
-fn typical(gaps: &[Gap]) -> (u64, u64, u64) {
+/// The typical lengths of gaps.
+struct Typical {
+    mean: u64,
+    /// The longest busy gap that is drawn in full.
+    longest: u64,
+    /// The longest idle gap that is drawn in full.
+    longest_idle: u64,
+}
+
+fn typical(gaps: &[Gap]) -> Typical {
     let any_busy = gaps.iter().any(|gap| gap.is_busy);
     let counted = gaps.iter().filter(|gap| gap.is_busy || !any_busy);
     let mut lengths: Vec<u64> = counted.map(|gap| gap.length).collect();
@@ -278,12 +290,20 @@ fn typical(gaps: &[Gap]) -> (u64, u64, u64) {
         let mean = (sum / lengths.len() as u128).max(1);
         if u128::from(longest) <= mean.saturating_mul(8) {
             let mean = u64::try_from(mean).unwrap_or(u64::MAX);
-            return (mean, longest, mean.saturating_mul(4));
+            return Typical {
+                mean,
+                longest,
+                longest_idle: mean.saturating_mul(4),
+            };
         }
         sum -= u128::from(longest);
         lengths.pop();
     }
-    (1, 1, 1)
+    Typical {
+        mean: 1,
+        longest: 1,
+        longest_idle: 1,
+    }
 }
 
 fn scaled(time: u64, Scale { width, mean }: Scale) -> u64 {

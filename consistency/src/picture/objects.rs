@@ -189,20 +189,28 @@ fn placed(order: &[usize], chosen: &BTreeSet<usize>) -> BTreeMap<usize, usize> {
 }
 
 /// When an operation certainly ran.
-fn span<I, O>(operation: &Operation<I, O>) -> (u64, u64) {
-    match operation.output {
-        Outcome::Unknown => (operation.call, operation.call),
-        _ => (operation.call, operation.ret.max(operation.call)),
-    }
+#[derive(Clone, Copy)]
+struct Span {
+    call: u64,
+    ret: u64,
+}
+
+fn span<I, O>(operation: &Operation<I, O>) -> Span {
+    let call = operation.call;
+    let ret = match operation.output {
+        Outcome::Unknown => call,
+        _ => operation.ret.max(call),
+    };
+    Span { call, ret }
 }
 
 /// The time between an operation and the nearest of `others`.
-fn distance((call, ret): (u64, u64), others: &[(u64, u64)]) -> u64 {
-    let to = |other: &(u64, u64)| {
+fn distance(Span { call, ret }: Span, others: &[Span]) -> u64 {
+    let to = |other: &Span| {
         other
-            .0
+            .call
             .saturating_sub(ret)
-            .max(call.saturating_sub(other.1))
+            .max(call.saturating_sub(other.ret))
     };
     others.iter().map(to).min().unwrap_or(0)
 }

@@ -105,11 +105,19 @@ pub enum Problem {
 const TYPE_PREFIX: &str =
     "https://docs.rs/quorate-idempotency-http/latest/quorate_idempotency_http/enum.Problem.html";
 
+/// How a problem appears in a response.
+struct Parts {
+    /// The name of the variant.
+    name: &'static str,
+    status: u16,
+    /// The code for gRPC: <https://grpc.io/docs/guides/status-codes/>.
+    code: u16,
+    title: &'static str,
+}
+
 impl Problem {
-    /// The variant's name, the status, the code for gRPC
-    /// (<https://grpc.io/docs/guides/status-codes/>), and the title.
-    const fn parts(&self) -> (&'static str, u16, u16, &'static str) {
-        match self {
+    const fn parts(&self) -> Parts {
+        let (name, status, code, title) = match self {
             Self::Missing => ("Missing", 400, 3, "Idempotency-Key is missing"),
             Self::NoId => ("NoId", 400, 3, "The request has no id"),
             Self::Invalid(_) => ("Invalid", 400, 3, "Idempotency-Key is invalid"),
@@ -132,12 +140,18 @@ impl Problem {
             Self::Bidirectional => ("Bidirectional", 501, 12, "The call is bidirectional"),
             Self::Paused => ("Paused", 408, 12, "The request paused"),
             Self::GrpcWeb => ("GrpcWeb", 415, 12, "gRPC-Web is not translated"),
+        };
+        Parts {
+            name,
+            status,
+            code,
+            title,
         }
     }
 
     /// The status of the answer.
     pub fn status(&self) -> StatusCode {
-        StatusCode::from_u16(self.parts().1).unwrap_or_default()
+        StatusCode::from_u16(self.parts().status).unwrap_or_default()
     }
 
     /// The answer to a request. `is_grpc` if it came from a client of gRPC.
@@ -166,7 +180,9 @@ impl Problem {
     }
 
     fn answer_with(&self, retry: Retry, is_grpc: bool) -> Response<Body> {
-        let (name, _, code, title) = self.parts();
+        let Parts {
+            name, code, title, ..
+        } = self.parts();
         let mut answer = if is_grpc {
             grpc::status(code, &self.to_string())
         } else {

@@ -65,7 +65,7 @@ const STEPS_PER_LOCK: u64 = 256;
 ///
 /// # It is not durable
 ///
-/// When the process ends, the store forgets everything, and a retry runs again. Choose one of
+/// When the process exits, the store forgets everything, and a retry runs again. Choose one of
 /// these:
 ///
 /// * If the work changes your own database, store the key there in the same transaction, under a

@@ -8,8 +8,8 @@ use quorate_clocks::Instant;
 
 use super::KeyStore;
 use super::record::{Record, Time};
-use super::tombstones::{KeyDigest, Kind};
-use crate::{Fingerprint, Key, Limits, Policy};
+use super::tombstones::{Kind, LiveTombstone};
+use crate::{Key, Limits, Policy};
 
 /// The tombstones and the horizon of a scope.
 #[derive(Debug, Eq, Hash, PartialEq)]
@@ -17,8 +17,8 @@ pub(super) struct Remains<'a> {
     pub(super) scope: &'a str,
     /// [`Instant::ORIGIN`] if the horizon is not after the floor, which then decides alone.
     pub(super) horizon: Instant,
-    pub(super) opaque: Vec<(KeyDigest, Fingerprint, Instant)>,
-    pub(super) aged: Vec<(KeyDigest, Fingerprint, Instant)>,
+    pub(super) opaque: Vec<LiveTombstone>,
+    pub(super) aged: Vec<LiveTombstone>,
 }
 
 impl KeyStore {

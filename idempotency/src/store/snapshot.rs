@@ -135,12 +135,12 @@ impl KeyStore {
             out.put_u64_le(remains.horizon.as_nanos());
             for tombstones in [remains.opaque, remains.aged] {
                 out.put_u64_le(tombstones.len() as u64);
-                for (digest, fingerprint, at) in tombstones {
-                    for word in digest.0 {
+                for stone in tombstones {
+                    for word in stone.digest.0 {
                         out.extend_from_slice(&word.to_le_bytes());
                     }
-                    out.extend_from_slice(&fingerprint.0.to_le_bytes());
-                    out.put_u64_le(at.as_nanos());
+                    out.extend_from_slice(&stone.fingerprint.0.to_le_bytes());
+                    out.put_u64_le(stone.at.as_nanos());
                 }
             }
         }

@@ -55,6 +55,14 @@ struct Tombstone {
     next: u32,
 }
 
+/// The content of a tombstone, for snapshots and comparisons.
+#[derive(Debug, Eq, Hash, PartialEq)]
+pub(super) struct LiveTombstone {
+    pub(super) digest: KeyDigest,
+    pub(super) fingerprint: Fingerprint,
+    pub(super) at: Instant,
+}
+
 const _: () = assert!(
     size_of::<Tombstone>() <= 40,
     "the documentation says 40 bytes"
@@ -198,11 +206,7 @@ impl Tombstones {
     }
 
     /// The tombstones of a queue that have not expired.
-    pub(super) fn live(
-        &self,
-        queue: &Queue,
-        time: Time,
-    ) -> impl Iterator<Item = (KeyDigest, Fingerprint, Instant)> {
+    pub(super) fn live(&self, queue: &Queue, time: Time) -> impl Iterator<Item = LiveTombstone> {
         let mut next = queue.first;
         let all = core::iter::from_fn(move || {
             let stone = self.slots.get(next as usize)?;
@@ -210,7 +214,11 @@ impl Tombstones {
             Some(stone)
         });
         all.filter(move |stone| stone.is_live(time))
-            .map(|stone| (stone.digest, stone.fingerprint(), stone.at()))
+            .map(|stone| LiveTombstone {
+                digest: stone.digest,
+                fingerprint: stone.fingerprint(),
+                at: stone.at(),
+            })
     }
 }
 

@@ -46,29 +46,50 @@ pub(crate) struct Beat {
 #[derive(Default)]
 pub(crate) struct LocalAttempts(Mutex<BTreeSet<LocalAttempt>>);
 
-type LocalAttempt = (Bytes, time::Instant, AttemptToken);
+/// Sorted by cell and then by end, which [`LocalAttempts::has`] relies on.
+#[derive(Clone, Eq, Ord, PartialEq, PartialOrd)]
+struct LocalAttempt {
+    cell: Bytes,
+    /// When the attempt counts as hung.
+    end: time::Instant,
+    token: AttemptToken,
+}
 
-struct Listed<'a>(&'a LocalAttempts, LocalAttempt);
+struct Listed<'a> {
+    list: &'a LocalAttempts,
+    attempt: LocalAttempt,
+}
 
 impl LocalAttempts {
     pub(crate) fn has(&self, cell: &Bytes) -> bool {
-        let not_hung = (cell.clone(), time::Instant::now(), AttemptToken(u64::MAX));
+        let not_hung = LocalAttempt {
+            cell: cell.clone(),
+            end: time::Instant::now(),
+            token: AttemptToken(u64::MAX),
+        };
         let attempts = lock(&self.0);
         let next = attempts.range(not_hung..).next();
-        next.is_some_and(|(name, ..)| name == cell)
+        next.is_some_and(|attempt| attempt.cell == *cell)
     }
 
     /// Lists an attempt until the result is dropped.
     pub(crate) fn list(&self, cell: &Bytes, token: AttemptToken, end: time::Instant) -> impl Sized {
-        let attempt = (cell.clone(), end, token);
+        let attempt = LocalAttempt {
+            cell: cell.clone(),
+            end,
+            token,
+        };
         lock(&self.0).insert(attempt.clone());
-        Listed(self, attempt)
+        Listed {
+            list: self,
+            attempt,
+        }
     }
 }
 
 impl Drop for Listed<'_> {
     fn drop(&mut self) {
-        lock(&self.0.0).remove(&self.1);
+        lock(&self.list.0).remove(&self.attempt);
     }
 }
 

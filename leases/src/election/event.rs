@@ -15,7 +15,8 @@ use crate::{EndReason, FencingToken, SafeUntil};
 /// use quorate_clocks::{Incarnation, Instant};
 /// use quorate_leases::{Candidate, CandidateConfig, ElectionEvent, FencingToken};
 ///
-/// let (now, ttl) = (Instant::from_millis(0), Duration::from_secs(10));
+/// let now = Instant::from_millis(0);
+/// let ttl = Duration::from_secs(10);
 /// let mut ann = Candidate::new(CandidateConfig::new("ann", ttl), Incarnation(1), 7)?;
 /// ann.campaign(now);
 /// let request = ann.poll_transmit(now).expect("a request");

@@ -114,7 +114,8 @@
 //! let mut object = Object { body: Fence::new().to_bytes().to_vec(), etag: 1 };
 //! let (old, new) = (FencingToken(33), FencingToken(34));
 //! // The old holder has read the object, and its put is on its way.
-//! let (late_body, late_etag) = (fenced(&object, old, b"old")?, object.etag);
+//! let late_body = fenced(&object, old, b"old")?;
+//! let late_etag = object.etag;
 //! // The new holder raises the fence.
 //! let raised = fenced(&object, new, b"")?;
 //! assert!(object.put_if_match(object.etag, raised));

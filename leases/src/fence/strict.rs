@@ -144,7 +144,8 @@ impl Default for StrictFence {
 /// use quorate_clocks::Incarnation;
 /// use quorate_leases::{FencingToken, Operation, StrictFence};
 ///
-/// let (token, operation) = (FencingToken(34), Operation { incarnation: Incarnation(1), number: 3 });
+/// let token = FencingToken(34);
+/// let operation = Operation { incarnation: Incarnation(1), number: 3 };
 /// let mut fence = StrictFence::new();
 /// fence.check_and_raise(token, operation)?;
 /// assert_eq!(

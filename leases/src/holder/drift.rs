@@ -66,23 +66,31 @@ impl Drift {
 
     /// The least that one clock counts while the other counts `span`. Rounded down.
     pub fn at_least(self, span: Duration) -> Duration {
-        let (slow, fast) = self.speeds();
+        let Speeds { slow, fast } = self.speeds();
         // 2^64 seconds in nanoseconds, times two million, is below 2^115: nothing overflows.
         from_nanos(span.as_nanos() * slow / fast)
     }
 
     /// The most that one clock counts while the other counts `span`. Rounded up.
     pub fn at_most(self, span: Duration) -> Duration {
-        let (slow, fast) = self.speeds();
+        let Speeds { slow, fast } = self.speeds();
         from_nanos((span.as_nanos() * fast).div_ceil(slow))
     }
 
-    /// What the slowest and the fastest clock count in a million nanoseconds. The first is not
-    /// zero.
-    fn speeds(self) -> (u128, u128) {
+    fn speeds(self) -> Speeds {
         let ppm = u128::from(self.ppm);
-        (MILLION - ppm, MILLION + ppm)
+        Speeds {
+            slow: MILLION - ppm,
+            fast: MILLION + ppm,
+        }
     }
+}
+
+/// What the slowest and the fastest clock count in a million nanoseconds.
+struct Speeds {
+    /// Never zero.
+    slow: u128,
+    fast: u128,
 }
 
 impl fmt::Display for Drift {

@@ -17,7 +17,8 @@ use crate::FencingToken;
 /// use quorate_leases::{AcquireError, LeaseTable, Limits};
 ///
 /// let mut table = LeaseTable::new(Limits::default());
-/// let (now, ttl) = (Instant::from_millis(0), Duration::from_secs(10));
+/// let now = Instant::from_millis(0);
+/// let ttl = Duration::from_secs(10);
 /// table.acquire(now, "disk", "ann", ttl)?;
 /// let refused = table.acquire(Instant::from_millis(4_000), "disk", "bob", ttl).unwrap_err();
 /// assert_eq!(

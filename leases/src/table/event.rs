@@ -19,7 +19,8 @@ use crate::{FencingToken, Mode};
 /// use quorate_leases::{Acquire, Acquired, LeaseEvent, LeaseTable, Limits};
 ///
 /// let mut table = LeaseTable::new(Limits::default());
-/// let (at, ttl) = (Instant::from_millis, Duration::from_secs(10));
+/// let at = Instant::from_millis;
+/// let ttl = Duration::from_secs(10);
 /// let ann = table.acquire(at(0), "disk", "ann", ttl)?;
 /// let acquired = table.acquire_with(at(1), &Acquire::new("disk", "bob", ttl).wait(ttl))?;
 /// assert!(matches!(acquired, Acquired::Queued(_)));

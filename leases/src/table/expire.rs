@@ -125,15 +125,15 @@ impl LeaseTable {
         let alarm = alarm.filter(|(at, ..)| *at <= now);
         let is_before_alarm = |at: Instant| alarm.is_none_or(|(alarm, ..)| at <= alarm);
         if let Some(due) = session
-            && lease.is_none_or(|(until, rank, _)| (due.0, due.1) < (until, rank))
-            && is_before_alarm(due.0)
+            && lease.is_none_or(|lease| (due.deadline, due.rank) < (lease.deadline, lease.rank))
+            && is_before_alarm(due.deadline)
         {
             return self.expire_session_step(due, now);
         }
-        if let Some((until, _, at)) = lease
-            && is_before_alarm(until)
+        if let Some(due) = lease
+            && is_before_alarm(due.deadline)
         {
-            return self.expire_lease(at, End::Expired(until), now);
+            return self.expire_lease(due.at, End::Expired(due.deadline), now);
         }
         if let Some((_, number, main)) = alarm {
             self.alarms.pop_first();

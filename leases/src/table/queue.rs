@@ -70,7 +70,8 @@ impl LeaseTable {
     /// use quorate_leases::{Acquire, Acquired, Cancelled, LeaseTable, Limits};
     ///
     /// let mut table = LeaseTable::new(Limits::default());
-    /// let (at, ttl) = (Instant::from_millis, Duration::from_secs(10));
+    /// let at = Instant::from_millis;
+    /// let ttl = Duration::from_secs(10);
     /// let ann = table.acquire(at(0), "disk", "ann", ttl)?;
     /// let queued = table.acquire_with(at(0), &Acquire::new("disk", "bob", ttl).wait(ttl))?;
     /// let Acquired::Queued(place) = queued else { panic!("Ann holds the lease") };

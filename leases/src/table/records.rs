@@ -328,7 +328,7 @@ impl Records {
     pub(super) fn sort_first(&mut self, now: Instant) {
         loop {
             let firsts = [self.ends.first(), self.session_ends.first()];
-            let first = firsts.into_iter().flatten().map(|(deadline, ..)| deadline);
+            let first = firsts.into_iter().flatten().map(|due| due.deadline);
             if !self.sort(first.min().map_or(now, |first| first.min(now))) {
                 return;
             }

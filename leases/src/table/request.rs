@@ -15,7 +15,8 @@ use crate::Mode;
 /// use quorate_leases::{Acquire, Acquired, LeaseTable, Limits};
 ///
 /// let mut table = LeaseTable::new(Limits::default());
-/// let (at, ttl) = (Instant::from_millis, Duration::from_secs(10));
+/// let at = Instant::from_millis;
+/// let ttl = Duration::from_secs(10);
 ///
 /// // Ann and Bob read at the same time. Cid wants to write, and waits for both.
 /// let ann = table.acquire_with(at(0), &Acquire::new("disk", "ann", ttl).shared())?;

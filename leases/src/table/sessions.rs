@@ -120,7 +120,7 @@ impl LeaseTable {
     /// Takes one step to clean up a session that has ended: ends a request that waits, a watch or a
     /// lease of it, or removes the session.
     pub(super) fn expire_session_step(&mut self, due: Due, now: Instant) -> Step {
-        let (deadline, rank, at) = due;
+        let Due { deadline, rank, at } = due;
         let Some(session) = self.records.sessions.get_mut(at) else {
             return Step::Other;
         };
@@ -210,7 +210,7 @@ impl Records {
     pub(super) fn first_ended_session(&mut self) -> Option<Due> {
         loop {
             let due = self.session_ends.first()?;
-            let (_, rank, at) = due;
+            let Due { rank, at, .. } = due;
             let current = self.session_rank(at);
             if current == rank {
                 return Some(due);
@@ -221,21 +221,27 @@ impl Records {
     }
 
     pub(super) fn sort_sessions(&mut self, now: Instant) -> bool {
-        let mut ends = SessionEnds(&mut self.sessions, &self.entries);
+        let mut ends = SessionEnds {
+            sessions: &mut self.sessions,
+            entries: &self.entries,
+        };
         self.session_ends.step(now, &mut ends)
     }
 }
 
-struct SessionEnds<'a>(&'a mut Slab<Session>, &'a Slab<Entry>);
+struct SessionEnds<'a> {
+    sessions: &'a mut Slab<Session>,
+    entries: &'a Slab<Entry>,
+}
 
 impl Deadlines for SessionEnds<'_> {
     fn deadline(&self, at: u32) -> Option<(Instant, Rank)> {
-        let session = self.0.get(at)?;
-        Some((session.deadline, session.rank(self.1)))
+        let session = self.sessions.get(at)?;
+        Some((session.deadline, session.rank(self.entries)))
     }
 
     fn set_timer(&mut self, at: u32, new: TimerId) {
-        if let Some(session) = self.0.get_mut(at) {
+        if let Some(session) = self.sessions.get_mut(at) {
             session.timer = new;
         }
     }

@@ -72,7 +72,8 @@ impl LeaseTable {
     ///
     /// let limits = Limits { steal: StealPolicy::SameOwner, ..Limits::default() };
     /// let mut table = LeaseTable::new(limits);
-    /// let (now, ttl) = (Instant::from_millis(0), Duration::from_secs(10));
+    /// let now = Instant::from_millis(0);
+    /// let ttl = Duration::from_secs(10);
     /// let former = table.acquire(now, "disk", "ann", ttl)?;
     ///
     /// // Ann was restarted and steals from her former self. This policy forbids it to others.
@@ -217,7 +218,8 @@ impl LeaseTable {
     /// use quorate_leases::{Acquire, AcquireError, LeaseTable, Limits};
     ///
     /// let mut table = LeaseTable::new(Limits::default());
-    /// let (at, ttl) = (Instant::from_millis, Duration::from_secs(10));
+    /// let at = Instant::from_millis;
+    /// let ttl = Duration::from_secs(10);
     /// let request = Acquire::new("disk", "ann", ttl).lock_delay(Duration::from_secs(5));
     /// let ann = table.acquire_with(at(0), &request)?.grant().expect("it is free");
     /// table.revoke(at(1_000), "disk", ann.token)?;

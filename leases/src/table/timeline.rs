@@ -8,8 +8,14 @@ use quorate_clocks::{Instant, TimerId, TimingWheel, WheelStep};
 /// also by their number.
 pub(super) type Rank = (u64, u64);
 
-/// The deadline, the rank and the index of an expired lease or session.
-pub(super) type Due = (Instant, Rank, u32);
+/// An expired lease or session. The order of the fields is the order of expiry.
+#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+pub(super) struct Due {
+    pub(super) deadline: Instant,
+    pub(super) rank: Rank,
+    /// The index of the lease or session.
+    pub(super) at: u32,
+}
 
 /// The deadlines of leases or sessions, known by their index.
 ///
@@ -45,7 +51,7 @@ impl Timeline {
 
     pub(super) fn cancel(&mut self, timer: TimerId, deadline: Instant, rank: Rank, at: u32) {
         if self.wheel.cancel(timer).is_none() {
-            self.due.remove(&(deadline, rank, at));
+            self.due.remove(&Due { deadline, rank, at });
         }
     }
 
@@ -63,7 +69,7 @@ impl Timeline {
                     // The wheel cannot go back, so a timer that has fired is due even if `now` is
                     // earlier.
                     if deadline <= now.max(timer) {
-                        self.due.insert((deadline, rank, at));
+                        self.due.insert(Due { deadline, rank, at });
                     } else {
                         let timer = self.wheel.insert(deadline, at);
                         of.set_timer(at, timer);
@@ -74,14 +80,14 @@ impl Timeline {
         }
     }
 
-    pub(super) fn rerank(&mut self, (deadline, rank, at): Due, new: Rank) {
-        self.due.remove(&(deadline, rank, at));
-        self.due.insert((deadline, new, at));
+    pub(super) fn rerank(&mut self, due: Due, rank: Rank) {
+        self.due.remove(&due);
+        self.due.insert(Due { rank, ..due });
     }
 
     /// Adds an item that has already expired.
     pub(super) fn push_due(&mut self, deadline: Instant, rank: Rank, at: u32) {
-        self.due.insert((deadline, rank, at));
+        self.due.insert(Due { deadline, rank, at });
     }
 
     /// The item that expired first. Before, call [`step`](Self::step) until it returns `false`.
@@ -91,7 +97,7 @@ impl Timeline {
 
     /// Nothing expires before this instant. It is in the past if something has expired.
     pub(super) fn next(&self) -> Option<Instant> {
-        let due = self.due.first().map(|(deadline, ..)| *deadline);
+        let due = self.due.first().map(|due| due.deadline);
         due.or_else(|| self.wheel.next())
     }
 }

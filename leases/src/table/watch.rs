@@ -35,7 +35,8 @@ impl LeaseTable {
     /// use quorate_leases::{LeaseTable, Limits};
     ///
     /// let mut table = LeaseTable::new(Limits::default());
-    /// let (now, ttl) = (Instant::from_millis(0), Duration::from_secs(10));
+    /// let now = Instant::from_millis(0);
+    /// let ttl = Duration::from_secs(10);
     /// let session = table.open_session(now, ttl)?.session;
     /// table.watch(now, "disk", session)?;
     /// assert!(table.watchers("disk").eq([session]));

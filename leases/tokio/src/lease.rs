@@ -14,8 +14,8 @@ use crate::clock::sleep_until;
 
 /// A lease that this process holds and renews, until it is released or dropped.
 ///
-/// Dropping it releases the lease in the background, also after a panic. If the process ends before
-/// that, the lease expires by itself. To be sure, use [`release`](Self::release).
+/// Dropping it releases the lease in the background, also after a panic. If the process exits
+/// before that, the lease expires by itself. To be sure, use [`release`](Self::release).
 ///
 /// Its [`Term`] has the token, and says whether the lease is still held.
 #[derive(Debug)]

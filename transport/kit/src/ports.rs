@@ -7,8 +7,8 @@ use tokio::net::TcpSocket;
 /// Returns a loopback address on which nobody listens. A server can listen there, stop, and listen
 /// again.
 ///
-/// On Linux, the port is reserved until this process ends: the kernel gives it to no other test and
-/// to no outgoing connection. The reservation is a socket that is bound but does not listen. Linux
+/// On Linux, the port is reserved until this process exits: the kernel gives it to no other test
+/// and to no outgoing connection. The reservation is a bound socket that does not listen. Linux
 /// lets a server share the port with such a socket if both set `SO_REUSEADDR`, as the listeners of
 /// `std`, tokio and all databases do. Other systems do not, so there the port is only free for now.
 pub fn free_address() -> SocketAddr {

@@ -95,7 +95,8 @@ fn forward(mut client: TcpStream, mut server: TcpStream, plan: &Arc<Plan>) -> io
     let plan = plan.clone();
     let still_visible = visible.clone();
     let silent = {
-        let (plan, before) = (plan.clone(), plan.silences.load(SeqCst));
+        let plan = plan.clone();
+        let before = plan.silences.load(SeqCst);
         move || plan.silences.load(SeqCst) != before
     };
     let also_silent = silent.clone();

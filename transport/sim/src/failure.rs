@@ -17,7 +17,8 @@ use crate::Faults;
 /// use quorate_sim::{Failure, Faults};
 ///
 /// let what = "two leaders in term 3".to_owned();
-/// let (at, faults) = (Instant::from_millis(1_500), Box::new(Faults::NONE));
+/// let at = Instant::from_millis(1_500);
+/// let faults = Box::new(Faults::NONE);
 /// let failure = Failure { seed: 7, branches: Vec::new(), step: 12, at, what, faults, trace: Vec::new() };
 /// assert!(failure.to_string().starts_with("seed 7, step 12, 1.500000s: two leaders in term 3"));
 /// ```
@@ -49,7 +50,8 @@ impl Failure {
     /// ```
     /// # use quorate_clocks::Instant;
     /// # use quorate_sim::{Failure, Faults};
-    /// # let (at, faults) = (Instant::ORIGIN, Box::new(Faults::NONE));
+    /// # let at = Instant::ORIGIN;
+    /// # let faults = Box::new(Faults::NONE);
     /// let what = "reads: n1 returned 3, but 4 was acknowledged".to_owned();
     /// # let failure = Failure { seed: 7, branches: Vec::new(), step: 12, at, what, faults, trace: Vec::new() };
     /// assert_eq!(failure.kind(), "reads");

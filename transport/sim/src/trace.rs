@@ -84,9 +84,16 @@ impl<M: Debug> fmt::Display for Happening<M> {
 pub(crate) struct Trace<M> {
     hash: Rolling,
     /// A ring buffer of the last events.
-    last: Vec<(Instant, u64, Happening<M>)>,
+    last: Vec<Traced<M>>,
     next: usize,
     all: Option<Vec<String>>,
+}
+
+#[derive(Clone, Debug)]
+struct Traced<M> {
+    at: Instant,
+    step: u64,
+    happening: Happening<M>,
 }
 
 impl<M: Clone + Debug + Hash> Trace<M> {
@@ -109,9 +116,14 @@ impl<M: Clone + Debug + Hash> Trace<M> {
         if let Some(all) = &mut self.all {
             all.push(line(at, step, &happening));
         }
+        let event = Traced {
+            at,
+            step,
+            happening,
+        };
         match self.last.get_mut(self.next) {
-            Some(oldest) => *oldest = (at, step, happening),
-            None => self.last.push((at, step, happening)),
+            Some(oldest) => *oldest = event,
+            None => self.last.push(event),
         }
         self.next = (self.next + 1) % LAST_LINES;
     }
@@ -129,7 +141,7 @@ impl<M: Clone + Debug + Hash> Trace<M> {
         let (newer, older) = self.last.split_at(self.next.min(self.last.len()));
         let in_order = older.iter().chain(newer);
         in_order
-            .map(|(at, step, happening)| line(*at, *step, happening))
+            .map(|event| line(event.at, event.step, &event.happening))
             .collect()
     }
 

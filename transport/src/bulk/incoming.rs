@@ -30,6 +30,14 @@ pub(super) struct Incoming {
     give_up_at: Instant,
 }
 
+/// A chunk that has arrived and must be stored.
+pub(super) struct ChunkWrite {
+    pub(super) chunk: u64,
+    /// Where the chunk begins in the data, in bytes.
+    pub(super) offset: u64,
+    pub(super) bytes: Bytes,
+}
+
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Stage {
     /// The event `Offered` is due.
@@ -178,9 +186,13 @@ impl Incoming {
         counts.chunks_received += 1;
     }
 
-    pub(super) fn poll_write(&mut self) -> Option<(u64, u64, Bytes)> {
+    pub(super) fn poll_write(&mut self) -> Option<ChunkWrite> {
         let (chunk, bytes) = self.to_write.pop_front()?;
-        Some((chunk, chunk * self.chunk_bytes, bytes))
+        Some(ChunkWrite {
+            chunk,
+            offset: chunk * self.chunk_bytes,
+            bytes,
+        })
     }
 
     pub(super) fn handle_written(&mut self, chunk: u64, patience: Duration, now: Instant) {

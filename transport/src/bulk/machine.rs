@@ -8,7 +8,7 @@ use core::time::Duration;
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId, SplitMix64};
 
-use super::incoming::{Incoming, IncomingEvent};
+use super::incoming::{ChunkWrite, Incoming, IncomingEvent};
 use super::outgoing::{Outgoing, Progress, Spans};
 use super::{
     AcceptError, BulkConfig, BulkConfigError, BulkCounts, BulkEvent, BulkMessage, BulkWrite,
@@ -45,7 +45,7 @@ pub struct Bulk {
     /// The transfer that sent the last message. The next one in order has its turn.
     turn: Option<Key>,
     incoming: BTreeMap<Key, Incoming>,
-    refusals: VecDeque<(NodeId, TransferId, u64)>,
+    refusals: VecDeque<Refusal>,
     receipt: Receipt,
     /// Writes that are not durable yet.
     unwritten: VecDeque<Unwritten>,
@@ -53,6 +53,14 @@ pub struct Bulk {
     /// earlier one are ignored.
     generation: u64,
     counts: BulkCounts,
+}
+
+/// The refusal of an offer, which waits to be sent.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+struct Refusal {
+    to: NodeId,
+    id: TransferId,
+    attempt: u64,
 }
 
 type Key = (NodeId, TransferId);
@@ -286,7 +294,7 @@ impl Bulk {
     /// Returns the next message to send. Any other call may produce more of them.
     #[must_use = "the message is lost unless the caller sends it"]
     pub fn poll_transmit(&mut self) -> Option<Transmit<BulkMessage>> {
-        if let Some((to, id, attempt)) = self.refusals.pop_front() {
+        if let Some(Refusal { to, id, attempt }) = self.refusals.pop_front() {
             return Some(Transmit {
                 to,
                 lane: Lane::Urgent,
@@ -327,11 +335,16 @@ impl Bulk {
     /// Returns the next write, in order.
     #[must_use = "the write is lost unless the caller stores it"]
     pub fn poll_write(&mut self) -> Option<Write<BulkWrite>> {
-        let ((from, id), generation, (chunk, offset, bytes)) =
+        let ((from, id), generation, write) =
             self.incoming.iter_mut().find_map(|(key, incoming)| {
                 let write = incoming.poll_write()?;
                 Some((*key, incoming.generation(), write))
             })?;
+        let ChunkWrite {
+            chunk,
+            offset,
+            bytes,
+        } = write;
         self.receipt = self.receipt.next();
         self.unwritten.push_back(Unwritten {
             receipt: self.receipt,
@@ -472,7 +485,7 @@ impl Bulk {
 
     fn push_refusal(&mut self, to: NodeId, id: TransferId, attempt: u64) {
         if self.refusals.len() < REFUSALS {
-            self.refusals.push_back((to, id, attempt));
+            self.refusals.push_back(Refusal { to, id, attempt });
         }
     }
 

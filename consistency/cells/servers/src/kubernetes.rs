@@ -20,7 +20,7 @@ pub struct Kubernetes {
 }
 
 impl Kubernetes {
-    /// The bearer token of a user with all rights.
+    /// The bearer token of a user with all permissions.
     pub const ADMIN_TOKEN: &str = "admin-of-a-test";
 
     /// Starts an empty cluster, with more flags for `kube-apiserver`.

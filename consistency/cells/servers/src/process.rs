@@ -150,7 +150,7 @@ impl Home {
     }
 }
 
-/// The user and group that every system has for programs without rights.
+/// The user and group that every system has for programs without privileges.
 fn nobody() -> Account {
     let users = fs::read_to_string("/etc/passwd").expect("the system has a list of users");
     users

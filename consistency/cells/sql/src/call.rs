@@ -292,7 +292,7 @@ pub fn unless_locked(statement: String) -> String {
 /// A statement that answers with the qualified name of the function and its `$6`, if the role may
 /// call it and can trust it.
 ///
-/// The function runs with the rights of its caller. So its owner must be a superuser or own the
+/// The function runs with its caller's permissions. So its owner must be a superuser or own the
 /// table, who could also run code in a trigger. That holds for every function with this name,
 /// because a call has no types and may choose any of them.
 pub fn find_function(schema: &Schema) -> String {

@@ -57,13 +57,19 @@ pub(crate) struct Server {
     warned_at: Mutex<BTreeMap<Trouble, Instant>>,
     /// The epoch of a primary to which this pool has led, and how many connections to it were
     /// closed.
-    left: Mutex<(Option<Epoch>, u32)>,
+    left: Mutex<LeftEpoch>,
     down: AtomicBool,
     /// Whether any connection has led through a pooler.
     pooled: AtomicBool,
     /// The last status of each direct connection, newest first. A standby's position goes back when
     /// it restarts, so a status holds only for the connection that showed it.
     shown: Mutex<Vec<(PgStatement, Status)>>,
+}
+
+#[derive(Debug, Default)]
+struct LeftEpoch {
+    last: Option<Epoch>,
+    closed: u32,
 }
 
 impl Server {
@@ -125,7 +131,7 @@ impl Server {
     /// Whether to close a connection to a standby that has become the primary of `epoch`. The name
     /// of the standbys may have moved. If not, each connection of the pool is replaced only once.
     pub(crate) fn should_leave(&self, epoch: Epoch) -> bool {
-        let (last, closed) = &mut *self.left.lock();
+        let LeftEpoch { last, closed } = &mut *self.left.lock();
         if last.replace(epoch) != Some(epoch) {
             *closed = 0;
         }

@@ -128,7 +128,7 @@ impl<'a> Story<'a> {
                 cases.sort_by_key(|(.., proof)| proof.cases().count());
                 for (number, (first, second, proof)) in cases.into_iter().enumerate() {
                     let name = self.cast.name(first);
-                    self.assumed.push((key, first, second));
+                    self.assumed.push(Assumed { key, first, second });
                     // The longer case goes on without indentation, so that a chain of cases reads
                     // from top to bottom.
                     if number == 1 && matches!(proof, Proof::Either { .. }) {
@@ -320,7 +320,12 @@ impl<'a> Story<'a> {
     /// just that.
     fn order_of_writes(&mut self, first: (usize, usize), later: (usize, usize)) -> Option<String> {
         let key = self.cast.key(first.0, first.1)?;
-        if self.assumed.contains(&(key, first.0, later.0)) {
+        let order = Assumed {
+            key,
+            first: first.0,
+            second: later.0,
+        };
+        if self.assumed.contains(&order) {
             return None;
         }
         let Some((reader, read)) = self.witnesses.list_with(first, later) else {

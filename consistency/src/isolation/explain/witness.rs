@@ -12,7 +12,12 @@ use crate::{Action, Outcome, Seen, Transactions};
 pub(super) type At = (usize, usize);
 
 /// Assumes that the first transaction wrote the key before the second one.
-pub(super) type Assumed<'a> = (&'a Bytes, usize, usize);
+#[derive(PartialEq)]
+pub(super) struct Assumed<'a> {
+    pub(super) key: &'a Bytes,
+    pub(super) first: usize,
+    pub(super) second: usize,
+}
 
 /// Returns the key and the value of a write.
 pub(super) const fn written(action: &Action) -> Option<(&Bytes, &Bytes)> {
@@ -134,9 +139,9 @@ impl<'a> Witnesses<'a> {
             let read = self.replaced(one, key).into_iter();
             let assumed = assumed
                 .iter()
-                .filter(|(of, _, to)| *of == key && *to == one);
+                .filter(|order| order.key == key && order.second == one);
             let read = read.map(|(before, read)| (before, Some(read)));
-            for (before, read) in read.chain(assumed.map(|(_, before, _)| (*before, None))) {
+            for (before, read) in read.chain(assumed.map(|order| (order.first, None))) {
                 if let Entry::Vacant(entry) = next.entry(before)
                     && before != last
                 {

@@ -69,8 +69,8 @@ pub struct Monitor {
     /// Counts the calls of [`begin`](Self::begin) and [`end`](Self::end), in place of a clock.
     now: u64,
     begun: usize,
-    /// The process and the begin of each running transaction.
-    running: BTreeMap<usize, (u64, u64)>,
+    /// The running transactions, by their numbers.
+    running: BTreeMap<usize, Running>,
     memory: Memory,
     /// The number of transactions since the last check.
     unchecked: usize,
@@ -78,6 +78,13 @@ pub struct Monitor {
     sees_running: bool,
     violation: Option<(Anomaly, Transactions)>,
     undecided: Option<Inconclusive>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Running {
+    process: u64,
+    /// When the transaction began.
+    call: u64,
 }
 
 impl Monitor {
@@ -101,7 +108,13 @@ impl Monitor {
     pub fn begin(&mut self, process: u64) -> OperationId {
         self.now += 1;
         self.begun += 1;
-        self.running.insert(self.begun - 1, (process, self.now));
+        self.running.insert(
+            self.begun - 1,
+            Running {
+                process,
+                call: self.now,
+            },
+        );
         OperationId(self.begun - 1)
     }
 
@@ -122,7 +135,7 @@ impl Monitor {
         outcome: Outcome<Vec<Seen>>,
     ) -> Result<(), Unusable> {
         let OperationId(number) = transaction;
-        let Some((process, call)) = self.running.remove(&number) else {
+        let Some(Running { process, call }) = self.running.remove(&number) else {
             return Err(Unusable::NotRunning { operation: number });
         };
         if self.violation.is_some() {
@@ -183,7 +196,7 @@ impl Monitor {
 
     /// Returns when the oldest running transaction began.
     fn running_since(&self) -> u64 {
-        let begins = self.running.values().map(|(_, call)| *call);
+        let begins = self.running.values().map(|running| running.call);
         begins.min().unwrap_or(self.now + 1)
     }
 

@@ -7,7 +7,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use super::{Growth, Quick, Timed, events, violated};
+use super::{Event, Growth, Quick, Timed, events, violated};
 
 pub(crate) fn counter(operations: Vec<Timed<Growth>>) -> Quick {
     let unit = operations.iter().map(|it| it.action.0).fold(0, divisor);
@@ -17,10 +17,10 @@ pub(crate) fn counter(operations: Vec<Timed<Growth>>) -> Quick {
     let mut starts = BTreeSet::new();
     // Each operation after the sum that it finds. Reads come before the addition that ends it.
     let mut order = Vec::new();
-    for (_, is_return, at) in events(&operations) {
+    for Event { is_return, at, .. } in events(&operations) {
         let operation = &operations[at];
-        let adds = i128::from(operation.action.0);
-        let found = operation.action.1;
+        let (adds, found) = operation.action;
+        let adds = i128::from(adds);
         let due = (operation.ret.map_or(u128::MAX, u128::from), at);
         if !is_return {
             if let Some(found) = found
@@ -53,7 +53,8 @@ pub(crate) fn counter(operations: Vec<Timed<Growth>>) -> Quick {
         }
     }
     order.sort_unstable();
-    Quick::Holds(order.iter().map(|it| operations[it.3].position).collect())
+    let positions = order.iter().map(|&(.., at)| operations[at].position);
+    Quick::Holds(positions.collect())
 }
 
 /// For a counter that also shrinks: refutes a sum that the additions around it cannot reach. Each
@@ -63,7 +64,7 @@ pub(crate) fn bounds(operations: &[Timed<(i64, Option<i128>)>]) -> Quick {
     let mut called = [0; 2];
     let mut returned = [0; 2];
     let mut before = alloc::vec![returned; operations.len()];
-    for (_, is_return, at) in events(operations) {
+    for Event { is_return, at, .. } in events(operations) {
         let (adds, sum) = operations[at].action;
         if !is_return {
             before[at] = returned;

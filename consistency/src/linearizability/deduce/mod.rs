@@ -44,14 +44,29 @@ pub(crate) fn violated(suspects: impl IntoIterator<Item = usize>) -> Quick {
     Quick::Violated { kept }
 }
 
-/// The time of each call and return, whether it is a return, and the index of its operation. At
-/// equal times, calls come first.
-pub(crate) fn events<A>(operations: &[Timed<A>]) -> Vec<(u64, bool, usize)> {
+/// The call or the return of an operation.
+pub(crate) struct Event {
+    pub(crate) time: u64,
+    pub(crate) is_return: bool,
+    /// The index of the operation.
+    pub(crate) at: usize,
+}
+
+/// All calls and returns, sorted by time. At equal times, calls come first.
+pub(crate) fn events<A>(operations: &[Timed<A>]) -> Vec<Event> {
     let mut events = Vec::with_capacity(2 * operations.len());
     for (at, operation) in operations.iter().enumerate() {
-        events.push((operation.call, false, at));
-        events.extend(operation.ret.map(|ret| (ret, true, at)));
+        events.push(Event {
+            time: operation.call,
+            is_return: false,
+            at,
+        });
+        events.extend(operation.ret.map(|time| Event {
+            time,
+            is_return: true,
+            at,
+        }));
     }
-    events.sort_unstable();
+    events.sort_unstable_by_key(|event| (event.time, event.is_return, event.at));
     events
 }

@@ -9,12 +9,18 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::hash::Hash;
 
-use super::{Quick, Timed, events, violated};
+use super::{Event, Quick, Timed, events, violated};
 use crate::linearizability::interner::Interner;
 use crate::quick::RegisterAction;
 
 /// The numbers of the value that an operation has found, and of the one that it writes.
-type Access = Timed<(Option<u32>, Option<u32>)>;
+#[derive(Clone, Copy)]
+struct Effect {
+    found: Option<u32>,
+    written: Option<u32>,
+}
+
+type Access = Timed<Effect>;
 
 #[derive(Clone, Default)]
 struct Value {
@@ -38,15 +44,24 @@ pub(crate) fn register<V, C: Eq + Hash>(
     let accesses = operations.into_iter().filter_map(|operation| {
         let span = operation.with(());
         Some(span.with(match operation.action {
-            RegisterAction::Write(value) => (None, number(Some(value))),
-            RegisterAction::Read(found) => (number(found), None),
+            RegisterAction::Write(value) => Effect {
+                found: None,
+                written: number(Some(value)),
+            },
+            RegisterAction::Read(found) => Effect {
+                found: number(found),
+                written: None,
+            },
             RegisterAction::CompareAndSet { swapped: false, .. } if span.ret.is_some() => None?,
             RegisterAction::CompareAndSet {
                 expected, value, ..
             } => {
                 let found = number(expected);
                 let written = number(Some(value));
-                (found, written.filter(|_| written != found))
+                Effect {
+                    found,
+                    written: written.filter(|_| written != found),
+                }
             }
         }))
     });
@@ -59,9 +74,9 @@ fn sweep(accesses: &[Access], values: usize) -> Quick {
     let mut values = vec![Value::default(); values];
     values[0].written = Some(0);
     let mut called = 0;
-    for (_, is_return, at) in events(accesses) {
+    for Event { is_return, at, .. } in events(accesses) {
         let access = &accesses[at];
-        let (found, written) = access.action;
+        let Effect { found, written } = access.action;
         called += usize::from(!is_return && access.ret.is_some());
         if is_return && let Some(found) = found {
             let value = &mut values[found as usize];
@@ -91,7 +106,7 @@ fn sweep(accesses: &[Access], values: usize) -> Quick {
 }
 
 fn sole_value(access: &Access) -> Option<u32> {
-    access.action.0.xor(access.action.1)
+    access.action.found.xor(access.action.written)
 }
 
 /// For each number of answered calls, two of the later operations: the one that returns first, and

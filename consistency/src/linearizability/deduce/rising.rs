@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Quick, Timed, events, violated};
+use super::{Event, Quick, Timed, events, violated};
 
 /// What an answer shows about the level.
 #[derive(Clone, Copy)]
@@ -43,7 +43,7 @@ pub(crate) fn rising<A>(operations: &[Timed<A>], rise: impl Fn(&A, u128) -> Opti
     };
     let mut level = 0;
     let mut witness = None;
-    for (_, is_return, at) in events(operations) {
+    for Event { is_return, at, .. } in events(operations) {
         let Timed { ret, action, .. } = &operations[at];
         if is_return {
             if let Some(Rise { to, .. }) = rises[at].filter(|rise| rise.to > level) {

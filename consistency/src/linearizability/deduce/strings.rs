@@ -32,13 +32,19 @@ struct Splitter<'a> {
     operations: &'a [Asked<'a>],
     /// Sorted.
     pieces: Vec<Piece<'a>>,
-    /// The return of each put, and the last call of a put that has returned by then. Sorted.
-    puts: Vec<(u64, u64)>,
+    /// Sorted by return.
+    puts: Vec<ReturnedPut>,
     /// For each write, where the last search in `pieces` for the bytes after it has ended.
     hints: Vec<usize>,
     /// For each write, its last place in a split.
     places: Vec<usize>,
     has_guessed: bool,
+}
+
+struct ReturnedPut {
+    ret: u64,
+    /// The last call of a put that has returned by `ret`.
+    last_call: u64,
 }
 
 #[derive(Eq, Ord, PartialEq, PartialOrd)]
@@ -63,7 +69,10 @@ impl<'a> Splitter<'a> {
                 prefix: None,
             }));
             if is_put(operation) {
-                puts.extend(operation.ret.map(|ret| (ret, call)));
+                puts.extend(operation.ret.map(|ret| ReturnedPut {
+                    ret,
+                    last_call: call,
+                }));
             }
         }
         pieces.sort_unstable();
@@ -72,9 +81,9 @@ impl<'a> Splitter<'a> {
                 chain(&pieces, at).find(|&it| pieces[at].bytes.starts_with(pieces[it].bytes));
             pieces[at].prefix = prefix;
         }
-        puts.sort_unstable();
+        puts.sort_unstable_by_key(|put| (put.ret, put.last_call));
         for at in 1..puts.len() {
-            puts[at].1 = puts[at].1.max(puts[at - 1].1);
+            puts[at].last_call = puts[at].last_call.max(puts[at - 1].last_call);
         }
         Self {
             operations,
@@ -134,8 +143,8 @@ impl<'a> Splitter<'a> {
     fn split(&mut self, found: &[u8], reader: usize, links: &[Link]) -> (Option<Vec<usize>>, bool) {
         let read = &self.operations[reader];
         // Whatever returned before this time was overwritten before the read.
-        let returned = self.puts.partition_point(|&(ret, _)| ret < read.call);
-        let floor = self.puts[..returned].last().map(|&(_, call)| call);
+        let returned = self.puts.partition_point(|put| put.ret < read.call);
+        let floor = self.puts[..returned].last().map(|put| put.last_call);
         let mut first = None;
         let mut writes = Vec::new();
         let mut steps = (found.len() + 100) * STEPS_PER_BYTE;

@@ -152,9 +152,18 @@ fn play(steps: &[Step], values: usize) -> Result<Vec<u32>, u32> {
 struct Element {
     there: bool,
     /// Waiting removes and waiting inserts, by return. Those of unknown outcome come last.
-    turns: [BTreeSet<(bool, u64, u32)>; 2],
+    turns: [BTreeSet<Turn>; 2],
     /// Answered reads that wait for the other state.
     reads: Vec<u32>,
+}
+
+/// A waiting turn. The order of the fields decides which turn is placed first.
+#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+struct Turn {
+    is_unknown: bool,
+    time: u64,
+    /// The index of the step.
+    at: u32,
 }
 
 impl Element {
@@ -180,7 +189,7 @@ impl Element {
     }
 
     /// Changes the state with the wanted turn, or with the first one, and places the waiting reads.
-    fn turn(&mut self, wanted: Option<(bool, u64, u32)>, order: &mut Vec<u32>) -> bool {
+    fn turn(&mut self, wanted: Option<Turn>, order: &mut Vec<u32>) -> bool {
         step();
         let Some(turns) = self.turns.get_mut(usize::from(!self.there)) else {
             return false;
@@ -189,7 +198,7 @@ impl Element {
             return false;
         };
         turns.remove(&next);
-        let (_, _, at) = next;
+        let at = next.at;
         order.push(at);
         self.there = !self.there;
         order.append(&mut self.reads);
@@ -198,10 +207,18 @@ impl Element {
 }
 
 impl Step {
-    const fn key(&self, at: u32) -> (bool, u64, u32) {
+    const fn key(&self, at: u32) -> Turn {
         match self.ret {
-            Some(ret) => (false, ret, at),
-            None => (true, 0, at),
+            Some(ret) => Turn {
+                is_unknown: false,
+                time: ret,
+                at,
+            },
+            None => Turn {
+                is_unknown: true,
+                time: 0,
+                at,
+            },
         }
     }
 }

@@ -99,7 +99,7 @@ fn last_write<V: Eq + Hash>(operations: &[Operation<'_, V>], values: &Values<'_,
 /// The resource refuses a token only after a greater one.
 fn refusals<V>(operations: &[Operation<'_, V>]) -> Quick {
     let mut greatest = 0;
-    for (_, is_return, at) in deduce::events(operations) {
+    for deduce::Event { is_return, at, .. } in deduce::events(operations) {
         let operation = &operations[at];
         let (In::Raise { token } | In::Write { token, .. }, output) = operation.action else {
             continue;

@@ -158,8 +158,13 @@ struct Granted {
     main: u32,
     is_beside: bool,
     new: NewGrant,
-    /// Whether it was released, and when to forget it.
-    ended: Option<(bool, Instant)>,
+    /// `None` while the grant is held.
+    ended: Option<Ending>,
+}
+
+struct Ending {
+    released: bool,
+    forget_at: Instant,
 }
 
 struct Ended {
@@ -310,7 +315,10 @@ impl Restoring {
                 main,
                 is_beside,
                 new,
-                ended: (!is_held).then_some((phase == 3, Instant::from_nanos(at))),
+                ended: (!is_held).then_some(Ending {
+                    released: phase == 3,
+                    forget_at: Instant::from_nanos(at),
+                }),
             });
         }
         Ok(grants)
@@ -395,7 +403,11 @@ impl Restoring {
             } else {
                 records.grant(grant.main, grant.new);
             }
-            if let Some((released, forget_at)) = grant.ended {
+            if let Some(Ending {
+                released,
+                forget_at,
+            }) = grant.ended
+            {
                 let grant = Ended {
                     record,
                     released,

@@ -15,7 +15,7 @@ use super::access::Needs;
 use super::answer::{Answered, typed};
 use super::app::App;
 use super::read::read;
-use super::request::Head;
+use super::request::{BackupRequest, Head};
 use crate::api::ProblemKind;
 use crate::service::backup_file::{self, Stale};
 use crate::service::{Service, millis_up};
@@ -32,7 +32,7 @@ pub(super) async fn get_backup(
             "this node is sending another backup. Retry when it is complete",
         )
     })?;
-    let (level, is_forced) = head.backup()?;
+    let BackupRequest { level, is_forced } = head.backup()?;
     if !is_forced {
         check_unmarked(&app, level, &head.uri)?;
     }

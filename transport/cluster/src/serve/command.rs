@@ -14,7 +14,7 @@ use super::log_lines::{FLUSH_TIMEOUT, flush};
 use super::{MemberOptions, ServeError, Server};
 use crate::terminal::print;
 
-/// After this time, the process ends without waiting for its disk. That is as safe as a crash.
+/// After this time, the process exits without waiting for its disk. That is as safe as a crash.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Like [`run_member`], with the defaults of [`MemberArgs`].

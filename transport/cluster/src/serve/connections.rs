@@ -1,6 +1,6 @@
 //! The connections of clients: how many there may be, and how long each may wait.
 //!
-//! A node ends when its log cannot open a file, so clients must not use up the file descriptors.
+//! A node exits when its log cannot open a file, so clients must not use up the file descriptors.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

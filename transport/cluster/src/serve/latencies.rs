@@ -11,7 +11,14 @@ use crate::sync::{Lock, lock};
 /// One series for each route, method and status. There are few of each, so memory is bounded.
 #[derive(Debug, Default)]
 pub(super) struct Latencies {
-    series: Lock<BTreeMap<(&'static str, &'static str, u16), Series>>,
+    series: Lock<BTreeMap<Labels, Series>>,
+}
+
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+struct Labels {
+    route: &'static str,
+    method: &'static str,
+    status: u16,
 }
 
 /// The number of requests in each bucket. The last bucket has no upper bound.
@@ -42,7 +49,13 @@ impl Latencies {
         let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         let bucket = BOUNDS_MICROS.partition_point(|bound| *bound < micros);
         let mut all = lock(&self.series);
-        let series = all.entry((route, method, status)).or_default();
+        let series = all
+            .entry(Labels {
+                route,
+                method,
+                status,
+            })
+            .or_default();
         series.sum += took;
         series.buckets[bucket] += 1;
     }
@@ -54,7 +67,7 @@ impl Latencies {
             reads: Buckets::default(),
             writes: Buckets::default(),
         };
-        for ((route, method, _), series) in &*lock(&self.series) {
+        for (Labels { route, method, .. }, series) in &*lock(&self.series) {
             let of_data = ["/v1/kv", "/v1/counters", "/v1/leases"];
             let sum = match *method {
                 _ if !of_data.iter().any(|start| route.starts_with(start)) => continue,
@@ -72,10 +85,20 @@ impl Latencies {
         let all = lock(&self.series).clone();
         let all: Vec<_> = all
             .into_iter()
-            .map(|((route, method, status), series)| {
-                let labels = format!("route=\"{route}\",method=\"{method}\",status=\"{status}\"");
-                (labels, series)
-            })
+            .map(
+                |(
+                    Labels {
+                        route,
+                        method,
+                        status,
+                    },
+                    series,
+                )| {
+                    let labels =
+                        format!("route=\"{route}\",method=\"{method}\",status=\"{status}\"");
+                    (labels, series)
+                },
+            )
             .collect();
         let name = "quorate_http_requests_total";
         text.head(name, "counter", "Requests answered.");

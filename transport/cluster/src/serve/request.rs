@@ -152,10 +152,13 @@ impl Head {
         parse_level(query.consistency.as_deref())
     }
 
-    /// The consistency level of a backup, and whether a node that has diverged must send it.
-    pub(super) fn backup(&self) -> Result<(Level, bool), Failure> {
+    /// The query of a backup.
+    pub(super) fn backup(&self) -> Result<BackupRequest, Failure> {
         let query: BackupQuery = self.query("consistency=<level> and force=true")?;
-        Ok((parse_level(query.consistency.as_deref())?, query.force))
+        Ok(BackupRequest {
+            level: parse_level(query.consistency.as_deref())?,
+            is_forced: query.force,
+        })
     }
 
     /// The query of a list, and its consistency level.
@@ -243,6 +246,12 @@ impl Head {
             token: token.parse().map_err(|_| malformed())?,
         }))
     }
+}
+
+pub(super) struct BackupRequest {
+    pub(super) level: Level,
+    /// Whether a node that has diverged must send the backup.
+    pub(super) is_forced: bool,
 }
 
 #[derive(Deserialize)]

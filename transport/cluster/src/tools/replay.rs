@@ -45,7 +45,7 @@ pub fn run(args: &ReplayArgs) -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    let (text, is_same) = replay(&recording, args);
+    let Report { text, is_same } = replay(&recording, args);
     // Ignores a closed pipe: the exit code still tells the result.
     if let Err(error) = crate::terminal::print(text)
         && error.kind() != io::ErrorKind::BrokenPipe
@@ -56,9 +56,14 @@ pub fn run(args: &ReplayArgs) -> ExitCode {
     ExitCode::from(u8::from(!is_same))
 }
 
-/// Returns the last steps and the final state, or the code of a test, and whether the replay equals
-/// the recording.
-fn replay(recording: &Recording, args: &ReplayArgs) -> (String, bool) {
+struct Report {
+    /// The last steps and the final state, or the code of a test.
+    text: String,
+    /// Whether the replay equals the recording.
+    is_same: bool,
+}
+
+fn replay(recording: &Recording, args: &ReplayArgs) -> Report {
     let mut last = VecDeque::new();
     let mut steps = 0;
     let replayed = catch_unwind(AssertUnwindSafe(|| {
@@ -81,7 +86,8 @@ fn replay(recording: &Recording, args: &ReplayArgs) -> (String, bool) {
         })
     );
     if args.test {
-        return (test_of(&args.file), is_same);
+        let text = test_of(&args.file);
+        return Report { text, is_same };
     }
     let start = recording.start();
     let mut text = format!(
@@ -117,7 +123,7 @@ fn replay(recording: &Recording, args: &ReplayArgs) -> (String, bool) {
             }
         }
     };
-    (text, is_same)
+    Report { text, is_same }
 }
 
 /// The code of a test that passes while the replay gives the recorded state.

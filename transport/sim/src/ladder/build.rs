@@ -62,9 +62,16 @@ struct Builder<'a, M> {
     ids: Vec<NodeId>,
     rows: Vec<Row>,
     /// The row in which each message was sent, and when.
-    sent: BTreeMap<(NodeId, NodeId, u64), (usize, Instant)>,
+    sent: BTreeMap<MessageId, (usize, Instant)>,
     kinds: Vec<String>,
     label: &'a dyn Fn(&M) -> String,
+}
+
+#[derive(Eq, Ord, PartialEq, PartialOrd)]
+struct MessageId {
+    from: NodeId,
+    to: NodeId,
+    number: u64,
 }
 
 impl<M: core::fmt::Debug> Builder<'_, M> {
@@ -129,7 +136,12 @@ impl<M: core::fmt::Debug> Builder<'_, M> {
                 // recorded.
                 self.add(at, step, None, None);
                 let row = self.rows.len() - 1;
-                self.sent.insert((*from, *to, *number), (row, at));
+                let id = MessageId {
+                    from: *from,
+                    to: *to,
+                    number: *number,
+                };
+                self.sent.insert(id, (row, at));
             }
             Moment::Delivered {
                 from,
@@ -206,7 +218,7 @@ impl<M: core::fmt::Debug> Builder<'_, M> {
         arrives: bool,
         what: &str,
     ) -> (Option<Mark>, String) {
-        let sent = self.sent.get(&(from, to, number)).copied();
+        let sent = self.sent.get(&MessageId { from, to, number }).copied();
         let since = match sent {
             Some((_, then)) => format!(", sent {} earlier", millis(at.since(then))),
             None => ", sent before the first row".to_owned(),

@@ -162,7 +162,9 @@ impl<'a> Drawing<'a> {
 
     /// Writes a row as one group, so that all of it is highlighted together.
     fn write_row(&self, at: usize, row: &Row, out: &mut String) -> fmt::Result {
-        let (y, baseline, width) = (y(at), y(at) + 4, self.width);
+        let y = y(at);
+        let baseline = y + 4;
+        let width = self.width;
         let kind = row.marks.iter().find_map(|mark| match mark {
             Mark::Arrow { kind, .. } | Mark::Stub { kind, .. } => Some(*kind),
             _ => None,
@@ -204,32 +206,48 @@ impl<'a> Drawing<'a> {
     /// Writes a lane. The style of the line shows the state of the node.
     fn write_lane(&self, at: usize, lane: &Lane, bottom: usize, out: &mut String) -> fmt::Result {
         let x = self.x(at);
-        let mut how = (lane.up, lane.paused, is_strong(&lane.state));
+        let mut how = LineStyle {
+            up: lane.up,
+            paused: lane.paused,
+            leads: is_strong(&lane.state),
+        };
         let mut from = 28;
-        let piece =
-            |(up, paused, leads): (bool, bool, bool), from: usize, to: usize, out: &mut String| {
-                let class = match (up, paused) {
-                    (false, _) => "down",
-                    (true, true) => "paused",
-                    (true, false) => "up",
-                };
-                if up && leads {
-                    writeln!(out, "<path class=\"leads\" d=\"M{x} {from}V{to}\"/>")?;
-                }
-                writeln!(out, "<path class=\"{class}\" d=\"M{x} {from}V{to}\"/>")
+        let piece = |LineStyle { up, paused, leads }, from: usize, to: usize, out: &mut String| {
+            let class = match (up, paused) {
+                (false, _) => "down",
+                (true, true) => "paused",
+                (true, false) => "up",
             };
+            if up && leads {
+                writeln!(out, "<path class=\"leads\" d=\"M{x} {from}V{to}\"/>")?;
+            }
+            writeln!(out, "<path class=\"{class}\" d=\"M{x} {from}V{to}\"/>")
+        };
         for (row, mark) in self.marks() {
             let next = match mark {
-                Mark::Up(lane) if *lane == at => (true, false, false),
-                Mark::Down(lane) if *lane == at => (false, false, false),
-                Mark::Asleep(lane) if *lane == at => (how.0, true, how.2),
-                Mark::Awake(lane) if *lane == at => (how.0, false, how.2),
-                Mark::Became(lane, state) if *lane == at => (how.0, how.1, is_strong(state)),
+                Mark::Up(lane) if *lane == at => LineStyle {
+                    up: true,
+                    ..LineStyle::DOWN
+                },
+                Mark::Down(lane) if *lane == at => LineStyle::DOWN,
+                Mark::Asleep(lane) if *lane == at => LineStyle {
+                    paused: true,
+                    ..how
+                },
+                Mark::Awake(lane) if *lane == at => LineStyle {
+                    paused: false,
+                    ..how
+                },
+                Mark::Became(lane, state) if *lane == at => LineStyle {
+                    leads: is_strong(state),
+                    ..how
+                },
                 _ => continue,
             };
             if next != how {
                 piece(how, from, y(row), out)?;
-                (how, from) = (next, y(row));
+                how = next;
+                from = y(row);
             }
         }
         piece(how, from, bottom, out)?;
@@ -296,6 +314,22 @@ impl<'a> Drawing<'a> {
     const fn x(&self, lane: usize) -> usize {
         self.left + lane * PITCH
     }
+}
+
+/// The state that a piece of a node's line shows.
+#[derive(Clone, Copy, PartialEq)]
+struct LineStyle {
+    up: bool,
+    paused: bool,
+    leads: bool,
+}
+
+impl LineStyle {
+    const DOWN: Self = Self {
+        up: false,
+        paused: false,
+        leads: false,
+    };
 }
 
 const fn y(row: usize) -> usize {

@@ -36,7 +36,13 @@ pub struct Loader<T> {
     /// Locked during a whole reload, so that older content never replaces newer content.
     seen: Mutex<Seen>,
     /// Never locked during I/O, so that a disk that hangs delays no handshake of a node.
-    in_use: Mutex<(T, Health)>,
+    in_use: Mutex<InUse<T>>,
+}
+
+/// The configuration that was built from the last valid files.
+struct InUse<T> {
+    built: T,
+    health: Health,
 }
 
 struct Seen {
@@ -70,18 +76,18 @@ impl<T: Clone + Send + 'static> Loader<T> {
             files,
             build: AssertUnwindSafe(build),
             seen: Mutex::new(Seen { content, warnings }),
-            in_use: Mutex::new((built, health)),
+            in_use: Mutex::new(InUse { built, health }),
         }))
     }
 
     /// The configuration for a new connection.
     pub fn current(&self) -> T {
-        lock(&self.in_use).0.clone()
+        lock(&self.in_use).built.clone()
     }
 
     /// Describes the certificates in use, whatever the files contain.
     pub fn health(&self) -> Health {
-        lock(&self.in_use).1
+        lock(&self.in_use).health
     }
 
     /// Reads and checks the files, also if they are unchanged. Blocks.
@@ -148,11 +154,12 @@ impl<T: Clone + Send + 'static> Loader<T> {
             let built = (self.build.0)(&content, certified, Some(self.current()))?;
             tracing::info!(file = %self.files.certificate.display(), "loaded the certificates");
             let mut in_use = lock(&self.in_use);
-            (in_use.0, in_use.1.expiries) = (built, content.expiries());
+            in_use.built = built;
+            in_use.health.expiries = content.expiries();
             seen.content = content;
             Ok(())
         });
-        adopted.inspect_err(|_| lock(&self.in_use).1.failed_reloads += 1)
+        adopted.inspect_err(|_| lock(&self.in_use).health.failed_reloads += 1)
     }
 }
 

@@ -79,68 +79,85 @@ pub enum ProblemKind {
     OtherCluster,
 }
 
+/// How a kind of problem appears in a response.
+struct Row {
+    kind: ProblemKind,
+    name: &'static str,
+    title: &'static str,
+    status: u16,
+}
+
+const fn row(kind: ProblemKind, name: &'static str, title: &'static str, status: u16) -> Row {
+    Row {
+        kind,
+        name,
+        title,
+        status,
+    }
+}
+
 /// Each kind with the end of its `type`, its title and its HTTP status.
 #[rustfmt::skip]
-const KINDS: [(ProblemKind, &str, &str, u16); 33] = {
+const KINDS: [Row; 33] = {
     use ProblemKind as K;
     [
-        (K::MalformedRequest, "malformed-request", "Malformed request", 400),
-        (K::BadName, "bad-name", "Invalid name", 400),
-        (K::ValueTooLarge, "value-too-large", "Body too large", 413),
-        (K::NotFound, "not-found", "Not found", 404),
-        (K::MethodNotAllowed, "method-not-allowed", "Method not allowed", 405),
-        (K::RevisionMismatch, "revision-mismatch", "Revision mismatch", 412),
-        (K::StaleToken, "stale-token", "Fencing token too old", 412),
-        (K::UnknownToken, "unknown-token", "Unknown fencing token", 400),
-        (K::LeaseHeld, "lease-held", "Lease held by somebody else", 409),
-        (K::LeaseLost, "lease-lost", "Lease has ended", 409),
-        (K::CounterOverflow, "counter-overflow", "Counter overflow", 409),
-        (K::KeyInFlight, "key-in-flight", "Request with the same idempotency key still running", 409),
-        (K::KeyReused, "key-reused", "Idempotency key used for a different request", 422),
-        (K::StorageFull, "storage-full", "Storage full", 507),
-        (K::NotLeader, "not-leader", "Another node is the leader", 307),
-        (K::NoLeader, "no-leader", "No leader known", 503),
-        (K::LeaderAddressUnknown, "leader-address-unknown", "Address of the leader unknown", 503),
-        (K::Overloaded, "overloaded", "Too many requests waiting", 503),
-        (K::NotApplied, "not-applied", "Write did not happen", 503),
-        (K::UnknownOutcome, "unknown-outcome", "Write may have happened", 504),
-        (K::ReadTimeout, "read-timeout", "Read timed out", 503),
-        (K::SessionBehind, "session-behind", "Node behind the session", 503),
-        (K::TooStale, "too-stale", "Node too far behind", 503),
-        (K::RevisionGone, "revision-gone", "Changes since this revision unknown", 410),
-        (K::FaultsNotAllowed, "faults-not-allowed", "Faults not allowed", 403),
-        (K::Unauthorized, "unauthorized", "Token missing or wrong", 401),
-        (K::Forbidden, "forbidden", "Admin token needed", 403),
-        (K::HttpsRequired, "https-required", "HTTPS required", 400),
-        (K::Stopped, "stopped", "Node stopped", 503),
-        (K::NotReady, "not-ready", "Node not ready", 503),
-        (K::MembershipConflict, "membership-conflict", "Change of members refused", 409),
-        (K::OtherCluster, "other-cluster", "Node of another cluster", 503),
-        (K::MemberBehind, "member-behind", "Member has not caught up", 503),
+        row(K::MalformedRequest, "malformed-request", "Malformed request", 400),
+        row(K::BadName, "bad-name", "Invalid name", 400),
+        row(K::ValueTooLarge, "value-too-large", "Body too large", 413),
+        row(K::NotFound, "not-found", "Not found", 404),
+        row(K::MethodNotAllowed, "method-not-allowed", "Method not allowed", 405),
+        row(K::RevisionMismatch, "revision-mismatch", "Revision mismatch", 412),
+        row(K::StaleToken, "stale-token", "Fencing token too old", 412),
+        row(K::UnknownToken, "unknown-token", "Unknown fencing token", 400),
+        row(K::LeaseHeld, "lease-held", "Lease held by somebody else", 409),
+        row(K::LeaseLost, "lease-lost", "Lease has ended", 409),
+        row(K::CounterOverflow, "counter-overflow", "Counter overflow", 409),
+        row(K::KeyInFlight, "key-in-flight", "Request with the same idempotency key still running", 409),
+        row(K::KeyReused, "key-reused", "Idempotency key used for a different request", 422),
+        row(K::StorageFull, "storage-full", "Storage full", 507),
+        row(K::NotLeader, "not-leader", "Another node is the leader", 307),
+        row(K::NoLeader, "no-leader", "No leader known", 503),
+        row(K::LeaderAddressUnknown, "leader-address-unknown", "Address of the leader unknown", 503),
+        row(K::Overloaded, "overloaded", "Too many requests waiting", 503),
+        row(K::NotApplied, "not-applied", "Write did not happen", 503),
+        row(K::UnknownOutcome, "unknown-outcome", "Write may have happened", 504),
+        row(K::ReadTimeout, "read-timeout", "Read timed out", 503),
+        row(K::SessionBehind, "session-behind", "Node behind the session", 503),
+        row(K::TooStale, "too-stale", "Node too far behind", 503),
+        row(K::RevisionGone, "revision-gone", "Changes since this revision unknown", 410),
+        row(K::FaultsNotAllowed, "faults-not-allowed", "Faults not allowed", 403),
+        row(K::Unauthorized, "unauthorized", "Token missing or wrong", 401),
+        row(K::Forbidden, "forbidden", "Admin token needed", 403),
+        row(K::HttpsRequired, "https-required", "HTTPS required", 400),
+        row(K::Stopped, "stopped", "Node stopped", 503),
+        row(K::NotReady, "not-ready", "Node not ready", 503),
+        row(K::MembershipConflict, "membership-conflict", "Change of members refused", 409),
+        row(K::OtherCluster, "other-cluster", "Node of another cluster", 503),
+        row(K::MemberBehind, "member-behind", "Member has not caught up", 503),
     ]
 };
 
 impl ProblemKind {
-    fn row(self) -> &'static (Self, &'static str, &'static str, u16) {
+    fn row(self) -> &'static Row {
         KINDS
             .iter()
-            .find(|row| row.0 == self)
+            .find(|row| row.kind == self)
             .unwrap_or(const { &KINDS[0] })
     }
 
     /// The last part of the problem's `type`.
     pub fn name(self) -> &'static str {
-        self.row().1
+        self.row().name
     }
 
     /// A short summary.
     pub fn title(self) -> &'static str {
-        self.row().2
+        self.row().title
     }
 
     /// The HTTP status.
     pub fn status(self) -> u16 {
-        self.row().3
+        self.row().status
     }
 
     /// Whether a retry may succeed. After [`UnknownOutcome`](Self::UnknownOutcome), retry a write
@@ -167,7 +184,10 @@ impl ProblemKind {
     /// The kind with this `type`.
     pub fn from_type(problem_type: &str) -> Option<Self> {
         let name = problem_type.strip_prefix(TYPE_PREFIX)?;
-        KINDS.iter().find(|row| row.1 == name).map(|row| row.0)
+        KINDS
+            .iter()
+            .find(|row| row.name == name)
+            .map(|row| row.kind)
     }
 }
 
@@ -245,7 +265,10 @@ mod tests {
 
     #[test]
     fn every_kind_has_one_row_and_is_found_by_its_type() {
-        for (kind, name, _, status) in KINDS {
+        for Row {
+            kind, name, status, ..
+        } in KINDS
+        {
             assert_eq!(kind.name(), name);
             assert_eq!(kind.status(), status);
             let row = format!("| {status} | `{name}` |");

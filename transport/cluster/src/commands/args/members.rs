@@ -78,7 +78,7 @@ pub enum MembersCommand {
         /// The --id of the member.
         id: u64,
     },
-    /// Remove a member. Its process ends.
+    /// Remove a member. Its process exits.
     #[command(after_help = "EXAMPLE:\n  quorate members remove 3")]
     Remove {
         /// The --id of the member.

@@ -69,9 +69,11 @@ async fn ask_and_print(args: MembersArgs) -> Result<ExitCode, CommandError> {
         let ask = async |address: &String| {
             let report = cluster.admin.status_of(address).await;
             // A member that refuses the question runs, so it must not count as lost.
-            let is_refused = matches!(report, Err(quorate_raft::Error::Refused(_)));
+            if matches!(report, Err(quorate_raft::Error::Refused(_))) {
+                return Reply::CannotAsk;
+            }
             let report = report.ok().filter(|it| it.cluster_id == members.cluster_id);
-            (!is_refused).then(|| report.map(|it| cluster.view(&it)))
+            report.map_or(Reply::Silent, |it| Reply::Members(cluster.view(&it)))
         };
         await_leader(ask, |it| &it.address, &args.raft.raft, &members, deadline).await
     } else {
@@ -145,10 +147,13 @@ async fn ask_service(
         _ => Outcome::Ok(listed),
     })?;
     let ask = async |address: &String| {
-        let mut client = client.only_for(address)?;
+        let Some(mut client) = client.only_for(address) else {
+            return Reply::CannotAsk;
+        };
         client.timeout = SILENCE;
         let answer = client.members(Route::Only(0)).await.ok();
-        Some(answer.filter(|answer| answer.cluster == members.cluster))
+        let answer = answer.filter(|answer| answer.cluster == members.cluster);
+        answer.map_or(Reply::Silent, Reply::Members)
     };
     Ok(await_leader(ask, |it| &it.http, &servers, &members, deadline).await)
 }
@@ -176,13 +181,30 @@ async fn client_of(
     )))
 }
 
+/// The result of asking one address for the members.
+enum Reply {
+    Members(Members),
+    /// No node of this cluster has answered.
+    Silent,
+    /// The address is missing or unusable, or the node refuses the question.
+    CannotAsk,
+}
+
+impl Reply {
+    const fn members(&self) -> Option<&Members> {
+        match self {
+            Self::Members(members) => Some(members),
+            Self::Silent | Self::CannotAsk => None,
+        }
+    }
+}
+
 /// Returns the members as the leader knows them, with their progress. Waits for the end of an
 /// election.
 ///
-/// Without a leader, returns the `first` answer and the voters that do not answer. `ask` returns
-/// `None` if it cannot ask at an `address`, and `Some(None)` for silence.
+/// Without a leader, returns the `first` answer and the voters that do not answer.
 async fn await_leader(
-    ask: impl AsyncFn(&String) -> Option<Option<Members>>,
+    ask: impl AsyncFn(&String) -> Reply,
     address: fn(&Member) -> &Option<String>,
     servers: &[String],
     first: &Members,
@@ -192,16 +214,20 @@ async fn await_leader(
     let mut led = first.clone();
     while leader(&led).is_none() {
         let told = first.members.iter();
-        let told = join_all(told.map(async |member| ask(address(member).as_ref()?).await));
+        let told = join_all(told.map(async |member| match address(member) {
+            Some(address) => ask(address).await,
+            None => Reply::CannotAsk,
+        }));
         let (told, named) = tokio::join!(told, join_all(servers.iter().map(|it| ask(it))));
-        let mut answers = told.iter().chain(&named).flatten().flatten();
+        let mut answers = told.iter().chain(&named).filter_map(Reply::members);
         if let Some(answer) = answers.find(|answer| is_led_and_current(answer, first)) {
             led = answer.clone();
             break;
         }
         // A voter that could not be asked may be running.
         let silent = first.members.iter().zip(&told);
-        let silent = silent.filter(|(member, answer)| is_voter(member) && **answer == Some(None));
+        let silent =
+            silent.filter(|(member, answer)| is_voter(member) && matches!(answer, Reply::Silent));
         let silent: Vec<_> = silent.map(|(member, _)| member.id).collect();
         let wait = if lacks_majority(first, &silent) {
             SILENCE

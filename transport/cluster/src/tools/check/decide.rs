@@ -17,8 +17,10 @@ const MIN_SHRINK_TIME: Duration = Duration::from_secs(1);
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Undecided {
     #[error(
-        "no answer within {seconds} s, after {} of {} operations were put in order. Raise --seconds, or \
-         record with fewer concurrent clients, fewer timeouts or more keys", progress.placed, progress.operations
+        "no answer within {seconds} s, after {} of {} operations were put in order. Raise \
+         --seconds, or record with fewer concurrent clients, fewer timeouts or more keys",
+        progress.placed,
+        progress.operations
     )]
     Time { seconds: u64, progress: Progress },
     #[error(

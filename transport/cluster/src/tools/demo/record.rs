@@ -140,9 +140,17 @@ pub(super) struct Trials {
 struct CutOff {
     node: usize,
     from: u64,
-    /// The keys that were written after the cut: when the first of these writes was acknowledged,
-    /// and the sessions that wrote.
-    missed: BTreeMap<Arc<str>, (u64, BTreeSet<u64>)>,
+    /// The keys that were written after the cut.
+    missed: BTreeMap<Arc<str>, MissedWrites>,
+}
+
+/// The writes to one key after the cut.
+#[derive(Debug)]
+struct MissedWrites {
+    /// When the first write was acknowledged.
+    acknowledged: u64,
+    /// The sessions that wrote.
+    writers: BTreeSet<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -236,7 +244,11 @@ impl Recorder {
         let Some(cut_off) = &recorded.cut_off else {
             return;
         };
-        let Some((acknowledged, writers)) = cut_off.missed.get(key) else {
+        let Some(MissedWrites {
+            acknowledged,
+            writers,
+        }) = cut_off.missed.get(key)
+        else {
             return;
         };
         if cut_off.node != node || recorded.deleted.contains(key) {
@@ -330,8 +342,11 @@ impl Recorded {
             && matches!(result, Change::Made(_))
         {
             let missed = cut_off.missed.entry(op.key.clone());
-            let (_, writers) = missed.or_insert((op.span.ret, BTreeSet::new()));
-            writers.insert(op.session);
+            let missed = missed.or_insert(MissedWrites {
+                acknowledged: op.span.ret,
+                writers: BTreeSet::new(),
+            });
+            missed.writers.insert(op.session);
         }
     }
 }

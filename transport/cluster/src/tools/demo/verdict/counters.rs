@@ -109,13 +109,14 @@ fn steps(
         .sum();
     let mut wrong = Vec::new();
     let mut before = None;
-    let mut previous = (0_i64, 0_u64);
+    let mut previous_value = 0;
+    let mut previous_revision = 0;
     for addition in additions {
         let Some((value, revision)) = addition.acknowledged else {
             continue;
         };
-        let surplus = value - previous.0 - addition.amount;
-        if revision == previous.1 {
+        let surplus = value - previous_value - addition.amount;
+        if revision == previous_revision {
             wrong.push(format!(
                 "{counter}: two increments have the same revision, {revision}"
             ));
@@ -123,14 +124,15 @@ fn steps(
             example.get_or_insert_with(|| wrong_sum(before, addition));
             wrong.push(format!(
                 "{counter}: {} + {} gave {value} at revision {revision}, not {} ({})",
-                previous.0,
+                previous_value,
                 addition.amount,
-                previous.0 + addition.amount,
+                previous_value + addition.amount,
                 at(addition.span.ret)
             ));
         }
         before = Some(*addition);
-        previous = (value, revision);
+        previous_value = value;
+        previous_revision = revision;
     }
     wrong
 }

@@ -19,10 +19,16 @@ struct KeyWrites {
     acknowledged: Vec<Acknowledged>,
     /// At index `i`: the write with the earliest acknowledgement in `acknowledged[i..]`.
     first_from: Vec<Acknowledged>,
-    /// For each deletion: its revision, and when it was sent.
-    deletions: Vec<(u64, u64)>,
+    deletions: Vec<Deletion>,
     /// When the first deletion without an answer was sent.
     unknown_deletion: Option<u64>,
+}
+
+#[derive(Clone, Debug)]
+struct Deletion {
+    revision: u64,
+    /// When the client sent the request.
+    sent: u64,
 }
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -62,7 +68,10 @@ impl Writes {
                         value,
                     });
                     if value.is_none() {
-                        key.deletions.push((revision, op.span.call));
+                        key.deletions.push(Deletion {
+                            revision,
+                            sent: op.span.call,
+                        });
                     }
                 }
                 (Change::Unknown, None) => {
@@ -98,8 +107,8 @@ impl Writes {
         }
         let deletions = key.deletions.iter();
         let seen = deletions
-            .filter(|(_, sent)| *sent < read_ret)
-            .map(|(revision, _)| *revision);
+            .filter(|deletion| deletion.sent < read_ret)
+            .map(|deletion| deletion.revision);
         SeenAt::Revision(seen.max().unwrap_or(0))
     }
 

@@ -119,7 +119,10 @@ pub(super) fn all_counters() -> Vec<Arc<str>> {
 /// Starts all clients. They end soon after the end of the run.
 pub(super) fn start(context: &Context) -> JoinSet<()> {
     let mut clients = JoinSet::new();
-    let records = Arc::new(Recording(context.recorder.clone(), AtomicU64::new(1)));
+    let records = Arc::new(Recording {
+        recorder: context.recorder.clone(),
+        next_number: AtomicU64::new(1),
+    });
     let roles = (0..REGISTER_CLIENTS)
         .map(|_| Role::Registers)
         .chain((0..context.addresses.len()).map(Role::Reader))
@@ -172,39 +175,42 @@ async fn run(context: Context, mut session: Session, role: Role) {
 
 /// The records of the demo, and the next fresh number.
 #[derive(Debug)]
-struct Recording(Recorder, AtomicU64);
+struct Recording {
+    recorder: Recorder,
+    next_number: AtomicU64,
+}
 
 impl Records for Recording {
     fn now(&self) -> u64 {
-        self.0.now()
+        self.recorder.now()
     }
 
     fn fresh_number(&self) -> u64 {
-        self.1.fetch_add(1, Ordering::Relaxed)
+        self.next_number.fetch_add(1, Ordering::Relaxed)
     }
 
     fn phase_at(&self, nanos: u64) -> Phase {
-        self.0.phase_at(nanos)
+        self.recorder.phase_at(nanos)
     }
 
     fn aim(&self, session: u64, key: &Arc<str>, level: Level, node: usize) -> bool {
-        self.0.count_trial(session, key, level, node);
-        self.0.is_victim(node)
+        self.recorder.count_trial(session, key, level, node);
+        self.recorder.is_victim(node)
     }
 
     fn attempt(&self, level: Option<Level>, span: Span, answered: bool, at_victim: bool) {
         let phase = self.phase_at(span.call);
         let row = level.as_ref().map(Row::of);
-        self.0
+        self.recorder
             .attempt(phase, row.unwrap_or(Row::Write), span, answered, at_victim);
     }
 
     fn op(&self, op: Op, _: Detail) {
-        self.0.op(op);
+        self.recorder.op(op);
     }
 
     fn addition(&self, addition: Addition) {
-        self.0.addition(addition);
+        self.recorder.addition(addition);
     }
 
     fn unexpected(&self, answer: String) {

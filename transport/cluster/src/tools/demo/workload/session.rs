@@ -57,14 +57,18 @@ pub(crate) struct Session {
 
 /// Records and counts the attempts of writes.
 #[derive(Debug)]
-struct Attempts(Arc<dyn Records>, AtomicU32);
+struct Attempts {
+    records: Arc<dyn Records>,
+    count: AtomicU32,
+}
 
 impl Observer for Attempts {
     fn attempted(&self, took: Duration, is_answered: bool) {
-        let ret = self.0.now();
+        let ret = self.records.now();
         let call = ret.saturating_sub(took.as_nanos() as u64);
-        self.0.attempt(None, Span { call, ret }, is_answered, false);
-        self.1.fetch_add(1, Ordering::Relaxed);
+        self.records
+            .attempt(None, Span { call, ret }, is_answered, false);
+        self.count.fetch_add(1, Ordering::Relaxed);
     }
 }
 
@@ -78,7 +82,10 @@ impl Session {
         number: u64,
         random: SplitMix64,
     ) -> Self {
-        let attempts = Arc::new(Attempts(records.clone(), AtomicU32::new(0)));
+        let attempts = Arc::new(Attempts {
+            records: records.clone(),
+            count: AtomicU32::new(0),
+        });
         client.observer = Some(attempts.clone());
         Self {
             client,
@@ -102,7 +109,7 @@ impl Session {
 
     /// The number of attempts of all writes.
     pub(super) fn attempts(&self) -> u32 {
-        self.attempts.1.load(Ordering::Relaxed)
+        self.attempts.count.load(Ordering::Relaxed)
     }
 
     /// Reads a key, without retries. Returns its revision, which is 0 if the key does not exist.

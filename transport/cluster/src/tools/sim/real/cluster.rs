@@ -64,7 +64,10 @@ pub(super) enum Order {
 }
 
 /// The node accepts requests until this is dropped.
-pub(super) struct Listening<'a>(&'a Cluster, NodeId);
+pub(super) struct Listening<'a> {
+    cluster: &'a Cluster,
+    id: NodeId,
+}
 
 /// An answer with its whole body, or with the pieces of a stream. The node sends the next piece
 /// only after the client has taken the one before.
@@ -143,7 +146,7 @@ impl Cluster {
     pub(super) fn listen(&self, listener: Listener) -> Listening<'_> {
         let id = listener.computer.id();
         lock(&self.listeners).insert(id, listener);
-        Listening(self, id)
+        Listening { cluster: self, id }
     }
 
     /// `None` if the node does not accept requests.
@@ -155,7 +158,7 @@ impl Cluster {
 impl Listening<'_> {
     /// The Raft node has started.
     pub(super) fn show(&self, node: Node<Replica>) {
-        if let Some(listener) = lock(&self.0.listeners).get_mut(&self.1) {
+        if let Some(listener) = lock(&self.cluster.listeners).get_mut(&self.id) {
             listener.node = Some(node);
         }
     }
@@ -163,7 +166,7 @@ impl Listening<'_> {
 
 impl Drop for Listening<'_> {
     fn drop(&mut self) {
-        lock(&self.0.listeners).remove(&self.1);
+        lock(&self.cluster.listeners).remove(&self.id);
     }
 }
 

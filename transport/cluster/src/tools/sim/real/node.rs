@@ -14,6 +14,7 @@ use quorate_raft_sim::real::{Computer, Network, Program};
 use tokio::sync::{Semaphore, mpsc, watch};
 
 use super::cluster::{Cluster, Listener, Order};
+use super::observations::State;
 use super::user::client_of_node;
 use crate::serve::{AnyTransport, Directory, Front, Links, Member, Replica, ServeError, decide};
 
@@ -155,7 +156,10 @@ async fn examine(
     let state = node.read(ReadLevel::Local, |replica, at| {
         (
             at.applied,
-            (replica.digest(), crc32fast::hash(&replica.snapshot())),
+            State {
+                digest: replica.digest(),
+                checksum: crc32fast::hash(&replica.snapshot()),
+            },
             replica.service().has_seen_v4(),
         )
     });

@@ -15,7 +15,11 @@ use crate::service::PLACE_TTL;
 use crate::tools::demo::{Action, Addition, Change, GuardedWrite, Op, first_violation};
 
 /// The digest of a state, and the checksum of its snapshot.
-type State = (Option<u64>, u32);
+#[derive(Clone, Copy, PartialEq)]
+pub(super) struct State {
+    pub(super) digest: Option<u64>,
+    pub(super) checksum: u32,
+}
 
 #[derive(Default)]
 pub(super) struct Observations {
