@@ -241,7 +241,7 @@ async fn await_leader(
     }
     if let Some(leader) = leader(&led).filter(|leader| leader.progress.is_none())
         && let Some(address) = address(leader)
-        && let Some(Some(own)) = ask(address).await
+        && let Reply::Members(own) = ask(address).await
         && is_led_and_current(&own, first)
     {
         led = own;
