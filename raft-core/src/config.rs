@@ -131,7 +131,11 @@ pub struct Config {
 }
 
 crate::saved::saved!(struct Config {
-    id, founders, election_timeout, heartbeat_interval, stall_timeout, founding, strict_founding, waits_for_seat, election_delay, leases, clock_drift_ppm, zones, log_regression, max_command_bytes, max_append_bytes, max_appends_in_flight, max_bytes_in_flight, max_uncommitted_bytes, window_bytes, max_committed_bytes, max_reads, max_outbox, max_promotion_lag, max_snapshot_bytes, snapshot_chunk_bytes
+    id, founders, election_timeout, heartbeat_interval, stall_timeout, founding, strict_founding,
+    waits_for_seat, election_delay, leases, clock_drift_ppm, zones, log_regression,
+    max_command_bytes, max_append_bytes, max_appends_in_flight, max_bytes_in_flight,
+    max_uncommitted_bytes, window_bytes, max_committed_bytes, max_reads, max_outbox,
+    max_promotion_lag, max_snapshot_bytes, snapshot_chunk_bytes
 });
 
 /// What a member does if its disk has lost entries that it had acknowledged.

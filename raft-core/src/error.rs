@@ -52,7 +52,8 @@ pub enum ProposeError {
     #[error("the log has reached the last index; start a new cluster from a snapshot")]
     LogFull { command: Bytes },
     #[error(
-        "the command has {} bytes, the limit is {limit_bytes}; split it, or raise `Config::max_command_bytes`",
+        "the command has {} bytes, the limit is {limit_bytes}; split it, or raise \
+         `Config::max_command_bytes`",
         command.len()
     )]
     TooLarge { limit_bytes: usize, command: Bytes },

@@ -122,7 +122,8 @@ pub enum Commitment {
         /// Voters that are not known to hold the next entry.
         missing: Vec<NodeId>,
     },
-    /// This member's disk takes longer than [`Config::stall_timeout`](crate::Config::stall_timeout).
+    /// This member's disk takes longer than
+    /// [`Config::stall_timeout`](crate::Config::stall_timeout).
     DiskStalls,
     /// This member's state machine does not finish its work. Only a driver knows that.
     StateMachineStalls,

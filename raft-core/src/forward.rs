@@ -22,14 +22,27 @@ pub(crate) struct Forwarded {
     number: u64,
     /// A request must be sent.
     wanted: bool,
-    /// Each read with its request and its deadline.
-    waiting: VecDeque<(ReadTicket, u64, Instant)>,
+    waiting: VecDeque<ForwardedRead>,
     /// `None` until the first forwarded proposal. Most groups of a `MultiRaft` never have one.
     pub(crate) proposals: Option<Box<Requests>>,
 }
 
 crate::saved::saved!(struct Forwarded {
     number, wanted, waiting, proposals
+});
+
+/// A read that waits for its index from the leader.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+struct ForwardedRead {
+    ticket: ReadTicket,
+    /// The number of the request that covers this read.
+    number: u64,
+    /// The read is lost if the leader has not answered by this time.
+    until: Instant,
+}
+
+crate::saved::saved!(struct ForwardedRead {
+    ticket, number, until
 });
 
 impl Forwarded {
@@ -59,7 +72,7 @@ impl Forwarded {
 
     /// The earliest deadline.
     pub(crate) fn due(&self) -> Option<Instant> {
-        let read = self.waiting.front().map(|&(_, _, until)| until);
+        let read = self.waiting.front().map(|read| read.until);
         match &self.proposals {
             None => read,
             Some(proposals) => read.into_iter().chain(proposals.due()).min(),
@@ -96,7 +109,11 @@ impl Raft {
         self.forwarded.wanted = true;
         self.next_peer.0 = 0;
         let number = self.forwarded.number + 1;
-        self.forwarded.waiting.push_back((ticket, number, until));
+        self.forwarded.waiting.push_back(ForwardedRead {
+            ticket,
+            number,
+            until,
+        });
         Ok(ticket)
     }
 
@@ -135,7 +152,7 @@ impl Raft {
             return;
         }
         // The answer also covers earlier requests, whose answers were lost.
-        while let Some(&(ticket, number, _)) = self.forwarded.waiting.front()
+        while let Some(&ForwardedRead { ticket, number, .. }) = self.forwarded.waiting.front()
             && number <= reply.number
         {
             self.forwarded.waiting.pop_front();
@@ -154,7 +171,7 @@ impl Raft {
         if self.forwarded.proposals.is_some() {
             self.expire_proposals();
         }
-        while let Some(&(ticket, _, until)) = self.forwarded.waiting.front()
+        while let Some(&ForwardedRead { ticket, until, .. }) = self.forwarded.waiting.front()
             && until <= self.now
         {
             self.forwarded.waiting.pop_front();
@@ -170,7 +187,7 @@ impl Raft {
             self.refuse_unsent_proposals();
         }
         self.forwarded.wanted = false;
-        while let Some((ticket, ..)) = self.forwarded.waiting.pop_front() {
+        while let Some(ForwardedRead { ticket, .. }) = self.forwarded.waiting.pop_front() {
             let cause = ReadLoss::LeaderChanged;
             self.push_event(Event::ReadLost { ticket, cause });
         }

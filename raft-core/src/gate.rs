@@ -60,7 +60,8 @@ pub(crate) struct Gate {
 }
 
 crate::saved::saved!(struct Gate {
-    open, sealed, newest, closed, polled, durable, in_flight, durable_index, waiting_bytes, ready, gated, acks, max_messages, dropped
+    open, sealed, newest, closed, polled, durable, in_flight, durable_index, waiting_bytes, ready,
+    gated, acks, max_messages, dropped
 });
 
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]

@@ -13,7 +13,7 @@
 //! | bound the age of the state on this member | [`Raft::current_as_of`] |
 //! | add, remove or replace members | [`Raft::change_membership`] |
 //! | go on after most voters are lost for good | [`Raft::recover`] |
-//! | notice a second cluster and members whose disk was lost | [`Raft::identify`]; [`admission`] has the rules |
+//! | detect split brain, and members whose disk was lost | [`Raft::identify`]; [`admission`] has the rules |
 //! | choose another leader | [`Raft::transfer_leadership`] |
 //! | shorten the log | [`Raft::compact`], and answer [`Event::SnapshotWanted`] |
 //! | survive the loss of a data centre | [`Config::zones`] or [`QuorumSet::majority_of`] |

@@ -4,6 +4,17 @@ use quorate_clocks::Instant;
 
 use crate::{Entries, Event, Index, Raft};
 
+/// The first and the last entry of an [`Event::Load`].
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub(crate) struct LoadRange {
+    pub(crate) from: Index,
+    pub(crate) to: Index,
+}
+
+crate::saved::saved!(struct LoadRange {
+    from, to
+});
+
 impl Raft {
     /// Provides the entries that [`Event::Load`] asked for, starting at `from`.
     ///
@@ -11,7 +22,7 @@ impl Raft {
     /// snapshot.
     pub fn provide_entries(&mut self, from: Index, entries: Entries, now: Instant) {
         self.advance(now);
-        if self.loading.is_none_or(|(wanted, _)| wanted != from) {
+        if self.loading.is_none_or(|loading| loading.from != from) {
             return;
         }
         self.loading = None;
@@ -36,19 +47,19 @@ impl Raft {
         let turn = |from: Index| (from <= next, from);
         let is_first = self
             .load_wanted
-            .is_none_or(|(wanted, _)| turn(from) < turn(wanted));
+            .is_none_or(|wanted| turn(from) < turn(wanted.from));
         if is_first && self.loading.is_none() && self.now >= self.load_again_at {
-            self.load_wanted = Some((from, to));
+            self.load_wanted = Some(LoadRange { from, to });
         }
     }
 
     pub(crate) fn next_load(&mut self) -> Option<Event> {
-        let (from, to) = self.load_wanted.take()?;
+        let LoadRange { from, to } = self.load_wanted.take()?;
         let to = to.min(self.gate.durable_index());
         if self.loading.is_some() || from > to {
             return None;
         }
-        self.loading = Some((from, to));
+        self.loading = Some(LoadRange { from, to });
         self.disk_watch.begin_load(self.now);
         let config = &self.config;
         Some(Event::Load {

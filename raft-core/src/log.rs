@@ -14,7 +14,7 @@ use self::window::Window;
 use crate::entries::{Batch, ENTRY_OVERHEAD, Payloads};
 use crate::{Entries, Index, Membership, Payload, Position, Term};
 
-pub(crate) use members::Members;
+pub(crate) use members::{Members, MembershipAt};
 pub use recovered::Recovered;
 
 /// The log after `start`.

@@ -49,18 +49,37 @@ impl Raft {
     pub(crate) fn make_mark(&mut self) -> u64 {
         let now = self.now;
         let spacing = self.config.heartbeat_interval / MARKS_PER_INTERVAL;
-        if let Some((mark, made)) = self.marks.made.back()
-            && now.since(*made) < spacing
+        if let Some(newest) = self.marks.made.back()
+            && now.since(newest.at) < spacing
         {
-            return *mark;
+            return newest.mark;
         }
         let mark = self.random.next_u64().max(NO_MARK + 1);
         if self.marks.made.len() == MAX_MARKS {
             self.marks.made.pop_front();
         }
-        self.marks.made.push_back((mark, now));
+        self.marks.made.push_back(MadeMark { mark, at: now });
         mark
     }
+}
+
+/// A mark, and when the follower made it.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub(crate) struct MadeMark {
+    pub(crate) mark: u64,
+    pub(crate) at: Instant,
+}
+
+crate::saved::saved!(struct MadeMark {
+    mark, at
+});
+
+impl MadeMark {
+    /// An empty slot. An `Option` would enlarge every idle follower of a `MultiRaft`.
+    pub(crate) const NONE: Self = Self {
+        mark: NO_MARK,
+        at: Instant::ORIGIN,
+    };
 }
 
 /// The marks of a follower.
@@ -68,11 +87,11 @@ impl Raft {
 pub(crate) struct Marks {
     /// Marks that have not returned, and when they were made. They are random so that a mark from
     /// before a restart is not recognised.
-    made: VecDeque<(u64, Instant)>,
+    made: VecDeque<MadeMark>,
     /// The result: see [`Raft::current_as_of`].
     current: Option<(Instant, Index)>,
     /// The mark that returned last, and when it was made.
-    redeemed: Option<(u64, Instant)>,
+    redeemed: Option<MadeMark>,
 }
 
 crate::saved::saved!(struct Marks {
@@ -82,21 +101,21 @@ crate::saved::saved!(struct Marks {
 impl Marks {
     /// Handles a mark that returns with the index that it proves.
     pub(crate) fn redeem(&mut self, mark: u64, commit: Index) {
-        let Some(place) = self.made.iter().position(|(made, _)| *made == mark) else {
+        let Some(place) = self.made.iter().position(|made| made.mark == mark) else {
             return;
         };
         // Older marks prove less, so they go too.
-        if let Some((_, at)) = self.made.drain(..=place).next_back() {
+        if let Some(MadeMark { at, .. }) = self.made.drain(..=place).next_back() {
             self.current = Some((at, commit));
-            self.redeemed = Some((mark, at));
+            self.redeemed = Some(MadeMark { mark, at });
         }
     }
 
     /// The age of a mark, or `None` if it is unknown.
     pub(crate) fn age(&self, mark: u64, now: Instant) -> Option<Duration> {
         let marks = self.made.iter().chain(&self.redeemed);
-        let mut found = marks.filter(|(made, _)| *made == mark);
-        found.next().map(|&(_, at)| now.since(at))
+        let mut found = marks.filter(|made| made.mark == mark);
+        found.next().map(|made| now.since(made.at))
     }
 
     /// The state that a sleeping member keeps.
@@ -114,7 +133,7 @@ impl Marks {
 
     pub(crate) fn catch_up(
         &mut self,
-        made: impl Iterator<Item = (u64, Instant)>,
+        made: impl Iterator<Item = MadeMark>,
         current: Option<(Instant, Index)>,
     ) {
         self.made.clear();
@@ -128,25 +147,48 @@ impl Marks {
     }
 
     /// The two newest marks that have not returned, the older one first.
-    pub(crate) fn newest_made(&self) -> [(u64, Instant); 2] {
-        let none = (NO_MARK, Instant::ORIGIN);
+    pub(crate) fn newest_made(&self) -> [MadeMark; 2] {
         let mut newest = self.made.iter().rev().copied();
         match (newest.next(), newest.next()) {
             (Some(newer), Some(older)) => [older, newer],
-            (Some(only), None) => [only, none],
-            (None, _) => [none, none],
+            (Some(only), None) => [only, MadeMark::NONE],
+            (None, _) => [MadeMark::NONE; 2],
         }
     }
 }
+
+/// A mark that waits on the leader until a majority answers a heartbeat round.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub(crate) struct HeldMark {
+    pub(crate) round: u64,
+    pub(crate) mark: u64,
+    /// The commit index when the round was sent.
+    pub(crate) commit: Index,
+}
+
+crate::saved::saved!(struct HeldMark {
+    round, mark, commit
+});
+
+/// A mark whose round a majority has answered.
+#[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
+pub(crate) struct ProvedMark {
+    pub(crate) mark: u64,
+    /// Covers everything that was reported as committed before the mark was made.
+    pub(crate) commit: Index,
+}
+
+crate::saved::saved!(struct ProvedMark {
+    mark, commit
+});
 
 /// The marks of one follower, on its leader.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(crate) struct PeerMarks {
     newest: u64,
-    /// The round that will prove a mark, the mark, and the commit index when the round was sent.
-    held: Option<(u64, u64, Index)>,
+    held: Option<HeldMark>,
     /// The newest proved mark, and the index that it proves.
-    proved: (u64, Index),
+    proved: ProvedMark,
 }
 
 crate::saved::saved!(struct PeerMarks {
@@ -157,13 +199,16 @@ impl PeerMarks {
     pub(crate) const fn catch_up(
         &mut self,
         newest: u64,
-        held: Option<(u64, u64, Index)>,
-        proved: (u64, Index),
+        held: Option<HeldMark>,
+        proved: ProvedMark,
     ) {
         self.newest = newest;
         self.held = held;
-        self.proved = match proved.0 {
-            NO_MARK => (NO_MARK, Index::ZERO),
+        self.proved = match proved.mark {
+            NO_MARK => ProvedMark {
+                mark: NO_MARK,
+                commit: Index::ZERO,
+            },
             _ => proved,
         };
     }
@@ -186,21 +231,27 @@ impl PeerMarks {
     /// Lets a round that is being sent prove the newest mark. `commit` must include everything
     /// committed so far.
     pub(crate) fn hold(&mut self, round: u64, commit: Index) {
-        if self.held.is_none() && self.newest != self.proved.0 {
-            self.held = Some((round, self.newest, commit));
+        if self.held.is_none() && self.newest != self.proved.mark {
+            self.held = Some(HeldMark {
+                round,
+                mark: self.newest,
+                commit,
+            });
         }
     }
 
     /// Handles the confirmation of all rounds up to `confirmed` by a majority.
     pub(crate) fn prove(&mut self, confirmed: u64) {
-        if let Some((_, mark, commit)) = self.held.filter(|(round, _, _)| *round <= confirmed) {
-            self.proved = (mark, commit);
+        if let Some(HeldMark { mark, commit, .. }) =
+            self.held.filter(|held| held.round <= confirmed)
+        {
+            self.proved = ProvedMark { mark, commit };
             self.held = None;
         }
     }
 
     /// The newest proved mark, and the index that it proves.
-    pub(crate) const fn proved(&self) -> (u64, Index) {
+    pub(crate) const fn proved(&self) -> ProvedMark {
         self.proved
     }
 }

@@ -264,7 +264,7 @@ impl Membership {
         &self.inner.records.0.removed
     }
 
-    /// The id of the cluster, if this membership [records it](crate::admission#founding).
+    /// The id of the cluster, if this membership [records it](crate::admission#bootstrap).
     pub fn cluster(&self) -> Option<ClusterId> {
         self.records().lineage.map(|lineage| lineage.id)
     }

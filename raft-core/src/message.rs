@@ -387,7 +387,8 @@ crate::saved::saved!(struct Survey {
 });
 
 crate::saved::saved!(struct SurveyReply {
-    to, term, leader, membership, last, commit, holds_committed, is_admitted, is_witness, has_state, has_voted, has_lost
+    to, term, leader, membership, last, commit, holds_committed, is_admitted, is_witness, has_state,
+    has_voted, has_lost
 });
 
 /// What a leader tells a node about its membership.

@@ -70,7 +70,8 @@ impl Raft {
     /// # use quorate_raft_core::{Config, Raft, Recovered};
     /// use quorate_transport::Write;
     ///
-    /// # let (config, now) = (Config::new(NodeId(1), [NodeId(1)]), Instant::ORIGIN);
+    /// # let config = Config::new(NodeId(1), [NodeId(1)]);
+    /// # let now = Instant::ORIGIN;
     /// # let mut raft = Raft::new(config, Recovered::default(), 42, now)?;
     /// # raft.handle_timeout(raft.poll_timeout().unwrap());
     /// # let mut log = Vec::new();
@@ -137,7 +138,8 @@ impl Raft {
     /// ```
     /// # use quorate_clocks::{Instant, NodeId};
     /// # use quorate_raft_core::{Config, Event, Raft, Recovered};
-    /// # let (config, now) = (Config::new(NodeId(1), [NodeId(1)]), Instant::ORIGIN);
+    /// # let config = Config::new(NodeId(1), [NodeId(1)]);
+    /// # let now = Instant::ORIGIN;
     /// # let mut raft = Raft::new(config, Recovered::default(), 42, now)?;
     /// # raft.handle_timeout(raft.poll_timeout().unwrap());
     /// # while let Some(write) = raft.poll_write() { raft.handle_written(write.receipt, now); }
@@ -164,8 +166,8 @@ impl Raft {
     /// its own disk has them. A quorum of the other voters has them durably. Returns none while
     /// that disk is far behind, so that callers wait for it and are not refused.
     ///
-    /// Only for a state that a crash forgets. Save no snapshot of it until [`durable`](Self::durable)
-    /// has reached the snapshot's last entry.
+    /// Only for a state that a crash forgets. Save no snapshot of it until
+    /// [`durable`](Self::durable) has reached the snapshot's last entry.
     #[doc(hidden)]
     #[inline]
     #[must_use = "the event is returned only once"]
@@ -186,7 +188,8 @@ impl Raft {
     /// ```
     /// # use quorate_clocks::{Instant, NodeId};
     /// # use quorate_raft_core::{Config, EventRef, Payload, Raft, Recovered};
-    /// # let (config, now) = (Config::new(NodeId(1), [NodeId(1)]), Instant::ORIGIN);
+    /// # let config = Config::new(NodeId(1), [NodeId(1)]);
+    /// # let now = Instant::ORIGIN;
     /// # let mut raft = Raft::new(config, Recovered::default(), 42, now)?;
     /// # raft.handle_timeout(raft.poll_timeout().unwrap());
     /// # while let Some(write) = raft.poll_write() { raft.handle_written(write.receipt, now); }

@@ -47,15 +47,15 @@ pub(crate) struct Progress {
     /// The newest heartbeat round that it answered.
     pub(crate) round: u64,
     pub(crate) marks: PeerMarks,
-    /// While the follower owes an answer: `matched`, the snapshot offset, and since when neither
-    /// has changed.
-    pub(crate) still: Option<(Index, u64, Instant)>,
+    /// Set while the follower owes an answer.
+    pub(crate) still: Option<Standstill>,
     /// After this many heartbeat intervals without progress, a message counts as lost.
     pub(crate) backoff: u32,
 }
 
 crate::saved::saved!(struct Progress {
-    id, counts, is_witness, has_regressed, matched, next, mode, sent_commit, answered, round, marks, still, backoff
+    id, counts, is_witness, has_regressed, matched, next, mode, sent_commit, answered, round, marks,
+    still, backoff
 });
 
 /// What a follower is being sent.
@@ -91,6 +91,18 @@ crate::saved::saved!(enum Mode {
     1 => Replicate { in_flight },
     2 => AwaitSnapshot { asked },
     3 => SendSnapshot { snapshot, offset, waiting, resync },
+});
+
+/// A follower's progress, and since when it has not changed.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub(crate) struct Standstill {
+    pub(crate) matched: Index,
+    pub(crate) snapshot_offset: u64,
+    pub(crate) since: Instant,
+}
+
+crate::saved::saved!(struct Standstill {
+    matched, snapshot_offset, since
 });
 
 impl Progress {
@@ -208,9 +220,9 @@ impl Progress {
         let offset = self.snapshot_offset();
         let still = self
             .still
-            .filter(|still| (still.0, still.1) == (matched, offset));
+            .filter(|still| still.matched == matched && still.snapshot_offset == offset);
         match still {
-            Some((_, _, since))
+            Some(Standstill { since, .. })
                 if now.since(since) < heartbeat_interval.saturating_mul(backoff) =>
             {
                 return false;
@@ -218,7 +230,11 @@ impl Progress {
             Some(_) => self.backoff = (self.backoff * 2).min(MAX_BACKOFF),
             None => self.backoff = (self.backoff / 2).max(1),
         }
-        self.still = Some((matched, offset, now));
+        self.still = Some(Standstill {
+            matched,
+            snapshot_offset: offset,
+            since: now,
+        });
         still.is_some()
     }
 

@@ -25,6 +25,7 @@ use quorate_transport::{Receipt, Transmit, Write};
 use crate::admission::Summarized;
 use crate::forward::Forwarded;
 use crate::gate::Gate;
+use crate::load::LoadRange;
 use crate::log::Log;
 use crate::marks::Marks;
 use crate::poll::Lent;
@@ -123,14 +124,14 @@ pub struct Raft {
     /// reported it. It has no effect once the log reaches it again.
     pub(crate) lost: Position,
     /// The entries that the last [`Event::Load`] asked for.
-    pub(crate) loading: Option<(Index, Index)>,
+    pub(crate) loading: Option<LoadRange>,
     /// The entries that the next [`Event::Load`] will ask for.
-    pub(crate) load_wanted: Option<(Index, Index)>,
+    pub(crate) load_wanted: Option<LoadRange>,
     /// No load starts before this time, because the last one failed.
     pub(crate) load_again_at: Instant,
     pub(crate) events: VecDeque<Event>,
     /// The role, term and leader in the last [`Event::RoleChanged`].
-    pub(crate) reported: (Role, Term, Option<NodeId>),
+    pub(crate) reported: RoleState,
     /// The role, term or leader may differ from `reported`.
     pub(crate) role_changed: bool,
     /// Why the role, term or leader last changed.
@@ -149,7 +150,23 @@ pub struct Raft {
 }
 
 crate::saved::saved!(struct Raft {
-    config, others, random, now, hard_state, hard_state_gate, log, gate, commit, applied, role, leader, leader_heard, no_vote_until, election_at, votes, peers, term_start, heartbeat_at, quorum_check_at, reads, permits_until, transfer, disk_watch, forwarded, proposals, marks, incoming, restoring, lost, loading, load_wanted, load_again_at, events, reported, role_changed, cause, admission, is_paused, counters, lent, next_peer
+    config, others, random, now, hard_state, hard_state_gate, log, gate, commit, applied, role,
+    leader, leader_heard, no_vote_until, election_at, votes, peers, term_start, heartbeat_at,
+    quorum_check_at, reads, permits_until, transfer, disk_watch, forwarded, proposals, marks,
+    incoming, restoring, lost, loading, load_wanted, load_again_at, events, reported, role_changed,
+    cause, admission, is_paused, counters, lent, next_peer
+});
+
+/// The values that an [`Event::RoleChanged`] reports.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub(crate) struct RoleState {
+    pub(crate) role: Role,
+    pub(crate) term: Term,
+    pub(crate) leader: Option<NodeId>,
+}
+
+crate::saved::saved!(struct RoleState {
+    role, term, leader
 });
 
 impl Raft {
@@ -245,7 +262,11 @@ impl Raft {
             load_wanted: None,
             load_again_at: now,
             events: VecDeque::new(),
-            reported: (Role::Follower, hard_state.term, None),
+            reported: RoleState {
+                role: Role::Follower,
+                term: hard_state.term,
+                leader: None,
+            },
             role_changed: false,
             cause: Cause::Started,
             admission: Summarized::default(),
@@ -414,6 +435,14 @@ impl Raft {
         self.events.push_back(event);
     }
 
+    pub(crate) const fn role_state(&self) -> RoleState {
+        RoleState {
+            role: self.role,
+            term: self.hard_state.term,
+            leader: self.leader,
+        }
+    }
+
     /// Call it whenever the role, the term or the leader changes, with the reason.
     pub(crate) const fn note_role_change(&mut self, cause: Cause) {
         self.cause = cause;
@@ -427,7 +456,7 @@ impl Raft {
             self.report_changed_role();
         }
         debug_assert!(
-            self.reported == (self.role, self.hard_state.term, self.leader),
+            self.reported == self.role_state(),
             "every change calls `note_role_change`"
         );
         // Only applied entries are compacted, and only committed ones are applied.
@@ -447,12 +476,13 @@ impl Raft {
         let role = self.role;
         let term = self.hard_state.term;
         let leader = self.leader;
-        if self.reported == (role, term, leader) {
+        let state = RoleState { role, term, leader };
+        if self.reported == state {
             return;
         }
         // The previous leader will not answer requests for a read index.
         self.lose_forwarded();
-        self.reported = (role, term, leader);
+        self.reported = state;
         let changed = Event::RoleChanged {
             role,
             term,

@@ -7,6 +7,7 @@ use core::time::Duration;
 use quorate_clocks::{Instant, NodeId};
 use quorate_transport::{Lane, Transmit};
 
+use crate::marks::ProvedMark;
 use crate::{
     Config, Event, Heartbeat, Index, LeasePermit, Message, Raft, ReadError, ReadLoss, ReadTicket,
     Role,
@@ -150,7 +151,10 @@ impl Raft {
             if knows_commit {
                 peer.marks.hold(round, commit);
             }
-            let (mark, mark_commit) = peer.marks.proved();
+            let ProvedMark {
+                mark,
+                commit: mark_commit,
+            } = peer.marks.proved();
             let heartbeat = Heartbeat {
                 term: self.hard_state.term,
                 commit: commit.min(peer.matched),
@@ -265,7 +269,8 @@ pub(crate) struct Reads {
 }
 
 crate::saved::saved!(struct Reads {
-    next_ticket, max_waiting, round, wanted, sent, confirmed_sent_at, lease_span, leases_ended, waiting, confirmed, count
+    next_ticket, max_waiting, round, wanted, sent, confirmed_sent_at, lease_span, leases_ended,
+    waiting, confirmed, count
 });
 
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
@@ -292,6 +297,15 @@ crate::saved::saved!(struct Tickets {
     first, last
 });
 
+/// The fields of [`Reads`] that a sleeping member keeps.
+#[derive(Clone, Copy)]
+pub(crate) struct RestingReads {
+    pub(crate) next_ticket: u64,
+    pub(crate) round: u64,
+    pub(crate) confirmed_sent_at: Option<Instant>,
+    pub(crate) leases_ended: bool,
+}
+
 impl Reads {
     pub(crate) fn new(config: &Config) -> Self {
         Self {
@@ -309,22 +323,23 @@ impl Reads {
         }
     }
 
-    /// The state that a sleeping member keeps: the next ticket, the newest round, when the newest
-    /// confirmed round was sent, and whether leases have ended.
-    pub(crate) const fn rest(&self) -> (u64, u64, Option<Instant>, bool) {
-        let ticket = self.next_ticket;
-        let ended = self.leases_ended;
-        (ticket, self.round, self.confirmed_sent_at, ended)
+    /// The state that a sleeping member keeps.
+    pub(crate) const fn rest(&self) -> RestingReads {
+        RestingReads {
+            next_ticket: self.next_ticket,
+            round: self.round,
+            confirmed_sent_at: self.confirmed_sent_at,
+            leases_ended: self.leases_ended,
+        }
     }
 
     /// Restores [`rest`](Self::rest).
-    pub(crate) fn resume(config: &Config, rest: (u64, u64, Option<Instant>, bool)) -> Self {
-        let (next_ticket, round, confirmed_sent_at, leases_ended) = rest;
+    pub(crate) fn resume(config: &Config, rest: RestingReads) -> Self {
         Self {
-            next_ticket,
-            round,
-            confirmed_sent_at,
-            leases_ended,
+            next_ticket: rest.next_ticket,
+            round: rest.round,
+            confirmed_sent_at: rest.confirmed_sent_at,
+            leases_ended: rest.leases_ended,
             ..Self::new(config)
         }
     }

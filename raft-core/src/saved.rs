@@ -153,7 +153,9 @@ macro_rules! saved {
                 $($crate::saved::Saved::save(&self.$field, out);)*
             }
 
-            fn load(from: &mut impl $crate::saved::Source) -> Result<Self, quorate_transport::WireError> {
+            fn load(
+                from: &mut impl $crate::saved::Source,
+            ) -> Result<Self, quorate_transport::WireError> {
                 Ok(Self { $($field: $crate::saved::Saved::load(from)?),* })
             }
         }
@@ -172,7 +174,9 @@ macro_rules! saved {
                 }
             }
 
-            fn load(from: &mut impl $crate::saved::Source) -> Result<Self, quorate_transport::WireError> {
+            fn load(
+                from: &mut impl $crate::saved::Source,
+            ) -> Result<Self, quorate_transport::WireError> {
                 match <u8 as $crate::saved::Saved>::load(from)? {
                     $($number => {
                         $($(let $field = $crate::saved::Saved::load(from)?;)*)?

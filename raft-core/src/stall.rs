@@ -50,7 +50,8 @@ pub(crate) struct DiskWatch {
 }
 
 crate::saved::saved!(struct DiskWatch {
-    newest, timed, even_at, delay, earlier_delays, stalled, load_began, load_has_stalled, doubled_at, doubled_timeout
+    newest, timed, even_at, delay, earlier_delays, stalled, load_began, load_has_stalled,
+    doubled_at, doubled_timeout
 });
 
 /// An entry, and when it was first seen.

@@ -141,7 +141,9 @@ pub struct Counters {
 }
 
 crate::saved::saved!(struct Counters {
-    pre_votes, candidacies, elected, quorums_lost, appends, entries_sent, rejections, resends, rounds, snapshots_sent, snapshots_installed, membership_changes, transfers, doubts, dropped_messages
+    pre_votes, candidacies, elected, quorums_lost, appends, entries_sent, rejections, resends,
+    rounds, snapshots_sent, snapshots_installed, membership_changes, transfers, doubts,
+    dropped_messages
 });
 
 impl Raft {

@@ -76,7 +76,8 @@ pub fn last_members(files: &Arc<dyn FileSystem>, log: &Path) -> Result<Membershi
         found.extend(members.map_err(failed("read", &folder))?);
     }
     let newest = found.into_iter().max_by_key(|(position, _)| *position);
-    Ok(newest.unwrap_or_default().1)
+    let (_, members) = newest.unwrap_or_default();
+    Ok(members)
 }
 
 impl LockedDirectory {
@@ -93,7 +94,10 @@ impl LockedDirectory {
         };
         let cluster = match own_disk::read(self) {
             Ok(record) => record.cluster()?,
-            Err(_) => wreck.members(names).ok()??.1.cluster()?,
+            Err(_) => {
+                let (_, members) = wreck.members(names).ok()??;
+                members.cluster()?
+            }
         };
         let mut end = End::read(self).unwrap_or_default();
         wreck.extend(&mut end).ok()?;

@@ -104,7 +104,8 @@ impl EndFile {
 
     /// All records before `end` must be durable.
     pub(crate) fn write(&mut self, end: End) -> io::Result<()> {
-        (self.end, self.is_synced) = (end, false);
+        self.end = end;
+        self.is_synced = false;
         self.file.write_all_at(end.encode().as_flattened(), 0)
     }
 

@@ -41,9 +41,9 @@ pub enum OpenError {
     /// The directory has no log, and [`LogOptions::must_exist`](crate::LogOptions::must_exist) is
     /// set.
     #[error(
-        "{} has no log, although this member has run before. Check that the right volume is mounted. If the disk is lost, \
-         remove this member from the cluster and add a new one: without its log, it would forget its vote and \
-         entries that it has acknowledged",
+        "{} has no log, although this member has run before. Check that the right volume is \
+         mounted. If the disk is lost, remove this member from the cluster and add a new one: \
+         without its log, it would forget its vote and entries that it has acknowledged",
         path.display()
     )]
     Missing {
@@ -52,7 +52,8 @@ pub enum OpenError {
     },
     /// This process or another one has the directory open.
     #[error(
-        "{} is locked by another process, or by another log in this process. Stop the other member, or give this one its own directory",
+        "{} is locked by another process, or by another log in this process. Stop the other \
+         member, or give this one its own directory",
         path.display()
     )]
     Locked {
@@ -61,7 +62,8 @@ pub enum OpenError {
     },
     /// A newer version of this crate wrote the file.
     #[error(
-        "{} has format version {version}, and this program reads versions up to {newest}. Start the newer program that wrote the file",
+        "{} has format version {version}, and this program reads versions up to {newest}. Start \
+         the newer program that wrote the file",
         path.display()
     )]
     UnknownVersion {
@@ -75,9 +77,10 @@ pub enum OpenError {
     /// The log is damaged in a place that a crash cannot damage. A vote or acknowledged entries may
     /// be lost.
     #[error(
-        "{} is damaged at byte {offset}: {what}. The log is intact up to entry {intact}. Nothing was changed. Remove this \
-         member from the cluster and add a new one; if it restarts with an empty directory or an old copy, it forgets its \
-         vote and entries that it has acknowledged. A member without peers needs a backup, or `Log::salvage`",
+        "{} is damaged at byte {offset}: {what}. The log is intact up to entry {intact}. Nothing \
+         was changed. Remove this member from the cluster and add a new one; if it restarts with \
+         an empty directory or an old copy, it forgets its vote and entries that it has \
+         acknowledged. A member without peers needs a backup, or `Log::salvage`",
         path.display()
     )]
     Corrupt {
@@ -93,9 +96,10 @@ pub enum OpenError {
     /// The log does not start at the first entry, and no intact snapshot contains the entries
     /// before it.
     #[error(
-        "the log in {} starts after {start}, and no intact snapshot contains the entries before: {what}. Nothing was \
-         changed. Remove this member from the cluster and add a new one; if it restarts with an empty directory or an \
-         old copy, it forgets its vote and entries that it has acknowledged. A member without peers needs a backup, or `Log::salvage`",
+        "the log in {} starts after {start}, and no intact snapshot contains the entries before: \
+         {what}. Nothing was changed. Remove this member from the cluster and add a new one; if \
+         it restarts with an empty directory or an old copy, it forgets its vote and entries that \
+         it has acknowledged. A member without peers needs a backup, or `Log::salvage`",
         path.display()
     )]
     SnapshotMissing {

@@ -80,10 +80,7 @@ impl LogIndex {
 
     /// Checks that `entries` are consecutive, that their terms do not decrease, and that they
     /// follow an entry of the log. Returns the position before the first one.
-    pub(crate) fn check(
-        &self,
-        entries: &Entries,
-    ) -> Result<Position, (Position, Position, &'static str)> {
+    pub(crate) fn check(&self, entries: &Entries) -> Result<Position, OutOfOrder> {
         let Some(first) = entries.first() else {
             return Ok(self.last());
         };
@@ -97,7 +94,11 @@ impl LogIndex {
             } else {
                 "the log starts after it"
             };
-            return Err((self.last(), first.position, what));
+            return Err(OutOfOrder {
+                after: self.last(),
+                found: first.position,
+                what,
+            });
         };
         follow(previous, entries)?;
         Ok(previous)
@@ -211,17 +212,31 @@ impl LogIndex {
     }
 }
 
+/// The entry at `found` cannot follow the one at `after`.
+#[derive(Debug, Eq, PartialEq)]
+pub(crate) struct OutOfOrder {
+    pub(crate) after: Position,
+    pub(crate) found: Position,
+    /// The rule that the entry breaks.
+    pub(crate) what: &'static str,
+}
+
 /// Checks that `entries` are consecutive and follow `previous`.
-pub(crate) fn follow(
-    mut previous: Position,
-    entries: &Entries,
-) -> Result<(), (Position, Position, &'static str)> {
+pub(crate) fn follow(mut previous: Position, entries: &Entries) -> Result<(), OutOfOrder> {
     for (first, last) in entries.stretches() {
         if first.index <= previous.index || first.index != previous.index.next() {
-            return Err((previous, first, "entries must be consecutive"));
+            return Err(OutOfOrder {
+                after: previous,
+                found: first,
+                what: "entries must be consecutive",
+            });
         }
         if first.term < previous.term {
-            return Err((previous, first, "terms must not decrease"));
+            return Err(OutOfOrder {
+                after: previous,
+                found: first,
+                what: "terms must not decrease",
+            });
         }
         previous = last;
     }

@@ -14,7 +14,7 @@ use crate::disk::LockedDirectory;
 use crate::end::{self, End, EndFile};
 use crate::files::{FileSystem, System};
 use crate::format::{UNFINISHED_SUFFIX, segment_name, spare_name};
-use crate::index::{LogIndex, SPAN_BYTES, follow};
+use crate::index::{LogIndex, OutOfOrder, SPAN_BYTES, follow};
 use crate::kept::Kept;
 use crate::owner::Owner;
 use crate::record::Draft;
@@ -536,13 +536,18 @@ impl Log {
 
     /// Checks that a write continues the log. Returns the position before its first entry.
     fn check(&self, persist: &Persist) -> Result<Position, WriteError> {
-        let refuse = |(after, found, what)| WriteError::OutOfOrder { after, found, what };
+        let refuse =
+            |OutOfOrder { after, found, what }| WriteError::OutOfOrder { after, found, what };
         let newest = self.buffered_snapshot.or(self.snapshot).unwrap_or_default();
         if let Some(taken) = &persist.snapshot {
             let position = taken.position;
             if position.index <= newest.index {
                 let what = "a newer snapshot exists";
-                return Err(refuse((newest, position, what)));
+                return Err(WriteError::OutOfOrder {
+                    after: newest,
+                    found: position,
+                    what,
+                });
             }
             return follow(position, &persist.entries)
                 .map(|()| position)
@@ -552,7 +557,11 @@ impl Log {
             && first.position.index <= newest.index
         {
             let what = "it would replace an entry of a snapshot";
-            return Err(refuse((newest, first.position, what)));
+            return Err(WriteError::OutOfOrder {
+                after: newest,
+                found: first.position,
+                what,
+            });
         }
         self.index.check(&persist.entries).map_err(refuse)
     }
@@ -572,7 +581,8 @@ impl Log {
         let begun = begin(&self.disk, opening, spare.as_deref());
         let (segment, active) = self.done("begin", &segment_name(opening.number), begun)?;
         self.segments.push_back(segment);
-        (self.active, self.has_end) = (active, true);
+        self.active = active;
+        self.has_end = true;
         self.sequence = self.sequence.saturating_add(1);
         self.batch = self.sequence;
         Ok(())

@@ -65,8 +65,8 @@ pub(crate) struct Owner {
 pub enum ClaimError {
     /// The log belongs to another member. This member would break the promises of the other.
     #[error(
-        "{} belongs to {}, but {asked} was started on it. Nothing was changed. Give each member its own directory, and \
-         check that two were not swapped",
+        "{} belongs to {}, but {asked} was started on it. Nothing was changed. Give each member \
+         its own directory, and check that two were not swapped",
         directory.display(),
         owner_name(*found)
     )]

@@ -2,7 +2,7 @@
 
 use quorate_raft_core::{Entries, HardState, Index, Position, Recovered, Snapshot};
 
-use crate::index::{LogIndex, SPAN_BYTES, follow};
+use crate::index::{LogIndex, OutOfOrder, SPAN_BYTES, follow};
 use crate::tail::Tail;
 use crate::{LogOptions, LogStore, Opened, StoreError};
 
@@ -58,7 +58,7 @@ impl dyn LogStore {
                 break;
             }
             let piece = Entries::from(piece);
-            follow(last, &piece).map_err(|(after, found, what)| {
+            follow(last, &piece).map_err(|OutOfOrder { after, found, what }| {
                 format!("entry {found} follows {after} in the log: {what}")
             })?;
             index.append(&piece, 0, 0);

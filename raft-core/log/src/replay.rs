@@ -2,7 +2,7 @@
 
 use quorate_raft_core::{HardState, Index, Position};
 
-use crate::index::{LogIndex, follow};
+use crate::index::{LogIndex, OutOfOrder, follow};
 use crate::record::Record;
 use crate::tail::Tail;
 
@@ -94,7 +94,8 @@ impl Replay {
         let Some(first) = record.entries.first().map(|entry| entry.position.index) else {
             return Ok(());
         };
-        let describe = |(after, found, what)| format!("{found} comes after {after}: {what}");
+        let describe =
+            |OutOfOrder { after, found, what }| format!("{found} comes after {after}: {what}");
         let replaces_start = self.starts_at_segment && first <= self.index.start().index;
         if replaces_start && first == record.previous.index.next() {
             // A new leader has overwritten entries (Raft §5.3) that were in purged segments. The

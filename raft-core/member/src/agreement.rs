@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_raft_node::{Index, NodeId, ReadLevel};
+use serde::{Deserialize, Serialize};
 
 use crate::Error;
 use crate::any_node::{AnyNode, on_node};
@@ -43,7 +44,24 @@ pub(crate) fn digest_every(wanted: u64) -> u64 {
 
 /// The number of a window, and its sum so far. Format 2 saves it with the state, so that a member
 /// can vouch for its first responses after a restart.
-pub(crate) type Window = (u64, u64);
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(from = "(u64, u64)", into = "(u64, u64)")] // The format has no field names.
+pub(crate) struct Window {
+    number: u64,
+    sum: u64,
+}
+
+impl From<(u64, u64)> for Window {
+    fn from((number, sum): (u64, u64)) -> Self {
+        Self { number, sum }
+    }
+}
+
+impl From<Window> for (u64, u64) {
+    fn from(window: Window) -> Self {
+        (window.number, window.sum)
+    }
+}
 
 /// The hashes of one member.
 #[derive(Default)]
@@ -64,11 +82,15 @@ impl Hashes {
     }
 
     pub(crate) fn saved(&self) -> Option<Window> {
-        self.window.zip(self.sum)
+        Some(Window {
+            number: self.window?,
+            sum: self.sum?,
+        })
     }
 
     pub(crate) fn restore(&mut self, saved: Option<Window>) {
-        (self.window, self.sum) = saved.unzip();
+        self.window = saved.map(|window| window.number);
+        self.sum = saved.map(|window| window.sum);
         self.states.clear();
     }
 
@@ -187,7 +209,12 @@ impl Local {
         let tell = |patience| self.ask_all(Ask::Hash(at, usual), patience);
         // The result stands even if a member misses it.
         if let Err(error) = Retries::within(&self.link, left() / 2).repeat(tell).await {
-            tracing::error!(members, group, %error, "cannot mark all of them. Repeat the comparison");
+            tracing::error!(
+                members,
+                group,
+                %error,
+                "cannot mark all of them. Repeat the comparison"
+            );
         }
         Ok(different)
     }

@@ -141,7 +141,8 @@ impl<A: Stored> StateMachine for Alone<A> {
         let memory = A::IN_MEMORY.expect("only a state in memory is frozen");
         // The simulator restores the snapshot itself, and explains a failure.
         let mut read_back = ReadBack::default();
-        (read_back.max_bytes, read_back.accepts_changes) = (Some(0), true);
+        read_back.max_bytes = Some(0);
+        read_back.accepts_changes = true;
         (memory.freeze)(&self.app, Encoding::Second, Vec::new(), read_back)
     }
 

@@ -342,8 +342,8 @@ pub trait App: Sized + Send + 'static {
 /// engine with `Handle::block_on`. Pass the `tokio::runtime::Handle` in the [`Handles`], and let no
 /// view of [`read_inline`](crate::Member::read_inline) wait that way.
 ///
-/// Commands wait while the view of a [read](crate::Member::read) runs. So let the view only return a
-/// read transaction or a snapshot of the engine, and query that afterwards, on any thread. The
+/// Commands wait while the view of a [read](crate::Member::read) runs. So let the view only return
+/// a read transaction or a snapshot of the engine, and query that afterwards, on any thread. The
 /// result is as current as the level of the read. A member that receives a snapshot closes its old
 /// state, so such a query can fail: repeat the read then.
 ///

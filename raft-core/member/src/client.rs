@@ -76,8 +76,9 @@ pub struct ClientSettings {
     /// commands and [`Client::changes`], but no changes of the members.
     #[cfg(feature = "tls-no-provider")]
     pub tls: Option<crate::TlsOptions>,
-    /// Streams of your program, for members with [`Settings::connections`](crate::Settings::connections).
-    /// They exclude `tls`. The default is `None`.
+    /// Streams of your program, for members with
+    /// [`Settings::connections`](crate::Settings::connections). They exclude `tls`. The default is
+    /// `None`.
     pub connections: Option<Connections>,
     /// How long a call retries. The default is 30 s.
     pub timeout: Duration,
@@ -133,6 +134,8 @@ impl ClientSettings {
 }
 
 impl<A: App> Client<A> {
+    /// Creates a client of the cluster at the addresses in `settings`.
+    ///
     /// Fails if an address or a certificate is unusable. The first call connects, and needs a tokio
     /// runtime with I/O and time.
     pub fn new(settings: ClientSettings) -> Result<Self, Error> {
@@ -140,23 +143,6 @@ impl<A: App> Client<A> {
         let client = client(settings.addresses, link);
         lock(&client.remote.known).cluster = settings.cluster_id.map(|id| id.0);
         Ok(client)
-    }
-
-    /// A client for one group of the hosts at the addresses. It shares the connections, and has a
-    /// session of its own, so keep it.
-    pub fn group(&self, group: GroupId) -> Self {
-        let mut link = self.remote.link.clone();
-        (link.group, link.timeout) = (Some(group), self.timeout);
-        client(self.remote.named.clone(), link)
-    }
-
-    /// A clone whose calls give up after `timeout` instead of [`ClientSettings::timeout`].
-    #[must_use]
-    pub fn with_timeout(&self, timeout: Duration) -> Self {
-        Self {
-            timeout,
-            ..self.clone()
-        }
     }
 
     /// Runs a command exactly once, like [`Member::write`](crate::Member::write).
@@ -173,13 +159,31 @@ impl<A: App> Client<A> {
     ///
     /// A query that has begun may take the whole timeout, and runs again only if its member fails
     /// or misses a ping. A member that has not begun it within 2 s drops it, and the client asks
-    /// the next one, for twice as long. Members of 0.1.1 or earlier must answer within that time.
+    /// the next one, for twice as long.
     pub fn read(
         &self,
         command: A::Command,
     ) -> impl Future<Output = Result<A::Response, Error>> + Send {
         let command = Command::of::<A>(&command, Purpose::Read).map_err(Error::Refused);
         async move { read_response(&self.remote.read(command?, self.timeout).await?) }
+    }
+
+    /// A clone whose calls give up after `timeout` instead of [`ClientSettings::timeout`].
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        Self {
+            timeout,
+            ..self.clone()
+        }
+    }
+
+    /// A client for one group of the hosts at the addresses. It shares the connections, and has a
+    /// session of its own, so keep it.
+    pub fn group(&self, group: GroupId) -> Self {
+        let mut link = self.remote.link.clone();
+        link.group = Some(group);
+        link.timeout = self.timeout;
+        client(self.remote.named.clone(), link)
     }
 
     /// Answers `query` like [`read`](Self::read), and follows all commands after that state.

@@ -80,7 +80,8 @@ pub(crate) struct Time {
 impl Time {
     pub(crate) fn advance(&mut self, stamp: u64) {
         if stamp.saturating_add(MAX_LAG) >= self.now {
-            (self.now, self.behind) = (self.now.max(stamp), 0);
+            self.now = self.now.max(stamp);
+            self.behind = 0;
             return;
         }
         // Standing still until the clocks arrive would let nothing expire.

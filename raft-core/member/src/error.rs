@@ -33,7 +33,11 @@ pub enum Error {
     #[error("refused: {0}")]
     Refused(String),
     /// These members have not announced the [version](crate::App::since) that the command needs.
-    #[error("the command needs a newer `App::VERSION` on {}. Start, upgrade or remove them first, or unset their `hold_version`", list(.0))]
+    #[error(
+        "the command needs a newer `App::VERSION` on {}. Start, upgrade or remove them first, or \
+         unset their `hold_version`",
+        list(.0)
+    )]
     NeedsUpgrade(Vec<NodeId>),
     /// A command of this [writer](crate::App::number) has run with the same or a higher number. The
     /// value is its newest number.

@@ -21,17 +21,24 @@ pub(crate) struct History {
     pub(crate) is_on: bool,
     /// All changes after this entry are kept. `None` until the next change or question.
     since: Option<Index>,
-    /// The index of each change, and the lengths of its command and its outcome.
-    changes: VecDeque<(Index, usize, usize)>,
+    changes: VecDeque<KeptChange>,
     /// The commands and the outcomes.
     bytes: VecDeque<u8>,
     /// Dropping one wakes its caller.
     waiting: Vec<oneshot::Sender<()>>,
 }
 
+/// A change whose command and outcome are in `History::bytes`.
+struct KeptChange {
+    index: Index,
+    command_bytes: usize,
+    outcome_bytes: usize,
+}
+
 /// All commands that have run after a given entry, up to `last`.
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Page {
+    /// The index, the command and its outcome. A struct would add its field names to the message.
     pub(crate) changes: VecDeque<(Index, Bytes, Outcome)>,
     pub(crate) last: Index,
 }
@@ -42,17 +49,21 @@ impl History {
             return;
         }
         self.since.get_or_insert(Index(index.0 - 1));
-        debug_assert!(self.changes.back().is_none_or(|(last, ..)| *last < index));
+        debug_assert!(self.changes.back().is_none_or(|last| last.index < index));
         let room = MAX_BYTES.saturating_sub(command.len() + outcome.0.len());
         while self.bytes.len() + CHANGE_BYTES * self.changes.len() > room
-            && let Some((oldest, command, outcome)) = self.changes.pop_front()
+            && let Some(oldest) = self.changes.pop_front()
         {
-            self.bytes.drain(..command + outcome);
-            self.since = Some(oldest);
+            self.bytes
+                .drain(..oldest.command_bytes + oldest.outcome_bytes);
+            self.since = Some(oldest.index);
         }
         debug_assert!(!self.changes.is_empty() || self.bytes.is_empty());
-        self.changes
-            .push_back((index, command.len(), outcome.0.len()));
+        self.changes.push_back(KeptChange {
+            index,
+            command_bytes: command.len(),
+            outcome_bytes: outcome.0.len(),
+        });
         self.bytes.extend(command);
         self.bytes.extend(&outcome.0[..]);
         self.waiting.clear();
@@ -75,20 +86,18 @@ impl History {
                  Begin again with `Client::changes`"
             ));
         }
-        let first = self.changes.partition_point(|(index, ..)| *index <= after);
+        let first = self.changes.partition_point(|kept| kept.index <= after);
         let changes = self.changes.range(first..);
         let length: usize = changes
             .clone()
-            .map(|(_, command, outcome)| command + outcome)
+            .map(|kept| kept.command_bytes + kept.outcome_bytes)
             .sum();
         let mut bytes = Bytes::from_iter(self.bytes.range(self.bytes.len() - length..).copied());
         let changes = changes
-            .map(|&(index, command, outcome)| {
-                (
-                    index,
-                    bytes.split_to(command),
-                    Outcome(bytes.split_to(outcome)),
-                )
+            .map(|kept| {
+                let command = bytes.split_to(kept.command_bytes);
+                let outcome = Outcome(bytes.split_to(kept.outcome_bytes));
+                (kept.index, command, outcome)
             })
             .collect();
         Ok(Page { changes, last })

@@ -48,7 +48,9 @@ pub(crate) async fn lead(local: &Local, limits: SessionLimits) {
         // Leadership can end and return between two updates of the status, so compare terms.
         tokio::select! {
             biased;
-            ended = async { status.wait_for(|status| led(status) != Some(term)).await.map(drop) } => if ended.is_err() {
+            ended = async {
+                status.wait_for(|status| led(status) != Some(term)).await.map(drop)
+            } => if ended.is_err() {
                 return pending().await;
             },
             () = leader.serve(limits) => {}
@@ -181,7 +183,8 @@ impl Leader<'_> {
                 self.commit(&Entry::Versions(versions.clone())).await;
                 needed.fetch_max(lowest, Ordering::Relaxed);
             }
-            (recorded, old_answers) = (versions, 0);
+            recorded = versions;
+            old_answers = 0;
         }
     }
 

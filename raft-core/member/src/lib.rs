@@ -124,9 +124,9 @@
 )]
 
 // Rustdoc lists the methods of `Member` in the order of their modules, so these two come first.
-mod start;
-
 mod member;
+
+mod start;
 
 mod address;
 mod admin;

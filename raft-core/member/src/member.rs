@@ -18,6 +18,7 @@ use crate::calls::{self, Boxed, Link, Request, Topic};
 use crate::entry::{Command, Purpose, SessionLimits};
 use crate::local::{Local, Program};
 use crate::replica::Replica;
+use crate::start::First;
 use crate::writer::{Missed, read_response};
 use crate::{Changes, Error, Roster, Settings, Stored, leading, serve};
 
@@ -68,6 +69,21 @@ pub struct Member<A> {
 }
 
 impl<A: Stored> Member<A> {
+    /// Starts a member. The same call bootstraps a cluster, joins one, replaces a lost member or
+    /// restarts: [`Settings`] says which.
+    ///
+    /// Call it inside a tokio runtime with I/O and time. It returns when the port and the directory
+    /// are open, before there is a leader. Writes and reads wait for one, and so does
+    /// [`ready`](crate::Roster::ready). If the cluster refuses this member, they fail with the
+    /// reason.
+    ///
+    /// With [`InitMode::Manual`](crate::InitMode::Manual) and an empty directory, it returns only
+    /// when a cluster exists, and logs what it waits for. So serve your probes and watch for
+    /// signals before you call it. Dropping the future ends the wait.
+    pub async fn start(settings: Settings) -> Result<Self, Error> {
+        Self::start_with(settings, First::of::<A>(None)).await
+    }
+
     /// Starts the background work around a running node.
     pub(crate) fn around(
         node: AnyNode,
@@ -96,17 +112,6 @@ impl<A: Stored> Member<A> {
 
     pub(crate) const fn local(&self) -> &Arc<Local> {
         &self.local
-    }
-
-    /// A handle of the same member, whose calls give up after `timeout` instead of
-    /// [`Settings::timeout`]. For a probe: `member.with_timeout(second).ready().await`.
-    #[must_use]
-    pub fn with_timeout(&self, timeout: Duration) -> Self {
-        let roster = Arc::new(self.local.roster.with_timeout(timeout));
-        Self {
-            timed: Some((timeout, roster)),
-            ..self.clone()
-        }
     }
 
     pub(crate) fn timeout(&self) -> Duration {
@@ -179,6 +184,17 @@ impl<A: Stored> Member<A> {
         (self.local)
             .read_on(Thread::Caller, level, view, self.timeout())
             .await
+    }
+
+    /// A handle of the same member, whose calls give up after `timeout` instead of
+    /// [`Settings::timeout`]. For a probe: `member.with_timeout(second).ready().await`.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        let roster = Arc::new(self.local.roster.with_timeout(timeout));
+        Self {
+            timed: Some((timeout, roster)),
+            ..self.clone()
+        }
     }
 
     /// Runs `view` on this member's state as a `Local` read, and follows all commands after that

@@ -147,7 +147,8 @@ impl NoteLog {
         debug_assert!(number == 0 || number == self.count, "notes have no gaps");
         self.count = number + 1;
         if number == 0 {
-            (self.first_bytes, self.later_bytes) = (bytes, 0);
+            self.first_bytes = bytes;
+            self.later_bytes = 0;
         } else {
             self.later_bytes += bytes;
         }

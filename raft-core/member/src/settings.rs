@@ -148,7 +148,7 @@ pub struct Settings {
     ///
     /// | value | bootstraps when these have answered that they are empty |
     /// |---|---|
-    /// | `Auto` | a majority of the founders, and each further `join` address that answers within 10 s |
+    /// | `Auto` | a majority of the initial members, and each further `join` address that answers within 10 s |
     /// | `All` | all initial members and all `join` addresses |
     /// | `Never` | never: the member joins or waits |
     pub founding: Founding,
@@ -173,9 +173,9 @@ pub struct Settings {
     /// The default is false.
     ///
     /// The cluster records the role, and only [`promote`](crate::Roster::promote) and
-    /// [`demote`](crate::Roster::demote) change it, also if the member replaces itself. This setting
-    /// decides only for an id that is no member, as after a crash in the middle of a replacement. A
-    /// [recovery](crate::Roster::recover) makes the member on which it runs a voter.
+    /// [`demote`](crate::Roster::demote) change it, also if the member replaces itself. This
+    /// setting decides only for an id that is no member, as after a crash in the middle of a
+    /// replacement. A [recovery](crate::Roster::recover) makes the member on which it runs a voter.
     ///
     /// The first read replica needs an answer from all members, and is refused while one is too old
     /// to support read replicas. A read replica never bootstraps a cluster, and replaces no other
@@ -294,17 +294,6 @@ impl Settings {
         }
     }
 
-    /// Sets a function that changes the options of the Raft node, such as timeouts and the
-    /// frequency of snapshots. It replaces the one before.
-    ///
-    /// ```
-    /// # let mut settings = quorate_raft::Settings::new(quorate_raft::NodeId(1), "data", "n1.example:7000");
-    /// settings.tune(|options| options.snapshot_every = 1_000_000);
-    /// ```
-    pub fn tune(&mut self, tune: impl Fn(&mut NodeOptions) + Send + Sync + 'static) {
-        self.tune = Tune(Arc::new(tune));
-    }
-
     /// Reads the settings from environment variables. An empty variable counts as unset.
     ///
     /// | variable | example | default |
@@ -346,6 +335,17 @@ impl Settings {
     /// Other names are ignored, so your program can have its own.
     pub fn from_env() -> Result<Self, Error> {
         Self::from_variables(&Variables::from_env()).map_err(Error::Start)
+    }
+
+    /// Sets a function that changes the options of the Raft node, such as timeouts and the
+    /// frequency of snapshots. It replaces the one before.
+    ///
+    /// ```
+    /// # let mut settings = quorate_raft::Settings::new(quorate_raft::NodeId(1), "data", "n1.example:7000");
+    /// settings.tune(|options| options.snapshot_every = 1_000_000);
+    /// ```
+    pub fn tune(&mut self, tune: impl Fn(&mut NodeOptions) + Send + Sync + 'static) {
+        self.tune = Tune(Arc::new(tune));
     }
 
     fn from_variables(variables: &Variables) -> Result<Self, String> {

@@ -82,19 +82,22 @@ pub(crate) fn freeze<A: App + Serialize + DeserializeOwned>(
         // glibc returns the small blocks of the second state to the system only when it frees a
         // block of this size. Do that before another allocation takes one of them.
         drop(std::hint::black_box(Vec::<u8>::with_capacity(64 << 10)));
-        let checked = checked?.and_then(|is_kept| {
-            if is_kept || read_back.accepts_changes {
-                return Ok(());
+        let checked = match checked? {
+            Checked::Unreadable(error) => Err(error),
+            Checked::Unchanged => Ok(()),
+            Checked::Changed if read_back.accepts_changes => Ok(()),
+            Checked::Changed if written.has_marks => {
+                Err("it changes. The next attempt tries another encoding".to_owned())
             }
-            if written.has_marks {
-                return Err("it changes. The next attempt tries another encoding".to_owned());
+            Checked::Changed => {
+                // A type may change a value on purpose, and without a snapshot the log fills the
+                // disk.
+                if !read_back.has_warned.swap(true, Ordering::Relaxed) {
+                    warn_of_change(std::any::type_name::<A>());
+                }
+                Ok(())
             }
-            // A type may change a value on purpose, and without a snapshot the log fills the disk.
-            if !read_back.has_warned.swap(true, Ordering::Relaxed) {
-                warn_of_change(std::any::type_name::<A>());
-            }
-            Ok(())
-        });
+        };
         checked.map_err(|error| {
             read_back.has_failed.store(true, Ordering::Relaxed);
             io::Error::other(format!("the state cannot be read back: {error}"))
@@ -112,20 +115,26 @@ fn warn_of_change(state: &str) {
     );
 }
 
-/// Reads the state back, and removes its marks if the type needs that. Returns whether it is
-/// unchanged. The outer error is one of the disk.
+/// How a state comes back from its snapshot.
+enum Checked {
+    Unchanged,
+    Changed,
+    Unreadable(String),
+}
+
+/// Reads the state back, and removes its marks if the type needs that. Fails only if the disk does.
 fn check<A: Serialize + DeserializeOwned>(
     draft: &mut dyn Draft,
     head: &[u8],
     written: Written,
-) -> io::Result<Result<bool, String>> {
+) -> io::Result<Checked> {
     let is_kept =
         |back: A| (written.fingerprint).is_none_or(|it| codec::fingerprint(&back) == Ok(it));
     let start = head.len() as u64;
     let mut buffer = Vec::new();
     match codec::read_stream(draft, start, &mut buffer, MAX_STATE_DEPTH).map(is_kept) {
-        Some(true) => return Ok(Ok(true)),
-        Some(false) if !written.has_marks => return Ok(Ok(false)),
+        Some(true) => return Ok(Checked::Unchanged),
+        Some(false) if !written.has_marks => return Ok(Checked::Changed),
         Some(false) | None => {}
     }
     // A start has all bytes in memory, so this attempt decides.
@@ -137,8 +146,12 @@ fn check<A: Serialize + DeserializeOwned>(
         if codec::read_all(&buffer, MAX_STATE_DEPTH).is_ok_and(is_kept) {
             draft.clear()?;
             draft.write_all(head)?;
-            return draft.write_all(&buffer).map(|()| Ok(true));
+            return draft.write_all(&buffer).map(|()| Checked::Unchanged);
         }
     }
-    Ok(with_marks)
+    Ok(match with_marks {
+        Ok(true) => Checked::Unchanged,
+        Ok(false) => Checked::Changed,
+        Err(error) => Checked::Unreadable(error),
+    })
 }

@@ -18,7 +18,7 @@ use quorate_raft_node::{Durable, LogOptions, Message, StoreError, Transport};
 pub use self::desk::Desk;
 use self::directory::Directory;
 pub use self::disk::{begin_bootstrap, end_bootstrap};
-use self::first::First;
+pub(crate) use self::first::First;
 use self::front::Front;
 use self::machine::{Action, Event, Phase, Role};
 use self::peers::ask;
@@ -40,29 +40,18 @@ struct Started {
 }
 
 impl<A: Stored> Member<A> {
-    /// Starts a member. The same call bootstraps a cluster, joins one, replaces a lost member or
-    /// restarts: [`Settings`] says which.
-    ///
-    /// Call it inside a tokio runtime with I/O and time. It returns when the port and the directory
-    /// are open, before there is a leader. Writes and reads wait for one, and so does
-    /// [`ready`](crate::Roster::ready). If the cluster refuses this member, they fail with the
-    /// reason.
-    ///
-    /// With [`InitMode::Manual`](crate::InitMode::Manual) and an empty directory, it returns only
-    /// when a cluster exists, and logs what it waits for. So serve your probes and watch for
-    /// signals before you call it. Dropping the future ends the wait.
-    pub async fn start(settings: Settings) -> Result<Self, Error> {
-        Self::start_with(settings, First::of::<A>(None)).await
-    }
-
     /// The `host:port` at which others reach this member.
     pub fn address(&self) -> String {
         // The start has checked it.
         self.local().settings.address().unwrap_or_default()
     }
 
-    async fn start_with(settings: Settings, first: First) -> Result<Self, Error> {
-        let (started, front, link) = on_tcp(settings, first, State::of::<A>).await?;
+    pub(crate) async fn start_with(settings: Settings, first: First) -> Result<Self, Error> {
+        let OnTcp {
+            started,
+            front,
+            link,
+        } = on_tcp(settings, first, State::of::<A>).await?;
         Ok(Self::running(
             started,
             &front,
@@ -86,7 +75,11 @@ impl<A: Stored> Member<A> {
 }
 
 /// A node, and what answers and makes its calls.
-type OnTcp = (Started, Arc<Front>, Link);
+struct OnTcp {
+    started: Started,
+    front: Arc<Front>,
+    link: Link,
+}
 
 fn on_tcp(
     mut settings: Settings,
@@ -113,7 +106,11 @@ fn on_tcp(
             on_node!(&started.node, |node| port.thread.end_with(node.failed()));
             Ok(started)
         });
-        Ok((started.await?, front, port.link))
+        Ok(OnTcp {
+            started: started.await?,
+            front,
+            link: port.link,
+        })
     })
 }
 

@@ -100,7 +100,11 @@ async fn open_port(
         }
     }
     if !settings.authenticates() && !local.ip().is_loopback() {
-        tracing::warn!(%local, "connections are not encrypted or authenticated. Set `Settings::tls`, or protect this port");
+        tracing::warn!(
+            %local,
+            "connections are not encrypted or authenticated. Set `Settings::tls`, or protect this \
+             port"
+        );
     }
     listener.into_std().map_err(failed)
 }

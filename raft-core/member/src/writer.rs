@@ -152,13 +152,16 @@ struct State {
 }
 
 /// The number of an open write. A drop acknowledges it, also if the caller drops the future.
-struct Sequence<'a>(&'a Writer, u64);
+struct Sequence<'a> {
+    writer: &'a Writer,
+    number: u64,
+}
 
 impl Drop for Sequence<'_> {
     fn drop(&mut self) {
-        let open = &mut lock(&self.0.state).open;
-        debug_assert!(open.binary_search(&self.1).is_ok());
-        if let Ok(at) = open.binary_search(&self.1) {
+        let open = &mut lock(&self.writer.state).open;
+        debug_assert!(open.binary_search(&self.number).is_ok());
+        if let Ok(at) = open.binary_search(&self.number) {
             open.remove(at);
         }
     }
@@ -222,16 +225,16 @@ impl Writer {
             let first_open = lock(&self.state)
                 .open
                 .front()
-                .map_or(sequence.1, |first| *first);
+                .map_or(sequence.number, |first| *first);
             // The session would refuse a number this far ahead.
-            if sequence.1 - first_open >= WINDOW {
+            if sequence.number - first_open >= WINDOW {
                 let why = "an earlier write was still open".to_owned();
                 retries.pause(why).await?;
                 continue;
             }
             let ticket = Ticket {
                 session,
-                sequence: sequence.1,
+                sequence: sequence.number,
                 first_open,
             };
             let entry = Entry::Write(ticket, command.clone());
@@ -281,7 +284,13 @@ impl Writer {
         let number = state.next;
         state.next += 1;
         state.open.push_back(number);
-        Ok((Sequence(self, number), state.session))
+        Ok((
+            Sequence {
+                writer: self,
+                number,
+            },
+            state.session,
+        ))
     }
 
     /// Opens a session, unless another caller has done so meanwhile. If the answer is lost, the

@@ -55,11 +55,17 @@ struct Entry {
     /// When the peer last told its address.
     told_at: Instant,
     /// By source, and then the newest first.
-    candidates: Vec<(Source, String)>,
+    candidates: Vec<Candidate>,
     /// Set while `current` is silent.
     silence: Option<Silence>,
     /// The number of addresses that were given up since the last answer.
     failures: usize,
+}
+
+/// An address at which a peer may answer.
+struct Candidate {
+    source: Source,
+    address: String,
 }
 
 /// The first and the last sign that an address is silent.
@@ -96,11 +102,14 @@ impl AddressBook {
                 None
             }
             Clue::ReadReply => {
-                (entry.silence, entry.failures) = (None, 0);
+                entry.silence = None;
+                entry.failures = 0;
                 None
             }
         };
-        (entry.current, entry.dialled_at, entry.silence) = (next?, now, None);
+        entry.current = next?;
+        entry.dialled_at = now;
+        entry.silence = None;
         Some(&entry.current)
     }
 
@@ -120,16 +129,20 @@ impl Entry {
 
     /// Adds a candidate, and returns whether it must be tried at once.
     fn offer(&mut self, source: Source, address: &str) -> bool {
-        let is_known = |(rank, known): &(Source, String)| known == address && *rank <= source;
+        let is_known = |it: &Candidate| it.address == address && it.source <= source;
         if self.candidates.iter().any(is_known) {
             return false;
         }
-        self.candidates.retain(|(_, known)| known != address);
-        for (rank, _) in self.candidates.iter_mut().filter(|it| it.0 == source) {
-            *rank = Source::Hearsay;
+        self.candidates.retain(|it| it.address != address);
+        for older in self.candidates.iter_mut().filter(|it| it.source == source) {
+            older.source = Source::Hearsay;
         }
-        self.candidates.insert(0, (source, address.to_owned()));
-        self.candidates.sort_by_key(|(rank, _)| *rank);
+        let candidate = Candidate {
+            source,
+            address: address.to_owned(),
+        };
+        self.candidates.insert(0, candidate);
+        self.candidates.sort_by_key(|it| it.source);
         self.candidates.truncate(MAX_CANDIDATES);
         let is_free = self.current.is_empty() || self.failures > 0;
         if source == Source::Peer {
@@ -145,14 +158,15 @@ impl Entry {
         self.silence = Some(Silence { since, last: now });
         let slowdown = MAX_SLOWDOWN.min(1 + self.failures / self.candidates.len());
         let mut limit = patience.saturating_mul(slowdown as u32);
-        if slowdown > 1 && self.candidates[0].1 == self.current {
+        if slowdown > 1 && self.candidates[0].address == self.current {
             limit = limit.max(TIME_FOR_BEST);
         }
         if now.since(since) < limit {
             return None;
         }
-        (self.silence, self.failures) = (None, self.failures + 1);
-        let all = self.candidates.iter().map(|(_, address)| address);
+        self.silence = None;
+        self.failures += 1;
+        let all = self.candidates.iter().map(|it| &it.address);
         let later = all.clone().skip_while(|it| **it != self.current).skip(1);
         later.chain(all).next().cloned()
     }

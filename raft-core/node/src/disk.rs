@@ -380,7 +380,8 @@ impl InUse<'_> {
             Err(full) if is_full(&full) => {
                 tracing::error!(
                     error = %full,
-                    "the disk is too full for a snapshot. Free some space: the log grows until a snapshot is saved"
+                    "the disk is too full for a snapshot. Free some space: the log grows until a \
+                     snapshot is saved"
                 );
                 Ok(DiskReport::NoRoom)
             }
@@ -425,7 +426,10 @@ impl InUse<'_> {
             }
             // The state machine is still intact, so the driver can take a new snapshot.
             Err(fault) if is_corrupt(&fault) => {
-                tracing::error!(error = %fault, "a snapshot is damaged, and will be replaced. Check the disk");
+                tracing::error!(
+                    error = %fault,
+                    "a snapshot is damaged, and will be replaced. Check the disk"
+                );
                 Ok(DiskReport::SnapshotDamaged { to })
             }
             Err(fault) => Err(fault),

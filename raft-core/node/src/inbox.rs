@@ -281,7 +281,8 @@ impl<S: Replicated> Drop for OwnInbox<S> {
     fn drop(&mut self) {
         self.0.permits.close();
         let mut state = lock(&self.0.state);
-        (state.takes_commands, state.takes_reports) = (false, false);
+        state.takes_commands = false;
+        state.takes_reports = false;
         // The slot may soon belong to another member.
         state.is_woken = true;
         state.release_all();

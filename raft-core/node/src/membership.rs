@@ -27,7 +27,7 @@ impl<S: Replicated> Node<S> {
     /// membership tells all members the address, and they connect to each other. Make it a voter
     /// when it has caught up; until then, that is refused.
     ///
-    /// A removed member ends with [`Rejection::Removed`](crate::Rejection::Removed) as soon as it
+    /// A removed member stops with [`Rejection::Removed`](crate::Rejection::Removed) as soon as it
     /// reaches the leader. If it has seen its removal, it first goes on for five election timeouts.
     /// So wait for [`failed`](Self::failed) before you delete its data. A cluster without an
     /// [id](crate::Status::cluster) tells a removed member only while the leader's log has the
@@ -57,7 +57,8 @@ impl<S: Replicated> Node<S> {
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// # let directory = tempfile::tempdir()?;
-    /// let (founder, joining) = (NodeId(1), NodeId(2));
+    /// let founder = NodeId(1);
+    /// let joining = NodeId(2);
     /// let mut nodes = Vec::new();
     /// let configs = [Config::new(founder, [founder]), Config::joining(joining)];
     /// for (config, transport) in configs.into_iter().zip(Memory::mesh([founder, joining], 64)) {

@@ -132,12 +132,21 @@ pub struct NodeOptions {
 /// A limit of the log grows with the state while it has the value in here.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Growth {
-    pub(crate) snapshot_every: u64,
-    pub(crate) snapshot_every_bytes: u64,
-    pub(crate) keep_entries: u64,
-    pub(crate) keep_bytes: u64,
+    snapshot_every: u64,
+    snapshot_every_bytes: u64,
+    keep_entries: u64,
+    keep_bytes: u64,
     /// No limit grows beyond this size.
     pub(crate) max_bytes: u64,
+}
+
+/// The limits of the log that the program has set. `None` lets the node adapt a limit.
+pub(crate) struct ChosenLimits {
+    pub(crate) snapshot_every: Option<u64>,
+    pub(crate) snapshot_every_bytes: Option<u64>,
+    pub(crate) keep_entries: Option<u64>,
+    pub(crate) keep_bytes: Option<u64>,
+    pub(crate) keep_bytes_for_followers: Option<u64>,
 }
 
 impl NodeOptions {
@@ -185,18 +194,39 @@ impl NodeOptions {
         };
     }
 
+    /// Tells the limits that the program has set from those that it has left alone.
+    ///
+    /// The public fields are plain numbers, and making them `Option`s would break programs. So a
+    /// field counts as unset while it has its default value.
+    #[inline]
+    pub(crate) fn chosen_limits(&self) -> ChosenLimits {
+        let chosen = |value: u64, default: u64| (value != default).then_some(value);
+        let defaults = &self.growth;
+        ChosenLimits {
+            snapshot_every: chosen(self.snapshot_every, defaults.snapshot_every),
+            snapshot_every_bytes: chosen(self.snapshot_every_bytes, defaults.snapshot_every_bytes),
+            keep_entries: chosen(self.keep_entries, defaults.keep_entries),
+            keep_bytes: chosen(self.keep_bytes, defaults.keep_bytes),
+            keep_bytes_for_followers: chosen(
+                self.keep_bytes_for_followers,
+                KEEP_BYTES_FOR_FOLLOWERS,
+            ),
+        }
+    }
+
     /// Lowers the limits of the log that have their defaults to a log of `room_bytes`.
     pub(crate) fn fit_log(&mut self, room_bytes: u64) {
+        let chosen = self.chosen_limits();
         let defaults = &mut self.growth;
-        if self.snapshot_every_bytes == defaults.snapshot_every_bytes {
+        if chosen.snapshot_every_bytes.is_none() {
             self.snapshot_every_bytes = self.snapshot_every_bytes.min(room_bytes);
             defaults.snapshot_every_bytes = self.snapshot_every_bytes;
         }
-        if self.keep_bytes == defaults.keep_bytes {
+        if chosen.keep_bytes.is_none() {
             self.keep_bytes = self.keep_bytes.min(room_bytes / 4);
             defaults.keep_bytes = self.keep_bytes;
         }
-        if self.keep_bytes_for_followers == KEEP_BYTES_FOR_FOLLOWERS {
+        if chosen.keep_bytes_for_followers.is_none() {
             self.keep_bytes_for_followers = KEEP_BYTES_FOR_FOLLOWERS.min(room_bytes);
         }
     }

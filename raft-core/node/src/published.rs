@@ -146,7 +146,8 @@ impl Published {
     fn note_applied<T>(&self, last: Index, note: impl FnOnce(&mut State) -> T) -> T {
         let mut state = lock(&self.state);
         let noted = note(&mut state);
-        (state.status.applied, state.in_state) = (last, last);
+        state.status.applied = last;
+        state.in_state = last;
         let reached = state.wanted.take_if(|wanted| *wanted <= last);
         drop(state);
         if reached.is_some() {

@@ -62,10 +62,19 @@ impl Recorder {
         let id = self.raft.config().id.0;
         match replace(&**files, path, &bytes) {
             Ok(()) => {
-                tracing::warn!(id, path = %path.display(), "wrote the flight recording; `quorate replay` prints it")
+                tracing::warn!(
+                    id,
+                    path = %path.display(),
+                    "wrote the flight recording; `quorate replay` prints it"
+                )
             }
             Err(error) => {
-                tracing::warn!(id, path = %path.display(), %error, "cannot write the flight recording");
+                tracing::warn!(
+                    id,
+                    path = %path.display(),
+                    %error,
+                    "cannot write the flight recording"
+                );
             }
         }
     }

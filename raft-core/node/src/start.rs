@@ -37,8 +37,8 @@ impl<S: Replicated> Node<S> {
     /// [`Fault::Rejected`](crate::Fault::Rejected). A single member has nobody who knows that: see
     /// [`reopen`](Self::reopen).
     ///
-    /// A member with peers [repairs](Log::repair) a damaged log or snapshot from them, unless it has
-    /// [`LogRegression::Halt`].
+    /// A member with peers [repairs](Log::repair) a damaged log or snapshot from them, unless it
+    /// has [`LogRegression::Halt`].
     pub fn open<T>(
         directory: &Path,
         options: impl Into<NodeOptions>,
@@ -257,7 +257,8 @@ pub(crate) fn warn_of_repair(id: NodeId, repair: Option<&Repair>) {
     {
         tracing::warn!(
             id = id.0, damage, kept_in = %kept_in.display(), %intact, %lost,
-            "the log was damaged, and now ends at `intact`. Other members send the entries up to `lost` again. Check the disk"
+            "the log was damaged, and now ends at `intact`. Other members send the entries up to \
+             `lost` again. Check the disk"
         );
     }
 }
@@ -270,8 +271,8 @@ fn warn_of_losses(id: NodeId, log: &Log, opened: &Opened) {
             file = %log.last_file().display(),
             last_index = opened.recovered.last.0,
             bytes = opened.torn_bytes,
-            "removed an unfinished write after last_index. This is normal after a crash. If there was none, check the disk: it may \
-             have lost acknowledged entries"
+            "removed an unfinished write after last_index. This is normal after a crash. If there \
+             was none, check the disk: it may have lost acknowledged entries"
         );
     }
     for file in &opened.damaged_snapshots {

@@ -51,8 +51,9 @@ pub struct NodeStatus {
     /// Send no requests to such a node.
     pub stall: Option<Stall>,
     /// The time of the last sync, if the disk is slow: for a whole
-    /// [`stall_timeout`](crate::Config::stall_timeout), each sync has taken at least an eighth of it.
-    /// The node still works. A fast sync clears it, and so do twenty such timeouts without a sync.
+    /// [`stall_timeout`](crate::Config::stall_timeout), each sync has taken at least an eighth of
+    /// it. The node still works. A fast sync clears it, and so do twenty such timeouts without a
+    /// sync.
     pub slow_sync: Option<Duration>,
     /// Whether the node has replaced damaged files, at or since its start. Check its disk.
     pub has_repaired: bool,

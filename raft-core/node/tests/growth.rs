@@ -10,8 +10,10 @@ use crate::common::{Cluster, Lines, no_elections};
 /// Makes small limits the defaults.
 fn small(options: &mut NodeOptions) -> &mut NodeOptions {
     no_elections(options);
-    (options.snapshot_every, options.keep_entries) = (10, 2);
-    (options.snapshot_every_bytes, options.keep_bytes) = (2_000, 200);
+    options.snapshot_every = 10;
+    options.keep_entries = 2;
+    options.snapshot_every_bytes = 2_000;
+    options.keep_bytes = 200;
     options.grow_with_state(u64::MAX);
     options
 }

@@ -19,7 +19,8 @@ async fn concurrent_batches_become_consecutive_entries_in_order() {
     let cluster = Cluster::calm(3, |_| {}).await;
     let mut batches = JoinSet::new();
     for batch in commands(600).chunks(150) {
-        let (batch, results) = (batch.to_vec(), cluster.node(0).propose_many(batch.to_vec()));
+        let results = cluster.node(0).propose_many(batch.to_vec());
+        let batch = batch.to_vec();
         batches.spawn(async { (batch, results.await) });
     }
     for (batch, results) in soon("all batches", batches.join_all()).await {

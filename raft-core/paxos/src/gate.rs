@@ -127,9 +127,9 @@ impl Gate {
             receipt.0 = receipt.0.saturating_sub(durable.0);
         }
         let waiting = core::mem::take(&mut self.waiting);
-        for one in waiting {
-            if self.waiting.iter().all(|(_, sent)| *sent != one.1) {
-                self.waiting.push_back(one);
+        for (receipt, transmit) in waiting {
+            if self.waiting.iter().all(|(_, sent)| *sent != transmit) {
+                self.waiting.push_back((receipt, transmit));
             }
         }
         durable

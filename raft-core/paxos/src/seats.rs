@@ -78,7 +78,8 @@ impl Paxos {
 
     /// `abstains` applies while the members have no seats.
     pub const fn set_disk(&mut self, disk: u64, abstains: bool) {
-        (self.disk, self.abstains) = (Some(disk), abstains);
+        self.disk = Some(disk);
+        self.abstains = abstains;
     }
 
     /// Proposes a [`Members::binding`] once. Call this again until the seats are bound.

@@ -44,7 +44,8 @@ impl Duel {
     /// A member has accepted this ballot. A new one ends the duel.
     pub(crate) fn note_accepted(&mut self, accepted: Ballot) {
         if accepted > self.accepted {
-            (self.accepted, self.since) = (accepted, None);
+            self.accepted = accepted;
+            self.since = None;
         }
     }
 
@@ -184,43 +185,53 @@ impl Operation {
 /// With more members, a read sometimes writes although a quorum agrees.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub(crate) struct Answers {
-    highest: (Change, MemberSet),
-    other: (Change, MemberSet),
+    highest: Held,
+    other: Held,
+}
+
+/// A change, and the members that have accepted it in the same ballot.
+#[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
+struct Held {
+    change: Change,
+    holders: MemberSet,
 }
 
 impl Answers {
     pub(crate) fn add(&mut self, at: usize, change: Change) {
-        debug_assert!(!self.highest.1.contains(at) && !self.other.1.contains(at));
-        if change.accepted > self.highest.0.accepted {
+        debug_assert!(!self.highest.holders.contains(at) && !self.other.holders.contains(at));
+        if change.accepted > self.highest.change.accepted {
             self.other = core::mem::take(&mut self.highest);
-            self.highest.0 = change;
-            self.highest.1.add(at);
-        } else if change.accepted == self.highest.0.accepted {
+            self.highest.change = change;
+            self.highest.holders.add(at);
+        } else if change.accepted == self.highest.change.accepted {
             // Members without the key report their floor as the origin. Keep the highest.
-            let origin = &mut self.highest.0.origin;
+            let origin = &mut self.highest.change.origin;
             *origin = change.origin.max(*origin);
-            self.highest.1.add(at);
-        } else if change.accepted > self.other.0.accepted {
-            self.other = (change, MemberSet::default());
-            self.other.1.add(at);
-        } else if change.accepted == self.other.0.accepted {
-            self.other.1.add(at);
+            self.highest.holders.add(at);
+        } else if change.accepted > self.other.change.accepted {
+            self.other = Held {
+                change,
+                holders: MemberSet::default(),
+            };
+            self.other.holders.add(at);
+        } else if change.accepted == self.other.change.accepted {
+            self.other.holders.add(at);
         }
     }
 
     pub(crate) const fn highest(&self) -> &Change {
-        &self.highest.0
+        &self.highest.change
     }
 
     /// Whether a quorum holds the highest ballot. Then its change is chosen, and nothing newer is.
     pub(crate) fn is_settled(&self, members: &Members) -> bool {
-        members.is_quorum(self.highest.1)
+        members.is_quorum(self.highest.holders)
     }
 
     /// The change that a quorum has accepted in the same ballot.
     pub(crate) fn settled(&self, members: &Members) -> Option<&Change> {
         let mut both = [&self.highest, &self.other].into_iter();
-        let settled = both.find(|(_, set)| members.is_quorum(*set));
-        settled.map(|(change, _)| change)
+        let settled = both.find(|held| members.is_quorum(held.holders));
+        settled.map(|held| &held.change)
     }
 }

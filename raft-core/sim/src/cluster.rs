@@ -21,6 +21,14 @@ use crate::{Plant, label};
 /// Larger than any message of a simulation.
 const MAX_BODY_BYTES: usize = 16 << 20;
 
+/// A read that may run once `index` is applied.
+#[derive(Clone, Debug)]
+struct ReadyRead {
+    index: Index,
+    /// The last index that was acknowledged before the read began.
+    acknowledged: Index,
+}
+
 /// The part of an application that a crash loses.
 #[derive(Clone, Debug, Default)]
 struct Application {
@@ -34,9 +42,8 @@ struct Application {
     /// Reads that the core has not answered, each with the last index that was acknowledged before
     /// it.
     asked: BTreeMap<ReadTicket, Index>,
-    /// Reads whose index is not applied yet, each with the last index that was acknowledged before
-    /// it.
-    ready: Vec<(Index, Index)>,
+    /// Reads whose index is not applied yet.
+    ready: Vec<ReadyRead>,
     /// An earlier state of the machine, for [`Plant::GoesBack`].
     kept: Option<Raft>,
 }
@@ -137,7 +144,10 @@ impl Cluster {
         self.record.asked(id, Ticket::Read(ticket));
         let application = self.applications.of(id);
         if self.plant == Plant::ReadsAtOnce {
-            application.ready.push((Index::ZERO, acknowledged));
+            application.ready.push(ReadyRead {
+                index: Index::ZERO,
+                acknowledged,
+            });
             self.show(id);
         } else {
             application.asked.insert(ticket, acknowledged);
@@ -149,16 +159,16 @@ impl Cluster {
         let application = self.applications.of(id);
         let shown = application.applied.index;
         let record = &mut self.record;
-        application.ready.retain(|(index, acknowledged)| {
-            if *index <= shown {
+        application.ready.retain(|read| {
+            if read.index <= shown {
                 record.note(Fact::Read {
                     node: id,
                     level: "linearizable",
-                    acknowledged: *acknowledged,
+                    acknowledged: read.acknowledged,
                     shown,
                 });
             }
-            *index > shown
+            read.index > shown
         });
     }
 
@@ -409,7 +419,10 @@ impl Process for Cluster {
                 self.record.counts.forwarded += u64::from(machine.role() != Role::Leader);
                 let application = self.applications.of(id);
                 if let Some(acknowledged) = application.asked.remove(&ticket) {
-                    application.ready.push((index, acknowledged));
+                    application.ready.push(ReadyRead {
+                        index,
+                        acknowledged,
+                    });
                 }
                 self.show(id);
             }

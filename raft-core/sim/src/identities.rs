@@ -19,8 +19,7 @@ pub(crate) struct Identities {
     unsaved: ByNode<Option<(DiskRecord, u64)>>,
     /// Nodes that must stop, because the others have rejected them.
     pub(crate) rejected: Vec<NodeId>,
-    /// The disks that are not in use, with their records.
-    pub(crate) lost: Vec<(NodeId, Disk, Option<DiskRecord>)>,
+    pub(crate) lost: Vec<LostDisk>,
     /// Where in `lost` a member's right disk is, while the member runs on a replaced one.
     pub(crate) stray: Option<usize>,
     /// The first cluster that a disk has adopted durably.
@@ -31,6 +30,15 @@ pub(crate) struct Identities {
     /// Initial members that were removed and added again. They start without the list of initial
     /// members.
     readded: BTreeSet<NodeId>,
+}
+
+/// A disk that is not in use.
+#[derive(Clone)]
+pub(crate) struct LostDisk {
+    /// The member that ran on the disk.
+    pub(crate) id: NodeId,
+    pub(crate) disk: Disk,
+    pub(crate) record: Option<DiskRecord>,
 }
 
 impl Identities {
@@ -81,7 +89,8 @@ impl Identities {
     }
 
     pub(crate) fn lose(&mut self, id: NodeId, disk: Disk, is_readded: bool) {
-        self.lost.push((id, disk, self.saved.of(id).take()));
+        let record = self.saved.of(id).take();
+        self.lost.push(LostDisk { id, disk, record });
         if is_readded {
             self.readded.insert(id);
         }
@@ -89,26 +98,28 @@ impl Identities {
 
     /// Notes that a member has left `disk` for the lost one at this position.
     pub(crate) fn swap(&mut self, at: usize, disk: Disk) {
-        let (id, lost, record) = &mut self.lost[at];
-        *lost = disk;
-        core::mem::swap(record, self.saved.of(*id));
+        let lost = &mut self.lost[at];
+        lost.disk = disk;
+        core::mem::swap(&mut lost.record, self.saved.of(lost.id));
         self.stray = self.stray.xor(Some(at));
     }
 
     pub(crate) fn is_stray(&self, id: NodeId) -> bool {
-        self.stray.is_some_and(|at| self.lost[at].0 == id)
+        self.stray.is_some_and(|at| self.lost[at].id == id)
     }
 
     /// The disk with this id, if it is not in use.
     pub(crate) fn lost_disk(&self, id: DiskId) -> Option<&Disk> {
         let has_id = |record: &Option<DiskRecord>| record.as_ref().is_some_and(|it| it.disk == id);
-        self.lost.iter().find(|it| has_id(&it.2)).map(|it| &it.1)
+        self.lost
+            .iter()
+            .find(|it| has_id(&it.record))
+            .map(|it| &it.disk)
     }
 
     /// The disks that a node has lost, as they were.
     pub(crate) fn lost_disks(&self, id: NodeId) -> impl Iterator<Item = &Disk> {
         let lost = self.lost.iter();
-        lost.filter(move |(node, ..)| *node == id)
-            .map(|(_, disk, _)| disk)
+        lost.filter(move |it| it.id == id).map(|it| &it.disk)
     }
 }

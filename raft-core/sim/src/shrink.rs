@@ -53,7 +53,8 @@ impl<R: FnMut(&Plan) -> Result<Outcome, Failure>> Search<R> {
         self.found.runs += 1;
         match (self.run)(&plan) {
             Err(failure) if failure.kind() == self.found.failure.kind() => {
-                (self.found.plan, self.found.failure) = (plan, failure);
+                self.found.plan = plan;
+                self.found.failure = failure;
                 true
             }
             _ => false,

@@ -1,10 +1,11 @@
-//! Lost disks, the slips of an operator, and the supervisor of the processes.
+//! Lost disks, operator errors, and the supervisor of the processes.
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Founding, Raft};
 use quorate_sim::{Failure, Knob, World};
 
 use crate::cluster::Cluster;
+use crate::identities::LostDisk;
 use crate::record::Fact;
 
 const IDENTITY: Knob = Knob::named("identity");
@@ -35,7 +36,7 @@ pub(crate) fn lose_disk(world: &mut World<Cluster>, id: NodeId, joins: bool) {
     }
 }
 
-/// Sometimes starts a member on one of its replaced disks, or corrects that slip.
+/// Sometimes starts a member on one of its replaced disks, or corrects that operator error.
 pub(crate) fn confuse_disks(world: &mut World<Cluster>, turn: u64) -> Option<()> {
     let cluster = world.process();
     let draws = world.draws();
@@ -57,7 +58,7 @@ pub(crate) fn correct_disks(world: &mut World<Cluster>) -> Option<()> {
 }
 
 fn swap_disks(world: &mut World<Cluster>, at: usize) -> Option<()> {
-    let (id, disk, _) = world.process().identities.as_ref()?.lost.get(at)?.clone();
+    let LostDisk { id, disk, .. } = world.process().identities.as_ref()?.lost.get(at)?.clone();
     world.crash(id);
     let before = world.swap_disk(id, disk)?;
     let cluster = world.process_mut();

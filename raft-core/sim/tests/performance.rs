@@ -10,9 +10,9 @@ use quorate_raft_sim::Load;
 #[test]
 fn the_cost_of_commits_and_elections_is_known() {
     let mut table = String::from(
-        "From a proposal to its acknowledgement, in round trips, and what goes over the network for a command of 100 \
-         bytes.\nDisks take no time.\n\n\
-         nodes   loss  pipeline  median    p99  slowest  messages   bytes\n",
+        "From a proposal to its acknowledgement, in round trips, and what goes over the network \
+         for a command of 100 bytes.\nDisks take no time.\n\nnodes   loss  pipeline  median    \
+         p99  slowest  messages   bytes\n",
     );
     for nodes in [1, 3, 5, 7] {
         for loss_ppm in [0, 10_000, 50_000] {
@@ -29,7 +29,8 @@ fn the_cost_of_commits_and_elections_is_known() {
                 let commits = load.commits(1);
                 let _ = writeln!(
                     table,
-                    "{nodes:>5}  {:>3} %  {pipeline:>8}  {:>6.2}  {:>5.2}  {:>7.2}  {:>8.2}  {:>6.0}",
+                    "{nodes:>5}  {:>3} %  {pipeline:>8}  {:>6.2}  {:>5.2}  {:>7.2}  {:>8.2}  \
+                     {:>6.0}",
                     loss_ppm / 10_000,
                     commits.median_round_trips,
                     commits.p99_round_trips,

@@ -64,7 +64,8 @@ impl Raft {
         // A damaged log is repaired only if its record names peers, also before the first commit.
         let seats = founders.other_seats(self.config.id);
         self.note(|record| {
-            (record.lineage, record.founders) = (cluster, founders);
+            record.lineage = cluster;
+            record.founders = founders;
             record.others.extend(seats);
         });
         self.admit(since);

@@ -56,8 +56,8 @@ pub enum Conflict {
     },
     /// An id is `None` if that cluster has none yet.
     #[error(
-        "a node with the id {peer} belongs to {}, and this member to {}. They ignore each other. Check the address and the data \
-         directory of both",
+        "a node with the id {peer} belongs to {}, and this member to {}. They ignore each other. \
+         Check the address and the data directory of both",
         named(*theirs),
         named(*ours)
     )]

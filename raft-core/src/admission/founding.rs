@@ -1,4 +1,4 @@
-//! How empty initial members agree on a charter. [`admission`](super#founding) has the steps.
+//! How empty initial members agree on a charter. [`admission`](super#bootstrap) has the steps.
 
 use alloc::format;
 use alloc::string::String;
@@ -193,10 +193,10 @@ impl Raft {
     /// a leader. This initial member then bootstraps alone, and the others join. So its driver must
     /// ask them before it [allows](Self::set_founding) the bootstrap.
     pub(super) fn has_first_state(&self) -> bool {
-        let is_given = self.log.members().iter().any(|(index, first)| {
-            *index > Index::ZERO
-                && first.members() == [self.config.id]
-                && *first.records() == Records::default()
+        let is_given = self.log.members().iter().any(|first| {
+            first.index > Index::ZERO
+                && first.membership.members() == [self.config.id]
+                && *first.membership.records() == Records::default()
         });
         is_given && self.hard_state.vote.is_none() && self.log.last().term <= Term(2)
     }

@@ -185,8 +185,10 @@ impl Raft {
             said.wire = GREETINGS_SINCE;
             return self.handle_unreachable(peer, now);
         }
-        (known.said, known.cannot_greet) = (None, true);
-        (known.link, known.has_regressed) = (Link::Checked, false);
+        known.said = None;
+        known.cannot_greet = true;
+        known.link = Link::Checked;
+        known.has_regressed = false;
         self.recount();
         self.report_conflict(peer);
         if self.lacks_id() {

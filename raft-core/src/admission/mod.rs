@@ -31,7 +31,7 @@
 //!   its id.
 //! - A member that a recovery has given up does not vote while it reaches a survivor.
 //!
-//! # Founding
+//! # Bootstrap
 //!
 //! The *charter* is the first membership, with seats and a new cluster id. It precedes any vote,
 //! and the first leader appends it. [`Founding`] says how many initial members are enough.
@@ -112,7 +112,7 @@ use crate::{Cause, DiskId, Event, Index, Position, Raft, Rejection, Role, Term};
 /// let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
 /// let mut raft = Raft::new(config, Recovered::default(), 0, now)?;
 /// raft.identify(identity, now);
-/// // The first message greets the other founders.
+/// // The first message greets the other initial members.
 /// assert!(raft.poll_transmit().is_none(), "after the record is durable");
 /// # Ok::<(), quorate_raft_core::StartError>(())
 /// ```
@@ -177,7 +177,8 @@ struct AdmissionState {
 }
 
 crate::saved::saved!(struct AdmissionState {
-    record, address, client_address, newest, durable, promised, adoption, owed, peers, vote, backed_since, started, rejected, has_news, stands, spared_until, verdicts, superseded, recovery
+    record, address, client_address, newest, durable, promised, adoption, owed, peers, vote,
+    backed_since, started, rejected, has_news, stands, spared_until, verdicts, superseded, recovery
 });
 
 impl Raft {

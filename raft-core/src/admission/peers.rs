@@ -63,7 +63,8 @@ pub(super) struct Peer {
 }
 
 crate::saved::saved!(struct Peer {
-    id, said, cannot_greet, address, client_address, is_unreachable, has_regressed, asked, link, question, reported, impostor
+    id, said, cannot_greet, address, client_address, is_unreachable, has_regressed, asked, link,
+    question, reported, impostor
 });
 
 /// The content of a greeting.
@@ -92,7 +93,8 @@ pub(super) struct Said {
 }
 
 crate::saved::saved!(struct Said {
-    wire, disk, admitted_since, other_founders, cluster, uncommitted, seats_me, seats_other_disk, knows_me, backs, question, answer
+    wire, disk, admitted_since, other_founders, cluster, uncommitted, seats_me, seats_other_disk,
+    knows_me, backs, question, answer
 });
 
 impl Said {
@@ -234,7 +236,9 @@ impl Peers {
         } else {
             Link::Heard
         };
-        (peer.cannot_greet, peer.is_unreachable, peer.has_regressed) = (false, false, false);
+        peer.cannot_greet = false;
+        peer.is_unreachable = false;
+        peer.has_regressed = false;
         peer.asked = 0;
         peer.client_address = client_address.into();
     }

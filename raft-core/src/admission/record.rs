@@ -35,7 +35,7 @@ pub struct DiskRecord {
     /// Whether the member may vote and acknowledge entries on this disk.
     pub state: DiskState,
     /// The initial members of the cluster. Empty until the member knows them. On the disks that
-    /// have bootstrapped it, this is the [charter](crate::admission#founding).
+    /// have bootstrapped it, this is the [charter](crate::admission#bootstrap).
     pub founders: Membership,
     /// The committed seats of the other members, and before the first commit those that have
     /// admitted this disk. In a cluster without an id, the first disk that this member has heard of

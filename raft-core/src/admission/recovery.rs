@@ -296,8 +296,8 @@ impl Raft {
         let memberships = self.log.members();
         let is_witness = memberships.has_witness(id);
         // A leader that was about to remove itself may have the newest entries.
-        let was_added = self.has_reached_admission()
-            && memberships.iter().any(|(_, members)| members.contains(id));
+        let was_added =
+            self.has_reached_admission() && memberships.iter().any(|it| it.membership.contains(id));
         let is_whole = self.superseded_by().is_none() && self.log.has_room();
         // Versions without tags cannot read this.
         let has_lost =

@@ -62,7 +62,8 @@ impl Summary {
         let mut tags = [Tag::NONE; MAX_REACHED];
         let peers = own.peers.iter().filter(|peer| raft.sends_to(peer));
         for ((id, tag), peer) in reached.iter_mut().zip(&mut tags).zip(peers) {
-            (*id, *tag) = (peer.id, raft.tag_of(peer.id));
+            *id = peer.id;
+            *tag = raft.tag_of(peer.id);
             count += 1;
         }
         let is_settled = own.is_admitted()

@@ -72,7 +72,11 @@ impl Raft {
         if !newest.contains(id) {
             // Without records, only the log shows who was a member.
             let was_member = newest.removed().contains(&id)
-                || self.log.members().iter().any(|(_, it)| it.contains(id));
+                || self
+                    .log
+                    .members()
+                    .iter()
+                    .any(|it| it.membership.contains(id));
             if speaks && was_member && is_committed {
                 return (Admission::Removed, None);
             }
@@ -211,9 +215,9 @@ impl Raft {
     /// Whether a committed membership at this entry or a later one has this member.
     fn is_member_since(&self, index: Index) -> bool {
         let committed = self.log.members().iter();
-        let committed = committed.take_while(|(at, _)| *at <= self.commit);
+        let committed = committed.take_while(|it| it.index <= self.commit);
         committed
             .last()
-            .is_some_and(|(at, members)| *at >= index && members.contains(self.config.id))
+            .is_some_and(|it| it.index >= index && it.membership.contains(self.config.id))
     }
 }

@@ -401,7 +401,8 @@ impl Model for World {
                     .apply(&state, at, step)
                     .and_then(|next| self.name(&next));
                 let (next, names) = next.expect("the search has made this step");
-                (state, first_names) = (next, names::before(names, first_names));
+                state = next;
+                first_names = names::before(names, first_names);
             }
         }
         lines

@@ -13,7 +13,7 @@ use quorate_transport::{Receipt, Transmit, Write};
 use super::{Bounds, Plant};
 use crate::forward::Forwarded;
 use crate::marks::Marks;
-use crate::reads::Reads;
+use crate::reads::{Reads, RestingReads};
 use crate::{
     Cause, Config, Entry, Event, HardState, Index, Message, Payload, Persist, Position, Raft,
     ReadTicket, Recovered, Role, Snapshot, Term,
@@ -335,8 +335,12 @@ impl Member {
         // The next leadership resets these.
         raft.term_start = Index::ZERO;
         if raft.reads.is_idle() {
-            let (ticket, round, _, _) = raft.reads.rest();
-            raft.reads = Reads::resume(&raft.config, (ticket, round, None, false));
+            let rest = RestingReads {
+                confirmed_sent_at: None,
+                leases_ended: false,
+                ..raft.reads.rest()
+            };
+            raft.reads = Reads::resume(&raft.config, rest);
         }
     }
 }

@@ -114,12 +114,12 @@ impl Log {
         while next <= to {
             let first = self.position_at(next)?;
             let batch = match self.members.next_from(next) {
-                Some((index, membership)) if *index == next => {
-                    let payload = Payload::Membership(membership.clone());
+                Some(entry) if entry.index == next => {
+                    let payload = Payload::Membership(entry.membership.clone());
                     Batch::new(first, Payloads::One(payload))
                 }
                 other => {
-                    let end = other.map_or(to, |(index, _)| index.prev());
+                    let end = other.map_or(to, |entry| entry.index.prev());
                     run(first, self.run_end(next).min(end).min(to))
                 }
             };

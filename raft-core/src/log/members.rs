@@ -16,8 +16,8 @@ use crate::{Index, Membership};
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct Members {
     /// All but the newest, by ascending index.
-    older: VecDeque<(Index, Membership)>,
-    newest: (Index, Membership),
+    older: VecDeque<MembershipAt>,
+    newest: MembershipAt,
     /// Whether `newest` has changed since the last [`take_changed`](Self::take_changed).
     has_changed: bool,
 }
@@ -26,15 +26,29 @@ crate::saved::saved!(struct Members {
     older, newest, has_changed
 });
 
+/// A membership, and the index of the entry that set it.
+#[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
+pub(crate) struct MembershipAt {
+    pub(crate) index: Index,
+    pub(crate) membership: Membership,
+}
+
+crate::saved::saved!(struct MembershipAt {
+    index, membership
+});
+
 impl Members {
     pub(crate) const fn new(from: Index, membership: Membership) -> Self {
-        Self::resume(VecDeque::new(), (from, membership))
+        Self::resume(
+            VecDeque::new(),
+            MembershipAt {
+                index: from,
+                membership,
+            },
+        )
     }
 
-    pub(crate) const fn resume(
-        older: VecDeque<(Index, Membership)>,
-        newest: (Index, Membership),
-    ) -> Self {
+    pub(crate) const fn resume(older: VecDeque<MembershipAt>, newest: MembershipAt) -> Self {
         Self {
             older,
             newest,
@@ -43,46 +57,49 @@ impl Members {
     }
 
     /// All memberships, the oldest first.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &(Index, Membership)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &MembershipAt> {
         self.older.iter().chain([&self.newest])
     }
 
     pub(crate) const fn current(&self) -> &Membership {
-        &self.newest.1
+        &self.newest.membership
     }
 
     /// The entry that set the current membership; zero for the initial members.
     pub(crate) const fn index(&self) -> Index {
-        self.newest.0
+        self.newest.index
     }
 
     /// The entry that gave the current members their rights. Later ones only recorded disks and
     /// addresses.
     pub(crate) fn changed_at(&self) -> Index {
         let same = self.older.iter().rev();
-        let same = same.take_while(|(_, membership)| *membership == self.newest.1);
-        same.last().map_or(self.newest.0, |(index, _)| *index)
+        let same = same.take_while(|it| it.membership == self.newest.membership);
+        same.last().map_or(self.newest.index, |it| it.index)
     }
 
     /// The entry since which a node is a member without interruption, as far as the log shows it.
     pub(crate) fn member_since(&self, id: NodeId) -> Index {
         let older = self.older.iter().rev();
-        let with = older.take_while(|(_, membership)| membership.contains(id));
-        with.last().map_or(self.newest.0, |(index, _)| *index)
+        let with = older.take_while(|it| it.membership.contains(id));
+        with.last().map_or(self.newest.index, |it| it.index)
     }
 
     /// Whether an entry after `before`, and up to `last`, has removed this member.
     pub(crate) fn removes(&self, id: NodeId, before: Index, last: Index) -> bool {
         let mut steps = self.iter().zip(self.iter().skip(1));
-        steps.any(|((_, old), (index, new))| {
-            *index > before && *index <= last && old.contains(id) && !new.contains(id)
+        steps.any(|(old, new)| {
+            new.index > before
+                && new.index <= last
+                && old.membership.contains(id)
+                && !new.membership.contains(id)
         })
     }
 
     /// The first index at which the membership is known.
     pub(crate) fn known_from(&self) -> Index {
-        let mut known = self.iter().filter(|(_, members)| is_known(members));
-        known.next().map_or(self.newest.0, |(index, _)| *index)
+        let mut known = self.iter().filter(|it| is_known(&it.membership));
+        known.next().map_or(self.newest.index, |it| it.index)
     }
 
     /// Whether a member is a witness, or was one when it was last a member. Then it holds no
@@ -100,34 +117,34 @@ impl Members {
 
     /// This list has every membership after the returned index.
     pub(crate) fn listed_after(&self) -> Index {
-        self.older.front().unwrap_or(&self.newest).0
+        self.older.front().unwrap_or(&self.newest).index
     }
 
     /// The first membership whose entry is at or after `index`.
-    pub(crate) fn next_from(&self, index: Index) -> Option<&(Index, Membership)> {
-        let before = self.older.partition_point(|(from, _)| *from < index);
-        let newest = Some(&self.newest).filter(|(from, _)| *from >= index);
+    pub(crate) fn next_from(&self, index: Index) -> Option<&MembershipAt> {
+        let before = self.older.partition_point(|it| it.index < index);
+        let newest = Some(&self.newest).filter(|it| it.index >= index);
         self.older.get(before).or(newest)
     }
 
     /// Adds the membership of an appended entry.
     pub(crate) fn push(&mut self, index: Index, membership: Membership) {
-        let before = core::mem::replace(&mut self.newest, (index, membership));
+        let before = core::mem::replace(&mut self.newest, MembershipAt { index, membership });
         self.older.push_back(before);
         self.has_changed = true;
     }
 
     /// Replaces or inserts the membership of an entry anywhere in the log.
     pub(crate) fn set(&mut self, index: Index, membership: Membership) {
-        if index > self.newest.0 {
+        if index > self.newest.index {
             self.push(index, membership);
-        } else if index == self.newest.0 {
-            self.newest.1 = membership;
+        } else if index == self.newest.index {
+            self.newest.membership = membership;
             self.has_changed = true;
         } else {
-            match self.older.binary_search_by_key(&index, |(from, _)| *from) {
-                Ok(at) => self.older[at].1 = membership,
-                Err(at) => self.older.insert(at, (index, membership)),
+            match self.older.binary_search_by_key(&index, |it| it.index) {
+                Ok(at) => self.older[at].membership = membership,
+                Err(at) => self.older.insert(at, MembershipAt { index, membership }),
             }
         }
     }
@@ -135,8 +152,8 @@ impl Members {
     /// Replaces everything by the membership of a snapshot.
     pub(crate) fn reset(&mut self, index: Index, membership: Membership) {
         self.older.clear();
-        self.has_changed |= !self.newest.1.is_identical(&membership);
-        self.newest = (index, membership);
+        self.has_changed |= !self.newest.membership.is_identical(&membership);
+        self.newest = MembershipAt { index, membership };
     }
 
     /// Whether the current membership has changed since the last call.
@@ -146,30 +163,30 @@ impl Members {
 
     /// The membership at an entry, if known.
     pub(crate) fn at(&self, index: Index) -> Option<&Membership> {
-        let membership = if self.newest.0 <= index {
-            &self.newest.1
+        let membership = if self.newest.index <= index {
+            &self.newest.membership
         } else {
-            let until = self.older.partition_point(|(from, _)| *from <= index);
-            &self.older.get(until.checked_sub(1)?)?.1
+            let until = self.older.partition_point(|it| it.index <= index);
+            &self.older.get(until.checked_sub(1)?)?.membership
         };
         Some(membership).filter(|members| is_known(members))
     }
 
     /// The membership at an entry and all later ones, the newest first.
     pub(crate) fn since(&self, index: Index) -> impl Iterator<Item = &Membership> {
-        let first = if self.newest.0 <= index {
+        let first = if self.newest.index <= index {
             self.older.len()
         } else {
-            let until = self.older.partition_point(|(from, _)| *from <= index);
+            let until = self.older.partition_point(|it| it.index <= index);
             until.saturating_sub(1)
         };
         let older = self.older.range(first..).rev();
-        core::iter::once(&self.newest.1).chain(older.map(|(_, membership)| membership))
+        core::iter::once(&self.newest.membership).chain(older.map(|it| &it.membership))
     }
 
     /// Removes the memberships of the entry at `from` and of all later ones.
     pub(crate) fn truncate(&mut self, from: Index) {
-        while self.newest.0 >= from
+        while self.newest.index >= from
             && let Some(before) = self.older.pop_back()
         {
             self.newest = before;
@@ -179,10 +196,9 @@ impl Members {
 
     /// Removes the memberships that are needed only for entries before `index`.
     pub(crate) fn forget_before(&mut self, index: Index) {
-        let next = |older: &VecDeque<(Index, Membership)>, newest| {
-            older.get(1).map_or(newest, |(from, _)| *from)
-        };
-        while !self.older.is_empty() && next(&self.older, self.newest.0) <= index {
+        let next =
+            |older: &VecDeque<MembershipAt>, newest| older.get(1).map_or(newest, |it| it.index);
+        while !self.older.is_empty() && next(&self.older, self.newest.index) <= index {
             self.older.pop_front();
         }
     }

@@ -34,7 +34,7 @@ impl fmt::Display for DiskId {
 /// use quorate_clocks::NodeId;
 /// use quorate_raft_core::Membership;
 ///
-/// // Founders tell each other their addresses, so the first membership has none.
+/// // Initial members tell each other their addresses, so the first membership has none.
 /// let members = Membership::of_voters([1, 2].map(NodeId))?;
 /// assert!(members.contact(NodeId(1)).is_none());
 /// # Ok::<(), quorate_raft_core::MembershipError>(())

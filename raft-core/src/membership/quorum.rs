@@ -352,6 +352,7 @@ impl Part {
         }
     }
 
+    /// The sort key: members come before groups, and each kind is sorted by its first id.
     fn order(&self) -> (bool, NodeId) {
         match &self.who {
             Who::Member(member) => (false, *member),

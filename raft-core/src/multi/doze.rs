@@ -17,7 +17,7 @@ use super::packed::{PackedRaft, Stored};
 use super::peers::Peers;
 use super::support::GrantedSupport;
 use super::{NOWHERE, Place};
-use crate::marks::NO_MARK;
+use crate::marks::{HeldMark, MadeMark, NO_MARK, ProvedMark};
 use crate::progress::Progress;
 use crate::tagged::Tag;
 use crate::{Config, Heartbeat, HeartbeatReply, Index, Raft, Role, Term};
@@ -106,7 +106,7 @@ impl DozingLeader {
             tag: raft.tag_of(peer.id),
             mark: peer.marks.newest().unwrap_or(NO_MARK),
             held: peer.marks.newest().unwrap_or(NO_MARK),
-            proved: peer.marks.proved().0,
+            proved: peer.marks.proved().mark,
             next: NOWHERE,
             has_answered: peer.round >= round,
         });
@@ -159,7 +159,8 @@ impl DozingLeader {
         self.round += 1;
         let is_awaited = self.is_answered();
         if is_awaited {
-            (self.awaited, self.sent_at) = (self.round, now);
+            self.awaited = self.round;
+            self.sent_at = now;
             self.missing = self.followers.len() as u32 - self.absent.count();
         }
         for (at, follower) in self.followers.iter_mut().enumerate() {
@@ -250,8 +251,15 @@ impl DozingLeader {
                 peer.answered = peer.answered.max(self.sent_at);
                 peer.round = self.awaited;
             }
-            let held = (!is_answered).then_some((self.awaited, follower.held, self.last));
-            let proved = (follower.proved, self.last);
+            let held = (!is_answered).then_some(HeldMark {
+                round: self.awaited,
+                mark: follower.held,
+                commit: self.last,
+            });
+            let proved = ProvedMark {
+                mark: follower.proved,
+                commit: self.last,
+            };
             peer.marks.catch_up(follower.mark, held, proved);
         }
         if is_whole && !is_answered && self.support_since == 0 {
@@ -323,7 +331,7 @@ pub(super) struct DozingFollower {
     pub(super) heard: Instant,
     pub(super) used_at: Instant,
     /// Up to two marks that have not come back, oldest first, and when they were made.
-    made: [(u64, Instant); 2],
+    made: [MadeMark; 2],
     /// The member has everything that was committed at this moment. `Instant::ORIGIN` if unknown.
     current_at: Instant,
     /// The first [support round](super::support) in which this node supports the leader. `0` if the
@@ -377,7 +385,7 @@ impl DozingFollower {
             self.current_at = self.current_at.max(at);
         }
         // These marks are older than the support, so they can prove nothing new.
-        self.made = [(NO_MARK, Instant::ORIGIN); 2];
+        self.made = [MadeMark::NONE; 2];
     }
 
     /// Answers a heartbeat. Returns nothing if an awake member must handle it.
@@ -407,32 +415,34 @@ impl DozingFollower {
     /// A mark came back: the member has everything that was committed when the mark was made.
     fn redeem(&mut self, mark: u64) {
         let [older, newer] = self.made;
-        let none = (NO_MARK, Instant::ORIGIN);
-        if older.0 == mark {
-            self.current_at = older.1;
-            self.made = [newer, none];
-        } else if newer.0 == mark {
-            self.current_at = newer.1;
-            self.made = [none, none];
+        if older.mark == mark {
+            self.current_at = older.at;
+            self.made = [newer, MadeMark::NONE];
+        } else if newer.mark == mark {
+            self.current_at = newer.at;
+            self.made = [MadeMark::NONE; 2];
         }
     }
 
     fn make_mark(&mut self, random: &mut SplitMix64, now: Instant) -> u64 {
         let [older, newer] = &mut self.made;
-        let free = match (older.0, newer.0) {
+        let free = match (older.mark, newer.mark) {
             (NO_MARK, _) => older,
             (_, NO_MARK) => newer,
             // Replies are slow, and both marks are in flight. Send the newer one again.
             (_, mark) => return mark,
         };
-        *free = (random.next_u64().max(NO_MARK + 1), now);
-        free.0
+        *free = MadeMark {
+            mark: random.next_u64().max(NO_MARK + 1),
+            at: now,
+        };
+        free.mark
     }
 
     /// Rebuilds the member as if it had been awake.
     pub(super) fn unpack(self, template: &Config, now: Instant) -> Box<Raft> {
         let mut raft = self.stored.into_raft(template);
-        let made = self.made.into_iter().filter(|(mark, _)| *mark != NO_MARK);
+        let made = self.made.into_iter().filter(|made| made.mark != NO_MARK);
         let is_known = self.current_at != Instant::ORIGIN;
         let current = is_known.then_some((self.current_at, self.last));
         raft.marks.catch_up(made, current);

@@ -35,10 +35,17 @@ use crate::{
 pub struct Group<'a> {
     raft: &'a mut Raft,
     now: Instant,
-    /// If the group sleeps: when the node of the leader was last heard.
-    asleep: Option<Option<Instant>>,
+    /// `None` if the group is awake.
+    asleep: Option<Asleep>,
     has_command: bool,
     is_compacted: bool,
+}
+
+/// A sleeping group, which the first command wakes.
+#[derive(Debug)]
+struct Asleep {
+    /// When the node of the leader was last heard.
+    leader_heard: Option<Instant>,
 }
 
 impl Deref for Group<'_> {
@@ -105,12 +112,12 @@ impl MultiRaft {
     ) -> R {
         let is_asleep = matches!(self.groups.state(place), Some(State::Asleep(_)));
         let leader = raft.leader.filter(|_| is_asleep);
-        let heard = leader.and_then(|leader| self.peers.heard(leader));
+        let leader_heard = leader.and_then(|leader| self.peers.heard(leader));
         let follows = raft.role == Role::Follower;
         let mut group = Group {
             raft: &mut raft,
             now: self.now,
-            asleep: is_asleep.then_some(heard),
+            asleep: is_asleep.then_some(Asleep { leader_heard }),
             has_command: false,
             is_compacted: false,
         };
@@ -150,8 +157,8 @@ macro_rules! commands {
 impl Group<'_> {
     fn command(&mut self) -> (&mut Raft, Instant) {
         self.has_command = true;
-        if let Some(heard) = self.asleep.take() {
-            self.raft.wake(self.now, heard);
+        if let Some(asleep) = self.asleep.take() {
+            self.raft.wake(self.now, asleep.leader_heard);
         }
         (self.raft, self.now)
     }

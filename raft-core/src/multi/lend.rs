@@ -16,7 +16,8 @@ use crate::{Config, Raft};
 /// use quorate_raft_core::multi::{GroupId, MultiConfig, MultiRaft};
 /// use quorate_raft_core::{Config, Raft, Recovered, Role};
 ///
-/// let (id, now) = (NodeId(1), Instant::ORIGIN);
+/// let id = NodeId(1);
+/// let now = Instant::ORIGIN;
 /// let mut node = MultiRaft::new(MultiConfig::new(Config::joining(id)), 42, now)?;
 /// node.insert(GroupId(7), Raft::new(Config::new(id, [id]), Recovered::default(), 7, now)?, now)?;
 ///

@@ -306,7 +306,8 @@ impl MultiRaft {
                 self.stop_supporting(from);
                 self.wake_groups_shared_with(from, false);
                 let peer = self.peers.get(from, self.now);
-                (peer.heard, peer.granted) = (self.now, GrantedSupport::new());
+                peer.heard = self.now;
+                peer.granted = GrantedSupport::new();
             }
         }
         if let Some(round) = &beats.support_round {

@@ -15,11 +15,12 @@ use quorate_transport::Receipt;
 
 use crate::forward::Forwarded;
 use crate::gate::Gate;
-use crate::log::{Log, Members};
+use crate::log::{Log, Members, MembershipAt};
 use crate::marks::Marks;
 use crate::progress::{Inflights, Mode, Progress};
 use crate::propose::Proposals;
-use crate::reads::Reads;
+use crate::raft::RoleState;
+use crate::reads::{Reads, RestingReads};
 use crate::saved::{Packed, Saved};
 use crate::uncompared::Uncompared;
 use crate::{Cause, Config, HardState, Index, Membership, Position, Raft, Role};
@@ -107,7 +108,7 @@ impl Raft {
             && !self.is_halted()
             && !self.peers.iter().any(|peer| peer.has_regressed)
             && self.loading.is_none()
-            && self.reported == (self.role, self.hard_state.term, self.leader)
+            && self.reported == self.role_state()
             && (self.role != Role::Leader || self.peers.len() == self.others.len())
             && !members.is_joint()
             && members.contains(self.config.id)
@@ -253,7 +254,7 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
     }
     put_membership(&config.founders, out);
     log.members().iter().count().save(out);
-    for (index, membership) in log.members().iter() {
+    for MembershipAt { index, membership } in log.members().iter() {
         index.save(out);
         let is_founders = membership.is_identical(&config.founders);
         is_founders.save(out);
@@ -266,11 +267,11 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
     leader_heard.map(since_now).save(out);
     since_now(*no_vote_until).save(out);
     term_start.save(out);
-    let (ticket, round, confirmed_sent_at, leases_ended) = reads.rest();
-    ticket.save(out);
-    round.save(out);
-    confirmed_sent_at.map(since_now).save(out);
-    leases_ended.save(out);
+    let reads = reads.rest();
+    reads.next_ticket.save(out);
+    reads.round.save(out);
+    reads.confirmed_sent_at.map(since_now).save(out);
+    reads.leases_ended.save(out);
     since_now(*permits_until).save(out);
     forwarded.rest().unwrap_or_default().save(out);
     proposals.relayed.save(out);
@@ -286,7 +287,7 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
         difference(last, peer.matched.0).save(out);
         difference(last, peer.sent_commit.0).save(out);
         since_now(peer.answered).save(out);
-        difference(round, peer.round).save(out);
+        difference(reads.round, peer.round).save(out);
     }
     packed.0
 }
@@ -316,11 +317,12 @@ fn decode(bytes: &[u8], template: &Config) -> Raft {
     let memberships = (0..take(from)).map(|_: u64| {
         let index: Index = take(from);
         let is_founders = take(from);
-        if is_founders {
-            (index, founders.clone())
+        let membership = if is_founders {
+            founders.clone()
         } else {
-            (index, take_membership(from, &template.founders))
-        }
+            take_membership(from, &template.founders)
+        };
+        MembershipAt { index, membership }
     });
     let mut older: VecDeque<_> = memberships.collect();
     let newest = older.pop_back().unwrap_or_default();
@@ -341,16 +343,22 @@ fn decode(bytes: &[u8], template: &Config) -> Raft {
         Role::Follower
     };
     raft.leader = Some(leader);
-    raft.reported = (raft.role, hard_state.term, raft.leader);
+    raft.reported = RoleState {
+        role: raft.role,
+        term: hard_state.term,
+        leader: raft.leader,
+    };
     raft.election_at = now;
     raft.leader_heard = take::<Option<u64>>(from).map(since_now);
     raft.no_vote_until = since_now(take(from));
     raft.term_start = take(from);
-    let ticket = take(from);
-    let round = take(from);
-    let confirmed_sent_at = take::<Option<u64>>(from).map(since_now);
-    let leases_ended = take(from);
-    raft.reads = Reads::resume(config, (ticket, round, confirmed_sent_at, leases_ended));
+    let reads = RestingReads {
+        next_ticket: take(from),
+        round: take(from),
+        confirmed_sent_at: take::<Option<u64>>(from).map(since_now),
+        leases_ended: take(from),
+    };
+    raft.reads = Reads::resume(config, reads);
     raft.permits_until = since_now(take(from));
     raft.forwarded = Forwarded::resume(take(from));
     raft.proposals = Proposals::resume(raft.leadership_start(), take(from));
@@ -370,7 +378,7 @@ fn decode(bytes: &[u8], template: &Config) -> Raft {
             matched,
             sent_commit: Index(add_difference(last, take(from))),
             answered: since_now(take(from)),
-            round: add_difference(round, take(from)),
+            round: add_difference(reads.round, take(from)),
             ..Progress::new(id, matched.next(), now)
         }
     });

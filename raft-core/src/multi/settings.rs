@@ -93,7 +93,7 @@ pub enum MultiEvent {
     /// A node sent a message for a group that does not exist here and was not removed.
     ///
     /// If this node should be a member, [create](super::MultiRaft::create) the group, usually with
-    /// [no founders](crate::Membership::default). The other node sends the message again.
+    /// [no initial members](crate::Membership::default). The other node sends the message again.
     Unknown { group: GroupId, from: NodeId },
 }
 

@@ -280,7 +280,9 @@ impl GrantedSupport {
 
     /// Answers a round. The caller has made its changes.
     pub(super) fn answer(&mut self, round: &SupportRound, now: Instant) -> SupportReply {
-        (self.seen, self.accepted, self.heard) = (round.round, round.round, now);
+        self.seen = round.round;
+        self.accepted = round.round;
+        self.heard = now;
         let proved = self
             .answered
             .iter()

@@ -332,7 +332,9 @@ fn put_reply(beat: &GroupReply, last: &mut Last, out: &mut impl Out) {
     if has_mark {
         out.fixed(mark);
     }
-    (last.group, last.term, last.round) = (beat.group.0, term.0, round);
+    last.group = beat.group.0;
+    last.term = term.0;
+    last.round = round;
 }
 
 fn take_reply(from: &mut Reader<'_>, last: &mut Last) -> Result<GroupReply, WireError> {
@@ -371,7 +373,8 @@ fn put_support_round(support: &SupportRound, out: &mut impl Out) {
         out.number(difference(round, change.round));
         out.number(difference(last.group, change.group.0));
         out.number(difference(last.term, change.term.0));
-        (last.group, last.term) = (change.group.0, change.term.0);
+        last.group = change.group.0;
+        last.term = change.term.0;
     }
 }
 

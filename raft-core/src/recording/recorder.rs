@@ -193,25 +193,32 @@ impl RecordedRaft {
         handle_written(receipt: Receipt) -> (), Call::Written(receipt);
         handle_unreachable(to: NodeId) -> (), Call::Unreachable(to);
         propose(command: Bytes) -> Result<Position, ProposeError>, Call::Propose(command.clone());
-        propose_anywhere(command: Bytes) -> Result<ProposeTicket, ProposeError>, Call::ProposeAnywhere(command.clone());
+        propose_anywhere(command: Bytes) -> Result<ProposeTicket, ProposeError>,
+            Call::ProposeAnywhere(command.clone());
         read() -> Result<ReadTicket, ReadError>, Call::Read;
         read_anywhere() -> Result<ReadTicket, ReadError>, Call::ReadAnywhere;
         lease_read() -> Result<LeasePermit, ReadError>, Call::LeaseRead;
-        provide_entries(from: Index, entries: Entries) -> (), Call::ProvideEntries(from, entries.clone());
-        provide_snapshot(to: NodeId, snapshot: Option<Snapshot>) -> (), Call::ProvideSnapshot(to, snapshot.clone());
-        change_membership(change: &MembershipChange) -> Result<Position, ChangeError>, Call::ChangeMembership(change.clone());
+        provide_entries(from: Index, entries: Entries) -> (),
+            Call::ProvideEntries(from, entries.clone());
+        provide_snapshot(to: NodeId, snapshot: Option<Snapshot>) -> (),
+            Call::ProvideSnapshot(to, snapshot.clone());
+        change_membership(change: &MembershipChange) -> Result<Position, ChangeError>,
+            Call::ChangeMembership(change.clone());
         leave_joint() -> Result<Position, ChangeError>, Call::LeaveJoint;
-        force_membership(membership: Membership) -> Result<Position, ChangeError>, Call::ForceMembership(membership.clone());
+        force_membership(membership: Membership) -> Result<Position, ChangeError>,
+            Call::ForceMembership(membership.clone());
         transfer_leadership(to: NodeId) -> Result<(), TransferError>, Call::TransferLeadership(to);
         campaign() -> Result<(), TransferError>, Call::Campaign;
         forget_leader() -> bool, Call::ForgetLeader;
-        install_snapshot(snapshot: Snapshot) -> Result<(), InstallError>, Call::InstallSnapshot(snapshot.clone());
+        install_snapshot(snapshot: Snapshot) -> Result<(), InstallError>,
+            Call::InstallSnapshot(snapshot.clone());
         set_zones(zones: BTreeMap<NodeId, u32>) -> (), Call::SetZones(zones.clone());
         set_founding(founding: crate::Founding) -> (), Call::SetFounding(founding);
         remembered(number: u64) -> (), Call::Remembered(number);
         handle_unsupported(peer: NodeId) -> (), Call::Unsupported(peer);
         handle_full(to: NodeId) -> (), Call::Full(to);
-        recover(lost: Option<Vec<NodeId>>, command: Option<Bytes>) -> Result<(), RecoverError>, Call::Recover(lost.clone(), command.clone());
+        recover(lost: Option<Vec<NodeId>>, command: Option<Bytes>) -> Result<(), RecoverError>,
+            Call::Recover(lost.clone(), command.clone());
     }
 
     /// [`Raft::compact`], recorded.

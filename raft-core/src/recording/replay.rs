@@ -171,9 +171,9 @@ impl Recording {
         let mut differs_at = None;
         let mut calls = self.calls.clone();
         while calls.has_remaining()
-            && let Ok((call, made)) = take_call(&mut calls)
+            && let Ok((call, stamp)) = take_call(&mut calls)
         {
-            if let Some((since, vitals)) = made {
+            if let Some(Stamp { since, vitals }) = stamp {
                 now = Instant::from_nanos(add_difference(now.as_nanos(), since));
                 folded = raft.fold_vitals(folded);
                 if folded as u8 != vitals {
@@ -201,9 +201,16 @@ impl Recording {
     }
 }
 
-/// Takes a call. Unless it is a poll, also the time since the last call, and the checksum of the
-/// state before it.
-fn take_call(calls: &mut Bytes) -> Result<(Call, Option<(u64, u8)>), WireError> {
+/// When a call was made, and in which state.
+struct Stamp {
+    /// The encoded time since the last call.
+    since: u64,
+    /// The checksum of the state before the call.
+    vitals: u8,
+}
+
+/// Takes a call and its stamp. A poll has no stamp.
+fn take_call(calls: &mut Bytes) -> Result<(Call, Option<Stamp>), WireError> {
     let call = Call::load(calls)?;
     if call.is_poll() {
         return Ok((call, None));
@@ -212,5 +219,6 @@ fn take_call(calls: &mut Bytes) -> Result<(Call, Option<(u64, u8)>), WireError> 
     let since = take_varint(&mut reader)?;
     let taken = reader.position();
     calls.advance(taken);
-    Ok((call, Some((since, u8::load(calls)?))))
+    let vitals = u8::load(calls)?;
+    Ok((call, Some(Stamp { since, vitals })))
 }

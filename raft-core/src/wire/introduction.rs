@@ -9,7 +9,7 @@
 //! | the sender's addresses, for members and for clients | length 1 and text each |
 //! | with flag 4, the receiver's disk | 16 |
 //! | with flag 8, the leader and its address | 8, length 1 and text |
-//! | with flag 64, further flags: 1 has a cluster, 2 its id is not committed, 4 records the receiver's disk, 8 a quorum has confirmed, 16 uses tags, 32 backs a founder, 64 has the charter | 1 |
+//! | with flag 64, further flags: 1 has a cluster, 2 its id is not committed, 4 records the receiver's disk, 8 a quorum has confirmed, 16 uses tags, 32 backs an initial member, 64 has the charter | 1 |
 //! | with flag 64, the question and the answer | 8, 8 |
 //! | with further flag 1, the cluster | as in a membership |
 //! | with further flag 4, the recorded disk | 16 |

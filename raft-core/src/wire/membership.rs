@@ -5,7 +5,7 @@
 //! | flags: 1 joint, 2 the leader leaves the joint membership on its own, 4 records, 8 the id of the cluster (only with 4) | 1 |
 //! | the voters, and the outgoing voters of a joint membership | one set each |
 //! | the learners, and the witnesses | one list each: count 4, then 8 for each member |
-//! | with flag 4, the disks and addresses | count 4, then for each member: id 8, flags 1 (1 has a disk, 2 joined after the founding), disk 16, two addresses with length 1 and text each |
+//! | with flag 4, the disks and addresses | count 4, then for each member: id 8, flags 1 (1 has a disk, 2 joined after the bootstrap), disk 16, two addresses with length 1 and text each |
 //! | with flag 4, the removed members, the last one at the end, and then the read replicas in ascending order | count 4, then 8 for each |
 //! | with flag 8, the cluster | its id 16, the number of recoveries 4, a flag 1, and with that flag the id before the last recovery 16 |
 //!

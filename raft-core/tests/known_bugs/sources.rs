@@ -16,7 +16,8 @@ fn every_test_names_its_source() {
             has_source |= line.starts_with("/// Source: ");
             if line == "#[test]" {
                 assert!(has_source, "{}:{number} has no source", path.display());
-                (has_source, tests) = (false, tests + 1);
+                has_source = false;
+                tests += 1;
             }
         }
     }

@@ -450,7 +450,8 @@ fn dozing_groups_have_leases_and_miss_a_dead_leader() {
         assert_eq!(mesh.counters(), {
             let mut after = before;
             for (after, now) in after.iter_mut().zip(mesh.counters()) {
-                (after.parcels, after.beats) = (now.parcels, now.beats);
+                after.parcels = now.parcels;
+                after.beats = now.beats;
             }
             after
         });

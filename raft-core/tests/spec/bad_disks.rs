@@ -29,7 +29,8 @@ fn work(cluster: &mut Cluster, periods: [u32; 3], beats: u32) -> Option<Duration
                 let node = cluster.node(id.into());
                 let later = node.unsynced.split_off(*begun);
                 node.sync(now);
-                (*begun, node.unsynced) = (later.len(), later);
+                *begun = later.len();
+                node.unsynced = later;
             }
         }
         if cluster.leaders().iter().any(|id| *id != first) {

@@ -36,7 +36,8 @@ fn a_replaced_disk_makes_no_majority_after_all_have_restarted() {
         // committed.
         replace(&mut cluster, member);
         let old = replace(&mut cluster, member);
-        (cluster.old, cluster.old_version) = (vec![member], version);
+        cluster.old = vec![member];
+        cluster.old_version = version;
         (1..=3).for_each(|id| cluster.restart(id));
         cluster.boot(member, old);
         let [first, second] = others(member);

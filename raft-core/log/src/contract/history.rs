@@ -87,7 +87,8 @@ impl History {
         }
         let from = content.purged.0 + 1;
         let from = from + random.below(content.last().index.0.saturating_sub(from) + 2);
-        let (from, to) = (Index(from), Index(from + random.below(10)));
+        let to = Index(from + random.below(10));
+        let from = Index(from);
         let max_bytes = random.index(1_000);
         let is_wanted = |entry: &&Entry| (from..=to).contains(&entry.position.index);
         let expected: Vec<_> = content.entries.iter().filter(is_wanted).cloned().collect();

@@ -206,7 +206,8 @@ impl Shared {
                         .sum::<u64>(),
                     "a copy must have every entry of its spans"
                 );
-                (copy.entries, copy.is_copy) = (entries.into(), true);
+                copy.entries = entries.into();
+                copy.is_copy = true;
             }
         }
         Ok(copy)

@@ -74,7 +74,8 @@ impl Content {
             self.metadata = Bytes::copy_from_slice(metadata);
         }
         if frame.snapshot.is_some() {
-            (self.snapshot, self.snapshot_bytes) = (Some(place), bytes);
+            self.snapshot = Some(place);
+            self.snapshot_bytes = bytes;
         }
         if frame.replaces {
             self.spans.clear();

@@ -392,7 +392,8 @@ fn a_power_failure_hides_no_damage_after_a_vote_or_tending_or_a_stop() {
 #[test]
 fn the_files_have_these_bytes_and_one_copy_of_the_end_is_enough() {
     let disk = filled(true);
-    let copy = b"QRTEND\r\n\x01\0\0\0\x41\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x3c\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\xae\x43\x4b\x21";
+    let copy = b"QRTEND\r\n\x01\0\0\0\x41\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\
+        \x3c\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\xae\x43\x4b\x21";
     assert_eq!(disk.bytes("end"), copy.repeat(2));
     for byte in [0, 20, 47, 48, 95] {
         disk.damage("end", |bytes| bytes[byte] ^= 1);

@@ -36,7 +36,10 @@ pub(super) enum Chunk {
 pub struct Download<'a> {
     admin: &'a Admin,
     /// The member's address, and the key that the backup has there.
-    source: (String, u64),
+    /// The member that has the backup.
+    address: String,
+    /// Identifies the backup on that member.
+    key: u64,
     received: u64,
 }
 
@@ -44,12 +47,13 @@ pub struct Download<'a> {
 impl Admin {
     /// Begins a current backup.
     pub async fn download(&self) -> Result<Download<'_>, Error> {
-        Ok(self.download_from(self.retry(Ask::Backup).await?))
+        Ok(self.download_from(self.retry_with_sender(Ask::Backup).await?))
     }
 
     /// Begins a backup at the first member that answers, even if it is marked as diverged.
     pub async fn download_forced(&self, is_current: bool) -> Result<Download<'_>, Error> {
-        Ok(self.download_from(self.retry(Ask::ForcedBackup { is_current }).await?))
+        let ask = Ask::ForcedBackup { is_current };
+        Ok(self.download_from(self.retry_with_sender(ask).await?))
     }
 
     /// Begins a backup of the newest state that a member has, an unmarked one if possible. Needs no
@@ -73,10 +77,11 @@ impl Admin {
         Ok(self.download_from((address, key?)))
     }
 
-    const fn download_from(&self, source: (String, u64)) -> Download<'_> {
+    fn download_from(&self, (address, key): (String, u64)) -> Download<'_> {
         Download {
             admin: self,
-            source,
+            address,
+            key,
             received: 0,
         }
     }
@@ -91,7 +96,7 @@ impl Download<'_> {
     /// The next bytes of the file, unchecked. `None` at its end.
     pub async fn chunk(&mut self) -> Result<Option<Bytes>, Error> {
         let link = &self.admin.link;
-        let (address, key) = &self.source;
+        let Self { address, key, .. } = self;
         let mut heard_at = link.env.now();
         let mut wait = MAX_RTT;
         let why = loop {

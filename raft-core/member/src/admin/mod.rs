@@ -115,7 +115,7 @@ impl Admin {
 
     /// The report of the first member that answers. Needs no majority.
     pub async fn status(&self) -> Result<Report, Error> {
-        Ok(self.retry(Ask::Status).await?.1)
+        self.retry(Ask::Status).await
     }
 
     /// Asks the member at `address` once, for at most 2 s. It may belong to another cluster with
@@ -134,8 +134,7 @@ impl Admin {
         remove: Option<NodeId>,
     ) -> Result<(), Error> {
         let add = add.map(|(id, address)| (id, address.to_owned()));
-        let (_, ()) = self.retry(Ask::Change { add, remove }).await?;
-        Ok(())
+        self.retry(Ask::Change { add, remove }).await
     }
 
     /// Makes a read replica a voter, like [`Roster::promote`](crate::Roster::promote).
@@ -150,18 +149,18 @@ impl Admin {
 
     /// Makes a member a read replica, like [`Roster::demote`](crate::Roster::demote).
     pub async fn demote(&self, id: NodeId) -> Result<(), Error> {
-        self.retry(Ask::Demote(id)).await.map(|it| it.1)
+        self.retry(Ask::Demote(id)).await
     }
 
     /// Hands over the leadership, like [`Roster::transfer`](crate::Roster::transfer).
     pub async fn transfer(&self, to: Option<NodeId>) -> Result<NodeId, Error> {
-        let (_, from) = self.retry(Ask::Leader).await?;
-        Ok(self.retry(Ask::Transfer { from, to }).await?.1)
+        let from = self.retry(Ask::Leader).await?;
+        self.retry(Ask::Transfer { from, to }).await
     }
 
     /// Returns the members whose state differs, like [`Member::verify`](crate::Member::verify).
     pub async fn verify(&self) -> Result<Vec<NodeId>, Error> {
-        Ok(self.retry(Ask::Verify).await?.1)
+        self.retry(Ask::Verify).await
     }
 
     /// Removes the mark of a member, like
@@ -171,12 +170,12 @@ impl Admin {
         if report.members.iter().all(|seat| seat.id != id) {
             return Err(Error::Refused(format!("{id} is not a member")));
         }
-        self.retry(Ask::ClearDiverged(id)).await.map(|it| it.1)
+        self.retry(Ask::ClearDiverged(id)).await
     }
 
     /// Like [`Member::upgrade_encoding`](crate::Member::upgrade_encoding).
     pub async fn upgrade_encoding(&self) -> Result<(), Error> {
-        self.retry(Ask::UpgradeEncoding).await.map(|it| it.1)
+        self.retry(Ask::UpgradeEncoding).await
     }
 
     /// Saves a backup on this machine, like [`Member::backup`](crate::Member::backup). Once it has
@@ -202,7 +201,7 @@ impl Admin {
         &self,
         lost: Option<&[NodeId]>,
     ) -> Result<RecoveryPlan, Error> {
-        let (address, report) = self.retry(Ask::Status).await?;
+        let (address, report) = self.retry_with_sender(Ask::Status).await?;
         let (mut survey, of_member) = self.surveys(&address, report).await;
         survey
             .found
@@ -251,8 +250,14 @@ impl Admin {
         (own, of_member.ok())
     }
 
-    /// Repeats a request at each member in turn. Returns the answer, and its sender's address.
-    async fn retry<R: DeserializeOwned>(&self, ask: Ask) -> Result<(String, R), Error> {
+    /// Repeats a request at each member in turn, and returns the first answer.
+    async fn retry<R: DeserializeOwned>(&self, ask: Ask) -> Result<R, Error> {
+        let (_sender, answer) = self.retry_with_sender(ask).await?;
+        Ok(answer)
+    }
+
+    /// Like [`retry`](Self::retry), but also returns the address of the member that answered.
+    async fn retry_with_sender<R: DeserializeOwned>(&self, ask: Ask) -> Result<(String, R), Error> {
         let env = &self.link.env;
         let timeout = self.link.timeout;
         let deadline = env.now().saturating_add(timeout);

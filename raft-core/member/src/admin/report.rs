@@ -31,7 +31,8 @@ pub struct Report {
     pub paused_by: Option<NodeId>,
     /// The part that hangs or is too slow: `disk` or `state machine`.
     pub stall: Option<String>,
-    /// Whether all syncs of its log are [slow](crate::NodeStatus::slow_sync). The member still works.
+    /// Whether all syncs of its log are [slow](crate::NodeStatus::slow_sync). The member still
+    /// works.
     #[serde(default)]
     pub has_slow_disk: bool,
     /// Whether the member waits for entries that its disk has lost.

@@ -213,7 +213,8 @@ async fn report(local: &Local) -> Result<Report, Error> {
     report.program_version = local.program.version;
     report.hold_version = local.settings.hold_version;
     if let Ok(Ok((version, encoding, applied))) = state {
-        (report.state_version, report.encoding) = (Some(version), Some(encoding));
+        report.state_version = Some(version);
+        report.encoding = Some(encoding);
         // A state on disk can be ahead of its repaired log.
         report.applied = report.applied.max(applied);
     }

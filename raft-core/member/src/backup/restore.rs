@@ -4,6 +4,7 @@ use quorate_raft_node::{StateMachine, StoreError};
 
 use super::Scratch;
 pub(crate) use super::format::Saved;
+use crate::agreement::Window;
 use crate::notes::NoteLog;
 use crate::replica::{Replica, open};
 use crate::settings::RAISE_VERSION;
@@ -99,7 +100,7 @@ impl Saved {
         })?;
         replica.control.restore(token);
         // All members begin here, so they can compare their first responses.
-        replica.hashes.restore(Some((0, 0)));
+        replica.hashes.restore(Some(Window::default()));
         // The next note replaces all others, and has the new control state.
         replica.notes = NoteLog::default();
         // The state may contain indexes of the log as ids.

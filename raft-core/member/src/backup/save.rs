@@ -121,6 +121,9 @@ fn keep_copy(beside: &Scratch, path: &Path, index: Index) -> io::Result<()> {
     }
     drop(copy);
     files.rename(&unfinished.path, &kept)?;
-    tracing::warn!(kept = %kept.display(), "the cluster is behind its last backup, so that one is kept");
+    tracing::warn!(
+        kept = %kept.display(),
+        "the cluster is behind its last backup, so that one is kept"
+    );
     files.sync_directory(&path.with_file_name(""))
 }

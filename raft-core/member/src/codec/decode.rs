@@ -320,7 +320,8 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
             && name.len() == usize::from(marker & 31)
             && let Some(rest) = rest.strip_prefix(name.as_bytes())
         {
-            (self.fields, self.rest) = (fields, rest);
+            self.fields = fields;
+            self.rest = rest;
             return visitor.visit_borrowed_str(name);
         }
         self.deserialize_any(visitor)

@@ -38,8 +38,8 @@ pub(super) fn walk_and_fingerprint(
         sees_types: true,
         ..Hasher::default()
     };
-    let mut both = Both(sink, hasher);
-    walk(&mut both, value).map(|()| both.1.state)
+    let mut both = Both { sink, hasher };
+    walk(&mut both, value).map(|()| both.hasher.state)
 }
 
 fn trace(value: &impl Serialize) -> Result<Trace, String> {
@@ -208,49 +208,55 @@ impl Sink for Hasher<'_> {
 }
 
 /// Passes each call to a sink and to a hasher.
-struct Both<'a, S>(&'a mut S, Hasher<'static>);
+struct Both<'a, S> {
+    sink: &'a mut S,
+    hasher: Hasher<'static>,
+}
 
 impl<S: Sink> Sink for Both<'_, S> {
     type Open = (S::Open, Open);
 
     #[inline]
     fn type_name(&mut self, name: Name) {
-        self.0.type_name(name);
-        self.1.type_name(name);
+        self.sink.type_name(name);
+        self.hasher.type_name(name);
     }
 
     #[inline]
     fn plain(&mut self, value: Plain<'_>) -> Done {
-        self.0.plain(value)?;
-        self.1.plain(value)
+        self.sink.plain(value)?;
+        self.hasher.plain(value)
     }
 
     #[inline]
     fn variant(&mut self, name: Name) -> Done {
-        self.0.variant(name)?;
-        self.1.variant(name)
+        self.sink.variant(name)?;
+        self.hasher.variant(name)
     }
 
     #[inline]
     fn field(&mut self, name: Name) -> Done {
-        self.0.field(name)?;
-        self.1.field(name)
+        self.sink.field(name)?;
+        self.hasher.field(name)
     }
 
     #[inline]
     fn open(&mut self, shape: Shape, length: usize) -> Done<Self::Open> {
-        Ok((self.0.open(shape, length)?, self.1.open(shape, length)?))
+        Ok((
+            self.sink.open(shape, length)?,
+            self.hasher.open(shape, length)?,
+        ))
     }
 
     #[inline]
-    fn end_part(&mut self, open: &mut Self::Open) -> Done {
-        self.0.end_part(&mut open.0)?;
-        self.1.end_part(&mut open.1)
+    fn end_part(&mut self, (in_sink, in_hasher): &mut Self::Open) -> Done {
+        self.sink.end_part(in_sink)?;
+        self.hasher.end_part(in_hasher)
     }
 
     #[inline]
-    fn close(&mut self, open: Self::Open) -> Done {
-        self.0.close(open.0)?;
-        self.1.close(open.1)
+    fn close(&mut self, (in_sink, in_hasher): Self::Open) -> Done {
+        self.sink.close(in_sink)?;
+        self.hasher.close(in_hasher)
     }
 }

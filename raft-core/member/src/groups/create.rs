@@ -286,7 +286,12 @@ impl<A: Stored> Table<A> {
                 Err(error) => Err(error),
             };
             if let Err(error) = added {
-                tracing::warn!(group = group.id.0, host = host.0, %error, "a host has not joined a new group yet");
+                tracing::warn!(
+                    group = group.id.0,
+                    host = host.0,
+                    %error,
+                    "a host has not joined a new group yet"
+                );
                 waits(format!("{host} has not joined: {error}"));
                 is_complete = false;
             }

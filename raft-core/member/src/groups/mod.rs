@@ -120,11 +120,6 @@ impl<A: Stored> Groups<A> {
         }
     }
 
-    /// The id of this host. It is also that of its member in each group.
-    pub fn id(&self) -> NodeId {
-        self.table.host.id()
-    }
-
     /// Creates a group on `hosts`, with `first` as its state. Call it on the first of `hosts`. The
     /// others must run, and be in this host's [`Settings::founders`]. The call returns when all of
     /// them have the state and vote.
@@ -156,6 +151,11 @@ impl<A: Stored> Groups<A> {
     /// This host's member of a group, if it runs.
     pub fn get(&self, id: GroupId) -> Option<Member<A>> {
         self.table.member(id).ok()
+    }
+
+    /// The id of this host. It is also that of its member in each group.
+    pub fn id(&self) -> NodeId {
+        self.table.host.id()
     }
 
     /// The groups of which this host has a copy, sorted by id. This includes copies that have

@@ -240,7 +240,11 @@ impl<A: Stored> Table<A> {
                 if self.is_left_behind(&group, &mut silent).await
                     && let Err(error) = self.delete(&group).await
                 {
-                    tracing::warn!(group = group.id.0, %error, "cannot delete the copy of a removed member");
+                    tracing::warn!(
+                        group = group.id.0,
+                        %error,
+                        "cannot delete the copy of a removed member"
+                    );
                 }
             }
             self.find_losses().await;
@@ -263,7 +267,8 @@ impl<A: Stored> Table<A> {
             if takes_part && !status.stopped || is_awaited() {
                 return false;
             }
-            (addresses, cluster) = (member.addresses(raft), raft.cluster.map(|id| id.0));
+            addresses = member.addresses(raft);
+            cluster = raft.cluster.map(|id| id.0);
         }
         addresses.extend(self.settings.founders.values().cloned());
         let mut listed = BTreeSet::from([self.options.address.clone()]);

@@ -44,7 +44,8 @@ mod tests {
 
     #[test]
     fn a_record_has_these_bytes() {
-        let bytes = b"\x01\x83\xa4host\x01\xa5birth\x82\xa6random\x07\xa5hosts\x92\x01\x02\xabis_creating\xc3";
+        let bytes = b"\x01\x83\xa4host\x01\xa5birth\x82\xa6random\x07\
+            \xa5hosts\x92\x01\x02\xabis_creating\xc3";
         let random = 7;
         let hosts = vec![NodeId(1), NodeId(2)];
         let mut record = Record {

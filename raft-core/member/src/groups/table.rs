@@ -230,7 +230,10 @@ impl<A: Stored> Table<A> {
                 biased;
                 end = member.end() => end,
                 // On the heap only while it runs, so that an idle group stays small.
-                end = async { Box::pin(self.complete(&group, member)).await; pending().await } => end,
+                end = async {
+                    Box::pin(self.complete(&group, member)).await;
+                    pending().await
+                } => end,
             },
             Err(error) => error.clone(),
         };

@@ -79,7 +79,8 @@ pub enum NotReady {
     #[error("node {} leads, but has not answered this node", .0.0)]
     Unanswered(NodeId),
     #[error(
-        "this node has applied {} of at least {} committed entries of the log, and did not catch up within {} ms",
+        "this node has applied {} of at least {} committed entries of the log, and did not catch \
+         up within {} ms",
         applied.0, commit.0, limit.as_millis()
     )]
     Behind {
@@ -124,7 +125,10 @@ pub async fn removed(node: &dyn Handle) {
 pub(super) fn is_removed(node: &NodeStatus) -> bool {
     let raft = &node.raft;
     // While a node catches up, it also sees the removal of an earlier member with its id.
-    let is_earlier = matches!(node.disk, Some((_, DiskState::Admitted { since })) if raft.membership_index < since);
+    let is_earlier = match node.disk {
+        Some((_, DiskState::Admitted { since })) => raft.membership_index < since,
+        _ => false,
+    };
     raft.membership.removed().contains(&raft.id)
         && raft.membership_index <= raft.commit
         && !is_earlier
@@ -142,7 +146,8 @@ pub async fn hand_over(node: &dyn Handle) {
         ) => {}
         Err(error) => tracing::warn!(
             %error,
-            "cannot transfer the leadership. Writes wait until the other nodes have elected a leader"
+            "cannot transfer the leadership. Writes wait until the other nodes have elected a \
+             leader"
         ),
     }
 }

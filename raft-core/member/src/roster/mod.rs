@@ -244,8 +244,8 @@ impl Roster {
         }
     }
 
-    /// Makes a [read replica](crate::Settings::read_replica) a voter, when it has caught up. This is
-    /// [`change`](Self::change) with the member's recorded address.
+    /// Makes a [read replica](crate::Settings::read_replica) a voter, when it has caught up. This
+    /// is [`change`](Self::change) with the member's recorded address.
     pub async fn promote(&self, id: NodeId) -> Result<(), Error> {
         let address = |raft: Status| Some(raft.membership.contact(id)?.address.clone());
         let mut recorded = address(self.status().raft);
@@ -288,7 +288,7 @@ impl Roster {
 
     /// Waits for `stop`, such as `tokio::signal::ctrl_c()`, and then [shuts down](Self::shutdown).
     ///
-    /// Returns earlier if the member ends: with [`Error::Removed`], with [`Error::Fault`], with
+    /// Returns earlier if the member stops: with [`Error::Removed`], with [`Error::Fault`], with
     /// [`Error::Start`] if the cluster refuses its join, or with `Ok` after a shutdown through
     /// another handle.
     pub async fn run_until(&self, stop: impl Future) -> Result<(), Error> {

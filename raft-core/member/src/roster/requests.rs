@@ -303,7 +303,10 @@ impl Roster {
     fn too_old(&self, raft: &Status, id: NodeId) -> Option<Obstacle> {
         let needed = self.needed_version.load(Ordering::Relaxed);
         let told = self.status().state_versions;
-        let fits = needed <= 1 || told.iter().any(|told| told.0 == id && told.1 >= needed);
+        let fits = needed <= 1
+            || told
+                .iter()
+                .any(|&(member, version)| member == id && version >= needed);
         let is_checked = self.link.group.is_none() && raft.membership.is_learner(id);
         (is_checked && !fits).then_some(Obstacle::TooOld { id, needed })
     }

@@ -37,25 +37,35 @@ pub enum Obstacle {
     #[error("node {} is not a member", .0.0)]
     NotAdded(NodeId),
     #[error(
-        "node {id} is a member already, on another disk. Use another id. If node {id} has lost data, empty its directory, and set `replaces` to {id}",
+        "node {id} is a member already, on another disk. Use another id. If node {id} has lost \
+         data, empty its directory, and set `replaces` to {id}",
         id = .0.0
     )]
     Taken(NodeId),
     #[error("node {} is a member already, at {address}. Use another id", id.0)]
     OtherAddress { id: NodeId, address: String },
-    #[error("node {} still answers on its old disk. Stop it before you replace it, or use another id", .0.0)]
+    #[error(
+        "node {} still answers on its old disk. Stop it before you replace it, or use another id",
+        .0.0
+    )]
     Answers(NodeId),
     #[error(
-        "node {} votes already, so it cannot take the place of node {old}. Name a new member. To have one voter less, remove node {old}",
+        "node {} votes already, so it cannot take the place of node {old}. Name a new member. To \
+         have one voter less, remove node {old}",
         id.0, old = old.0
     )]
     BothVote { id: NodeId, old: NodeId },
-    #[error("node {} has not announced `App::VERSION` {needed}, which the cluster has reached. {}", id.0, RAISE_VERSION)]
+    #[error(
+        "node {} has not announced `App::VERSION` {needed}, which the cluster has reached. {}",
+        id.0,
+        RAISE_VERSION
+    )]
     TooOld { id: NodeId, needed: u32 },
     #[error("node {} is the only voter. Add another member first", .0.0)]
     OnlyVoter(NodeId),
     #[error(
-        "without node {}, the cluster would stop, because these voters do not answer: {}. Start or remove them first",
+        "without node {}, the cluster would stop, because these voters do not answer: {}. Start \
+         or remove them first",
         id.0, numbers(silent)
     )]
     WouldStop { id: NodeId, silent: Vec<NodeId> },
@@ -70,7 +80,8 @@ pub enum Obstacle {
         answers: bool,
     },
     #[error(
-        "node {} is a voter, so it cannot join as a read replica. Start it as a voter, and demote it",
+        "node {} is a voter, so it cannot join as a read replica. Start it as a voter, and demote \
+         it",
         .0.0
     )]
     IsVoter(NodeId),
@@ -80,7 +91,8 @@ pub enum Obstacle {
     )]
     OldRelease(NodeId),
     #[error(
-        "read replicas need the same support on all members, and node {} has not told its release: {why}",
+        "read replicas need the same support on all members, and node {} has not told its \
+         release: {why}",
         id.0
     )]
     UnknownRelease { id: NodeId, why: String },

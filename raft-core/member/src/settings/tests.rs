@@ -38,9 +38,12 @@ fn each_variable_sets_its_field() {
     all.join = vec!["a:1".into(), "b:2".into()];
     all.replaces = Some(NodeId(3));
     all.advertise = Some("d:4".into());
-    (all.founding, all.replaces_itself) = (Founding::All, true);
-    (all.insecure_admin, all.hold_version) = (true, Some(2));
-    (all.restore, all.restore_after) = (Some("/backup".into()), Some(9));
+    all.founding = Founding::All;
+    all.replaces_itself = true;
+    all.insecure_admin = true;
+    all.hold_version = Some(2);
+    all.restore = Some("/backup".into());
+    all.restore_after = Some(9);
     all.cluster = "bank".into();
     all.verify_every = Some(Duration::from_secs(1_800));
     all.tls = Some(TlsOptions {

@@ -154,7 +154,7 @@ impl Settings {
 }
 
 /// The program's state and version, and where a first state can come from.
-pub(super) struct First {
+pub(crate) struct First {
     pub(super) version: u32,
     is_in_memory: bool,
     value: Option<Replica>,
@@ -164,7 +164,7 @@ pub(super) struct First {
 type Load = dyn FnMut(&Saved, &Scratch, &Handles) -> Result<Replica, StoreError> + Send;
 
 impl First {
-    pub(super) fn of<A: Stored>(value: Option<A>) -> Self {
+    pub(crate) fn of<A: Stored>(value: Option<A>) -> Self {
         Self {
             version: A::VERSION,
             is_in_memory: A::IN_MEMORY.is_some(),

@@ -46,7 +46,8 @@ impl Disk {
         let bytes = |control: &ControlState| codec::write_own(Vec::new(), control);
         assert_eq!(bytes(&control), bytes(&self.ledger.control));
         assert_eq!(notes.applied, self.notes.applied);
-        (self.notes, self.ledger.control) = (notes, control);
+        self.notes = notes;
+        self.ledger.control = control;
     }
 }
 
@@ -107,7 +108,7 @@ fn missing_or_reordered_notes_are_an_error_that_names_the_rule() {
 #[test]
 fn only_the_window_of_the_last_note_counts() {
     let mut disk = Disk::new();
-    for window in [Some((1, 7)), Some((1, 8)), None] {
+    for window in [Some((1, 7).into()), Some((1, 8).into()), None] {
         disk.notes.window = window;
         disk.apply(&Entry::Open { key: 1 });
         disk.restart();

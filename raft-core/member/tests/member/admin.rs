@@ -176,7 +176,8 @@ async fn a_backup_survives_lost_chunks_and_notices_damaged_ones() {
 
     let new = Cluster::of(1);
     let mut settings = new.settings(1);
-    (settings.restore, settings.cluster) = (Some(file), "new".to_owned());
+    settings.restore = Some(file);
+    settings.cluster = "new".to_owned();
     let restored = Member::<Text>::start(settings).await.unwrap();
     let bytes = restored.read(ReadLevel::Linearizable, |text, _| text.0.len());
     assert_eq!(bytes.await.unwrap(), 17_500_000);

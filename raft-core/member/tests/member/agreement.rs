@@ -105,7 +105,8 @@ async fn hash_orders_restarts_snapshots_and_unequal_settings_raise_no_alarm() {
     let start = async |id: u64| -> Even {
         let mut settings = cluster.settings(id);
         settings.tune(move |options| {
-            (options.snapshot_every, options.keep_entries) = (70 + 30 * id, 10);
+            options.snapshot_every = 70 + 30 * id;
+            options.keep_entries = 10;
             options.digest_every = [100, 50, 200][id as usize - 1];
         });
         Member::start(settings).await.unwrap()

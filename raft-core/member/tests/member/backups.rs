@@ -98,7 +98,8 @@ impl Cluster {
 
     fn restoring(&self, id: u64, name: &str) -> Settings {
         let mut settings = self.settings(id);
-        (settings.restore, settings.replaces_itself) = (Some(self.file(name)), true);
+        settings.restore = Some(self.file(name));
+        settings.replaces_itself = true;
         settings
     }
 
@@ -560,7 +561,8 @@ fn the_member_of_a_test_serves_clients_and_leaves_no_files() {
 async fn members_found_and_join_on_port_0() {
     let cluster = Cluster::of(1);
     let [mut first, mut second] = [1, 2].map(|id| cluster.settings(id));
-    (first.listen, second.listen) = ("127.0.0.1:0".into(), "127.0.0.1:0".into());
+    first.listen = "127.0.0.1:0".into();
+    second.listen = "127.0.0.1:0".into();
     first.founders.insert(first.id, first.listen.clone());
     let first = Member::<InMemory>::start(first).await.unwrap();
     second.join = vec![first.address()];

@@ -68,7 +68,8 @@ async fn an_empty_first_member_waits_for_its_join_addresses_and_founds_no_second
     let with_join = |it: &mut Settings| it.join = cluster.addresses[..3].to_vec();
     let first = cluster.start_with(1, |it| {
         with_join(it);
-        (it.founding, it.timeout) = (Founding::All, 6 * ELECTION_TIMEOUT);
+        it.founding = Founding::All;
+        it.timeout = 6 * ELECTION_TIMEOUT;
     });
     let first = first.await;
     fails_with("waits for an answer from", async || first.ready().await).await;
@@ -183,7 +184,9 @@ async fn two_empty_founders_wait_for_a_recovery_which_a_client_follows() {
         cluster.wipe(&members[1]).await;
         for id in [1, 2] {
             let empty = cluster.start_with(id, |it| {
-                (it.founding, it.replaces_itself, it.timeout) = (Founding::All, true, SHORT);
+                it.founding = Founding::All;
+                it.replaces_itself = true;
+                it.timeout = SHORT;
             });
             members[id as usize - 1] = empty.await;
         }
@@ -307,7 +310,9 @@ async fn founders_that_are_wiped_one_after_the_other_found_again() {
     let old = cluster.found_all().await;
     let start = |id, timeout| {
         cluster.start_with(id, move |it| {
-            (it.founding, it.replaces_itself, it.timeout) = (Founding::All, true, timeout);
+            it.founding = Founding::All;
+            it.replaces_itself = true;
+            it.timeout = timeout;
         })
     };
     cluster.wipe(&old[0]).await;

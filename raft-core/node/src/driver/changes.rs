@@ -56,7 +56,11 @@ impl<S: Replicated> Driver<'_, S> {
             MembersRequest::LeaveJoint => self.raft.leave_joint(self.now),
             MembersRequest::Force(membership) => {
                 let id = self.member.id.0;
-                tracing::warn!(id, %membership, "the membership is being replaced without a majority, as requested");
+                tracing::warn!(
+                    id,
+                    %membership,
+                    "the membership is being replaced without a majority, as requested"
+                );
                 self.raft.force_membership(membership, self.now)
             }
         };

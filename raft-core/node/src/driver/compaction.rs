@@ -17,13 +17,13 @@ impl<S: Replicated> Driver<'_, S> {
         let mut kept = Index(covered.0.saturating_sub(options.keep_entries));
         let mut kept_bytes = sizes.before(options.keep_bytes);
         // By default, entries stay while sending them costs less than sending the state.
-        let growth = &options.growth;
+        let chosen = options.chosen_limits();
         let state_bytes = self.member.snapshots.state_bytes;
         let cheaper = sizes.about_before(state_bytes.min(self.member.snapshots.growth_bytes));
-        if options.keep_entries == growth.keep_entries {
+        if chosen.keep_entries.is_none() {
             kept = kept.min(cheaper);
         }
-        if options.keep_bytes == growth.keep_bytes {
+        if chosen.keep_bytes.is_none() {
             kept_bytes = kept_bytes.min(cheaper);
         }
         // Keep a tail for followers that are slightly behind: at most `keep_entries`, and at most

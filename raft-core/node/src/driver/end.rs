@@ -57,7 +57,11 @@ impl<S: Replicated> Driver<'_, S> {
     pub(super) fn take_end(&mut self, Ended { name, panic }: Ended) {
         self.member.stop.ended.push(name);
         if let Some(fault) = panic {
-            tracing::warn!(id = self.member.id.0, error = %fault, "a thread panicked, so the node stops");
+            tracing::warn!(
+                id = self.member.id.0,
+                error = %fault,
+                "a thread panicked, so the node stops"
+            );
             self.fail(fault);
         }
     }

@@ -194,7 +194,14 @@ impl<S: Replicated> Driver<'_, S> {
                 theirs,
             } => {
                 let id = self.member.id.0;
-                tracing::error!(id, %leader, %committed, %theirs, "there are two clusters: the leader has another entry in place of a committed one");
+                tracing::error!(
+                    id,
+                    %leader,
+                    %committed,
+                    %theirs,
+                    "there are two clusters: the leader has another entry in place of a committed \
+                     one"
+                );
                 self.fail(Fault::LogsDiverged {
                     leader,
                     committed,

@@ -13,9 +13,28 @@ use crate::{Counters, NodeStatus, Replicated, Times};
 /// Maximum age of the status that subscribers have. They get changes of the role immediately.
 const PUBLISH_EVERY: Duration = Duration::from_millis(50);
 
+/// The part of the status whose changes are published immediately.
+#[derive(Clone, Copy, Eq, PartialEq)]
+struct RoleState {
+    role: Role,
+    term: Term,
+    leader: Option<NodeId>,
+}
+
+impl RoleState {
+    #[inline]
+    const fn of(raft: &Raft) -> Self {
+        Self {
+            role: raft.role(),
+            term: raft.term(),
+            leader: raft.leader(),
+        }
+    }
+}
+
 pub(super) struct Publisher {
     /// The last published role, term and leader.
-    role: (Role, Term, Option<NodeId>),
+    role: RoleState,
     uncommitted: Uncommitted,
     /// When subscribers last got a status.
     sent_at: Instant,
@@ -33,7 +52,7 @@ enum Subscribers {
 impl Publisher {
     pub(super) fn new(raft: &Raft, now: Instant) -> Self {
         Self {
-            role: (raft.role(), raft.term(), raft.leader()),
+            role: RoleState::of(raft),
             uncommitted: Uncommitted::default(),
             sent_at: now,
             subscribers: Subscribers::None,
@@ -76,16 +95,16 @@ impl<S: Replicated> Driver<'_, S> {
     /// Publishes a change of the role, the term or the leader immediately.
     #[inline]
     pub(super) fn publish_role(&mut self, cause: Cause) {
-        let state = (self.raft.role(), self.raft.term(), self.raft.leader());
+        let state = RoleState::of(self.raft);
         if state != self.member.publisher.role {
             self.publish_new_role(state, cause);
         }
     }
 
     #[cold]
-    fn publish_new_role(&mut self, state: (Role, Term, Option<NodeId>), cause: Cause) {
-        let (role, term, leader) = state;
-        let (was, _, _) = std::mem::replace(&mut self.member.publisher.role, state);
+    fn publish_new_role(&mut self, state: RoleState, cause: Cause) {
+        let RoleState { role, term, leader } = state;
+        let was = std::mem::replace(&mut self.member.publisher.role, state).role;
         tracing::info!(
             id = self.member.id.0,
             ?role,

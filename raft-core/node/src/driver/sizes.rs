@@ -37,7 +37,8 @@ impl Sizes {
     /// Adds the next entry.
     pub(super) fn note(&mut self, index: Index, bytes: u64) {
         self.total += bytes;
-        (self.entries, self.last) = (self.entries + 1, index);
+        self.entries += 1;
+        self.last = index;
         let marked = self.marks.back().map_or(0, |(_, bytes)| *bytes);
         if self.total - marked >= self.grain {
             self.marks.push_back((index, self.total));

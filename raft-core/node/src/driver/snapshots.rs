@@ -175,11 +175,12 @@ impl<S: Replicated> Driver<'_, S> {
         // `Due` leaves out an eighth on average, so the log grows by twice the state.
         let worth_bytes = (cost.saturating_mul(16) / 7).min(snapshots.growth_bytes);
         let is_worth = bytes >= snapshots.due.after(worth_bytes);
+        let chosen = options.chosen_limits();
         let by_entries = (1..=since).contains(&every)
             && (cost <= LARGE_STATE_BYTES || bytes >= cost / 4)
-            && (is_worth || options.snapshot_every != options.growth.snapshot_every);
+            && (is_worth || chosen.snapshot_every.is_some());
         let by_bytes = (1..=bytes).contains(&every_bytes)
-            && (is_worth || options.snapshot_every_bytes != options.growth.snapshot_every_bytes);
+            && (is_worth || chosen.snapshot_every_bytes.is_some());
         // A joining member can have applied entries before it knows any membership, and a snapshot
         // needs one.
         (by_entries || by_bytes || snapshots.is_damaged || snapshots.is_wanted)

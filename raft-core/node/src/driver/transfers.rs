@@ -448,7 +448,8 @@ impl<S: Replicated> Driver<'_, S> {
                     %to,
                     bytes,
                     max_snapshot_bytes = limit,
-                    "this member needs a snapshot, but runs an older version that cannot receive one of this size. Upgrade it"
+                    "this member needs a snapshot, but runs an older version that cannot receive \
+                     one of this size. Upgrade it"
                 );
                 self.stop_sending(to);
             }
@@ -471,7 +472,11 @@ impl<S: Replicated> Driver<'_, S> {
             }),
             BulkEvent::Delivered { to, .. } => self.forget_sending(to),
             BulkEvent::Failed { to, why, .. } => {
-                tracing::warn!(%to, %why, "a snapshot did not arrive, and is offered again if it is still needed");
+                tracing::warn!(
+                    %to,
+                    %why,
+                    "a snapshot did not arrive, and is offered again if it is still needed"
+                );
                 self.stop_sending(to);
             }
             BulkEvent::Offered { from, manifest } => {

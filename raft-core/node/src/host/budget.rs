@@ -32,8 +32,8 @@ pub(super) struct Budget {
     to_load: VecDeque<Slot>,
     log_bytes: u64,
     gauge: Gauge,
-    /// A stack of the groups that must shorten their logs, with their excess and their size.
-    to_cut: Vec<(u64, u64, Slot)>,
+    /// A stack of the groups that must shorten their logs.
+    to_cut: Vec<LongLog>,
     cuts: BTreeMap<Slot, u64>,
 }
 
@@ -42,6 +42,15 @@ pub(super) struct Budget {
 pub(super) struct Share {
     pub(super) bytes: usize,
     usage: Usage,
+}
+
+/// A group whose log is at least as large as its state. Sorted by `excess` first.
+#[derive(Eq, Ord, PartialEq, PartialOrd)]
+struct LongLog {
+    /// The bytes beyond the size of the state.
+    excess: u64,
+    bytes: u64,
+    slot: Slot,
 }
 
 impl Budget {
@@ -102,13 +111,17 @@ impl Budget {
         };
         let groups = sizes.into_iter().filter_map(|(group, bytes)| {
             let (slot, state) = find(group).filter(|(slot, _)| !self.cuts.contains_key(slot))?;
-            Some((bytes.checked_sub(state)?, bytes, slot))
+            Some(LongLog {
+                excess: bytes.checked_sub(state)?,
+                bytes,
+                slot,
+            })
         });
         self.to_cut = groups.collect();
         self.to_cut.sort_unstable();
         let mut sum = 0;
-        self.to_cut.retain(|(excess, ..)| {
-            sum += excess;
+        self.to_cut.retain(|log| {
+            sum += log.excess;
             sum > self.log_bytes / ENTRIES_PART
         });
     }
@@ -122,7 +135,7 @@ impl Budget {
         while !self.to_cut.is_empty()
             && self.cuts.len() < MAX_CUTS
             && self.cuts.values().sum::<u64>() <= self.log_bytes / CUTS_PART
-            && let Some((_, bytes, slot)) = self.to_cut.pop()
+            && let Some(LongLog { bytes, slot, .. }) = self.to_cut.pop()
         {
             self.cuts.insert(slot, bytes);
             add(slot, Input::Cut);

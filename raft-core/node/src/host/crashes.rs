@@ -94,8 +94,8 @@ impl DurableStateMachine for OnDisk {
 
 type States<S> = fn(&Arc<dyn FileSystem>, Bytes) -> (<S as Replicated>::View, S);
 
-/// Lets a founder die at each file operation. The next start founds the group again, with another
-/// first state.
+/// Kills an initial member at each file operation. The next start bootstraps the group again, with
+/// another first state.
 async fn crash_everywhere<S: Replicated>(
     bytes: usize,
     states: States<S>,

@@ -128,7 +128,12 @@ impl Host {
         let (log, folders) = match open() {
             Err(error) if is_damage(&error) && options.sets_damage_aside && may_repair(&groups) => {
                 let kept_in = quorate_raft_log::set_aside(Arc::clone(env.files()), directory)?;
-                tracing::warn!(id = id.0, %error, kept_in = %kept_in.display(), "the log was damaged, so the host starts empty. Check the disk");
+                tracing::warn!(
+                    id = id.0,
+                    %error,
+                    kept_in = %kept_in.display(),
+                    "the log was damaged, so the host starts empty. Check the disk"
+                );
                 has_set_aside = true;
                 open()?
             }

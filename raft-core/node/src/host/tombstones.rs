@@ -173,7 +173,8 @@ mod tests {
     fn the_file_has_a_fixed_format_and_only_its_last_record_may_be_torn() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("tombstones");
-        let whole = *b"QRTTOMBS\x01\0\0\0\x07\0\0\0\0\0\0\0\x70\xd6\xe7\x6f\x08\0\0\0\0\0\0\0\xdc\xc4\xc7\xb6";
+        let whole = *b"QRTTOMBS\x01\0\0\0\x07\0\0\0\0\0\0\0\x70\xd6\xe7\x6f\
+            \x08\0\0\0\0\0\0\0\xdc\xc4\xc7\xb6";
         for cut in 0..=whole.len() {
             fs::write(&path, &whole[..cut]).unwrap();
             let mut tombstones = open(directory.path()).unwrap();

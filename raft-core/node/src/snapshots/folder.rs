@@ -111,7 +111,8 @@ impl Folder {
     /// Says what is wrong with the files of the newest snapshot, if they are damaged or missing. If
     /// they are intact, they are not checked again until [`distrust`](Self::distrust).
     ///
-    /// A state that can do so is restored in the same pass: see [`has_restored`](Self::has_restored).
+    /// A state that can do so is restored in the same pass: see
+    /// [`has_restored`](Self::has_restored).
     pub(crate) fn find_damage(
         &mut self,
         newest: Option<&Snapshot>,

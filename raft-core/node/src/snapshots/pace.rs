@@ -29,8 +29,7 @@ pub struct Pace {
 #[derive(Debug)]
 struct Limit {
     env: AssertUnwindSafe<Arc<dyn Env>>,
-    /// `0` disables the limit.
-    bytes_per_second: u64,
+    rate: Rate,
     /// When everything that was written so far would be written at the limit.
     free_at: Mutex<Instant>,
     fastest_sync: Mutex<Option<Duration>>,
@@ -38,6 +37,36 @@ struct Limit {
     credit_bytes: AtomicU64,
     /// The size of the last batch that the log has synced.
     log_batch_bytes: AtomicU64,
+}
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+enum Rate {
+    Unlimited,
+    /// The program has set no limit. A busy log raises the default one.
+    Adaptive,
+    Fixed {
+        bytes_per_second: u64,
+    },
+}
+
+impl Rate {
+    /// The public setting is a plain number, and another type would break programs. So its default
+    /// value stands for "unset".
+    const fn of(bytes_per_second: u64) -> Self {
+        match bytes_per_second {
+            0 => Self::Unlimited,
+            DEFAULT_BYTES_PER_SECOND => Self::Adaptive,
+            _ => Self::Fixed { bytes_per_second },
+        }
+    }
+
+    const fn bytes_per_second(self) -> Option<u64> {
+        match self {
+            Self::Unlimited => None,
+            Self::Adaptive => Some(DEFAULT_BYTES_PER_SECOND),
+            Self::Fixed { bytes_per_second } => Some(bytes_per_second),
+        }
+    }
 }
 
 impl Pace {
@@ -50,7 +79,7 @@ impl Pace {
     pub fn new_in(env: Arc<dyn Env>, bytes_per_second: u64) -> Self {
         Self {
             limit: Arc::new(Limit {
-                bytes_per_second,
+                rate: Rate::of(bytes_per_second),
                 free_at: Mutex::new(env.now()),
                 env: AssertUnwindSafe(env),
                 fastest_sync: Mutex::new(None),
@@ -92,9 +121,9 @@ impl Pace {
         let most = 64 * fewest;
         let fastest = lock(&self.limit.fastest_sync).unwrap_or_default();
         let time = (2 * fastest).max(Duration::from_micros(2_500));
-        let bytes = match self.limit.bytes_per_second {
-            0 => most,
-            limit => (limit as f64 * time.as_secs_f64()) as u64,
+        let bytes = match self.limit.rate.bytes_per_second() {
+            None => most,
+            Some(limit) => (limit as f64 * time.as_secs_f64()) as u64,
         };
         let batch_bytes = self.limit.log_batch_bytes.load(Ordering::Relaxed);
         let bytes = bytes.max(batch_bytes.saturating_mul(BATCHES));
@@ -104,7 +133,7 @@ impl Pace {
 
     pub(crate) fn note_log_sync(&self, bytes: u64) {
         self.limit.log_batch_bytes.store(bytes, Ordering::Relaxed);
-        if self.limit.bytes_per_second == DEFAULT_BYTES_PER_SECOND {
+        if self.limit.rate == Rate::Adaptive {
             let credit = bytes.saturating_mul(BYTES_PER_LOG_BYTE);
             self.limit.credit_bytes.fetch_add(credit, Ordering::Relaxed);
         }
@@ -123,9 +152,8 @@ impl Pace {
     /// Counts bytes without waiting. Returns when they would be written at the limit.
     pub(crate) fn count(&self, bytes: u64) -> Instant {
         let nanos = u128::from(bytes) * 1_000_000_000;
-        let nanos = nanos
-            .checked_div(self.limit.bytes_per_second.into())
-            .unwrap_or(0);
+        let limit = self.limit.rate.bytes_per_second();
+        let nanos = limit.map_or(0, |limit| nanos / u128::from(limit));
         let took = Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX));
         let mut free_at = lock(&self.limit.free_at);
         let now = self.limit.env.now();

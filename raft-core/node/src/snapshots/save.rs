@@ -311,7 +311,8 @@ impl StateWriter {
             // unsynced bytes.
             pace.time_sync(|| self.file.sync())?;
             pace.wrote(self.unsynced_bytes as u64)?;
-            (bytes, self.unsynced_bytes) = (rest, 0);
+            bytes = rest;
+            self.unsynced_bytes = 0;
         }
     }
 

@@ -220,7 +220,10 @@ impl TransferFiles {
             }
             TransferJob::Mark { mark, reply } => {
                 let written = self.folder.write_mark(mark).inspect_err(|error| {
-                    tracing::error!(%error, "cannot save whether this member has diverged. Check the disk");
+                    tracing::error!(
+                        %error,
+                        "cannot save whether this member has diverged. Check the disk"
+                    );
                     self.done.report(TransferReport::MarkNotSaved);
                 });
                 if let Some(reply) = reply {

@@ -71,7 +71,8 @@ pub enum OpenError {
     #[error("cannot read {}: {source}", path.display())]
     File { path: PathBuf, source: redb::Error },
     #[error(
-        "{} belongs to {owner}, and this node is {id}; give each node a directory of its own", path.display()
+        "{} belongs to {owner}, and this node is {id}; give each node a directory of its own",
+        path.display()
     )]
     OtherNode {
         path: PathBuf,
@@ -95,7 +96,10 @@ pub enum OpenError {
     Thread(#[source] io::Error),
     #[error("a node needs tokio: open it inside a runtime")]
     NoRuntime,
-    #[error("{} is the database of another program; give the node a directory of its own", path.display())]
+    #[error(
+        "{} is the database of another program; give the node a directory of its own",
+        path.display()
+    )]
     Foreign { path: PathBuf },
 }
 
@@ -127,9 +131,10 @@ pub enum Fault {
     /// The database was deleted or replaced by an older copy, or its newest commit was damaged. The
     /// node has not sent anything.
     #[error(
-        "{} is not the newest database of {id}, or is damaged, so the node has forgotten promises. Put the newest one back, or start a node with \
-         another id and `Config::joining`, and replace {id} with `Node::change_members`. If {id} is the only member, delete the file \
-         `disk` beside the database to accept the loss",
+        "{} is not the newest database of {id}, or is damaged, so the node has forgotten \
+         promises. Put the newest one back, or start a node with another id and \
+         `Config::joining`, and replace {id} with `Node::change_members`. If {id} is the only \
+         member, delete the file `disk` beside the database to accept the loss",
         path.display()
     )]
     Restored {

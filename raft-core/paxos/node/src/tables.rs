@@ -3,7 +3,7 @@
 //! | table | key | value |
 //! |---|---|---|
 //! | `records` | 0 and the key, 1 for the floor, 2 for the members | the time of the write (8 bytes), the record |
-//! | `about` | `format`, `node`, `life`, `disk`, `commits`, and `new` until peers admit the disk; `backs` and `backs_disk` for the backed founder; `sum` and `checked` | a number each |
+//! | `about` | `format`, `node`, `life`, `disk`, `commits`, and `new` until peers admit the disk; `backs` and `backs_disk` for the backed initial member; `sum` and `checked` | a number each |
 //! | `disks` | a voter | the epoch in which it joined, its disk, its incarnation |
 //!
 //! Versions without admission write only `records` and the first three numbers. They ignore the

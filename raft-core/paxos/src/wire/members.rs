@@ -99,7 +99,8 @@ pub(super) fn take_members(
     let mut members = Members::decode(&mut rest)?;
     from.bytes((from.rest().len() - rest.len()) as u64)?;
     if may_have_seats && !rest.is_empty() {
-        (members.seats.cluster, members.seats.bindings) = (Some(from.u64()?), from.u64()?);
+        members.seats.cluster = Some(from.u64()?);
+        members.seats.bindings = from.u64()?;
         for at in 0..members.all().len() {
             if take_flag(from)? {
                 members.seats.disks.insert(members.all()[at], from.u64()?);

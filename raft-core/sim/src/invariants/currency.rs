@@ -21,7 +21,7 @@ impl Invariant for Currency {
         let world = step.world;
         let acknowledged = world.process().record.acknowledged;
         let last = self.acknowledged.last();
-        if last.is_none_or(|last| last.1 < acknowledged) {
+        if last.is_none_or(|&(_, index)| index < acknowledged) {
             self.acknowledged.push((world.now(), acknowledged));
         }
         let claim = step
@@ -37,7 +37,7 @@ impl Invariant for Currency {
         };
         *self.claimed.of(id) = Some(claim).filter(|_| at <= world.now());
         let before = self.acknowledged.partition_point(|(when, _)| *when < at);
-        let known = before.checked_sub(1).map(|last| self.acknowledged[last].1);
+        let known = self.acknowledged[..before].last().map(|&(_, index)| index);
         match known {
             Some(known) if index < known => Err(format!(
                 "{id} claims that index {index} is current as of {at}, but index {known} was \

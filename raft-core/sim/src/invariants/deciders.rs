@@ -25,9 +25,17 @@ const RECENT: usize = 20;
 pub(crate) struct Roster {
     /// Each with the index of its entry.
     memberships: Vec<(Index, Rc<Membership>)>,
-    /// The last membership of each node, and the shared copy in `memberships`.
-    last: ByNode<Option<(Index, Membership, Rc<Membership>)>>,
+    last: ByNode<Option<LastMembership>>,
     calls: u64,
+}
+
+/// The membership that a node was last seen with.
+#[derive(Clone)]
+struct LastMembership {
+    index: Index,
+    own: Membership,
+    /// The copy in `Roster::memberships`.
+    shared: Rc<Membership>,
 }
 
 impl Roster {
@@ -48,12 +56,15 @@ impl Roster {
         let index = raft.membership_index();
         let membership = raft.membership();
         // An unchanged membership is the same value, so the comparison is fast.
-        let is_known = |(at, known, _): &(Index, Membership, _)| {
-            *at == index && known.is_identical(membership)
-        };
+        let is_known =
+            |last: &LastMembership| last.index == index && last.own.is_identical(membership);
         if !self.last.of(id).as_ref().is_some_and(is_known) {
             let shared = self.shared(index, membership);
-            *self.last.of(id) = Some((index, membership.clone(), shared));
+            *self.last.of(id) = Some(LastMembership {
+                index,
+                own: membership.clone(),
+                shared,
+            });
         }
     }
 
@@ -80,7 +91,7 @@ impl Roster {
         for (id, raft) in world.machines().filter(|(_, raft)| raft.commit() >= index) {
             if raft.membership_index() <= index {
                 let last = self.last.get(id).and_then(Option::as_ref);
-                last.into_iter().for_each(|(.., shared)| add(shared));
+                last.into_iter().for_each(|last| add(&last.shared));
             } else if let Some(membership) = raft.membership_at(index) {
                 add(&Rc::new(membership.clone()));
             }

@@ -14,8 +14,14 @@ use crate::record::Fact;
 pub(crate) struct LeaderCompleteness {
     /// Committed entries from index 1 on, each with the term of the node that applied it first.
     committed: Vec<(Position, Term)>,
-    /// The last term of each leader, and how many entries were compared in it.
-    compared: ByNode<(Term, usize)>,
+    compared: ByNode<Compared>,
+}
+
+/// The last term of a leader, and how many entries were compared in it.
+#[derive(Clone, Default)]
+struct Compared {
+    term: Term,
+    entries: usize,
 }
 
 impl Invariant for LeaderCompleteness {
@@ -39,10 +45,10 @@ impl Invariant for LeaderCompleteness {
             }
             let term = raft.term();
             let compared = self.compared.of(id);
-            if compared.0 != term {
-                *compared = (term, 0);
+            if compared.term != term {
+                *compared = Compared { term, entries: 0 };
             }
-            let new = self.committed.iter().enumerate().skip(compared.1);
+            let new = self.committed.iter().enumerate().skip(compared.entries);
             for (at, (position, known)) in new {
                 let index = Index(at as u64 + 1);
                 let held = raft.position_at(index);
@@ -55,7 +61,7 @@ impl Invariant for LeaderCompleteness {
                     ));
                 }
             }
-            compared.1 = self.committed.len();
+            compared.entries = self.committed.len();
         }
         Ok(())
     }

@@ -12,9 +12,17 @@ pub(crate) struct Members {
     through: Index,
     /// All applied memberships, with the index of their entry.
     named: Vec<(Index, Membership)>,
-    /// The last correct membership of each node, with its index and the length of `named` at that
-    /// time.
-    right: ByNode<Option<(usize, Index, Membership)>>,
+    /// The last correct membership of each node.
+    right: ByNode<Option<Verified>>,
+}
+
+/// A membership of a node that has passed the check.
+#[derive(Clone)]
+struct Verified {
+    /// How many memberships the node had applied.
+    named: usize,
+    index: Index,
+    membership: Membership,
 }
 
 impl Invariant for Members {
@@ -45,8 +53,8 @@ impl Invariant for Members {
         // Usually nothing has changed, and comparing a value with itself is fast.
         let right = self.right.of(id);
         let index = raft.membership_index();
-        let is_right = |(named, at, members): &(usize, Index, Membership)| {
-            *named == until && *at == index && members.is_identical(raft.membership())
+        let is_right = |it: &Verified| {
+            it.named == until && it.index == index && it.membership.is_identical(raft.membership())
         };
         if right.as_ref().is_some_and(is_right) {
             return Ok(());
@@ -71,7 +79,11 @@ impl Invariant for Members {
                 "{id} has other contacts or removed members than entry {index} records"
             ));
         }
-        *right = Some((until, index, raft.membership().clone()));
+        *right = Some(Verified {
+            named: until,
+            index,
+            membership: raft.membership().clone(),
+        });
         Ok(())
     }
 }

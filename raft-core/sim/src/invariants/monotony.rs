@@ -8,7 +8,15 @@ use crate::by_node::ByNode;
 
 #[derive(Clone, Default)]
 pub(crate) struct Monotony {
-    before: ByNode<(Term, Index, Index)>,
+    before: ByNode<Reached>,
+}
+
+/// The values of a node that only grow.
+#[derive(Clone, Copy, Default)]
+struct Reached {
+    term: Term,
+    commit: Index,
+    applied: Index,
 }
 
 impl Invariant for Monotony {
@@ -17,18 +25,22 @@ impl Invariant for Monotony {
         let Some((id, raft)) = step.touched else {
             return Ok(());
         };
-        let now = (raft.term(), raft.commit(), raft.applied());
+        let now = Reached {
+            term: raft.term(),
+            commit: raft.commit(),
+            applied: raft.applied(),
+        };
         let before = core::mem::replace(self.before.of(id), now);
-        if now.0 < before.0 || now.1 < before.1 || now.2 < before.2 {
+        if now.term < before.term || now.commit < before.commit || now.applied < before.applied {
             return Err(format!(
                 "{id} went back from {}, commit index {}, applied index {} to {}, {}, {}",
-                before.0, before.1, before.2, now.0, now.1, now.2
+                before.term, before.commit, before.applied, now.term, now.commit, now.applied
             ));
         }
-        if now.2 > now.1 {
+        if now.applied > now.commit {
             return Err(format!(
                 "{id} applied index {}, but its commit index is {}",
-                now.2, now.1
+                now.applied, now.commit
             ));
         }
         Ok(())

@@ -20,8 +20,8 @@ impl Invariant for OwnTerm {
         };
         let term = raft.term();
         let commit = raft.commit();
-        let before = core::mem::replace(self.before.of(id), (term, commit));
-        let grew = before.0 == term && before.1 < commit;
+        let (term_before, commit_before) = core::mem::replace(self.before.of(id), (term, commit));
+        let grew = term_before == term && commit_before < commit;
         let Some(last) = raft.position_at(commit).filter(|last| last.term != term) else {
             return Ok(());
         };

@@ -64,7 +64,9 @@ impl<S: Replicated, M: Specification> Script<'_, S, M> {
             let expected = self.play(Way::Plain, &fewer);
             let again = self.play(way, &fewer);
             if let Some(smaller) = self.difference(way, &fewer, &expected, &again) {
-                (steps, played, difference) = (fewer, again, smaller);
+                steps = fewer;
+                played = again;
+                difference = smaller;
             }
         }
         let outputs = &played.outputs[..difference.place];

@@ -89,7 +89,8 @@ impl Judge {
         let first = states.get(at.wrapping_sub(1)).copied();
         self.judge(group, first == Some(state), || {
             format!(
-                "state machine safety: {node} went from {before} to {state:?}, another node to {first:?}"
+                "state machine safety: {node} went from {before} to {state:?}, another node to \
+                 {first:?}"
             )
         });
     }
@@ -122,7 +123,8 @@ impl Judge {
     ) {
         self.judge(group, shown >= known, || {
             format!(
-                "reads: a {what} read on {node} returned index {shown}, but {known} was acknowledged before"
+                "reads: a {what} read on {node} returned index {shown}, but {known} was \
+                 acknowledged before"
             )
         });
     }

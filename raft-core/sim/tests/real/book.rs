@@ -110,7 +110,8 @@ impl Book {
         let place = *self.places.entry(command).or_insert(index);
         if first != (command, hash) {
             Err(format!(
-                "states differ: command {command} at {index} has another result than on an earlier member"
+                "states differ: command {command} at {index} has another result than on an \
+                 earlier member"
             ))
         } else if place != index {
             Err(format!(
@@ -141,7 +142,8 @@ impl Book {
         }
         if index <= seen {
             return Err(format!(
-                "not linearizable: command {command} ran at {index}, but began after {seen} was seen"
+                "not linearizable: command {command} ran at {index}, but began after {seen} was \
+                 seen"
             ));
         }
         self.seen = self.seen.max(index);

@@ -138,15 +138,22 @@ fn judge(
         let shown = book.read(at.applied, hash)?;
         if level != ReadLevel::Local {
             if shown < seen {
-                return Err(format!("not linearizable: a read at {level:?} shows {shown}, but began after {seen} was seen"));
+                return Err(format!(
+                    "not linearizable: a read at {level:?} shows {shown}, but began after {seen} \
+                     was seen"
+                ));
             }
             book.seen = book.seen.max(shown);
         }
         // The node's clock is up to 1 % slow.
         let age = at.staleness.filter(|_| seat.settings.has_steady_clocks);
-        let due = age.map_or(Index::ZERO, |age| book.acknowledged_before(now, age + age / 50));
+        let due = age.map_or(Index::ZERO, |age| {
+            book.acknowledged_before(now, age + age / 50)
+        });
         if shown < due {
-            return Err(format!("too stale: a read shows {shown}, but {due} was acknowledged more than {age:?} ago"));
+            return Err(format!(
+                "too stale: a read shows {shown}, but {due} was acknowledged more than {age:?} ago"
+            ));
         }
         Ok(())
     });

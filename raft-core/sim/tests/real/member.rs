@@ -216,7 +216,9 @@ pub(super) fn judge_start(seat: &Seat, error: &StartError) -> End {
 fn refuse(seat: &Seat) -> End {
     seat.computer.count("a returning id is refused");
     seat.member(|member| {
-        (member.is_refused, member.may_be_removed, member.status) = (true, true, None)
+        member.is_refused = true;
+        member.may_be_removed = true;
+        member.status = None;
     });
     End::Removed
 }

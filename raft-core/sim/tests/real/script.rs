@@ -164,7 +164,8 @@ impl Script<'_> {
                 if snapshots.len() > most || !snapshots.iter().all(is_whole) || states.len() > most
                 {
                     return Err(format!(
-                        "obsolete folders: {id} keeps {snapshots:?} and the states {states:?} in {place}"
+                        "obsolete folders: {id} keeps {snapshots:?} and the states {states:?} in \
+                         {place}"
                     ));
                 }
                 if entries > self.settings.max_entries() || segments > MAX_SEGMENTS {

@@ -101,7 +101,8 @@ pub(super) fn tune(options: &mut NodeOptions, seed: u64) {
     options.raft.election_timeout = Duration::from_millis(400);
     options.raft.heartbeat_interval = Duration::from_millis(130);
     if SplitMix64::new(seed).below(2) == 0 {
-        (options.snapshot_every, options.keep_entries) = (16, 2);
+        options.snapshot_every = 16;
+        options.keep_entries = 2;
     }
 }
 

@@ -103,10 +103,12 @@ impl Disk {
         let told = &mut greeting.introduction;
         let credentials = &mut greeting.credentials;
         if raft.is_admitted() {
-            (told.decision, told.your_disk) = (Admission::Member, other.raft.disk_of(other.id()));
+            told.decision = Admission::Member;
+            told.your_disk = other.raft.disk_of(other.id());
         }
         (told.leader, told.term, told.decided_at) = Default::default();
-        (credentials.question, credentials.answer) = (0, 0);
+        credentials.question = 0;
+        credentials.answer = 0;
         Some(Message::Greeting(greeting))
     }
 
@@ -180,7 +182,8 @@ impl Disk {
         raft.forget_leader(NOW);
         raft.random = SplitMix64::new(1);
         let own = raft.admission.as_mut().unwrap();
-        (own.has_news, own.backed_since) = (true, None);
+        own.has_news = true;
+        own.backed_since = None;
         for id in Vec::from_iter(own.peers.iter().map(|peer| peer.id)) {
             let peer = own.peers.get_mut(id).unwrap();
             if let Some(said) = &mut peer.said {

@@ -151,7 +151,7 @@ fn same(raft: &Raft) -> usize {
     // `==` leaves out the counters, and the records of memberships.
     assert_eq!(unpacked.counters(), expected.counters());
     let records = |raft: &Raft| -> Vec<Records> {
-        let memberships = raft.log.members().iter().map(|(_, membership)| membership);
+        let memberships = raft.log.members().iter().map(|it| &it.membership);
         let all = memberships.chain([&raft.config.founders]);
         all.map(|membership| membership.records().clone()).collect()
     };

@@ -255,7 +255,7 @@ impl World {
                 }
                 let now = self.now;
                 let (role, term, leases, current) = self.with(id, group, |group| {
-                    let has_ended = group.reads.rest().3 || group.transfer.is_some();
+                    let has_ended = group.reads.rest().leases_ended || group.transfer.is_some();
                     let leases = group.lease_until() > now && !has_ended;
                     let leases = leases && group.commit() >= group.term_start;
                     (group.role(), group.term(), leases, group.current_as_of())
@@ -271,7 +271,8 @@ impl World {
                     && *known > index
                 {
                     return Err(format!(
-                        "stale: {id} has {group} up to {index} as of {at:?}, and {known} was committed at {since:?}"
+                        "stale: {id} has {group} up to {index} as of {at:?}, and {known} was \
+                         committed at {since:?}"
                     ));
                 }
             }
@@ -323,7 +324,8 @@ impl World {
 
     /// Ends all faults. Then every group must accept a command and be supported again.
     fn recover(&mut self) -> Result<(), String> {
-        (self.faults, self.cut) = ([0; 3], Vec::new());
+        self.faults = [0; 3];
+        self.cut = Vec::new();
         for _ in 0..1_000 {
             self.step()?;
         }
@@ -375,7 +377,8 @@ fn leases_are_safe_and_groups_recover_despite_faults() {
     for seed in seeds(0..bound(1, 6)) {
         let outcome = run(seed, Plant::Nothing);
         let (more, again) = outcome.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
-        (supported, restarts) = (supported + more, restarts + again);
+        supported += more;
+        restarts += again;
     }
     if is_thorough() {
         assert!(supported > 30 && restarts > 2, "{supported} {restarts}");

@@ -72,7 +72,7 @@ impl Start {
     }
 
     /// A list that differs from the recorded one may only give addresses. Any other is probably
-    /// meant to add nodes, and those could bootstrap a second cluster.
+    /// meant to add nodes, and those could bootstrap a second cluster (split brain).
     fn accepts_list(&self) -> bool {
         let plan = &self.plan;
         let content = &self.content;
@@ -99,8 +99,8 @@ impl Start {
         if self.plan.is_listed() && self.founding != Founding::Never && !unlisted.is_empty() {
             self.act(Action::Warn(format!(
                 "the cluster has outgrown its list of initial members, which lacks {}. If the \
-                 listed nodes lose their data, they bootstrap a second cluster. Replace the list \
-                 with QUORATE_JOIN and QUORATE_INIT=manual",
+                 listed nodes lose their data, they bootstrap a second cluster (split brain). \
+                 Replace the list with QUORATE_JOIN and QUORATE_INIT=manual",
                 list(&unlisted)
             )));
         }

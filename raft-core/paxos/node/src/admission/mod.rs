@@ -419,7 +419,10 @@ impl Admission {
                 self.remember(*known);
             }
             if (applies || !self.has_met(from)) && self.doubters.insert(from) {
-                tracing::warn!(peer = %from, "a peer knows this node on another disk, and does not work with it");
+                tracing::warn!(
+                    peer = %from,
+                    "a peer knows this node on another disk, and does not work with it"
+                );
             }
         } else if applies && known.life == self.identity.incarnation() {
             self.vouchers.insert(from);

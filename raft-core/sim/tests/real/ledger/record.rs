@@ -206,7 +206,8 @@ impl Record {
         match self.places.get(&id) {
             Some(real) if *real == place && place > seen => Ok(()),
             real => Err(format!(
-                "wrong response: command {id} began after {seen} and got {place}, but has the place {real:?}"
+                "wrong response: command {id} began after {seen} and got {place}, but has the \
+                 place {real:?}"
             )),
         }
     }

@@ -217,7 +217,8 @@ impl Process {
         let id = self.computer.id();
         let world = self.setup.site.world(&self.computer);
         let mut options = HostOptions::new(id);
-        (options.groups, options.log) = (self.options(Config::joining(id)), world.log);
+        options.groups = self.options(Config::joining(id));
+        options.log = world.log;
         let transport = self.listen(&network, &self.setup.ids);
         let host = match Host::open_in(world.env, Path::new(DIRECTORY), options, transport) {
             Ok(host) => host,

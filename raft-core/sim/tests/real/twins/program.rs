@@ -99,7 +99,8 @@ impl Process {
         let mut options = NodeOptions::new(raft);
         options.seed = self.number();
         options.address = self.number().to_string();
-        (options.snapshot_every, options.keep_entries) = (40, 10);
+        options.snapshot_every = 40;
+        options.keep_entries = 10;
         let env = self.computer.env();
         let log_options = LogOptions {
             segment_bytes: 4 << 10,

@@ -205,7 +205,8 @@ impl Operator<'_> {
         for computer in members {
             self.install(computer, &members);
             self.machine(computer, |machine| {
-                (machine.is_old, machine.has_old_directory) = (true, true)
+                machine.is_old = true;
+                machine.has_old_directory = true;
             });
         }
         for computer in members {
