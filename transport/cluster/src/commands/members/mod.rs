@@ -182,6 +182,7 @@ async fn client_of(
 }
 
 /// The result of asking one address for the members.
+#[allow(clippy::large_enum_variant)] // why: there is only one reply for each address
 enum Reply {
     Members(Members),
     /// No node of this cluster has answered.
