@@ -11,6 +11,10 @@
 //! `docs/locks-and-keys.md` lists the events that lose writes in each store, and the guarantees
 //! that remain. These are the details:
 //!
+//! - Two processes can hold a lease for one time to live after the old server's last acknowledged
+//!   write. The fence of an SQL store still admits one after the other, if it is in the database
+//!   and the backup of the data. That holds whatever the clocks show, because this fence also
+//!   compares a random number of the grant.
 //! - The old holder of a lease normally stops at its next renewal. After a restore of etcd or
 //!   Kubernetes, versions repeat, so that renewal can instead overwrite the new grant.
 //! - Fencing tokens still grow if the clock is past the lost tokens, and the request starts after
@@ -21,6 +25,14 @@
 //! - An attempt whose key is lost records its answer again, if it ends before a retry arrives. If
 //!   only the answer is lost, the key is in doubt.
 //! - Attempt tokens grow if the clock is past the lost ones.
+//! - Work whose key is lost runs again, even while its first attempt still runs. Work in the key's
+//!   transaction (`admit_in`, `record_result_in`, `record_in`) is still in the database once. The
+//!   work and its key are lost together, and an attempt whose claim is lost cannot commit. A client
+//!   that already has its answer does not learn of the loss.
+//!
+//! A change of leader loses nothing in `quorate serve`, nor does the failure of a minority of
+//! `quorate-paxos-node`. For a change of leader in etcd or Kubernetes, Quorate relies on their own
+//! promise to lose nothing.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod clock;

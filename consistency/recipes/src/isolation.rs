@@ -1,4 +1,9 @@
 //! Records transactions of concurrent clients of PostgreSQL.
+//!
+//! To check your own transactions, copy `run_client` and `transact` from this module, and put your
+//! transactions into `choose`. The example exits when it cannot connect. If the server restarts
+//! during your test, also retry `Client::connect`, and record errors of class 57, such as a
+//! shutdown, as `unknown`.
 #![allow(clippy::disallowed_methods, reason = "each client has a thread")]
 
 use bytes::Bytes;

@@ -5,6 +5,14 @@
 //!
 #![doc = include_str!("../README.md")]
 //!
+//! ## Waiting and releasing
+//!
+//! By default, a waiting process polls the store about once a second, and a holder writes about
+//! every 3 seconds. A lease that is only dropped is released in the background. Release your leases
+//! before you close the store's pool, because a closed pool is an outage to the store.
+//!
+//! To move a lock to another name or store, hold both locks during the change.
+//!
 //! ## Clocks
 //!
 //! The clocks may show different times, but their speed may be wrong by at most 600 ppm, as with

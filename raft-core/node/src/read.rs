@@ -11,6 +11,14 @@ use crate::ReadFailed;
 
 /// How current the state must be for a read.
 ///
+/// For **bounded staleness**, read with `Local`, and compare [`ReadAt::staleness`] with your bound.
+/// `None` means that the age is unknown.
+///
+/// For a **session** on a `Node`, call [`wait_applied`](crate::Node::wait_applied) with the newest
+/// index that the client has seen, and then read with `Local`. On a `Member` of `quorate-raft`, use
+/// `Local` while the client stays with one running member. Its first read on another member, or
+/// after a restart, needs `Linearizable`.
+///
 /// ```
 /// # use quorate_raft_node::{
 /// #     Bytes, Config, Index, Log, LogOptions, Memory, Message, Node, NodeId, NodeOptions, RestoreError,

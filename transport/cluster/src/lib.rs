@@ -52,7 +52,7 @@
 //! | repeat the last steps of a node that failed | `quorate replay`, see [`replay`] |
 //! | replicate a state machine of your own | the crate `quorate-raft` |
 //!
-//! `docs/command.md` introduces the command, and lists its exit codes.
+//! `docs/command.md` introduces the command, and `--help` lists its exit codes.
 //!
 //! # Limits
 //!
@@ -93,6 +93,24 @@ pub use tools::{check, demo, replay, sim};
 ///
 /// A stale backup records its age, and `quorate restore` repeats it. It never replaces a file with
 /// a later revision of the same cluster.
+///
+/// # Restoring with `quorate init`
+///
+/// `init --from` refuses an incomplete or changed file, and restores nothing if a seed still has a
+/// cluster. If a volume is lost before two nodes vote, begin again. A running client stays with the
+/// cluster that it knows, and needs a restart.
+///
+/// # After a restore
+///
+/// | | in the new cluster |
+/// |---|---|
+/// | keys, counters and limits | as in the backup, with their revisions |
+/// | revisions of new writes | larger than all earlier ones, so `If-Match` never confuses a lost write with a new one |
+/// | leases | nobody holds one |
+/// | fencing tokens | larger than all earlier ones, which are refused |
+/// | session tokens | keep working |
+/// | idempotency keys | forgotten, so the retry of an earlier write runs again |
+/// | watchers | get 410, and list the keys again |
 ///
 /// # The wall clock
 ///
@@ -135,6 +153,35 @@ pub mod backup {
 /// `--raft` operates a program on `quorate-raft`. Hosts of `Groups` refuse it. So does the
 /// `--listen` port of the service, whose commands all go through `--http` and its tokens.
 ///
+/// # Initial members
+///
+/// After `quorate init`, writes begin when the second node votes.
+///
+/// Without `QUORATE_INIT=manual`, the initial members must run the same version. They bootstrap
+/// when a majority of them runs and reaches no member; `QUORATE_FOUND=all` waits for all of them,
+/// and `never` only joins. An initial member cannot vote until a leader has seen it once, and
+/// `quorate status` warns of that. So if node 1 fails before node 3 has ever started, nodes 2 and 3
+/// need node 1 or a recovery.
+///
+/// # Moving nodes
+///
+/// A copy of a directory refuses to start only while the original runs at its address. If all nodes
+/// move at once, the seeds must lead to their new addresses.
+///
+/// # Read replicas
+///
+/// All members must be up when the first read replica joins. On Kubernetes, run read replicas as a
+/// second `StatefulSet` with other ids (`ordinals.start`). Another `app` label keeps them out of
+/// the voters' disruption budget.
+///
+/// # Different data
+///
+/// The leader of the service compares the states after every 4,096 entries. A node that differs
+/// from a majority marks itself on its disk, and `quorate status` and `quorate_diverged_members`
+/// report it through restarts. It hands over the leadership if an unmarked voter can take it, and
+/// sends no snapshot or backup. It still votes, and serves reads that need no leader. Without a
+/// majority for one state, only the current leader reports the difference.
+///
 /// # The checks of a recovery
 ///
 /// Without `--accept-data-loss`, `recover` prints its plan, also with `--json`. A recovery keeps
@@ -158,6 +205,16 @@ pub mod backup {
 /// A recovery that has begun goes on if you interrupt the command, and `quorate members` shows the
 /// result. If a remaining node has forked or damaged entries, the command names those that it
 /// drops. Lost nodes that come back stand aside while they reach the recovered cluster.
+///
+/// # Clients after a recovery
+///
+/// | | after a recovery |
+/// |---|---|
+/// | watchers | list the keys again, or they miss changes without notice |
+/// | `If-Match` | read the key again, because its revision may belong to another write |
+/// | `Session-Token` | send none with the first request, because a node may wait for a lost write |
+/// | leases | stop the programs that held one, because it can be granted again at once. New fencing tokens exceed the lost ones |
+/// | `--cluster-id` | set the new id. The old one works until the next recovery, and running clients follow by themselves |
 pub mod members {
     pub use crate::commands::members::run;
 }

@@ -9,6 +9,18 @@
 //! The guide `docs/locks-and-keys.md` has the steps that every deployment needs. This section has
 //! the special cases.
 //!
+//! **Failovers.** A call that reaches a standby fails and closes its connection, as does a write to
+//! a read-only server. So the pool follows a host name that moves in a failover.
+//!
+//! **Poolers.** PgBouncer works in session and transaction mode. Set its
+//! `ignore_startup_parameters = extra_float_digits`, or use
+//! `PgConnectOptions::extra_float_digits(None)`.
+//!
+//! **Pools.** A fenced transaction uses the pool of its `PgCells`, as do renewals of leases and
+//! keys.
+//!
+//! **Expired rows** stay until `delete_expired`. Until then, a mark of `admit_in` still counts.
+//!
 //! **Silent servers.** The pool replaces the connection of a dropped call that has no answer a
 //! second later. The old connection stays open until it answers, for at most five minutes. A
 //! `PgCells` and its clones abandon at most as many connections as the pool may have, so leave room

@@ -15,6 +15,12 @@
 //! | a token is invalid or has more than 512 bytes | `PossiblyLost` |
 //! | a token is forged | It affects only the reads of its sender. No read waits for a position. |
 //!
+//! Errors of the database have status 500, unless they are an outage.
+//!
+//! Without `pg_read_all_stats`, a standby shows a new timeline only at its next restartpoint, some
+//! minutes after a failover. If your pool still reaches the old primary in those minutes, or the
+//! new one fails too, a read can miss a lost write before the loss is reported.
+//!
 //! An ordinary role cannot read the history of timelines, so a process learns it from the servers.
 //! It follows a token through the failovers that it has seen. It also follows the last one before
 //! its start, while some server's last checkpoint is on the previous timeline. Otherwise, or if the
@@ -32,6 +38,9 @@
 //!
 //! ## Concurrent requests
 //!
+//! - A client must not let a slow read replace the token of a later write. With `only_new_tokens`,
+//!   a read returns a token only after a failover or with monotonic reads. To be exact in those
+//!   cases too, store the token of a read only if you still hold the one that its request sent.
 //! - Of two concurrent writes, the token that arrives last counts. It covers the other write,
 //!   unless the two answers passed each other after they left the layer. Of two concurrent
 //!   monotonic reads, the one that is answered last counts.
@@ -90,7 +99,8 @@
 //!   transaction, checks the position in it, and ends it in the background. Your own prepared
 //!   statements need its `max_prepared_statements`, as always with sqlx. A pool that sends no
 //!   `extra_float_digits`, or changes it with `SET`, counts as a pooler too.
-//! - Monotonic reads take one after each read.
+//! - Monotonic reads take one after each read, which raises the token. While others write, a user
+//!   who reads again before the standbys have caught up therefore stays on the primary.
 //!
 //! ## The token
 //!

@@ -1,4 +1,16 @@
 //! The command line.
+//!
+//! # Exit codes
+//!
+//! The `--help` of each command lists its exit codes. These cases are rarer:
+//!
+//! - After Ctrl-C, `lease`, `backup` and `demo` die of SIGINT, so that a script stops. A shell
+//!   reports 130.
+//! - `serve` exits with 2 for an unusable token file, and with 6 if it fails while it stops. After
+//!   4 or 7, a restart does not help.
+//! - `init` exits with 1 if a cluster exists, but has no leader.
+//! - If the answer cannot be printed, `status` exits with 1. `kv` and `lease` exit with 1 after a
+//!   read, and with 4 after a write.
 
 pub(crate) mod completions;
 mod invocation;

@@ -59,6 +59,34 @@
 //! - Pages of other sites cannot make a browser write. Only HTTPS or a data token also stops a site
 //!   that points its own name at the node's address (DNS rebinding).
 //!
+//! A node notices a new certificate within a second. If the file is unusable, the node logs why,
+//! and keeps the old content. The removal of a token ends the watches and backups that use it. A
+//! running command reads its token file again when it is refused.
+//!
+//! On Kubernetes, the CA has a `ConfigMap` of its own, because a rotation needs the old and the new
+//! CA in one file. With cert-manager, let trust-manager fill it.
+//!
+//! To add HTTPS and tokens to a running cluster, begin with the clients. Give them the token, the
+//! CA, and each address with both `http://` and `https://`, because a node serves only one of the
+//! two. Then restart the nodes one by one, and remove the `http://` addresses.
+//!
+//! # Memory
+//!
+//! The service needs the sum of these parts. Tiny values cost more: 2 million keys take about 900
+//! MiB.
+//!
+//! | for | memory | limit | default |
+//! |---|---|---|--:|
+//! | names and values | three times the limit | `--max-data` | 512 MiB |
+//! | idempotency keys | up to 600 bytes each | `--max-idempotency-keys` | 1,000,000 |
+//! | leases | up to 600 bytes each | `--max-leases` | 100,000 |
+//! | request bodies that are arriving | twice the limit | `--max-uploads` | 1,024 MiB |
+//! | clients | 16 KiB each, 800 KiB during an upload | `--max-connections` | 16,384 |
+//! | the log, the history of watches, unsent answers | 512 MiB | | |
+//!
+//! The first three limits apply to the whole cluster. Beyond a limit, a write gets status 507, and
+//! an upload, a list or a watch gets 503. The answer names the limit.
+//!
 //! # Limits of a node
 //!
 //! - The metrics show each limit as a pair of `quorate_X` and `quorate_max_X`, for
@@ -76,6 +104,42 @@
 //!   damaged or missing file must list the keys again.
 //!
 //! # Proxies and addresses
+//!
+//! A proxy can add users and passwords to the service. With this `Caddyfile` for Caddy 2.8 or
+//! newer, clients need one name, avoid nodes that are down, and reach only keys, counters and
+//! leases:
+//!
+//! ```caddy
+//! kv.example.com {
+//!     basic_auth {
+//!         ann <the output of caddy hash-password>
+//!     }
+//!     @others not path_regexp ^(/[123])?/v1/(kv|watch|counters|leases)
+//!     handle @others {
+//!         respond 403
+//!     }
+//!     handle_path /1/* {
+//!         reverse_proxy 10.0.0.1:8101
+//!     }
+//!     handle_path /2/* {
+//!         reverse_proxy 10.0.0.2:8101
+//!     }
+//!     handle_path /3/* {
+//!         reverse_proxy 10.0.0.3:8101
+//!     }
+//!     handle {
+//!         reverse_proxy 10.0.0.1:8101 10.0.0.2:8101 10.0.0.3:8101 {
+//!             health_uri /readyz
+//!             health_interval 5s
+//!             lb_try_duration 5s
+//!         }
+//!     }
+//! }
+//! ```
+//!
+//! Start node 1 with `--advertise-http https://kv.example.com/1`, and the others likewise.
+//! Redirects then stay on one host, so `curl -L -u ann` sends the password again. The `quorate`
+//! commands send no passwords, so they must reach the nodes directly.
 //!
 //! - If each node has its own host name in `--advertise-http`, clients must send a proxy's password
 //!   after a redirect, too: `curl --location-trusted`.
@@ -104,6 +168,14 @@
 //! else those in its log, for a new place before it moves the log. A node without other members
 //! exits with code 4, and keeps its damaged log unchanged.
 //!
+//! During a repair, the node is not ready, and `quorate status` warns. It votes only for a node
+//! that has all entries that it has lost. Afterwards, `quorate_repaired` is 1 until the next start.
+//!
+//! Without an intact `log/end` and `log/disk`, the log is *beyond repair*: the node does not know
+//! what it has promised. With `QUORATE_REPLACES_ITSELF=true`, it moves the log to `damaged-N`, and
+//! joins as after a lost disk. Otherwise it keeps the log, and exits with code 4, or with 7 if
+//! `log/disk` is missing. A node whose log cannot grow exits with code 6.
+//!
 //! A damaged or missing file `identity` is written again, with the name in `--cluster`. If your
 //! cluster has another name, the peers refuse the node: delete that file, and restart with the
 //! option.
@@ -117,6 +189,15 @@
 //! slow, the leader stays, unless its followers wait 1.5 s for one read of its log. After SIGTERM,
 //! a node waits 20 s for a hanging disk, and then exits with code 6.
 //!
+//! A leader hands over if its disk hangs for 1.5 s or falls 32 MiB behind, or if its state machine
+//! is stuck for 7.5 s. Open writes of the service get 504: retry them with their `Idempotency-Key`.
+//!
+//! A node with a slow disk stays ready, and sets `quorate_disk_slow`. A node that hangs is not
+//! ready. `quorate status` reports both. `quorate_log_sync_duration_seconds` shows slow disks, and
+//! the leader's `quorate_commit_duration_seconds` shows how long writes wait.
+//!
+//! Running requests get 5 seconds to finish after SIGTERM.
+//!
 //! # When a second cluster pauses
 //!
 //! In a split brain, the second cluster pauses in two cases, and only while the other node answers:
@@ -128,6 +209,10 @@
 //!
 //! A second cluster from `quorate init` with too few nodes does not pause once its second node has
 //! joined.
+//!
+//! The nodes of a paused cluster are not ready, and refuse writes and linearizable reads. To keep
+//! that cluster, stop the nodes of the first one. If the node that `quorate status` names is a
+//! member of the second cluster, you can instead remove it there.
 
 mod access;
 mod addresses;

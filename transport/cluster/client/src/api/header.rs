@@ -1,4 +1,18 @@
 //! Header names, in lower case.
+//!
+//! Answers have these headers, besides those in `docs/http-api.md`:
+//!
+//! | in an answer | on | means |
+//! |---|---|---|
+//! | `Quorate-Node` | all routes | the id of the node that answered |
+//! | `Quorate-Empty` | `/healthz` | `true` if the node has no data and no cluster. Initial members with `--replaces-itself` wait for it |
+//! | `Quorate-Card` | `/healthz` | the state of the node's start, for other nodes and `quorate init`. Its content is internal |
+//! | `Cache-Control` | all routes | `no-store` |
+//! | `Revision`, `ETag` | writes, and reads of a key or counter | the index of the write in the log. `ETag` has it in quotes |
+//! | `Location` | 307 | the same request at the leader |
+//! | `WWW-Authenticate` | 401 | `Bearer` |
+//! | `Allow` | 405 | the methods of this path |
+//! | `X-Accel-Buffering` | watches | `no`, so that nginx passes each event on at once |
 
 /// In a write: the write runs at most once for this key. A retry gets the first answer again, byte
 /// for byte, with [`IDEMPOTENT_REPLAYED`].

@@ -1,5 +1,20 @@
 //! `quorate check`: checks whether a recorded history is linearizable or eventually consistent, or
 //! which isolation its transactions keep, and shows where it breaks its promise.
+//!
+//! The report of a violation marks the operation that fits no valid order. It shows the last
+//! changes before that operation, and those that overlap it.
+//!
+//! With `--eventual`, the later of an addition and a removal of one element wins. If it changed
+//! nothing, or if they overlap, either may win.
+//!
+//! # Limits
+//!
+//! - A file that exceeds `--seconds` (60 by default) or `--memory` stays undecided, or gets a
+//!   shorter report if its verdict is known. The other files are still checked. A file with more
+//!   than 10 million records or events is refused.
+//! - The expected isolation level may use all of `--seconds`. The other levels get about as long as
+//!   everything before them took, and at least a twentieth of the limit. If that is too short, they
+//!   show `?`, and the report says "keeps at least".
 
 mod advice;
 pub(crate) mod args;
