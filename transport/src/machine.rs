@@ -26,8 +26,72 @@ use crate::Lane;
 /// 7. Each write that comes out of [`poll_write`](Self::poll_write) has a larger receipt than the
 ///    one before.
 ///
-/// [`contract::check`](crate::contract::check) tests these rules on your machine. The
-/// [crate's front page](crate) has a complete machine with its driver.
+/// [`contract::check`](crate::contract::check) tests these rules on your machine.
+///
+/// # A machine and its driver
+///
+/// ```
+/// use core::{convert::Infallible, time::Duration};
+/// use quorate_clocks::{Instant, NodeId};
+/// use quorate_transport::{Lane, Machine, Memory, Receipt, Transmit, Transport, Write};
+///
+/// // Greets its peer every second, and reports the greetings that it receives.
+/// struct Greeter { peer: NodeId, next: Instant, greeting: Option<String>, heard: Option<String> }
+///
+/// impl Machine for Greeter {
+///     type Message = String;
+///     type Write = Infallible; // it writes nothing to disk
+///     type Event = String;
+///
+///     fn handle_message(&mut self, from: NodeId, message: String, _now: Instant) {
+///         self.heard = Some(format!("{from} says {message}"));
+///     }
+///     fn handle_timeout(&mut self, now: Instant) {
+///         if now >= self.next {
+///             self.greeting = Some("hello".to_owned());
+///             self.next = now + Duration::from_secs(1);
+///         }
+///     }
+///     fn handle_written(&mut self, _receipt: Receipt, _now: Instant) {}
+///     fn poll_transmit(&mut self) -> Option<Transmit<String>> {
+///         Some(Transmit { to: self.peer, lane: Lane::Urgent, message: self.greeting.take()? })
+///     }
+///     fn poll_write(&mut self) -> Option<Write<Infallible>> { None }
+///     fn poll_event(&mut self) -> Option<String> { self.heard.take() }
+///     fn poll_timeout(&self) -> Option<Instant> { Some(self.next) }
+/// }
+///
+/// // One turn of a driver for any machine. Returns the next event.
+/// fn turn<M: Machine>(machine: &mut M, transport: &mut Memory<M::Message>, now: Instant) -> Option<M::Event> {
+///     while let Some(received) = transport.try_recv() {
+///         machine.handle_message(received.from, received.message, now);
+///     }
+///     if machine.poll_timeout().is_some_and(|deadline| deadline <= now) {
+///         machine.handle_timeout(now);
+///     }
+///     while let Some(write) = machine.poll_write() {
+///         // Make `write.what` durable here, then:
+///         machine.handle_written(write.receipt, now);
+///     }
+///     while let Some(transmit) = machine.poll_transmit() {
+///         if let Err(refused) = transport.send(transmit) {
+///             machine.handle_unreachable(refused.into_transmit().to, now);
+///         }
+///     }
+///     machine.poll_event()
+/// }
+///
+/// fn main() {
+///     let greeter = |peer| Greeter { peer, next: Instant::ORIGIN, greeting: None, heard: None };
+///     let mut one = greeter(NodeId(2));
+///     let mut two = greeter(NodeId(1));
+///     let mut mesh = Memory::mesh([NodeId(1), NodeId(2)], 16); // a transport inside one process
+///
+///     let now = Instant::ORIGIN; // a real driver reads the clock, and sleeps until `poll_timeout`
+///     assert_eq!(turn(&mut one, &mut mesh[0], now), None);
+///     assert_eq!(turn(&mut two, &mut mesh[1], now).as_deref(), Some("n1 says hello"));
+/// }
+/// ```
 pub trait Machine {
     /// A message between machines.
     type Message;

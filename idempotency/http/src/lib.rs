@@ -22,6 +22,11 @@
 //! `Class::Transient` to the extensions of its response, so that the corrected request runs. A
 //! redirect or a refusal of headers that `record_in` has committed is replayed.
 //!
+//! [`IdempotencyLayer::wait`] lets a retry wait for the first answer, and
+//! [`IdempotencyLayer::fingerprint`] accepts retries whose bytes differ. A `Class` in the
+//! extensions of a response also says that a request failed without an effect. To pass the key on
+//! to another service, use [`Attempt::key`] and `Key::downstream`.
+//!
 //! ## Whether and when to retry
 //!
 //! The layer's own answers are problem documents (RFC 9457), as

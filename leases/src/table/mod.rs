@@ -184,8 +184,9 @@ impl LeaseTable {
     /// they are.
     ///
     /// A table that is restored from an old snapshot would grant its later tokens again. To prevent
-    /// that, pass the time in microseconds since 1970 before each grant. This is a command:
-    /// replicas must apply it in the same order.
+    /// that, pass the time in microseconds since 1970 before each grant, and compare
+    /// `Lease::request` before a renewal or a release. This is a command: replicas must apply it in
+    /// the same order.
     ///
     /// ```
     /// use core::time::Duration;

@@ -33,6 +33,7 @@ pub enum Error {
     #[error("refused: {0}")]
     Refused(String),
     /// These members have not announced the [version](crate::App::since) that the command needs.
+    /// While all members hold their version, the error names all of them.
     #[error(
         "the command needs a newer `App::VERSION` on {}. Start, upgrade or remove them first, or \
          unset their `hold_version`",

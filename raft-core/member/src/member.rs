@@ -24,6 +24,9 @@ use crate::{Changes, Error, Roster, Settings, Stored, leading, serve};
 
 /// A running member of a cluster, through which your program writes and reads.
 ///
+/// Raft and its connections have their own thread, so a busy runtime delays calls, but no
+/// heartbeat.
+///
 /// ```
 /// # use quorate_raft::{App, Error, Member, ReadLevel, Settings, StoreError};
 /// # #[derive(Default, serde::Deserialize, serde::Serialize)]

@@ -118,9 +118,21 @@
 //! In a partition, the side without a majority cannot commit proposals. Its linearizable and lease
 //! reads fail, and local reads still work, with a bound on their age in [`ReadAt::staleness`].
 //!
-//! [`Node::open`] [repairs](Log::repair) a damaged log or snapshot from the other members. A leader
-//! whose disk or state machine [stalls](NodeStatus::stall) hands over, if another member does
-//! better. A node whose log is deleted ends.
+//! [`Node::open`] [repairs](Log::repair) a damaged log or snapshot from the other members. If no
+//! running voter has all lost entries, the cluster waits for one, or for a recovery: learners and
+//! witnesses do not help. A state on disk stays in use, and skips the entries that it has.
+//!
+//! Nothing searches for damage between two starts. A node that reads a damaged entry stops, and
+//! repairs its log at the next start. It replaces a damaged snapshot of its own, and keeps the
+//! damaged files; a shared log drops them with their segment. If your storage engine reports
+//! damage, or a file cannot be read at all, replace the member.
+//!
+//! A node whose log is deleted stops within two seconds, and an idle host at its next write. A file
+//! that is overwritten in place, or a replaced older segment, counts as damage. On a full disk, a
+//! node skips snapshots, and stops when a write fails. A start first removes spare files.
+//!
+//! A leader whose disk or state machine [stalls](NodeStatus::stall) hands over, if another member
+//! does better.
 //!
 //! With a state in memory, a leader answers when a majority has synced, even if its own disk has
 //! not. With a state on disk, it waits for its own sync, and hands over if its disk stays far

@@ -216,6 +216,9 @@ impl<S: Replicated> Node<S> {
 
     /// Waits until this node has applied the entry at `index`, so that a client can read its own
     /// write here. On a witness, which applies nothing, it waits until the node stops.
+    ///
+    /// While writes follow each other closely, a follower without callers learns of a commit about
+    /// a millisecond later.
     pub fn wait_applied(
         &self,
         index: Index,
@@ -244,6 +247,9 @@ impl<S: Replicated> Node<S> {
 
     /// The last published status. Changes of the role are published immediately, all others within
     /// 50 ms.
+    ///
+    /// The status of an idle group of a host stays as it is, even if one of its followers goes
+    /// down. [`fresh_status`](Self::fresh_status) is current.
     pub fn status(&self) -> NodeStatus {
         self.handle.inbox.published.status()
     }

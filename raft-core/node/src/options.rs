@@ -70,6 +70,8 @@ pub struct NodeOptions {
     /// bytes. If more is written meanwhile, the follower needs another snapshot, and under steady
     /// writes it may never catch up. 0 keeps none. The default is 1 GiB, or less for a single
     /// node on a small volume.
+    ///
+    /// If a follower of an idle group goes down, its entries stay until the group is used.
     pub keep_bytes_for_followers: u64,
     /// How fast a node writes snapshots, its own and those from a leader, in bytes per second.
     /// Syncs of the log on the same disk wait for these writes. 0 is no limit. The default is 100
@@ -120,11 +122,27 @@ pub struct NodeOptions {
     /// The default is `None`: 512 MiB beyond the size of the states. On a small volume, it is a
     /// quarter of the room that was free at the start, and at least 16 MiB. There is no limit if
     /// you have set `keep_entries`, or have raised or disabled another limit of the log.
+    ///
+    /// Choose at least 64 times the size of a segment, and of what one fsync writes. Allow about a
+    /// tenth of the budget in memory for the log's index. No write waits for the budget, so the log
+    /// can exceed it for a while. These come on top, and take up to twice their size in files:
+    ///
+    /// - Each group may keep as many bytes of entries as its state has, so that a large state is
+    ///   not written for a few entries.
+    /// - Snapshots of up to 1 MiB are in the log. A busy group with a larger state keeps one old
+    ///   file for its next snapshot, while the disk has 1 GiB free.
+    /// - Entries stay while they are not applied, while a follower catches up from a snapshot, and
+    ///   while their group does not run.
     pub host_log_bytes: Option<u64>,
     /// The [budget](crate::Host#budgets) for the entries that all groups of a host keep in memory,
     /// in bytes. A single node ignores it.
     ///
     /// The default is `None`: 64 MiB, or no limit if you have raised [`Config::window_bytes`].
+    ///
+    /// At most eight loads of 1 MiB for each apply thread are under way, or 16 with one thread. If
+    /// the disk falls behind by the budget and a further [`Config::max_uncommitted_bytes`],
+    /// followers ignore appends. Open proposals and the queue of a state machine have limits only
+    /// for each group.
     pub host_memory_bytes: Option<usize>,
     pub(crate) growth: Growth,
 }

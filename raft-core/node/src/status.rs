@@ -46,6 +46,9 @@ pub struct NodeStatus {
     /// On the leader, the [state version](crate::NodeOptions::state_version) of each other member
     /// that has told it since the leader was elected. A member that is not listed may have version
     /// 0, or does not answer.
+    ///
+    /// A follower of an idle group tells its version to a new leader once, and again when the group
+    /// is used.
     pub state_versions: Vec<(NodeId, u32)>,
     /// What has not finished a job within [`Config::stall_timeout`](crate::Config::stall_timeout).
     /// Send no requests to such a node.
@@ -78,6 +81,19 @@ impl NodeStatus {
 }
 
 /// A part of a node that hangs, or is very slow.
+///
+/// While the disk hangs, local calls wait for it, and so do the start and the shutdown. Each group
+/// of a host hands over after its own next write. On a host, the time of a read of the log includes
+/// the wait behind the reads of other groups.
+///
+/// A leader whose state machine hangs hands over if another member has applied more. A leader whose
+/// state machine is only slow stays. A stalled member can be elected, and then hands over again.
+/// With [`apply_on_runtime`](crate::NodeOptions::apply_on_runtime), the whole node can hang as if
+/// it were down.
+///
+/// If saving or sending a snapshot hangs, commands continue, but the log grows or a follower stays
+/// behind. An unwritten snapshot causes a warning each minute. Only the lag in the status shows a
+/// hanging transfer.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Stall {

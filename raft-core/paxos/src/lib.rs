@@ -1,6 +1,18 @@
-//! [reference]: #costs
+//! [reference]: #what-to-use
 //!
 #![doc = include_str!("../README.md")]
+//!
+//! # What to use
+//!
+//! | to | use |
+//! |---|---|
+//! | read, write or delete a record | [`Paxos::load`], `swap`, `delete` |
+//! | refuse the writes of an older owner | a record's `Version` as a fencing token; it grows with every change, also across deletion |
+//! | end an operation at the caller's deadline | [`Paxos::abandon`], which tells whether it can still happen |
+//! | find out whether a change has happened | [`Paxos::load`] with [`Read::Settled`] |
+//! | find out why an operation does not end | [`Paxos::explain`] |
+//! | replace members | [`Paxos::change_members`] |
+//! | hold a lease without a disk | [`lease::PaxosLease`] |
 //!
 //! # Driving the machine
 //!

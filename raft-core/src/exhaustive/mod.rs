@@ -6,6 +6,13 @@
 //! with some of its writes done and restarts, or a log is compacted. `docs/evidence.md` says what
 //! is left out.
 //!
+//! The invariants are the safety properties of Raft's figure 3, and three more. A member votes once
+//! in a term. Committed entries are on the disks of a majority. A linearizable read shows
+//! everything that was acknowledged before it began. A failure prints the steps to the wrong state.
+//!
+//! The first entry of each leader does not count as a command. So logs differ and are repaired in
+//! every search with two terms.
+//!
 //! To search with larger bounds:
 //!
 //! ```sh

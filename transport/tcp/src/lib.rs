@@ -2,11 +2,7 @@
 // instead.
 //! [`TcpTransport`]: TcpTransport
 //! [`Transport`]: quorate_transport::Transport
-//! [`TcpCalls`]: TcpCalls
-//! [`Connections`]: Connections
-//! [`TcpOptions`]: TcpOptions
 //! [`TcpOptions::write_timeout`]: TcpOptions::write_timeout
-//! [`TcpTransport::stats`]: TcpTransport::stats
 //! [reference]: #connections
 #![cfg_attr(
     feature = "tls-no-provider",
@@ -18,7 +14,8 @@
 //!
 //! Snapshots use a connection of their own, and urgent messages overtake queued log messages. A
 //! broken connection is retried with growing, random delays, or at once when the peer itself
-//! connects. Two nodes use the newest message version that both support.
+//! connects. Two nodes use the newest message version that both support. [`TcpOptions`] has the
+//! limits and timeouts, and [`TcpTransport::stats`] shows the connections and their traffic.
 //!
 //! With [`Connections`] in its options, a transport opens no socket. Your program connects, accepts
 //! and authenticates byte streams of any kind, and the transport runs its handshakes, messages and

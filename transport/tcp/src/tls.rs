@@ -31,11 +31,20 @@ use crate::stream::Stream;
 /// not exist in any DNS. A process that only makes [calls](crate::TcpCalls) needs one for
 /// `client.prod.example`.
 ///
-/// The [crate's front page](crate#certificates) shows how to make and renew the certificates. A
-/// node reads changed files within a second, and at [`Certificates::reload`]. If one of the paths
-/// is a pipe, only `reload` reads them again. New connections use the new certificates, and open
-/// ones go on. The log warns in the last quarter of a certificate's life, at most 14 days before it
-/// expires.
+/// The [crate's front page](crate#certificates) shows how to make the certificates. With another
+/// issuer, such as cert-manager, make a node's certificate valid for servers and for clients. One
+/// certificate for `*.prod.example` serves all nodes, but each can then pass as any other. Keys are
+/// unencrypted: ECDSA with P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits.
+///
+/// The transport prefers an installed provider of rustls, then aws-lc-rs, then ring. It never
+/// installs one. The two ends of a connection can have different providers.
+///
+/// To renew a certificate, replace the files, or a link that leads to them. While the files are
+/// unusable, the old certificates stay in use, and the log says why. A client checks the files
+/// before each connection. A node reads changed files within a second, and at
+/// [`Certificates::reload`]. If one of the paths is a pipe, only `reload` reads them again. New
+/// connections use the new certificates, and open ones go on. The log warns in the last quarter of
+/// a certificate's life, at most 14 days before it expires.
 ///
 /// ```
 /// use quorate_clocks::NodeId;
@@ -58,7 +67,8 @@ pub struct TlsOptions {
     pub certificate: PathBuf,
     /// The private key of the certificate. Only this node may be able to read it.
     pub key: PathBuf,
-    /// The trusted certificate authorities (CAs). To replace a CA, use both for a while.
+    /// The trusted certificate authorities (CAs). To replace a CA, finish each step on all nodes
+    /// and clients: add the new CA to this file, renew the certificates, and remove the old CA.
     pub authorities: PathBuf,
 }
 

@@ -49,6 +49,8 @@ const PROMPT_RUN: u32 = 32;
 ///
 /// [`close`](Self::close) writes the queued messages first. Dropping the transport stops it at
 /// once.
+///
+/// On a single-threaded runtime without TLS, each outgoing connection uses two file descriptors.
 pub struct TcpTransport<M> {
     local_addr: SocketAddr,
     setup: Arc<Setup>,

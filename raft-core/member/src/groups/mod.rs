@@ -139,6 +139,15 @@ impl<A: Stored> Groups<A> {
     /// | [`Error::Unknown`] | the group exists, but a host has not joined until the timeout. This host keeps trying, also after a restart. Repeat the call to wait longer, or add another host in its place with [`change`](crate::Roster::change) |
     /// | [`Error::Removed`] | a group with this id was here, and has moved away or was deleted |
     /// | [`Error::Start`], [`Error::Fault`] | the state cannot be saved or opened here |
+    ///
+    /// Use each id once: the call asks only `hosts`, and they permanently remember each id that
+    /// they had. The group accepts commands before the call returns, while it has fewer copies than
+    /// hosts.
+    ///
+    /// The group has its own [format](crate#formats), and the version that its first host
+    /// announces. An older host refuses to take part, so during an upgrade a move can be refused
+    /// too. No migration up to that version runs on a given state, so split only a group that has
+    /// reached it.
     pub async fn create(
         &self,
         id: GroupId,
@@ -197,6 +206,18 @@ impl<A: Stored> Groups<A> {
     ///
     /// To delete a group, call it on each of its hosts. To take one host out of a group, use
     /// [`change`](crate::Roster::change).
+    ///
+    /// # Copies that stay
+    ///
+    /// A host that was removed while it was down deletes its copy by itself. For that, it must
+    /// reach a member that it knew, or a host in its [`Settings::founders`] that has the group. It
+    /// asks every five election timeouts. A host that was invited and never added deletes its empty
+    /// copy after [`Settings::timeout`], if its settings have a current address of one of the
+    /// group's hosts.
+    ///
+    /// A [recovery](crate::Roster::recover) may be a mistake, so the hosts that it has given up
+    /// keep their copies. After a recovery, so does a removed host whose copy does not open. Use
+    /// this call for these.
     pub async fn delete(&self, id: GroupId) -> Result<(), Error> {
         match self.table.get(id) {
             Some(group) => self.table.delete(&group).await,

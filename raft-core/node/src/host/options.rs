@@ -44,6 +44,9 @@ pub struct HostOptions {
     /// Turn it off to place leaders yourself, with
     /// [`Node::transfer_leadership`](crate::Node::transfer_leadership) or
     /// [`Config::election_delay`]. The default is `true`.
+    ///
+    /// A group also returns to a preferred member with a slow disk or a stalled state machine, once
+    /// its log has caught up. That member then hands over again.
     pub spread_leaders: bool,
     /// Whether a host whose log is damaged moves all its files to a folder `damaged-<number>`, and
     /// opens without groups, as on a new disk. Then replace its member in each group. The default

@@ -5,6 +5,10 @@
 //! operation, an attempt runs out of time, a disk completes a write, or a node crashes with some of
 //! its writes done and restarts.
 //!
+//! In each state, the history is linearizable, a ballot has one value, no member breaks a promise,
+//! and every answer is on the disks of a quorum. Each test below states its bounds. Random walks go
+//! further, with twelve operations, crashes and slow disks.
+//!
 //! To search with larger bounds:
 //!
 //! ```sh

@@ -4,6 +4,9 @@
 //! any time after it was sent, any number of times, or never. A node may begin an attempt at any
 //! time.
 //!
+//! At most one node may hold the lease. Until it ends, each node of some majority must know the
+//! lease or not vote, so that nobody else can get it. `ALL` has the bounds.
+//!
 //! Two rules reduce the number of states without missing a violation, because a state with more
 //! messages can do all that one with fewer messages can. A message that changes nothing except
 //! which messages are sent arrives at once. A state is skipped if a known one differs only by

@@ -3,6 +3,11 @@
 //!
 //! The history of each key must be linearizable. When all faults have ended, every key must accept
 //! a write soon. With a single seed, as in `QUORATE_SEEDS=7..8`, the tests print all events.
+//!
+//! After the faults, every operation and membership change must also end, every initial member must
+//! write within ten round trips, and deleted keys must vanish from all disks. Histories include the
+//! versions, and an operation of unknown outcome may have happened at any later time. A lock in a
+//! register must have the history of a mutex.
 
 mod cluster;
 mod lock;

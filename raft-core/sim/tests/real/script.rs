@@ -1,5 +1,13 @@
 //! The course of a run: faults, recovery, a power failure everywhere, tidying up, a stalled
 //! leader, and work with a bare majority.
+//!
+//! Clients of `Node` and `Host` propose, read and drop futures, while operators change members,
+//! move groups and restart. The history must be linearizable, a refused command never runs, no read
+//! exceeds its `staleness`, and states are equal at equal indexes. After the faults, every future
+//! must end, and the members must catch up.
+//!
+//! A member may fail only from an injected fault, with one exception: a returning id counts as
+//! removed if the entry that added it is lost. The operator then removes that member.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -2,7 +2,13 @@
 //!
 //! All disks run at once, and a message for an id can reach either of its disks. The advice of
 //! admission is as bad as it can be: every disk is invited, none is stopped, and each gets entries.
-//! So only the rules keep the cluster safe. `docs/evidence.md` lists the bounds.
+//! So only the rules keep the cluster safe. A term must have one leader, a leader all committed
+//! entries, an index one committed entry, and a disk one cluster.
+//!
+//! Each scene begins with fixed steps, such as wiping two initial members, and then allows a few
+//! events. A step is a greeting, or one request with its answer. The answer can be lost or, in two
+//! scenes, late. Random walks of five disks go further. Requests are never late, and there are no
+//! snapshots, witnesses or recoveries.
 
 mod disk;
 mod world;

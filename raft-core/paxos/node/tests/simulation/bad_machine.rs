@@ -1,5 +1,10 @@
 //! One machine stays bad: its disk hangs or is slow, or its files are damaged. The others must keep
 //! writing, lose nothing, and be able to replace it.
+//!
+//! The machine goes bad after all initial members have voted, and damage follows a write that a
+//! minority has missed. Each other node must write within 3 s. The bad node reports a hanging disk
+//! within 3 s, and never votes after it has found damage. Records that change behind valid
+//! checksums imitate damage under a running node.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};

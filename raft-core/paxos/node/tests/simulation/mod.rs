@@ -2,6 +2,13 @@
 //!
 //! `QUORATE_SEEDS=100..200` chooses other seeds. A failure prints the smallest plan that fails
 //! alike, and its last events.
+//!
+//! Other tests cover the cases that are not simulated:
+//!
+//! - `processes.rs`: TCP, timers, file locks, and races between threads.
+//! - `disks.rs`: a database that was copied while its node ran.
+//! - `upgrade.rs` and `.ci/long paxos_upgrade`: nodes of earlier releases.
+//! - `known_bugs/acceptor.rs` of `quorate-paxos`: the limit for writes that wait for a disk.
 
 mod accidents;
 mod bad_machine;

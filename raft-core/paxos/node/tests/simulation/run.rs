@@ -1,4 +1,10 @@
 //! One run: clients and operators under faults, and then the checks of the recovery.
+//!
+//! Members change, and one node starts on an empty directory or an older copy. Each key must be
+//! linearizable, and no cell of `PaxosCells` vanishes before its `keep`. A disk that has gone back
+//! never votes, if its peers have met a later start. After the faults, every future ends, expired
+//! cells vanish, and a majority has every acknowledged write. With more than the default seeds, one
+//! history in 200 may stay undecided.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -1,5 +1,8 @@
 //! An operator founds a cluster for the second time on the same computers, and then makes slips.
 //! No key may get two owners in one cluster, and the right volumes must bring the cluster back.
+//!
+//! The operator mounts empty and earlier volumes on five computers, and leaves out initial members.
+//! Only a member's recorded disk may vote, and it never changes its cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -4,6 +4,15 @@
 //! Outside of a recovery, no acknowledged command may be lost, and no read may be stale. The
 //! operator acts only on the statuses, results and errors of running members. Each new member gets
 //! a new id, and a lost member never returns.
+//!
+//! Damage also hits joint memberships with learners and a witness. Processes die inside their
+//! repairs, partitions leave members behind, and clients read on leases. Every damaged member must
+//! start, and be repaired once there is a leader. A run ends early if the only voter's log is
+//! damaged.
+//!
+//! The test runs `Node`, `Member` (without witnesses), and one group of a `Host` (with a state in
+//! memory, and damage only to snapshots). It learns what a disk holds from the statuses, so it can
+//! miss the newest entries.
 
 mod faults;
 mod handle;

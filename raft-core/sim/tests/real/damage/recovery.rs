@@ -1,4 +1,16 @@
 //! The operator of a cluster without a leader, and what a recovery must achieve.
+//!
+//! - The recovery keeps each acknowledged command in a survivor's log, unless that survivor is a
+//!   witness, or its log lacks its id or its seat.
+//! - If it drops an acknowledged command that a survivor's disk once had, `Recovery::dropped` names
+//!   that survivor. `Recovery::lost` names each voter that it leaves out, if all members had known
+//!   that voter.
+//! - Some survivor accepts the recovery, unless none has a state and a log with its seat.
+//! - Afterwards, the cluster gets a leader. Each undamaged survivor with a state stays, if it knew
+//!   its membership as committed. Each member that stays catches up, and writes again unless it is
+//!   a witness.
+//!
+//! Recoveries run after the other faults have ended, except that snapshots are late.
 
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex};

@@ -1,5 +1,8 @@
 //! The shipped `Groups` on four hosts. Groups are created, moved, split and deleted, while the
 //! power fails, addresses change, and one host alternates between two volumes.
+//!
+//! No command may be lost or run twice. After the repair, exactly the voters of a group have a
+//! copy. A run ends early if one of two voters loses its volume.
 
 mod program;
 mod range;

@@ -4,6 +4,11 @@
 //! The operator knows its own actions and the answers of running members, and nothing else. The
 //! [`record`] checks one history for all clusters. After the [`remedy`], every node must write.
 //! With [`replicas`], some nodes are read replicas.
+//!
+//! There are up to five nodes, and no restore from a backup. After wiping a quorum, the operator
+//! runs `recover` with no node hidden. Each new cluster id must need an `init` or `recover`, and an
+//! acknowledged command stays unless its disks were wiped before such a call. A new cluster of
+//! several nodes takes no write with one voter.
 
 mod program;
 mod record;

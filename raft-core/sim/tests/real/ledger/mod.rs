@@ -1,5 +1,8 @@
 //! The shipped `Member` and `Client` of `quorate-raft` around a ledger. Each command runs at most
 //! once, and as its caller was told.
+//!
+//! The state is in memory or on disk, and callers lose answers and sessions. No command may run
+//! after a refusal, or with an old token. No subscriber misses a command unnoticed.
 
 mod app;
 mod callers;

@@ -2,6 +2,17 @@
 //!
 //! No command may be lost, and the others must write *while* it stays bad. The operator only
 //! restarts processes, except after the damage that [`needs_operator`](Operator::needs_operator).
+//!
+//! Slow workers take a hundred times as long. A damaged file has a flipped bit or a zeroed block,
+//! is cut short, or vanishes. Damage hits only a committed membership of plain voters, with states
+//! in memory and no lease reads.
+//!
+//! A sole initial member that loses all files can bootstrap a second cluster, which pauses while a
+//! member of the first one answers. The first cluster keeps its commands, and replaces the member.
+//!
+//! Each run ends with a backlog. All members restart with room for fewer than four large commands
+//! in `window_bytes` or `host_memory_bytes`. The leader gets 64 of them at once, and then its disk
+//! hangs. Another member must lead within 3 s.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -4,6 +4,9 @@
 //! No slip may lose a command of the first cluster. A second founding is another cluster, and must
 //! never mix with the first. After the [`repair`], every member must write again. No volume is ever
 //! copied.
+//!
+//! A second cluster must keep the commands that it has acknowledged, too. It shares no command,
+//! disk or `Client` with the first.
 
 mod bad;
 mod program;

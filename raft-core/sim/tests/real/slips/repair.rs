@@ -1,4 +1,7 @@
 //! What the guides tell an operator to do. Each step depends only on statuses and errors.
+//!
+//! The repair still knows more than the API shows: the last status of each unmounted volume, and
+//! which cluster was first.
 
 use quorate_clocks::NodeId;
 use quorate_raft_node::{MembershipChange, NodeStatus, Role, Status};

@@ -3,6 +3,9 @@
 //!
 //! The computer `10 * side + id` runs the member `id` of a side. Its address is its number, and an
 //! address can lead elsewhere.
+//!
+//! Operators recover too early, at the wrong survivor, or twice at once. No command may cross over,
+//! none that a survivor has is lost, and only removed members exit.
 
 mod program;
 mod recovery;

@@ -1,9 +1,10 @@
 //! Tries every order of events on real start machines that wait for `quorate init`.
 //!
-//! A process can crash or lose its disk after each action. Any node can be missing from any
-//! survey, as if it were cut off, scaled away or not scheduled yet. A node that initializes reads
-//! one card at a time. Requests stay on their way for good, so each can be lost, late or repeated.
-//! Until the first request, the number of crashes and of lost disks has no bound.
+//! A process can crash or lose its disk after each action. Any node can be missing from any survey,
+//! as if it were cut off, scaled away or not scheduled yet. A node that initializes reads one card
+//! at a time. Requests stay on their way for good, so each can be lost, late or repeated. Until the
+//! first request, the number of crashes and of lost disks has no bound. From then on, each case
+//! bounds the requests, crashes and lost disks.
 //!
 //! Raft is abstract: a cluster acts while the disks of a majority of its voters exist. A node that
 //! may bootstrap does so. `recover` is not part of the search.

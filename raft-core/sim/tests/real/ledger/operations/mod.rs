@@ -1,5 +1,9 @@
 //! The life of a ledger under faults: a first state, an upgrade with a way back, backups, and a
 //! restore. After the faults, a planted difference must be found, and a majority is lost.
+//!
+//! Each migration must run once, and time never goes back, even with a wall clock that is a year
+//! ahead. A restore has each write before its backup, and higher tokens. Only the planted
+//! difference may be reported.
 
 mod program;
 mod users;
