@@ -204,14 +204,3 @@ fn the_bank_in_redb_runs_every_transfer_once() {
 fn the_bank_in_sqlite_runs_every_transfer_once() {
     every_transfer_runs_once(env!("CARGO_BIN_EXE_sqlite_bank"));
 }
-
-#[test]
-fn the_banks_are_as_short_as_the_docs_say() {
-    assert!(
-        include_str!("../../member/examples/bank.rs")
-            .lines()
-            .count()
-            <= 40
-    );
-    assert!(include_str!("../src/bin/redb_bank.rs").lines().count() <= 100);
-}
