@@ -23,7 +23,6 @@ pub struct RaftCluster {
     now: Instant,
     leader: usize,
     due: Due,
-    messages_sent: u64,
 }
 
 #[derive(Clone)]
@@ -63,17 +62,11 @@ impl RaftCluster {
             now: Instant::ORIGIN,
             leader: 0,
             due: Due::first(members),
-            messages_sent: 0,
         };
         cluster.pass_time_until_timeout(0);
         cluster.deliver_all();
         assert_eq!(cluster.members[0].raft.role(), Role::Leader);
         cluster
-    }
-
-    /// Returns how many messages all members have sent, including lost ones.
-    pub fn messages_sent(&self) -> u64 {
-        self.messages_sent
     }
 
     /// Lets time pass until the next heartbeats are due, and delivers them and their answers.
@@ -159,7 +152,6 @@ impl RaftCluster {
             member.raft.handle_written(receipt, now);
         }
         while let Some(Transmit { to, message, .. }) = self.members[at].raft.poll_transmit() {
-            self.messages_sent += 1;
             let to = to.0 as usize;
             if is_connected(to) {
                 self.due.add(to);

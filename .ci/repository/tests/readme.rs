@@ -43,21 +43,21 @@ fn the_figures_in_the_readme_are_those_of_the_comparison() {
 
     let (_, section) = readme.split_once("\n## How fast is it?\n").unwrap();
     let section = section.split("\n## ").next().unwrap();
-    let mut column = 0;
+    let mut table = &measured[..0];
     let mut checked = 0;
     for row in section.lines().filter(|line| line.starts_with("| ")) {
         let [name, ours, theirs, ratio] = cells(row)[..] else {
             panic!("a table compares two systems: {row}");
         };
         if ratio == "ratio" {
-            let mut pairs = measured[0].windows(2);
-            column = pairs.position(|pair| pair == [ours, theirs]).unwrap();
+            let is_head = |row: &Vec<&str>| row[1..].starts_with(&[ours, theirs]);
+            table = &measured[measured.iter().position(is_head).unwrap()..];
             continue;
         }
-        let source = measured.iter().find(|row| row[0] == name).unwrap();
+        let source = table.iter().find(|row| row[0] == name).unwrap();
         let (number, _unit) = theirs.split_once(' ').unwrap();
-        assert_eq!(source[column], ours, "{name}");
-        assert_eq!(source[column + 1], format!("{number} ({ratio})"), "{name}");
+        assert_eq!(source[1], ours, "{name}");
+        assert_eq!(source[2], format!("{number} ({ratio})"), "{name}");
         checked += 1;
     }
     assert!(checked > 0);

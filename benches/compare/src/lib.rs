@@ -9,7 +9,6 @@ mod allocator;
 mod busy_groups;
 mod clocks;
 mod differential;
-mod elections;
 mod groups;
 mod histories;
 mod isolation;
@@ -17,8 +16,6 @@ mod keys;
 #[cfg(feature = "logs")]
 mod logs;
 mod measure;
-#[cfg(feature = "members")]
-mod members;
 mod omni_paxos;
 mod output;
 mod raft_cores;
@@ -35,7 +32,7 @@ pub use allocator::{Allocated, Meter};
 
 /// Compares the speed of Quorate with that of other crates that do the same work.
 ///
-/// Without a command, it runs all comparisons, which takes about ten minutes after they are built,
+/// Without a command, it runs all comparisons, which takes about 25 minutes after they are built,
 /// and writes a report. All systems take turns, so that other load on the machine slows them
 /// equally. Measure with the profile `bench`: cargo run --profile bench -p quorate-compare
 #[derive(Debug, Parser)]
@@ -46,8 +43,7 @@ pub use allocator::{Allocated, Meter};
     after_help = "Some comparisons need other options of cargo:\n  \
         --bin count-memory -- groups        also the memory; the same for `isolation`\n  \
         --bin raft-cores                    replication by Raft cores: Quorate, omnipaxos and raft-rs\n  \
-        --features logs -- logs             appends to logs: Quorate, raft-engine and redb\n  \
-        --features members -- members       typed writes that run exactly once, beside plain proposals"
+        --features logs -- logs             appends to logs: Quorate, raft-engine and redb"
 )]
 struct Arguments {
     #[command(subcommand)]
@@ -70,12 +66,10 @@ struct RaftCores {
 enum Command {
     /// Raft cores: the time of a command to one of 1, 48 and 10,000 groups
     BusyGroups(table::Arguments),
-    /// Hybrid clocks, version vectors and interval tree clocks: the time of each operation
+    /// Hybrid clocks and version vectors: the time of each operation
     Clocks(table::Arguments),
     /// Raft cores: check that Quorate and raft-rs decide the same in random schedules with faults
     Differential(differential::Arguments),
-    /// Raft cores: the time and the messages of a leader election
-    Elections(elections::Arguments),
     /// Raft cores: the heartbeats and the memory of thousands of idle groups
     Groups(groups::Arguments),
     /// Consistency checkers: the time to check a history for linearizability
@@ -87,9 +81,6 @@ enum Command {
     /// Raft logs: the time to append and sync an entry
     #[cfg(feature = "logs")]
     Logs(table::Arguments),
-    /// Raft members: the time of a typed write that runs exactly once, beside a plain proposal
-    #[cfg(feature = "members")]
-    Members(table::Arguments),
     /// Raft cores: the time of a linearizable read
     Reads(table::Arguments),
     /// Paxos registers beside Raft and omnipaxos: the cost of each operation, and the delay under
@@ -104,18 +95,6 @@ enum Command {
 fn processor_time() -> std::time::Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
     std::time::Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
-}
-
-/// Returns a folder in memory if the machine has one, so that the speed of its disk does not
-/// matter.
-#[cfg(feature = "members")]
-fn log_folder() -> std::path::PathBuf {
-    let memory = std::path::PathBuf::from("/dev/shm");
-    if memory.is_dir() {
-        memory
-    } else {
-        std::env::temp_dir()
-    }
 }
 
 fn exit_with(error: &str) -> ! {
@@ -140,15 +119,12 @@ pub fn compare(meter: Option<Meter>) {
         Command::BusyGroups(arguments) => busy_groups::report(&arguments),
         Command::Clocks(arguments) => clocks::report(&arguments),
         Command::Differential(arguments) => differential::report(&arguments),
-        Command::Elections(arguments) => elections::report(&arguments),
         Command::Groups(arguments) => groups::report(&arguments, meter),
         Command::Histories(arguments) => histories::report(&arguments),
         Command::Isolation(arguments) => isolation::report(&arguments, meter),
         Command::Keys(arguments) => keys::report(&arguments),
         #[cfg(feature = "logs")]
         Command::Logs(arguments) => logs::report(&arguments),
-        #[cfg(feature = "members")]
-        Command::Members(arguments) => members::report(&arguments),
         Command::Reads(arguments) => reads::report(&arguments),
         Command::Registers(arguments) => registers::report(&arguments),
         Command::Transport(arguments) => transport::report(&arguments),

@@ -55,6 +55,15 @@ impl Row {
         format!("{}{profile}", self.title)
     }
 
+    /// The variant of Quorate that the other systems took turns with.
+    pub(crate) fn variant(&self) -> Option<&String> {
+        let measured = self.systems.iter().map(|system| &system.name);
+        self.failed
+            .keys()
+            .chain(measured)
+            .find(|name| is_ours(name))
+    }
+
     /// How many times better the first system is than this one. Below 1, this one is better.
     pub(crate) fn lead_over(&self, system: &Summary) -> f64 {
         let ours = self.systems.first().map_or(f64::NAN, |ours| ours.median);
@@ -109,14 +118,14 @@ impl Output {
     }
 }
 
-/// A factor, with two significant digits at least.
-pub(crate) fn times(factor: f64) -> String {
-    if factor < 0.995 {
-        format!("{factor:.2}×")
-    } else if factor < 9.95 {
-        format!("{factor:.1}×")
+/// A ratio, with two significant digits at least.
+pub(crate) fn times(ratio: f64) -> String {
+    if ratio < 0.995 {
+        format!("{ratio:.2}×")
+    } else if ratio < 9.95 {
+        format!("{ratio:.1}×")
     } else {
-        format!("{}×", number(factor.round()))
+        format!("{}×", number(ratio.round()))
     }
 }
 

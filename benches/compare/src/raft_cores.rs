@@ -52,13 +52,7 @@ pub(crate) fn report(arguments: &Arguments) {
                 let span = Duration::from_millis(millis);
                 let summaries = interleaved(&systems(members, batch, payload), runs, span);
                 let title = format!("{members} members, batches of {batch}, {payload} bytes");
-                let mut row = Row::new(title, "ns", summaries);
-                // The report draws a curve over whichever has several values.
-                row.at = Some(if arguments.members.len() > 1 {
-                    members
-                } else {
-                    batch as u64
-                });
+                let row = Row::new(title, "ns", summaries);
                 output.show(&row);
             }
         }

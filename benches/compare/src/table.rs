@@ -32,7 +32,7 @@ pub(crate) fn report(what: &str, tables: Vec<Table>, arguments: &Arguments) {
 }
 
 /// Like [`report`], in microseconds.
-#[cfg(any(feature = "logs", feature = "members"))]
+#[cfg(feature = "logs")]
 pub(crate) fn report_micros(what: &str, tables: Vec<Table>, arguments: &Arguments) {
     report_in("µs", 1e3, what, tables, arguments);
 }

@@ -1,7 +1,6 @@
 //! How fast consistency checkers check generated and recorded histories for linearizability.
 
 mod generated;
-mod lincheck;
 mod recorded;
 
 use std::hint::black_box;
@@ -64,13 +63,9 @@ pub(crate) fn report(arguments: &Arguments) {
 /// The checkers that can finish the history in reasonable time.
 fn systems(history: &Numbers, is_valid: bool) -> Vec<System<'static>> {
     let mut systems = vec![ours(history, is_valid), todc(history, is_valid)];
-    // These checkers do not remember visited states, so their time grows exponentially.
+    // stateright does not remember visited states, so its time grows exponentially.
     if history.len() <= 18 {
         systems.push(stateright(history, is_valid));
-        let recorded = lincheck::record(history);
-        systems.push(system("lincheck", history.len(), is_valid, move || {
-            recorded.is_linearizable()
-        }));
     }
     systems
 }

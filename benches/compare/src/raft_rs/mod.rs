@@ -11,6 +11,9 @@ use raft::{Config, RawNode, ReadOnlyOption, StateRole};
 pub(crate) use groups::RaftRsGroups;
 use storage::VecStorage;
 
+/// The position of the leader among the members.
+const LEADER: usize = 0;
+
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Proposals {
     /// `propose` for every entry, with appends merged (`batch_append`).
@@ -23,17 +26,13 @@ pub(crate) struct RaftRsCluster {
     members: Vec<Member>,
     network: Vec<Message>,
     proposals: Proposals,
-    leader: usize,
-    messages_sent: u64,
 }
 
-/// Options that make a leader safe to read from, or hard to disturb.
+/// Options that make a leader safe to read from.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum LeaderChecks {
     /// The default of raft-rs.
     None,
-    /// Pre-vote and check-quorum, which Quorate always uses.
-    Quorum,
     /// Pre-vote, check-quorum and reads on the leader's lease.
     QuorumAndLease,
 }
@@ -66,7 +65,7 @@ impl RaftRsCluster {
                 check_quorum: checks != LeaderChecks::None,
                 read_only_option: match checks {
                     LeaderChecks::QuorumAndLease => ReadOnlyOption::LeaseBased,
-                    LeaderChecks::None | LeaderChecks::Quorum => ReadOnlyOption::Safe,
+                    LeaderChecks::None => ReadOnlyOption::Safe,
                 },
                 ..Config::default()
             };
@@ -76,70 +75,28 @@ impl RaftRsCluster {
             members: ids.iter().map(start).collect(),
             network: Vec::new(),
             proposals,
-            leader: 0,
-            messages_sent: 0,
         };
-        cluster.members[0]
+        cluster.members[LEADER]
             .node
             .campaign()
             .expect("a voter can campaign");
         cluster.deliver_all();
-        assert_eq!(cluster.members[0].node.raft.state, StateRole::Leader);
+        assert_eq!(cluster.members[LEADER].node.raft.state, StateRole::Leader);
         cluster
-    }
-
-    /// Returns how many messages all members have sent, including lost ones.
-    pub(crate) fn messages_sent(&self) -> u64 {
-        self.messages_sent
-    }
-
-    /// Delivers a round of heartbeats and their answers.
-    pub(crate) fn heartbeat(&mut self) {
-        for _ in 0..Config::default().heartbeat_tick {
-            self.members[self.leader].node.tick();
-        }
-        self.deliver_all();
     }
 
     /// Does a linearizable read on the leader. An application can let several of its reads share
     /// one.
     pub(crate) fn read(&mut self) {
-        let leader = &mut self.members[self.leader];
+        let leader = &mut self.members[LEADER];
         let goal = leader.confirmed_reads + 1;
         leader.node.read_index(goal.to_le_bytes().to_vec());
         self.deliver_all();
-        assert_eq!(self.members[self.leader].confirmed_reads, goal);
-    }
-
-    /// Disconnects the leader. The other members elect a new one, which commits the first entry of
-    /// its term.
-    pub(crate) fn elect(&mut self) {
-        let old = self.leader;
-        self.leader = loop {
-            for (at, member) in self.members.iter_mut().enumerate() {
-                if at != old && member.node.tick() {
-                    member.dirty = true;
-                }
-            }
-            self.deliver_among(|at| at != old);
-            let leads = |member: &Member| member.node.raft.state == StateRole::Leader;
-            let mut others = (0..self.members.len()).filter(|&at| at != old);
-            if let Some(leader) = others.find(|&at| leads(&self.members[at])) {
-                break leader;
-            }
-        };
-        let log = &self.members[self.leader].node.raft.raft_log;
-        assert_eq!(log.applied, log.last_index());
+        assert_eq!(self.members[LEADER].confirmed_reads, goal);
     }
 
     fn deliver_all(&mut self) {
-        self.members[self.leader].dirty = true;
-        self.deliver_among(|_| true);
-    }
-
-    /// Like `deliver_all`, but messages to members that are not connected are lost.
-    #[inline]
-    fn deliver_among(&mut self, is_connected: impl Fn(usize) -> bool) {
+        self.members[LEADER].dirty = true;
         loop {
             for at in 0..self.members.len() {
                 if self.members[at].dirty {
@@ -150,11 +107,7 @@ impl RaftRsCluster {
             if self.network.is_empty() {
                 return;
             }
-            self.messages_sent += self.network.len() as u64;
             for message in self.network.drain(..) {
-                if !is_connected(message.to as usize - 1) {
-                    continue;
-                }
                 let member = &mut self.members[message.to as usize - 1];
                 let taken = member.node.step(message);
                 taken.expect("the message is valid");
@@ -238,8 +191,8 @@ impl Member {
 
 impl Replicated for RaftRsCluster {
     fn commit(&mut self, count: usize, template: &[u8]) {
-        let goal = self.members[self.leader].applied + count as u64;
-        let leader = &mut self.members[self.leader];
+        let goal = self.members[LEADER].applied + count as u64;
+        let leader = &mut self.members[LEADER];
         match self.proposals {
             Proposals::OneByOne => {
                 for _ in 0..count {

@@ -1,4 +1,4 @@
-//! The cost over the load, or over the size of a batch or of a cluster, as SVG.
+//! Latency against load, as SVG.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -84,7 +84,8 @@ pub(super) fn draw(out: &mut String, axis: &str, rows: &[Row]) {
             Some(format!("{:.1},{:.1}", x(*place), y(same.median)))
         });
         let style = if system.is_ours() {
-            (colour, rivals) = (colours.next().unwrap_or(colour), 0);
+            colour = colours.next().unwrap_or(colour);
+            rivals = 0;
             format!("stroke=\"{colour}\" stroke-width=\"3\"")
         } else if system.is_rival() {
             rivals += 1;

@@ -5,15 +5,13 @@ use std::process::Command;
 use serde::{Deserialize, Serialize};
 
 /// The crates whose versions the report names.
-const RIVALS: [&str; 18] = [
+const RIVALS: [&str; 16] = [
     "adya",
     "crdts",
     "dashmap",
     "hiqlite",
     "hlc-gen",
     "idempotent",
-    "itc",
-    "lincheck",
     "moka",
     "omnipaxos",
     "openraft",

@@ -1,14 +1,23 @@
-//! The tables for `benches/README.md`.
+//! The report, as Markdown.
 
 use std::fmt::Write as _;
 
+use super::programs::command_line;
 use super::results::Results;
 use crate::output::{Row, number, times};
 
-pub(super) fn tables(results: &Results) -> String {
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Extent {
+    /// The rows that `benches/README.md` shows.
+    Summary,
+    /// All rows, and the command of each comparison.
+    Full,
+}
+
+pub(super) fn tables(results: &Results, extent: Extent) -> String {
     let machine = &results.machine;
     let mut out = wrapped(&format!(
-        "Measured on {} ({}). The figures are medians. A factor in brackets says how many times \
+        "Measured on {} ({}). The figures are medians. A ratio in brackets says how many times \
          better Quorate is, so a rival is ahead below 1×.",
         machine.processor, machine.details
     ));
@@ -24,27 +33,27 @@ pub(super) fn tables(results: &Results) -> String {
             let _ = writeln!(out, "  - {loss}");
         }
     }
-    let (head, headlines) = results.headlines();
-    if !headlines.is_empty() {
-        out.push_str("\n## At a glance\n\n");
-        table(&mut out, &head, &headlines);
-    }
     for (section, comparison) in results.sections() {
         let _ = writeln!(out, "\n## {}\n\n{}", section.title, wrapped(section.about));
         if let Some(error) = &comparison.error {
             let _ = writeln!(out, "\nNot measured: {error}");
         }
         let is_shown = |row: &&Row| {
-            let mut texts = section.in_markdown.iter();
-            texts.any(|text| row.title.contains(text))
+            let mut texts = section.in_summary.iter();
+            extent == Extent::Full || texts.any(|text| row.title.contains(text))
         };
         let rows: Vec<_> = comparison.rows.iter().filter(is_shown).collect();
-        if !rows.is_empty() {
+        for comparable in by_variant(&rows) {
             out.push('\n');
-            measurements(&mut out, &machine.processor, &rows);
+            measurements(&mut out, &machine.processor, &comparable);
         }
-        if let Some(file) = section.drawing {
-            let _ = writeln!(out, "\n![{}]({file})", section.axis);
+        if let Some(drawing) = &section.drawing {
+            let _ = writeln!(out, "\n![{}]({})", drawing.axis, drawing.file);
+        }
+        if extent == Extent::Full {
+            for &build in section.builds {
+                let _ = writeln!(out, "\n`{}`", command_line(section, build));
+            }
         }
     }
     let versions = wrapped(&machine.versions.join(", "));
@@ -52,10 +61,25 @@ pub(super) fn tables(results: &Results) -> String {
     out
 }
 
-/// A table with a column for each system. Rows with the same label share a line.
+/// Groups the rows by their variant of Quorate. Only systems that took turns can be compared, so
+/// each group gets its own table.
+fn by_variant<'a>(rows: &[&'a Row]) -> Vec<Vec<&'a Row>> {
+    let mut groups: Vec<Vec<&Row>> = Vec::new();
+    for &row in rows {
+        match groups
+            .iter_mut()
+            .find(|it| it[0].variant() == row.variant())
+        {
+            Some(group) => group.push(row),
+            None => groups.push(vec![row]),
+        }
+    }
+    groups
+}
+
+/// A table with a column for each system.
 fn measurements(out: &mut String, processor: &str, rows: &[&Row]) {
     let mut names = Vec::new();
-    let mut labels = Vec::new();
     for row in rows {
         let measured = row.systems.iter().map(|system| &system.name);
         for name in measured.chain(row.failed.keys()) {
@@ -63,18 +87,12 @@ fn measurements(out: &mut String, processor: &str, rows: &[&Row]) {
                 names.push(name);
             }
         }
-        if !labels.contains(&row.label()) {
-            labels.push(row.label());
-        }
     }
     let mut head = vec![processor.to_owned()];
     head.extend(names.iter().map(|&name| name.clone()));
-    let lines = labels.iter().map(|label| {
-        let cells = names.iter().map(|&name| {
-            let mut rows = rows.iter().filter(|row| row.label() == *label);
-            rows.find_map(|row| cell(row, name)).unwrap_or_default()
-        });
-        [label.clone()].into_iter().chain(cells).collect::<Vec<_>>()
+    let lines = rows.iter().map(|row| {
+        let cells = names.iter().map(|name| cell(row, name).unwrap_or_default());
+        [row.label()].into_iter().chain(cells).collect::<Vec<_>>()
     });
     table(out, &head, &lines.collect::<Vec<_>>());
 }
@@ -92,7 +110,7 @@ fn cell(row: &Row, name: &str) -> Option<String> {
     })
 }
 
-fn table(out: &mut String, head: &[String], lines: &[impl AsRef<[String]>]) {
+fn table(out: &mut String, head: &[String], lines: &[Vec<String>]) {
     let line = |cells: &[String]| {
         let cells = cells.iter().map(|cell| cell.replace('|', "\\|"));
         format!("| {} |", cells.collect::<Vec<_>>().join(" | "))
@@ -100,7 +118,7 @@ fn table(out: &mut String, head: &[String], lines: &[impl AsRef<[String]>]) {
     let _ = writeln!(out, "{}", line(head));
     let _ = writeln!(out, "|---|{}", "---:|".repeat(head.len() - 1));
     for cells in lines {
-        let _ = writeln!(out, "{}", line(cells.as_ref()));
+        let _ = writeln!(out, "{}", line(cells));
     }
 }
 

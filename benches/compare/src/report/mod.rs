@@ -1,7 +1,6 @@
 //! Runs all comparisons, and writes one report.
 
 mod curves;
-mod html;
 mod machine;
 mod markdown;
 mod programs;
@@ -17,9 +16,10 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::exit_with;
 use machine::Machine;
+use markdown::Extent;
 use programs::Programs;
 use results::{Comparison, Results};
-use sections::{SECTIONS, Section};
+use sections::{Drawing, SECTIONS, Section};
 
 #[derive(Debug, clap::Args)]
 #[group(id = "report")]
@@ -118,13 +118,13 @@ fn read(file: &Path) -> Result<Results, Box<dyn Error>> {
 
 fn write(arguments: &Arguments, results: &Results) -> std::io::Result<()> {
     let mut files = vec![
-        ("report.html", html::page(results)),
-        ("tables.md", markdown::tables(results)),
+        ("report.md", markdown::tables(results, Extent::Full)),
+        ("tables.md", markdown::tables(results, Extent::Summary)),
     ];
     for (section, comparison) in results.sections() {
-        if let Some(file) = section.drawing {
+        if let Some(Drawing { file, axis }) = section.drawing {
             let mut drawing = String::new();
-            curves::draw(&mut drawing, section.axis, &comparison.rows);
+            curves::draw(&mut drawing, axis, &comparison.rows);
             files.push((file, drawing));
         }
     }
@@ -160,6 +160,10 @@ mod tests {
         }
     }
 
+    fn summary(results: &Results) -> String {
+        markdown::tables(results, Extent::Summary)
+    }
+
     fn row(title: &str, ours: f64, theirs: f64) -> Row {
         let systems = vec![
             Summary::exact("quorate", ours),
@@ -180,42 +184,35 @@ mod tests {
             results.losses()[0].1,
             ["behind: a <b> | c by 3.0×", "rate: a <b> | c by 2.0×"]
         );
-        for text in [html::page(&results), markdown::tables(&results)] {
-            let first = |what| text.find(what).expect("it is there");
-            assert!(first("behind") < first("level"));
-        }
+        let text = summary(&results);
+        let first = |what| text.find(what).expect("it is there");
+        assert!(first("behind") < first("level"));
     }
 
     #[test]
-    fn a_headline_has_both_profiles() {
-        let title = sections::HEADLINES[2].row;
-        let tuned = Row {
-            is_tuned: true,
-            ..row(title, 2.0, 6.0)
-        };
-        let results = results("reads", vec![row(title, 1.0, 4.0), tuned]);
-        assert_eq!(
-            results.headlines().1[0][1..],
-            ["1 ns", "a <b> | c: 4 (4.0×)", "2 ns against 6 (3.0×)"]
-        );
+    fn only_the_full_report_has_all_rows_and_the_commands() {
+        let results = results("raft-members", vec![row("3 members", 1.0, 2.0)]);
+        for text in ["| 3 members |", "--bin raft-cores"] {
+            assert!(markdown::tables(&results, Extent::Full).contains(text));
+            assert!(!summary(&results).contains(text));
+        }
     }
 
     #[test]
     fn names_stay_text() {
         let results = results("reads", vec![row("x", 1.0, 2.0)]);
-        let page = html::page(&results);
-        assert!(page.contains("a &lt;b&gt; | c") && !page.contains("<b> |"));
-        assert!(markdown::tables(&results).contains("| Processor X | quorate | a <b> \\| c |"));
+        assert!(summary(&results).contains("| Processor X | quorate | a <b> \\| c |"));
     }
 
     #[test]
-    fn pairs_share_a_line_and_a_failure_of_ours_is_a_loss() {
+    fn each_pair_has_a_table_and_a_failure_of_ours_is_a_loss() {
         let mut second = Row::new("x", "ns", vec![Summary::exact("d", 5.0)]);
         second.failed.insert("quorate 2".into(), "failed".into());
         let results = results("reads", vec![row("x", 1.0, 2.0), second]);
         assert_eq!(results.losses()[0].1, ["x: only d has a result"]);
-        let line = "| x | 1 ns | 2 (2.0×) | 5 (0.00×) | failed |";
-        assert!(markdown::tables(&results).contains(line));
+        let text = summary(&results);
+        assert!(text.contains("| x | 1 ns | 2 (2.0×) |\n\n| Processor X | d | quorate 2 |"));
+        assert!(text.contains("| x | 5 (0.00×) | failed |"));
     }
 
     #[test]
@@ -224,9 +221,13 @@ mod tests {
             at: Some(at),
             ..row("x", ours, 40.0)
         };
-        let page = |rows| html::page(&results("raft-batches", rows));
-        assert!(!page(vec![at(1, 300.0)]).contains("<polyline"));
-        let curve = page(vec![at(1, 300.0), at(64, 30.0)]);
+        let draw = |rows: &[Row]| {
+            let mut drawing = String::new();
+            curves::draw(&mut drawing, "load", rows);
+            drawing
+        };
+        assert!(!draw(&[at(1, 300.0)]).contains("<polyline"));
+        let curve = draw(&[at(1, 300.0), at(64, 30.0)]);
         assert_eq!(curve.matches("<polyline").count(), 2);
         assert!(!curve.contains("NaN") && !curve.contains("inf"));
     }
@@ -235,7 +236,6 @@ mod tests {
     fn a_missing_result_has_a_reason() {
         let mut results = results("clusters", Vec::new());
         results.comparisons[0].error = Some("install etcd-server".to_owned());
-        assert!(html::page(&results).contains("install etcd-server"));
-        assert!(markdown::tables(&results).contains("install etcd-server"));
+        assert!(summary(&results).contains("install etcd-server"));
     }
 }

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::machine::Machine;
-use super::sections::{HEADLINES, SECTIONS, Section};
-use crate::output::{Row, number, times};
+use super::sections::{SECTIONS, Section};
+use crate::output::{Row, times};
 
 /// A rival counts as ahead if it is this many times better. Smaller differences change from run to
 /// run.
@@ -25,9 +25,6 @@ pub(super) struct Comparison {
     /// Why some or all rows are missing.
     pub(super) error: Option<String>,
 }
-
-/// The cells of the table of headlines.
-pub(super) type Cells = [String; 4];
 
 impl Results {
     /// The comparisons, in the order of the report.
@@ -59,40 +56,6 @@ impl Results {
             (section, losses.collect::<Vec<_>>())
         });
         sections.filter(|(_, losses)| !losses.is_empty()).collect()
-    }
-
-    /// The head of the table of headlines, and the rows that were measured.
-    pub(super) fn headlines(&self) -> (Cells, Vec<Cells>) {
-        let head = [
-            self.machine.processor.as_str(),
-            "Quorate",
-            "best rival",
-            "both with fat LTO",
-        ];
-        let rows = HEADLINES.iter().filter_map(|headline| {
-            let rows = &self.find(headline.section)?.rows;
-            let find = |is_tuned| {
-                let mut rows = rows.iter();
-                let row = rows.find(|row| row.title == headline.row && row.is_tuned == is_tuned)?;
-                let ours = row.systems.first()?;
-                let rival = row.best_rival()?;
-                let lead = times(row.lead_over(rival));
-                Some((
-                    format!("{} {}", number(ours.median), row.unit),
-                    &rival.name,
-                    format!("{} ({lead})", number(rival.median)),
-                ))
-            };
-            let (ours, rival, theirs) = find(false)?;
-            let tuned = find(true).map(|(ours, _, theirs)| format!("{ours} against {theirs}"));
-            Some([
-                headline.label.to_owned(),
-                ours,
-                format!("{rival}: {theirs}"),
-                tuned.unwrap_or_default(),
-            ])
-        });
-        (head.map(str::to_owned), rows.collect())
     }
 }
 

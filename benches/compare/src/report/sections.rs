@@ -37,13 +37,16 @@ pub(super) struct Section {
     /// More arguments for `--quick`.
     pub(super) quick: &'static str,
     pub(super) builds: &'static [Build],
-    /// The Markdown shows the rows whose title contains one of these texts. The page shows all
-    /// rows.
-    pub(super) in_markdown: &'static [&'static str],
-    /// What changes along its curves, if it has any.
+    /// `tables.md` shows the rows whose title contains one of these texts.
+    pub(super) in_summary: &'static [&'static str],
+    pub(super) drawing: Option<Drawing>,
+}
+
+/// The curves of a section.
+pub(super) struct Drawing {
+    pub(super) file: &'static str,
+    /// What changes along the curves.
     pub(super) axis: &'static str,
-    /// A file for its curves, which the Markdown shows.
-    pub(super) drawing: Option<&'static str>,
 }
 
 /// The values that most sections share.
@@ -56,8 +59,7 @@ const USUAL: Section = Section {
     arguments: "",
     quick: "--runs 3 --millis 20",
     builds: &[Build::Untuned],
-    in_markdown: &[""],
-    axis: "",
+    in_summary: &[""],
     drawing: None,
 };
 
@@ -68,10 +70,10 @@ pub(super) const SECTIONS: &[Section] = &[
     Section {
         name: "clusters",
         title: "Clusters of three processes",
-        about: "Three processes on this machine talk over TCP, and a majority syncs each write \
-                before its answer. The state has 100,000 values of 1,000 bytes. Each rival takes \
-                turns with the variant of Quorate before it, and its factor refers to that \
-                variant. The callers of a library are tasks in the leader's process. A latency \
+        about: "Three processes on this machine talk over TCP, and a majority fsyncs each write \
+                before its answer. The state has 100,000 values of 1,000 bytes. The systems of one \
+                table take turns, and only they can be compared with each other. \
+                The callers of a library are tasks in the leader's process. A latency \
                 counts from when its call was due. The figures are over all runs together, \
                 because a median would hide the runs with a snapshot. The clusters with a round \
                 trip of 20 ms begin empty. `benches/DETAILS.md` has the settings of each system.",
@@ -80,9 +82,11 @@ pub(super) const SECTIONS: &[Section] = &[
                    each snapshot back into a second state.",
         program: Program::Clusters,
         quick: "--runs 1",
-        in_markdown: &["writes", "reads", "memory", "gap"],
-        axis: "p99 of the latency against the writes per second",
-        drawing: Some("latency.svg"),
+        in_summary: &["writes", "reads", "memory", "gap"],
+        drawing: Some(Drawing {
+            file: "latency.svg",
+            axis: "p99 of the latency against the writes per second",
+        }),
         ..USUAL
     },
     Section {
@@ -97,8 +101,7 @@ pub(super) const SECTIONS: &[Section] = &[
         program: Program::RaftCores,
         arguments: "--payload 256 --batch 1,4,16,64,256 --millis 80",
         builds: BOTH_PROFILES,
-        in_markdown: &["of 1,", "of 64,"],
-        axis: "entries in a batch",
+        in_summary: &["of 1,", "of 64,"],
         ..USUAL
     },
     Section {
@@ -107,8 +110,7 @@ pub(super) const SECTIONS: &[Section] = &[
         about: "The same work in larger clusters.",
         program: Program::RaftCores,
         arguments: "--payload 256 --batch 64 --members 3,5,7 --millis 80",
-        in_markdown: &["5 members", "7 members"],
-        axis: "members",
+        in_summary: &["5 members", "7 members"],
         ..USUAL
     },
     Section {
@@ -119,15 +121,6 @@ pub(super) const SECTIONS: &[Section] = &[
         obstacle: "Quorate answers each read, also if many share a round.",
         arguments: "reads",
         builds: BOTH_PROFILES,
-        ..USUAL
-    },
-    Section {
-        name: "elections",
-        title: "Elections",
-        about: "The leader is disconnected, and the other cores elect a new one. Both systems use \
-                pre-vote and check-quorum.",
-        arguments: "elections",
-        quick: "--trials 200",
         ..USUAL
     },
     Section {
@@ -206,15 +199,7 @@ pub(super) const SECTIONS: &[Section] = &[
         title: "Version vectors",
         about: "The vectors have the same actors and counters in each crate.",
         arguments: "clocks --only vector --millis 20",
-        in_markdown: &["16 actors: compare", "16 actors: merge"],
-        ..USUAL
-    },
-    Section {
-        name: "tree-clocks",
-        title: "Interval tree clocks",
-        about: "The stamps have the same history in each crate.",
-        arguments: "clocks --only tree --millis 20",
-        in_markdown: &["8 members: event", "8 members: compare", "8 members: fork"],
+        in_summary: &["16 actors: compare", "16 actors: merge"],
         ..USUAL
     },
     Section {
@@ -254,13 +239,13 @@ pub(super) const SECTIONS: &[Section] = &[
         title: "Linearizability checkers",
         about: "The time for each operation of a history of a register with four concurrent \
                 clients. Quorate also returns a valid order or a minimal violation. stateright \
-                and lincheck need exponential time, so they get only the smallest histories. \
+                needs exponential time, so it gets only the smallest histories. \
                 These Rust crates are weak rivals. For Porcupine, which is written in Go, see \
                 `benches/DETAILS.md`.",
         obstacle: "Quorate also shrinks a violation to the few operations that cause it.",
         arguments: "histories --runs 5 --millis 40",
         builds: BOTH_PROFILES,
-        in_markdown: &["16 operations", "1000 operations, 3 values", "Jepsen"],
+        in_summary: &["16 operations", "1000 operations, 3 values", "Jepsen"],
         ..USUAL
     },
     Section {
@@ -275,41 +260,5 @@ pub(super) const SECTIONS: &[Section] = &[
         quick: "--runs 1",
         builds: WITH_MEMORY,
         ..USUAL
-    },
-];
-
-/// A row at the top of the report. The README quotes some of them.
-pub(super) struct Headline {
-    pub(super) label: &'static str,
-    pub(super) section: &'static str,
-    /// The title of the row in its section.
-    pub(super) row: &'static str,
-}
-
-pub(super) const HEADLINES: [Headline; 5] = [
-    Headline {
-        label: "Raft core, an entry alone",
-        section: "raft-batches",
-        row: "3 members, batches of 1, 256 bytes",
-    },
-    Headline {
-        label: "Raft core, an entry in batches of 64",
-        section: "raft-batches",
-        row: "3 members, batches of 64, 256 bytes",
-    },
-    Headline {
-        label: "Raft core, a linearizable read",
-        section: "reads",
-        row: "one read per round of heartbeats",
-    },
-    Headline {
-        label: "a stamp of a shared hybrid clock, on one thread",
-        section: "hybrid-clocks",
-        row: "hybrid clock: shared, next stamp on one thread",
-    },
-    Headline {
-        label: "a new idempotency key in Redis",
-        section: "databases",
-        row: "Redis, a new key",
     },
 ];
