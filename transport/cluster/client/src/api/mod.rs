@@ -41,7 +41,7 @@
 //!
 //! # All requests
 //!
-//! - **Queries.** A request with any other parameter gets 400, and has no effect. Only a `GET`
+//! - **Queries.** A request with an unknown parameter gets 400, and has no effect. Only a `GET`
 //!   route without parameters ignores its query.
 //! - **Bodies** other than values are read as JSON, whatever `Content-Type` says.
 //! - **Browsers.** A write from a page of another site gets 400. The node sends no CORS headers.
