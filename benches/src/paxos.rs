@@ -21,7 +21,6 @@ use crate::Due;
 pub struct PaxosCluster {
     nodes: Vec<Paxos>,
     due: Due,
-    messages_sent: u64,
 }
 
 impl PaxosCluster {
@@ -45,13 +44,7 @@ impl PaxosCluster {
         Self {
             nodes: ids.clone().map(start).collect(),
             due: Due::default(),
-            messages_sent: 0,
         }
-    }
-
-    /// Returns how many messages all members have sent.
-    pub const fn messages_sent(&self) -> u64 {
-        self.messages_sent
     }
 
     /// Writes a key on one of the members. Returns when all of them have the value.
@@ -103,7 +96,6 @@ impl PaxosCluster {
             self.nodes[at].handle_written(write.receipt, Instant::ORIGIN);
         }
         while let Some(Transmit { to, message, .. }) = self.nodes[at].poll_transmit() {
-            self.messages_sent += 1;
             let to = to.0 as usize;
             self.due.add(to);
             self.nodes[to].handle_message(NodeId(at as u64), message, Instant::ORIGIN);

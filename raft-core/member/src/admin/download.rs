@@ -35,7 +35,6 @@ pub(super) enum Chunk {
 #[derive(Debug)]
 pub struct Download<'a> {
     admin: &'a Admin,
-    /// The member's address, and the key that the backup has there.
     /// The member that has the backup.
     address: String,
     /// Identifies the backup on that member.
