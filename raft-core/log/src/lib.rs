@@ -29,6 +29,8 @@
 //!   operating system may have dropped the data, and could report success for a second sync.
 //! * [`Log::open`] removes a torn end, which was never acknowledged. It refuses a damaged log,
 //!   names the file and the byte, and changes nothing. The file `end` tells the two apart.
+//!   After a power failure, damage to the last second or two of fsynced writes can pass for a torn
+//!   end. The log then drops those writes.
 //!   A sector that stays unreadable after a retry counts as one with wrong bytes.
 //! * [`Log::purge`] never removes entries that the newest durable snapshot does not contain.
 //!

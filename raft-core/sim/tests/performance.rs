@@ -11,8 +11,8 @@ use quorate_raft_sim::Load;
 fn the_cost_of_commits_and_elections_is_known() {
     let mut table = String::from(
         "From a proposal to its acknowledgement, in round trips, and what goes over the network \
-         for a command of 100 bytes.\nDisks take no time.\n\nnodes   loss  pipeline  median    \
-         p99  slowest  messages   bytes\n",
+         for a command of 100 bytes.\nDisks take no time.\n\n\
+         nodes   loss  pipeline  median    p99  slowest  messages   bytes\n",
     );
     for nodes in [1, 3, 5, 7] {
         for loss_ppm in [0, 10_000, 50_000] {
