@@ -81,12 +81,20 @@ impl Diagnosis {
     }
 }
 
+/// Identifies an anomaly, so that it counts only once.
+#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+struct Counted {
+    kind: u8,
+    one: u32,
+    other: u32,
+}
+
 #[derive(Default)]
 struct Census {
     /// By the number of the kind.
     tallies: BTreeMap<u8, Tally>,
     /// The kind and the transactions of each anomaly that was counted.
-    counted: BTreeSet<(u8, u32, u32)>,
+    counted: BTreeSet<Counted>,
 }
 
 impl Census {
@@ -141,7 +149,11 @@ impl Census {
 
     fn count(&mut self, one: u32, other: u32, proof: Proof) {
         let kind = kind_of(&proof);
-        if self.counted.insert((kind as u8, one, other)) {
+        if self.counted.insert(Counted {
+            kind: kind as u8,
+            one,
+            other,
+        }) {
             let first = || Tally {
                 at_least: 0,
                 promise: weakest_broken(&proof),

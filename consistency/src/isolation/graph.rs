@@ -321,9 +321,9 @@ impl Graph {
         // A cycle may begin between a return and a call.
         let begin = path
             .iter()
-            .position(|(from, ..)| self.transaction(*from).is_some());
+            .position(|edge| self.transaction(edge.from).is_some());
         let begin = begin.unwrap_or(0);
-        for &(from, to, kind) in path[begin..].iter().chain(&path[..begin]) {
+        for &PathEdge { from, to, kind } in path[begin..].iter().chain(&path[..begin]) {
             let of = |node| self.transaction(node).unwrap_or(NONE);
             let from = of(from);
             let to = of(to);
@@ -446,8 +446,13 @@ fn each_edge(scope: Scope<'_, '_>, promise: Promise, mut edge: impl FnMut(Node, 
 /// serializable, the start also stands for the commit.
 type Node = u32;
 
-/// An edge from the first node to the second.
-type PathEdge = (Node, Node, Kind);
+/// An edge of a path, with both its nodes.
+#[derive(Clone, Copy)]
+struct PathEdge {
+    from: Node,
+    to: Node,
+    kind: Kind,
+}
 
 /// Searches for short cycles, breadth first.
 struct Search<'a> {
@@ -527,7 +532,11 @@ impl Search<'_> {
         let mut node = first;
         loop {
             let Reached { before, kind, .. } = self.reached[node as usize];
-            path.push((before, node, kind));
+            path.push(PathEdge {
+                from: before,
+                to: node,
+                kind,
+            });
             node = before;
             if node == first {
                 break;

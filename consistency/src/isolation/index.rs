@@ -21,12 +21,19 @@ pub(super) struct Index<'a> {
     values: Table,
 }
 
+/// An action of a transaction, by their numbers.
+#[derive(Clone, Copy)]
+pub(super) struct At {
+    pub(super) operation: u32,
+    pub(super) action: u32,
+}
+
 pub(super) struct Key<'a> {
     pub(super) name: &'a Bytes,
     pub(super) kind: Kind,
     /// The longest list that an answered transaction read, and the read.
     pub(super) longest: &'a [Bytes],
-    pub(super) longest_read: (u32, u32),
+    pub(super) longest_read: At,
     /// Whether a read returned a single value.
     has_value: bool,
     /// The last write to this key.
@@ -111,7 +118,10 @@ impl<'a> Index<'a> {
                     names.insert(hash)
                 });
                 index.key_of.push(key);
-                let at = (operation as u32, action as u32);
+                let at = At {
+                    operation: operation as u32,
+                    action: action as u32,
+                };
                 match access {
                     Access::Untold if seen.get(action) == Some(&Seen::Done) => {
                         return Err(Unusable::Answers { operation });
@@ -176,7 +186,7 @@ impl<'a> Index<'a> {
 
     fn write(
         &mut self,
-        (operation, action): (u32, u32),
+        At { operation, action }: At,
         key: u32,
         value: &'a Bytes,
         kind: Kind,
@@ -263,7 +273,10 @@ impl<'a> Key<'a> {
             name,
             kind: Kind::Unwritten,
             longest: &[],
-            longest_read: (NONE, NONE),
+            longest_read: At {
+                operation: NONE,
+                action: NONE,
+            },
             has_value: false,
             last: NONE,
         }

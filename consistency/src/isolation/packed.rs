@@ -18,6 +18,13 @@ const CHUNK: usize = 1 << 16;
 /// With more actions or texts, their numbers might not fit into 32 bits.
 const MAX_ITEMS: usize = 1 << 30;
 
+/// The actions at `from..to`.
+#[derive(Clone, Copy, Debug, Default)]
+struct Span {
+    from: u32,
+    to: u32,
+}
+
 /// The actions and answers that were moved out of the transactions of a history. Only the `quorate`
 /// command needs this.
 ///
@@ -29,7 +36,7 @@ const MAX_ITEMS: usize = 1 << 30;
 pub struct Packed {
     /// For each transaction, where its actions begin and end. Empty if the transaction holds them
     /// itself.
-    spans: Vec<(u32, u32)>,
+    spans: Vec<Span>,
     /// The key of each action, and what was done with it.
     actions: Vec<(Text, PackedAccess)>,
     texts: Vec<Bytes>,
@@ -94,9 +101,12 @@ impl Packed {
             self.actions.push((key, kept));
         }
         if self.spans.len() <= number {
-            self.spans.resize(number + 1, (0, 0));
+            self.spans.resize(number + 1, Span::default());
         }
-        self.spans[number] = (from, self.actions.len() as u32);
+        self.spans[number] = Span {
+            from,
+            to: self.actions.len() as u32,
+        };
         transaction.input = Vec::new();
         if let Outcome::Ok(seen) = &mut transaction.output {
             *seen = Vec::new();
@@ -107,7 +117,7 @@ impl Packed {
     #[cfg(feature = "json")]
     pub(crate) fn swap(&mut self, one: usize, other: usize) {
         let len = self.spans.len().max(one.max(other) + 1);
-        self.spans.resize(len, (0, 0));
+        self.spans.resize(len, Span::default());
         self.spans.swap(one, other);
     }
 
@@ -182,7 +192,7 @@ impl Packed {
     }
 
     fn actions(&self, number: usize) -> &[(Text, PackedAccess)] {
-        let (from, to) = self.spans.get(number).copied().unwrap_or_default();
+        let Span { from, to } = self.spans.get(number).copied().unwrap_or_default();
         &self.actions[from as usize..to as usize]
     }
 

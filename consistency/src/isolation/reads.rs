@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::ids::NONE;
-use super::index::{Index, Key, Kind, powers_of_two};
+use super::index::{At, Index, Key, Kind, powers_of_two};
 use super::packed::Access;
 use super::{Misread, Unusable};
 use crate::Outcome;
@@ -160,7 +160,7 @@ impl Reader<'_, '_> {
             Kind::Register if !key.longest.is_empty() => {
                 return Err(Unusable::MixedKey {
                     key: key.name.clone(),
-                    operation: key.longest_read.0 as usize,
+                    operation: key.longest_read.operation as usize,
                 });
             }
             Kind::Register | Kind::Set | Kind::Counter => return Ok(()),
@@ -185,7 +185,7 @@ impl Reader<'_, '_> {
 
     /// Checks that the previous append of the same transaction already has a place in the list.
     /// Every other valid read is a prefix of the longest one, so it needs no such check.
-    fn follow_previous(&mut self, at: (u32, u32), write: u32) {
+    fn follow_previous(&mut self, at: At, write: u32) {
         let previous = self.index.writes[write as usize].previous;
         // The read of a failed write is reported as such.
         if previous == NONE || self.index.has_failed(write) {
@@ -211,7 +211,10 @@ impl Reader<'_, '_> {
             let is_answered = matches!(transaction.output, Outcome::Ok(_));
             for (action, (_, access)) in accesses.enumerate() {
                 let key = keys.next().copied().unwrap_or(NONE);
-                let at = (operation, action as u32);
+                let at = At {
+                    operation,
+                    action: action as u32,
+                };
                 let own = &mut self.own[key as usize];
                 if own.operation != operation + 1 {
                     *own = Own {
@@ -225,7 +228,13 @@ impl Reader<'_, '_> {
                     let place = self.reads.place[write as usize];
                     if place != 0 && place <= own.read && is_answered {
                         let reader = own.reader;
-                        self.impossible((operation, reader), Misread::SeesOwnLater);
+                        self.impossible(
+                            At {
+                                operation,
+                                action: reader,
+                            },
+                            Misread::SeesOwnLater,
+                        );
                     }
                     write += 1;
                 } else {
@@ -236,7 +245,7 @@ impl Reader<'_, '_> {
         Ok(())
     }
 
-    fn read(&mut self, at: (u32, u32), key: u32, access: Access<'_>) -> Result<(), Unusable> {
+    fn read(&mut self, at: At, key: u32, access: Access<'_>) -> Result<(), Unusable> {
         let named = &self.index.keys[key as usize];
         match (named.kind, access) {
             (_, Access::Untold | Access::Write(_) | Access::Append(_)) => Ok(()),
@@ -256,18 +265,13 @@ impl Reader<'_, '_> {
             (Kind::Set, Access::Value(Some(_))) | (Kind::Counter, Access::List(_)) => {
                 Err(Unusable::MixedKey {
                     key: named.name.clone(),
-                    operation: at.0 as usize,
+                    operation: at.operation as usize,
                 })
             }
         }
     }
 
-    fn register(
-        &mut self,
-        at: (u32, u32),
-        key: u32,
-        value: Option<&Bytes>,
-    ) -> Result<(), Unusable> {
+    fn register(&mut self, at: At, key: u32, value: Option<&Bytes>) -> Result<(), Unusable> {
         let own = self.own[key as usize];
         if own.writes > 0 {
             if value != Some(self.index.writes[own.last as usize].value) {
@@ -300,13 +304,15 @@ impl Reader<'_, '_> {
     }
 
     /// Records a read of the initial value, which `write` also has.
-    fn see_initial_or(&mut self, at: (u32, u32), key: u32, write: u32) {
+    fn see_initial_or(&mut self, at: At, key: u32, write: u32) {
         let other = self.index.writes[write as usize].operation;
-        if other == at.0 || self.index.has_failed(write) {
+        if other == at.operation || self.index.has_failed(write) {
             return self.see(at, key, NONE);
         }
-        let [reader, writer] = [at.0, other].map(|at| &self.index.history.operations[at as usize]);
-        let is_first = reader.ret < writer.call || reader.process == writer.process && at.0 < other;
+        let [reader, writer] =
+            [at.operation, other].map(|at| &self.index.history.operations[at as usize]);
+        let is_first =
+            reader.ret < writer.call || reader.process == writer.process && at.operation < other;
         let nth = self.reads.ambiguous.len() as u32;
         let shows_write = self.reads.shows_write;
         let is_after = matches!(writer.output, Outcome::Ok(_)) && writer.ret < reader.call;
@@ -320,7 +326,7 @@ impl Reader<'_, '_> {
         self.reads.shows_write = shows_write;
     }
 
-    fn list(&mut self, at: (u32, u32), key: u32, list: &[Bytes]) -> Result<(), Unusable> {
+    fn list(&mut self, at: At, key: u32, list: &[Bytes]) -> Result<(), Unusable> {
         let longest = self.index.keys[key as usize].longest;
         let is_longest = list.as_ptr() == longest.as_ptr();
         if !is_longest && longest.get(..list.len()) != Some(list) {
@@ -334,7 +340,7 @@ impl Reader<'_, '_> {
         };
         let own = &mut self.own[key as usize];
         if list.len() as u32 > own.read {
-            (own.read, own.reader) = (list.len() as u32, at.1);
+            (own.read, own.reader) = (list.len() as u32, at.action);
         }
         let Some(before) = self.before_own(at, key, chain) else {
             self.impossible(at, Misread::MissesOwn);
@@ -347,13 +353,13 @@ impl Reader<'_, '_> {
 
     /// Returns a list without the earlier appends of its reader; `None` unless these come last, in
     /// their order.
-    fn before_own<'c>(&self, at: (u32, u32), key: u32, list: &'c [u32]) -> Option<&'c [u32]> {
+    fn before_own<'c>(&self, at: At, key: u32, list: &'c [u32]) -> Option<&'c [u32]> {
         let own = self.own[key as usize].writes as usize;
         let (before, last) = list.split_at(list.len().checked_sub(own)?);
         let mut next = 0;
         for write in last {
             let write = &self.index.writes[*write as usize];
-            if write.operation != at.0 || write.action < next || write.action >= at.1 {
+            if write.operation != at.operation || write.action < next || write.action >= at.action {
                 return None;
             }
             next = write.action + 1;
@@ -362,7 +368,7 @@ impl Reader<'_, '_> {
     }
 
     /// Finds out why a list is not a prefix of the longest one.
-    fn disordered(&mut self, at: (u32, u32), key: u32, list: &[Bytes]) -> Result<(), Unusable> {
+    fn disordered(&mut self, at: At, key: u32, list: &[Bytes]) -> Result<(), Unusable> {
         let mut writes = Vec::with_capacity(list.len());
         for value in list {
             match self.index.find(key, value)? {
@@ -383,12 +389,12 @@ impl Reader<'_, '_> {
             self.impossible(at, Misread::MissesOwn);
             return Ok(());
         };
-        let is_own = |write: &u32| self.index.writes[*write as usize].operation == at.0;
+        let is_own = |write: &u32| self.index.writes[*write as usize].operation == at.operation;
         if before.iter().any(is_own) {
             self.impossible(at, Misread::SeesOwnLater);
             return Ok(());
         }
-        let (operation, action) = self.index.keys[key as usize].longest_read;
+        let At { operation, action } = self.index.keys[key as usize].longest_read;
         let misread = Misread::Disordered {
             operation: operation as usize,
             action: action as usize,
@@ -397,7 +403,7 @@ impl Reader<'_, '_> {
         Ok(())
     }
 
-    fn set(&mut self, at: (u32, u32), key: u32, set: &[Bytes]) -> Result<(), Unusable> {
+    fn set(&mut self, at: At, key: u32, set: &[Bytes]) -> Result<(), Unusable> {
         let from = self.reads.observations.len();
         self.set_reads += 1;
         let read = self.set_reads;
@@ -412,9 +418,9 @@ impl Reader<'_, '_> {
                 return Ok(());
             }
             let writer = &self.index.writes[write as usize];
-            if writer.operation != at.0 {
+            if writer.operation != at.operation {
                 self.see(at, key, write);
-            } else if writer.action < at.1 {
+            } else if writer.action < at.action {
                 own += 1;
             } else {
                 self.impossible(at, Misread::SeesOwnLater);
@@ -427,8 +433,8 @@ impl Reader<'_, '_> {
         }
         // A final entry without a write identifies the read, even if the set is empty.
         self.reads.observations.push(Observation {
-            operation: at.0,
-            action: at.1,
+            operation: at.operation,
+            action: at.action,
             key,
             write: NONE,
             misses: true,
@@ -439,11 +445,11 @@ impl Reader<'_, '_> {
     }
 
     /// Records that a read returned `write`, or the initial state if that is `NONE`.
-    fn see(&mut self, at: (u32, u32), key: u32, write: u32) {
+    fn see(&mut self, at: At, key: u32, write: u32) {
         if let Some(found) = self.index.writes.get(write as usize) {
             self.saw(at, write);
             let writer = found.operation as usize;
-            if writer == at.0 as usize {
+            if writer == at.operation as usize {
                 return self.impossible(at, Misread::SeesOwnLater);
             }
             let is_set = self.index.keys[found.key as usize].kind.is_set();
@@ -452,8 +458,8 @@ impl Reader<'_, '_> {
             }
         }
         self.reads.observations.push(Observation {
-            operation: at.0,
-            action: at.1,
+            operation: at.operation,
+            action: at.action,
             key,
             write,
             misses: false,
@@ -461,7 +467,7 @@ impl Reader<'_, '_> {
     }
 
     /// Notes that a transaction took effect, unless it was rolled back.
-    fn saw(&mut self, at: (u32, u32), write: u32) {
+    fn saw(&mut self, at: At, write: u32) {
         let writer = self.index.writes[write as usize].operation as usize;
         self.reads.shows_write = true;
         if self.index.has_failed(write) {
@@ -508,7 +514,7 @@ impl Reader<'_, '_> {
             .sort_by_key(|observation| (observation.operation, observation.action));
     }
 
-    fn impossible(&mut self, (operation, action): (u32, u32), misread: Misread) {
+    fn impossible(&mut self, At { operation, action }: At, misread: Misread) {
         let wrong = BadRead {
             operation,
             action,
@@ -518,7 +524,7 @@ impl Reader<'_, '_> {
         self.reads.wrong.push(wrong);
     }
 
-    fn uncommitted(&mut self, (operation, action): (u32, u32), misread: Misread) {
+    fn uncommitted(&mut self, At { operation, action }: At, misread: Misread) {
         let wrong = BadRead {
             operation,
             action,

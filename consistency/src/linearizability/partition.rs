@@ -20,7 +20,14 @@ pub(super) struct Partition {
     /// that operations that touch are concurrent.
     events: Vec<Event>,
     /// The positions of the call and the return of each answered operation in `events`.
-    ends: Vec<(u32, u32)>,
+    ends: Vec<Ends>,
+}
+
+/// The numbers of the two events of an answered operation.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Ends {
+    pub(super) call: u32,
+    pub(super) ret: u32,
 }
 
 #[derive(Clone, Copy)]
@@ -32,15 +39,15 @@ struct Event {
 }
 
 /// Sorts events by time, and returns the positions of each operation's call and return.
-fn sort_and_find_ends(events: &mut [Event]) -> Vec<(u32, u32)> {
+fn sort_and_find_ends(events: &mut [Event]) -> Vec<Ends> {
     events.sort_unstable_by_key(|event| (event.time, event.is_return, event.operation));
-    let mut ends = alloc::vec![(0, 0); events.len() / 2];
+    let mut ends = alloc::vec![Ends::default(); events.len() / 2];
     for (number, event) in (0..).zip(events) {
         if let Some(ends) = ends.get_mut(event.operation as usize) {
             if event.is_return {
-                ends.1 = number;
+                ends.ret = number;
             } else {
-                ends.0 = number;
+                ends.call = number;
             }
         }
     }
@@ -116,8 +123,11 @@ impl Partition {
     }
 
     /// Returns the events of the call and the return of an answered operation.
-    pub(super) fn ends_of(&self, operation: u32) -> (u32, u32) {
-        self.ends.get(operation as usize).copied().unwrap_or((0, 0))
+    pub(super) fn ends_of(&self, operation: u32) -> Ends {
+        self.ends
+            .get(operation as usize)
+            .copied()
+            .unwrap_or_default()
     }
 }
 
@@ -150,7 +160,7 @@ impl Remaining {
     }
 
     /// Removes the call and the return of an operation.
-    pub(super) fn lift(&mut self, (call, ret): (u32, u32)) {
+    pub(super) fn lift(&mut self, Ends { call, ret }: Ends) {
         for event in [call, ret] {
             let previous = self.previous_of(event);
             let next = self.next_of(event);
@@ -160,7 +170,7 @@ impl Remaining {
 
     /// Undoes the last [`lift`](Self::lift) that is not undone yet. A removed event still knows the
     /// neighbours that it had.
-    pub(super) fn unlift(&mut self, (call, ret): (u32, u32)) {
+    pub(super) fn unlift(&mut self, Ends { call, ret }: Ends) {
         for event in [ret, call] {
             let previous = self.previous_of(event);
             let next = self.next_of(event);

@@ -422,7 +422,7 @@ impl<'a, M: Model> Search<'a, M> {
     fn after(&self, operation: Operation, first_return: u64) -> Next {
         match operation {
             Operation::Answered(number) => Next::Try {
-                event: self.remaining.next_of(self.partition.ends_of(number).0),
+                event: self.remaining.next_of(self.partition.ends_of(number).call),
             },
             Operation::Unknown(number) => Next::TryUnknown {
                 number: number + 1,

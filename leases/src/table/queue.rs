@@ -8,6 +8,7 @@ use super::contention::{RequestState, Waiter};
 use super::end::End;
 use super::entry::Lifetime;
 use super::records::NewGrant;
+use super::session::Queued;
 use super::{Acquire, AcquireError, Cancelled, LeaseEvent, LeaseTable, Place};
 
 impl LeaseTable {
@@ -187,7 +188,7 @@ impl LeaseTable {
         if let Lifetime::Session(session) = waiter.lifetime
             && let Some(session) = self.records.sessions.get_mut(session)
         {
-            session.waiting.insert((number, main));
+            session.waiting.insert(Queued { number, main });
         }
     }
 
@@ -297,7 +298,7 @@ impl LeaseTable {
         if let Lifetime::Session(session) = waiter.lifetime
             && let Some(session) = self.records.sessions.get_mut(session)
         {
-            session.waiting.remove(&(number, main));
+            session.waiting.remove(&Queued { number, main });
         }
         self.records.owners.release(waiter.owner);
         true

@@ -231,7 +231,8 @@ impl Records {
         };
         match entry.hold {
             Hold::Until { until, timer, .. } => {
-                self.ends.cancel(timer, until, (entry.token.0, 0), at);
+                self.ends
+                    .cancel(timer, until, Rank::of_lease(entry.token.0), at);
             }
             Hold::Session { session, .. } => {
                 if let Some(session) = self.sessions.get_mut(session) {
@@ -360,7 +361,7 @@ impl Deadlines for LeaseEnds<'_> {
     fn deadline(&self, at: u32) -> Option<(Instant, Rank)> {
         let entry = self.0.get(at)?;
         match entry.hold {
-            Hold::Until { until, .. } => Some((until, (entry.token.0, 0))),
+            Hold::Until { until, .. } => Some((until, Rank::of_lease(entry.token.0))),
             _ => None,
         }
     }

@@ -45,6 +45,13 @@ impl SessionGrant {
     }
 }
 
+/// A waiting request: its queue number, and the index of the main entry of its name.
+#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+pub(super) struct Queued {
+    pub(super) number: u64,
+    pub(super) main: u32,
+}
+
 #[derive(Clone)]
 pub(super) struct Session {
     pub(super) id: SessionId,
@@ -58,7 +65,7 @@ pub(super) struct Session {
     /// By token.
     pub(super) leases: List,
     /// Queue numbers and names of requests that wait.
-    pub(super) waiting: BTreeSet<(u64, u32)>,
+    pub(super) waiting: BTreeSet<Queued>,
     pub(super) watched: BTreeSet<Arc<str>>,
 }
 
@@ -86,7 +93,10 @@ impl Session {
     /// oldest lease, or comes last if it has none. So its rank only grows when it loses leases.
     pub(super) fn rank(&self, entries: &Slab<Entry>) -> Rank {
         let first = self.leases.first().and_then(|at| entries.get(at));
-        (first.map_or(u64::MAX, |entry| entry.token.0), self.id.0)
+        Rank {
+            token: first.map_or(u64::MAX, |entry| entry.token.0),
+            session: self.id.0,
+        }
     }
 }
 

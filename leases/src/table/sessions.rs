@@ -8,7 +8,7 @@ use super::end::End;
 use super::entry::Entry;
 use super::expire::Step;
 use super::records::Records;
-use super::session::Session;
+use super::session::{Queued, Session};
 use super::slab::Slab;
 use super::timeline::{Deadlines, Due, Rank};
 use super::{LeaseEvent, LeaseTable, SessionError, SessionGrant, SessionId};
@@ -140,7 +140,7 @@ impl LeaseTable {
                 closed,
             });
         }
-        if let Some((number, main)) = waiting {
+        if let Some(Queued { number, main }) = waiting {
             self.leave_queue(main, number);
             self.serve_queue(main, now);
             self.records.tidy(main);
@@ -203,7 +203,7 @@ impl Records {
 
     fn session_rank(&self, at: u32) -> Rank {
         let session = self.sessions.get(at);
-        session.map_or((0, 0), |session| session.rank(&self.entries))
+        session.map_or_else(Rank::default, |session| session.rank(&self.entries))
     }
 
     /// The ended session that is due first.

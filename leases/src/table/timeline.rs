@@ -6,7 +6,17 @@ use quorate_clocks::{Instant, TimerId, TimingWheel, WheelStep};
 
 /// The order of leases and sessions that expire at the same instant: by token, and for sessions
 /// also by their number.
-pub(super) type Rank = (u64, u64);
+#[derive(Clone, Copy, Default, Eq, Ord, PartialEq, PartialOrd)]
+pub(super) struct Rank {
+    pub(super) token: u64,
+    pub(super) session: u64,
+}
+
+impl Rank {
+    pub(super) const fn of_lease(token: u64) -> Self {
+        Self { token, session: 0 }
+    }
+}
 
 /// An expired lease or session. The order of the fields is the order of expiry.
 #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]

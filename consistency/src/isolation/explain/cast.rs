@@ -55,7 +55,12 @@ impl<'a> Cast<'a> {
     /// Returns the actions that are shown.
     pub(super) fn actions(&self) -> Vec<At> {
         let shown = self.shown.iter();
-        let all = shown.flat_map(|(place, all)| all.iter().map(|at| (self.names[*place], *at)));
+        let all = shown.flat_map(|(place, all)| {
+            all.iter().map(|at| At {
+                transaction: self.names[*place],
+                action: *at,
+            })
+        });
         all.collect()
     }
 

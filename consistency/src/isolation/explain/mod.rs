@@ -185,7 +185,11 @@ impl<'a> Story<'a> {
                 format!("{name} read what {writer} was still changing.")
             }
             Misread::Disordered { operation, action } => {
-                if let Some(sentence) = self.skipped_append(&name, values, (operation, action)) {
+                let skipped = At {
+                    transaction: operation,
+                    action,
+                };
+                if let Some(sentence) = self.skipped_append(&name, values, skipped) {
                     return sentence;
                 }
                 let other = self.cast.read(operation, action);
@@ -209,9 +213,8 @@ impl<'a> Story<'a> {
     fn skipped_append(&mut self, reader: &str, list: &[Bytes], skipped: At) -> Option<String> {
         let (key, earlier) = written(self.witnesses.action(skipped)?)?;
         let (next, later) = self.witnesses.next_write(skipped)?;
-        let (writer, action) = skipped;
-        self.cast.action(writer, action);
-        let writer = self.cast.action(writer, next);
+        self.cast.action(skipped.transaction, skipped.action);
+        let writer = self.cast.action(skipped.transaction, next);
         let relation = if list.contains(earlier) {
             "before"
         } else {
@@ -297,13 +300,29 @@ impl<'a> Story<'a> {
             Because::Overwritten(first, later) => {
                 self.cast.action(edge.from, first);
                 self.cast.action(edge.to, later);
-                notes.extend(self.order_of_writes((edge.from, first), (edge.to, later)));
+                let first = At {
+                    transaction: edge.from,
+                    action: first,
+                };
+                let later = At {
+                    transaction: edge.to,
+                    action: later,
+                };
+                notes.extend(self.order_of_writes(first, later));
                 format!("{from} wrote {name} before {to} did.")
             }
             Because::Missed(read, write) => {
                 self.cast.read(edge.from, read);
                 self.cast.action(edge.to, write);
-                notes.extend(self.age_of_read((edge.from, read), (edge.to, write)));
+                let read = At {
+                    transaction: edge.from,
+                    action: read,
+                };
+                let write = At {
+                    transaction: edge.to,
+                    action: write,
+                };
+                notes.extend(self.age_of_read(read, write));
                 format!("{from} read {name} before {to} wrote it.")
             }
             Because::Read(read) => {
@@ -318,22 +337,22 @@ impl<'a> Story<'a> {
 
     /// Says how it is known that one write came before another, unless the current case assumes
     /// just that.
-    fn order_of_writes(&mut self, first: (usize, usize), later: (usize, usize)) -> Option<String> {
-        let key = self.cast.key(first.0, first.1)?;
+    fn order_of_writes(&mut self, first: At, later: At) -> Option<String> {
+        let key = self.cast.key(first.transaction, first.action)?;
         let order = Assumed {
             key,
-            first: first.0,
-            second: later.0,
+            first: first.transaction,
+            second: later.transaction,
         };
         if self.assumed.contains(&order) {
             return None;
         }
-        let Some((reader, read)) = self.witnesses.list_with(first, later) else {
-            return self.chain(key, first.0, later.0);
+        let Some(read) = self.witnesses.list_with(first, later) else {
+            return self.chain(key, first.transaction, later.transaction);
         };
-        let reader = self.cast.read(reader, read);
-        let first = self.cast.name(first.0);
-        let later = self.cast.name(later.0);
+        let reader = self.cast.read(read.transaction, read.action);
+        let first = self.cast.name(first.transaction);
+        let later = self.cast.name(later.transaction);
         let key = name_of(key);
         Some(format!(
             "The read of {reader} shows that {first} wrote {key} before {later}."
@@ -341,17 +360,20 @@ impl<'a> Story<'a> {
     }
 
     /// Says how it is known that the value of a register was older than a write.
-    fn age_of_read(&mut self, read: (usize, usize), write: (usize, usize)) -> Option<String> {
-        let key = self.cast.key(read.0, read.1)?;
-        let (writer, action) = self.witnesses.register_source(read)?;
+    fn age_of_read(&mut self, read: At, write: At) -> Option<String> {
+        let key = self.cast.key(read.transaction, read.action)?;
+        let source = self.witnesses.register_source(read)?;
         // The reads of both transactions say it all if they returned the same value.
-        let replaced = self.witnesses.replaced(write.0, key);
-        if let Some((_, same)) = replaced.into_iter().find(|(of, _)| *of == writer) {
-            self.cast.read(write.0, same);
+        let replaced = self.witnesses.replaced(write.transaction, key);
+        if let Some((_, same)) = replaced
+            .into_iter()
+            .find(|(of, _)| *of == source.transaction)
+        {
+            self.cast.read(write.transaction, same);
             return None;
         }
-        self.cast.action(writer, action);
-        self.order_of_writes((writer, action), write)
+        self.cast.action(source.transaction, source.action);
+        self.order_of_writes(source, write)
     }
 
     /// Lists the writers of a register from `first` to `last`. Each read the value of the one
@@ -389,10 +411,10 @@ impl<'a> Story<'a> {
                 continue;
             }
             let shown = self.cast.actions().into_iter();
-            let Some(((reader, read), write)) = self.witnesses.reader_of(writer, shown) else {
+            let Some((read, write)) = self.witnesses.reader_of(writer, shown) else {
                 continue;
             };
-            let reader = self.cast.read(reader, read);
+            let reader = self.cast.read(read.transaction, read.action);
             let writer = self.cast.action(writer, write);
             let sentence = format!("{writer} took effect, because {reader} read its write.");
             self.reasons.insert(0, sentence);

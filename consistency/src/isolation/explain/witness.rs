@@ -9,7 +9,11 @@ use bytes::Bytes;
 use crate::{Action, Outcome, Seen, Transactions};
 
 /// A transaction, and one of its actions.
-pub(super) type At = (usize, usize);
+#[derive(Clone, Copy)]
+pub(super) struct At {
+    pub(super) transaction: usize,
+    pub(super) action: usize,
+}
 
 /// Assumes that the first transaction wrote the key before the second one.
 #[derive(PartialEq)]
@@ -41,7 +45,13 @@ impl<'a> Witnesses<'a> {
         }
     }
 
-    pub(super) fn action(&self, (transaction, action): At) -> Option<&'a Action> {
+    pub(super) fn action(
+        &self,
+        At {
+            transaction,
+            action,
+        }: At,
+    ) -> Option<&'a Action> {
         self.history.operations.get(transaction)?.input.get(action)
     }
 
@@ -49,13 +59,32 @@ impl<'a> Witnesses<'a> {
         let transactions = self.history.operations.iter().enumerate();
         transactions.flat_map(|(transaction, operation)| {
             let actions = operation.input.iter().enumerate();
-            actions.map(move |(at, action)| ((transaction, at), action))
+            actions.map(move |(at, action)| {
+                (
+                    At {
+                        transaction,
+                        action: at,
+                    },
+                    action,
+                )
+            })
         })
     }
 
     /// Returns the action and the value of the next write of a transaction to the same key.
-    pub(super) fn next_write(&self, (transaction, action): At) -> Option<(usize, &'a Bytes)> {
-        let key = self.action((transaction, action))?.key();
+    pub(super) fn next_write(
+        &self,
+        At {
+            transaction,
+            action,
+        }: At,
+    ) -> Option<(usize, &'a Bytes)> {
+        let key = self
+            .action(At {
+                transaction,
+                action,
+            })?
+            .key();
         let actions = self.history.operations[transaction].input.iter();
         actions.enumerate().skip(action + 1).find_map(|(at, next)| {
             let (_, value) = written(next).filter(|(same, _)| *same == key)?;
@@ -87,7 +116,8 @@ impl<'a> Witnesses<'a> {
         self.writers.entry(key).or_insert_with(|| {
             let mut writers = BTreeMap::new();
             for (at, action) in actions.filter(|(_, action)| action.key() == key) {
-                let has_failed = matches!(history.operations[at.0].output, Outcome::Failed);
+                let has_failed =
+                    matches!(history.operations[at.transaction].output, Outcome::Failed);
                 if let Some((_, value)) = written(action)
                     && !(has_failed && writers.contains_key(value))
                 {
@@ -100,7 +130,10 @@ impl<'a> Witnesses<'a> {
 
     /// Returns the write to a register that a read returned.
     pub(super) fn register_source(&mut self, read: At) -> Option<At> {
-        let (key, [value]) = (self.action(read)?.key(), self.seen(read.0, read.1)) else {
+        let (key, [value]) = (
+            self.action(read)?.key(),
+            self.seen(read.transaction, read.action),
+        ) else {
             return None;
         };
         let write = *self.writers(key).get(value)?;
@@ -118,7 +151,16 @@ impl<'a> Witnesses<'a> {
         let reads = actions
             .filter(|(_, action)| action.key() == key)
             .take_while(|(_, action)| written(action).is_none());
-        let source = |(read, _)| Some((self.register_source((transaction, read))?.0, read));
+        let source = |(read, _)| {
+            Some((
+                self.register_source(At {
+                    transaction,
+                    action: read,
+                })?
+                .transaction,
+                read,
+            ))
+        };
         reads.filter_map(source).collect()
     }
 
@@ -163,7 +205,7 @@ impl<'a> Witnesses<'a> {
         let (_, new) = written(self.action(later)?)?;
         let mut partial = None;
         for (at, _) in self.actions().filter(|(_, action)| action.key() == key) {
-            let list = self.seen(at.0, at.1);
+            let list = self.seen(at.transaction, at.action);
             let place = |value| list.iter().position(|other| other == value);
             match (place(old), place(new)) {
                 (Some(old), Some(new)) if old < new => return Some(at),
@@ -194,7 +236,7 @@ impl<'a> Witnesses<'a> {
         let mut reads = preferred.chain(self.actions().map(|(at, _)| at));
         reads.find_map(|read| {
             let key = self.action(read)?.key();
-            let mut values = self.seen(read.0, read.1).iter();
+            let mut values = self.seen(read.transaction, read.action).iter();
             let write = values.find_map(|value| writes.get(&(key, value)))?;
             Some((read, *write))
         })

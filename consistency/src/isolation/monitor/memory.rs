@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::uses::{Transaction, Uses, is_empty, overlaps, writes};
+use super::uses::{At, Span, Transaction, Uses, is_empty, overlaps, writes};
 use super::{Isolation, Options};
 use crate::isolation::index::powers_of_two;
 use crate::{Action, Outcome, Seen, Transactions};
@@ -246,12 +246,16 @@ impl Memory {
             if !open.is_empty() && !is_unused() {
                 let later = self.recent.values().filter(|one| one.ret >= since);
                 let later = later.filter(|one| one.input.iter().any(|action| writes(action, key)));
-                unclear.extend(overlaps(open, later.map(|one| (one.call, one.ret))));
+                let later = later.map(|one| Span {
+                    call: one.call,
+                    ret: one.ret,
+                });
+                unclear.extend(overlaps(open, later));
             }
         }
         let is_old = |one: &Transaction| {
             let mut unclear = unclear.iter();
-            one.ret < since && unclear.all(|(call, ret)| one.ret < *call || *ret < one.call)
+            one.ret < since && unclear.all(|span| one.ret < span.call || span.ret < one.call)
         };
         let (old, recent) = core::mem::take(&mut self.recent)
             .into_iter()
@@ -261,7 +265,10 @@ impl Memory {
         let read = self.values_read();
         let is_needed = |number, at, action: &Action| match action {
             Action::Write { key, value } if read.contains(&(key.clone(), value.clone())) => true,
-            _ => needed.contains(&(number, at)),
+            _ => needed.contains(&At {
+                transaction: number,
+                action: at,
+            }),
         };
         let older = users.keys().filter_map(|key| self.keys.get(key));
         let older: BTreeSet<_> = older.flat_map(|key| &key.old).copied().collect();

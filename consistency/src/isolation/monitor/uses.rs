@@ -12,7 +12,18 @@ use crate::{Action, Operation, Outcome, Seen};
 pub(super) type Transaction = Operation<Vec<Action>, Vec<Seen>>;
 
 /// An action of a transaction, by their numbers.
-pub(super) type At = (usize, usize);
+#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+pub(super) struct At {
+    pub(super) transaction: usize,
+    pub(super) action: usize,
+}
+
+/// The time from a call to a return.
+#[derive(Clone, Copy)]
+pub(super) struct Span {
+    pub(super) call: u64,
+    pub(super) ret: u64,
+}
 
 /// The transactions that use a key.
 pub(super) struct Uses<'a> {
@@ -23,7 +34,7 @@ pub(super) struct Uses<'a> {
 impl<'a> Uses<'a> {
     /// Adds the actions that later transactions can still contradict to `needed`. Returns the call
     /// and return times of the writes whose order is unknown.
-    pub(super) fn examine(&self, options: &Options, needed: &mut BTreeSet<At>) -> Vec<(u64, u64)> {
+    pub(super) fn examine(&self, options: &Options, needed: &mut BTreeSet<At>) -> Vec<Span> {
         let appends = |action: &Action| matches!(action, Action::Append { .. });
         let mut actions = self.by.iter().flat_map(|(_, one)| &one.input);
         let is_appended = actions.any(|action| appends(action) && action.key() == self.key);
@@ -42,7 +53,10 @@ impl<'a> Uses<'a> {
         for (number, one) in &self.by {
             let is_open = open.contains(number);
             if is_open {
-                times.push((one.call, one.ret));
+                times.push(Span {
+                    call: one.call,
+                    ret: one.ret,
+                });
             }
             let is_needed = match one.output {
                 Outcome::Ok(_) => is_appended || is_open,
@@ -51,7 +65,10 @@ impl<'a> Uses<'a> {
             };
             for (at, action) in one.input.iter().enumerate() {
                 if is_needed && writes(action, self.key) {
-                    needed.insert((*number, at));
+                    needed.insert(At {
+                        transaction: *number,
+                        action: at,
+                    });
                 }
             }
         }
@@ -77,7 +94,10 @@ impl<'a> Uses<'a> {
     fn empty_read(&self) -> Option<At> {
         self.answered().find_map(|(number, _, actions)| {
             let (at, ..) = actions.into_iter().find(|(.., seen)| is_empty(seen))?;
-            Some((number, at))
+            Some(At {
+                transaction: number,
+                action: at,
+            })
         })
     }
 
@@ -90,7 +110,13 @@ impl<'a> Uses<'a> {
                 if let Seen::List(list) = seen
                     && list.len() > longest.0.len()
                 {
-                    longest = (list, Some((number, at)));
+                    longest = (
+                        list,
+                        Some(At {
+                            transaction: number,
+                            action: at,
+                        }),
+                    );
                 }
             }
         }
@@ -148,13 +174,10 @@ impl<'a> Uses<'a> {
 }
 
 /// Returns the times at which open writes overlap with others.
-pub(super) fn overlaps(
-    open: Vec<(u64, u64)>,
-    later: impl Iterator<Item = (u64, u64)>,
-) -> Vec<(u64, u64)> {
-    let open = open.into_iter().map(|(call, ret)| (call, ret, true));
+pub(super) fn overlaps(open: Vec<Span>, later: impl Iterator<Item = Span>) -> Vec<Span> {
+    let open = open.into_iter().map(|Span { call, ret }| (call, ret, true));
     let mut spans: Vec<_> = open
-        .chain(later.map(|(call, ret)| (call, ret, false)))
+        .chain(later.map(|Span { call, ret }| (call, ret, false)))
         .collect();
     spans.sort_unstable();
     let mut groups: Vec<(u64, u64, usize, bool)> = Vec::new();
@@ -171,7 +194,7 @@ pub(super) fn overlaps(
     let shared = groups
         .into_iter()
         .filter(|(_, _, count, has_open)| *count > 1 && *has_open);
-    shared.map(|(call, ret, ..)| (call, ret)).collect()
+    shared.map(|(call, ret, ..)| Span { call, ret }).collect()
 }
 
 pub(super) fn writes(action: &Action, key: &Bytes) -> bool {

@@ -86,9 +86,24 @@ struct Arranger<'a, P, A> {
     helpers: BTreeMap<usize, Vec<usize>>,
     /// The slots whose helpers were withdrawn.
     closed: BTreeSet<usize>,
-    /// The pool, the call and the index of each unused operation of unknown outcome.
-    free: BTreeSet<(u64, u64, usize)>,
+    /// The unused operations of unknown outcome.
+    free: BTreeSet<Helper>,
     fuel: Fuel,
+}
+
+/// An operation of unknown outcome in one of its pools. `at` is its index.
+#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+struct Helper {
+    pool: u64,
+    call: u64,
+    at: usize,
+}
+
+/// How far an order got: its slot, and how many floating operations it has placed.
+#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+struct Progress {
+    slot: usize,
+    placed: usize,
 }
 
 #[derive(Clone)]
@@ -101,8 +116,11 @@ struct Cursor<S> {
 }
 
 impl<S> Cursor<S> {
-    fn progress(&self) -> (usize, usize) {
-        (self.slot, self.admitted - self.waiting.len())
+    fn progress(&self) -> Progress {
+        Progress {
+            slot: self.slot,
+            placed: self.admitted - self.waiting.len(),
+        }
     }
 }
 
@@ -117,7 +135,13 @@ impl<P: Plan, A> Arranger<'_, P, A> {
             starts.push_back(cursor.clone());
             if let Err(stuck) = self.fill(&mut cursor, &mut |_| ()) {
                 // Help that completes the slot is best. Otherwise the slot may need more of it.
-                let goals = [(cursor.slot, usize::MAX), cursor.progress()];
+                let goals = [
+                    Progress {
+                        slot: cursor.slot,
+                        placed: usize::MAX,
+                    },
+                    cursor.progress(),
+                ];
                 let helped = goals.into_iter().find_map(|goal| {
                     (starts.iter()).rposition(|start| self.help(start, stuck, goal))
                 });
@@ -131,7 +155,7 @@ impl<P: Plan, A> Arranger<'_, P, A> {
     }
 
     /// Replaces or extends the helpers of one slot, so that the order gets further than `goal`.
-    fn help(&mut self, start: &Cursor<P::State>, stuck: usize, goal: (usize, usize)) -> bool {
+    fn help(&mut self, start: &Cursor<P::State>, stuck: usize, goal: Progress) -> bool {
         if self.closed.contains(&start.slot) {
             return false;
         }
@@ -168,13 +192,8 @@ impl<P: Plan, A> Arranger<'_, P, A> {
 
     /// Keeps these helpers in the slot of `start` if the order then gets further than `goal`. The
     /// last one may also stand in the goal's slot, if the others only prepare it.
-    fn try_helpers(
-        &mut self,
-        start: &Cursor<P::State>,
-        helpers: &[usize],
-        goal: (usize, usize),
-    ) -> bool {
-        let (stuck_slot, _) = goal;
+    fn try_helpers(&mut self, start: &Cursor<P::State>, helpers: &[usize], goal: Progress) -> bool {
+        let stuck_slot = goal.slot;
         self.helpers.insert(start.slot, helpers.to_vec());
         if self.gets_past(start.clone(), goal) {
             return true;
@@ -194,8 +213,8 @@ impl<P: Plan, A> Arranger<'_, P, A> {
         false
     }
 
-    fn gets_past(&mut self, mut cursor: Cursor<P::State>, goal: (usize, usize)) -> bool {
-        while cursor.slot <= goal.0 && self.fill(&mut cursor, &mut |_| ()).is_ok() {}
+    fn gets_past(&mut self, mut cursor: Cursor<P::State>, goal: Progress) -> bool {
+        while cursor.slot <= goal.slot && self.fill(&mut cursor, &mut |_| ()).is_ok() {}
         cursor.progress() > goal
     }
 
@@ -209,9 +228,10 @@ impl<P: Plan, A> Arranger<'_, P, A> {
     ) -> Vec<Vec<usize>> {
         let mut chains = Vec::new();
         for pool in self.plan.pools_for(state, target) {
-            let mut called = self.free.range((pool, 0, 0)..=(pool, deadline, usize::MAX));
+            let bound = |call, at| Helper { pool, call, at };
+            let mut called = self.free.range(bound(0, 0)..=bound(deadline, usize::MAX));
             let oldest_and_newest = [called.next().copied(), called.next_back().copied()];
-            for (_, _, helper) in oldest_and_newest.into_iter().flatten() {
+            for Helper { at: helper, .. } in oldest_and_newest.into_iter().flatten() {
                 if self.step(state, helper).is_some_and(|next| next != *state) {
                     chains.push(vec![helper]);
                 } else if depth > 0 && helper != target && !self.fuel.has_run_out() {
@@ -299,7 +319,11 @@ impl<P: Plan, A> Arranger<'_, P, A> {
             .filter(|&&at| self.operations[at].ret.is_none())
         {
             for pool in self.plan.pools_of(at) {
-                let entry = (pool, self.operations[at].call, at);
+                let entry = Helper {
+                    pool,
+                    call: self.operations[at].call,
+                    at,
+                };
                 if is_free {
                     self.free.insert(entry);
                 } else {

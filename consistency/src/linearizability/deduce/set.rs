@@ -14,12 +14,22 @@ use crate::{SetInput as In, SetOutput as Out};
 /// A time, and the positions of the operations that show why nothing can happen earlier.
 type Bound = (u64, [Option<usize>; 2]);
 /// Positions with their times. Equal times keep their order.
-type Schedule = Vec<(u64, usize)>;
+type Schedule = Vec<Moment>;
+
+/// The positions of the operations that contradict each other.
+struct Suspects(Vec<Option<usize>>);
+
+/// A time, and the position of the operation that happens then.
+#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+struct Moment {
+    time: u64,
+    position: usize,
+}
 
 #[derive(Default)]
 struct Element {
     /// The time and the position of the addition that was called first.
-    added: Option<(u64, usize)>,
+    added: Option<Moment>,
     /// The last call that did not find the value.
     absent: Bound,
     /// The answered operations after which the set has the value.
@@ -32,10 +42,10 @@ pub(crate) fn set<V: Ord>(operations: &[Asked<'_, In<V>, Out<V>>]) -> Quick {
     }
     match schedule(operations) {
         Ok(mut order) => {
-            order.sort_by_key(|&(time, _)| time);
-            Quick::Holds(order.into_iter().map(|(_, position)| position).collect())
+            order.sort_by_key(|moment| moment.time);
+            Quick::Holds(order.into_iter().map(|moment| moment.position).collect())
         }
-        Err(suspects) => violated(suspects.into_iter().flatten()),
+        Err(Suspects(suspects)) => violated(suspects.into_iter().flatten()),
     }
 }
 
@@ -90,21 +100,24 @@ fn refute_removed<V: Ord>(operations: &[Asked<'_, In<V>, Out<V>>]) -> Option<Qui
     answers.find(|answer| *answer != Quick::Unsuited)
 }
 
-fn schedule<V: Ord>(
-    operations: &[Asked<'_, In<V>, Out<V>>],
-) -> Result<Schedule, Vec<Option<usize>>> {
+fn schedule<V: Ord>(operations: &[Asked<'_, In<V>, Out<V>>]) -> Result<Schedule, Suspects> {
     let mut elements = BTreeMap::<&V, Element>::new();
     let mut removed = BTreeSet::new();
     let mut reads = Vec::new();
     let mut order = Vec::new();
     for operation in operations {
-        let called = (operation.call, operation.position);
+        let called = Moment {
+            time: operation.call,
+            position: operation.position,
+        };
         match operation.action {
             (In::Remove(value), _) => removed.extend([value]),
             (In::ReadAll, Some(Out::All(all))) => reads.push(operation.with(all)),
             (In::Contains(value), Some(Out::Contains(false))) => {
                 let element = elements.entry(value).or_default();
-                element.absent = element.absent.max((called.0, [Some(called.1), None]));
+                element.absent = element
+                    .absent
+                    .max((called.time, [Some(called.position), None]));
                 order.push(called);
             }
             (input @ (In::Add(value) | In::Contains(value)), answer) => {
@@ -127,20 +140,25 @@ fn schedule<V: Ord>(
         let floor = now;
         let this = Some(read.position);
         if before.difference(read.action).any(|value| stays(&value)) {
-            return Err([earlier, this].into());
+            return Err(Suspects([earlier, this].into()));
         }
         for value in read.action.difference(before).filter(stays) {
             let element = elements.remove(value).filter(|it| it.added.is_some());
-            let (time, [cause, _]) = element.ok_or([this])?.place(floor, &mut order)?;
+            let (time, [cause, _]) = element
+                .ok_or_else(|| Suspects([this].into()))?
+                .place(floor, &mut order)?;
             if time > now.0 {
                 now = (time, [cause, this]);
             }
         }
         if read.ret < Some(now.0) {
-            return Err([&now.1[..], &[this]].concat());
+            return Err(Suspects([&now.1[..], &[this]].concat()));
         }
         now = now.max((read.call, [this, None]));
-        order.push((now.0, read.position));
+        order.push(Moment {
+            time: now.0,
+            position: read.position,
+        });
         (before, earlier) = (read.action, this);
     }
     for (value, element) in elements {
@@ -153,17 +171,26 @@ fn schedule<V: Ord>(
 
 impl Element {
     /// Adds the value as early as possible, and returns that time.
-    fn place(self, floor: Bound, order: &mut Schedule) -> Result<Bound, Vec<Option<usize>>> {
+    fn place(self, floor: Bound, order: &mut Schedule) -> Result<Bound, Suspects> {
         let first = self.present.iter().min_by_key(|it| it.ret);
         let proof = [first.map(|it| it.position)];
-        let (call, addition) = self.added.ok_or(proof)?;
+        let Moment {
+            time: call,
+            position: addition,
+        } = self.added.ok_or_else(|| Suspects(proof.into()))?;
         let (time, causes) = floor.max(self.absent).max((call, [Some(addition), None]));
         if first.is_some_and(|first| first.ret < Some(time)) {
-            return Err([&causes[..], &proof].concat());
+            return Err(Suspects([&causes[..], &proof].concat()));
         }
-        order.push((time, addition));
+        order.push(Moment {
+            time,
+            position: addition,
+        });
         let others = self.present.iter().filter(|it| it.position != addition);
-        order.extend(others.map(|it| (it.call.max(time), it.position)));
+        order.extend(others.map(|it| Moment {
+            time: it.call.max(time),
+            position: it.position,
+        }));
         Ok((time, causes))
     }
 }

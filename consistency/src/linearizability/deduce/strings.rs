@@ -12,8 +12,13 @@ use crate::quick::{self, RegisterAction};
 use crate::{StringsInput as In, StringsOutput as Out};
 
 type Asked<'a> = super::Asked<'a, In, Out>;
+
 /// The write before an operation, and the position of an answer that shows it.
-type Link = Option<(Option<usize>, usize)>;
+#[derive(Clone, Copy)]
+struct Link {
+    before: Option<usize>,
+    witness: usize,
+}
 
 /// The steps for each byte of an answer, after which it counts as ambiguous.
 const STEPS_PER_BYTE: usize = 8;
@@ -117,18 +122,21 @@ impl<'a> Splitter<'a> {
             };
             let mut before = None;
             for next in writes.into_iter().chain([at]) {
-                let (known, witness) = *links[next].get_or_insert((before, operation.position));
-                if known != before {
-                    return violated([witness, operation.position]);
+                let known = *links[next].get_or_insert(Link {
+                    before,
+                    witness: operation.position,
+                });
+                if known.before != before {
+                    return violated([known.witness, operation.position]);
                 }
                 before = Some(next);
             }
         }
         let actions = operations.iter().enumerate().filter_map(|(at, operation)| {
             Some(operation.with(match (written(operation), links[at]) {
-                (None, link) => RegisterAction::Read(link?.0),
-                (_, Some((expected, _))) if !is_put(operation) => RegisterAction::CompareAndSet {
-                    expected,
+                (None, link) => RegisterAction::Read(link?.before),
+                (_, Some(link)) if !is_put(operation) => RegisterAction::CompareAndSet {
+                    expected: link.before,
                     value: at,
                     swapped: true,
                 },
@@ -140,7 +148,12 @@ impl<'a> Splitter<'a> {
 
     /// Finds writes that make these bytes, in an order that their times allow. Also returns whether
     /// there is certainly no other result.
-    fn split(&mut self, found: &[u8], reader: usize, links: &[Link]) -> (Option<Vec<usize>>, bool) {
+    fn split(
+        &mut self,
+        found: &[u8],
+        reader: usize,
+        links: &[Option<Link>],
+    ) -> (Option<Vec<usize>>, bool) {
         let read = &self.operations[reader];
         // Whatever returned before this time was overwritten before the read.
         let returned = self.puts.partition_point(|put| put.ret < read.call);
@@ -196,7 +209,7 @@ impl<'a> Splitter<'a> {
             choices[old..].sort_by_key(|choice| {
                 choice.1.map(|next| {
                     let link = write.and(links[next]);
-                    let fit = link.map_or(0, |(before, _)| if before == write { 1 } else { -1 });
+                    let fit = link.map_or(0, |link| if link.before == write { 1 } else { -1 });
                     (fit, self.operations[next].call)
                 })
             });

@@ -86,10 +86,10 @@ fn last_write<V: Eq + Hash>(operations: &[Operation<'_, V>], values: &Values<'_,
     rising(operations, |action, _| match *action {
         (In::Write { token, .. }, Some(Out::Done)) => Some(Rise::at((*token).into())),
         (In::Read, Some(Out::Value(Some(value)))) => {
-            let (least, greatest) = values.tokens_of(value)?;
+            let tokens = values.tokens_of(value)?;
             Some(Rise {
-                from: greatest.into(),
-                to: least.into(),
+                from: tokens.greatest.into(),
+                to: tokens.least.into(),
             })
         }
         _ => None,

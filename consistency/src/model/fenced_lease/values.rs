@@ -13,11 +13,18 @@ pub(super) struct Values<'a, V> {
     by_hash: BTreeMap<u64, Value>,
 }
 
+/// A range of tokens that includes both ends.
+#[derive(Clone, Copy)]
+pub(super) struct Tokens {
+    pub(super) least: u64,
+    pub(super) greatest: u64,
+}
+
 #[derive(Default)]
 struct Value {
     writes: usize,
     /// The least and the greatest token of its writes.
-    tokens: Option<(u64, u64)>,
+    tokens: Option<Tokens>,
     /// The read that returned first.
     first_read: Option<usize>,
     last_call: u64,
@@ -30,8 +37,14 @@ impl<'a, V: Eq + Hash> Values<'a, V> {
             match operation.action {
                 (&In::Write { token, ref value }, None | Some(Out::Done)) => {
                     let value = by_hash.entry(hash_of(value)).or_default();
-                    let (least, greatest) = value.tokens.unwrap_or((token, token));
-                    value.tokens = Some((least.min(token), greatest.max(token)));
+                    let Tokens { least, greatest } = value.tokens.unwrap_or(Tokens {
+                        least: token,
+                        greatest: token,
+                    });
+                    value.tokens = Some(Tokens {
+                        least: least.min(token),
+                        greatest: greatest.max(token),
+                    });
                     value.writes += 1;
                 }
                 (In::Read, Some(Out::Value(Some(value)))) => {
@@ -49,7 +62,7 @@ impl<'a, V: Eq + Hash> Values<'a, V> {
         }
     }
 
-    pub(super) fn tokens_of(&self, value: &V) -> Option<(u64, u64)> {
+    pub(super) fn tokens_of(&self, value: &V) -> Option<Tokens> {
         self.by_hash.get(&hash_of(value))?.tokens
     }
 

@@ -34,16 +34,20 @@ pub(super) async fn run(args: InitArgs) -> Result<ExitCode, CommandError> {
     if let Some(after) = args.after {
         init = init.after(after);
     }
-    let result = if args.raft == RaftArgs::default() {
-        of_service(&args, &init, timeout).await?
+    if args.raft == RaftArgs::default() {
+        of_service(&args, &init, timeout).await
     } else {
         let mut settings = raft::settings(&args.raft, &connect.client)?;
         settings.timeout = timeout;
         let admin = Admin::new(settings).map_err(CommandError::NoMember)?;
-        admin.init(init).await
-    };
+        conclude(&args, admin.init(init).await)
+    }
+}
+
+/// Prints the result, and returns its exit code.
+fn conclude(args: &InitArgs, result: Result<Initialized, Error>) -> Result<ExitCode, CommandError> {
     match result {
-        Ok(cluster) => report(&args, &cluster).map(|()| ExitCode::SUCCESS),
+        Ok(cluster) => report(args, &cluster).map(|()| ExitCode::SUCCESS),
         Err(error) => {
             say("init", &error);
             Ok(ExitCode::from(match error {
@@ -59,7 +63,7 @@ async fn of_service(
     args: &InitArgs,
     init: &Init,
     timeout: Duration,
-) -> Result<Result<Initialized, Error>, CommandError> {
+) -> Result<ExitCode, CommandError> {
     let env = System::current().map_err(|error| CommandError::Input(error.to_string()))?;
     let client = args.connect.to_client()?;
     let peers = HttpPeers::new(client, |failure| format!("{failure}{}", advice(failure)));
@@ -67,7 +71,7 @@ async fn of_service(
         Err(Error::Refused(why)) if peers.is_denied() => Err(CommandError::Input(format!(
             "{why}. Set --token-file or QUORATE_TOKEN_FILE to a file with the right token"
         ))),
-        result => Ok(result),
+        result => conclude(args, result),
     }
 }
 

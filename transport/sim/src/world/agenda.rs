@@ -111,7 +111,7 @@ impl Op {
 impl<M> Action<M> {
     /// Orders this action among those of the same instant. The result does not depend on the other
     /// actions, so an additional action does not reorder the rest.
-    pub(crate) fn tie(&self, draws: Draws, at: Instant, place: (u64, u64), count: u64) -> u64 {
+    pub(crate) fn tie(&self, draws: Draws, at: Instant, place: Place, count: u64) -> u64 {
         let (knob, count) = match self {
             Self::Deliver { .. } => (DELIVER, count),
             // A node has at most one timer.
@@ -121,8 +121,16 @@ impl<M> Action<M> {
             Self::Unreachable { .. } => (const { Knob::named("tie: unreachable") }, count),
             Self::Nemesis { .. } => (const { Knob::named("tie: nemesis") }, count),
         };
-        draws.bits(knob, place.0, place.1, count)
+        draws.bits(knob, place.from, place.to, count)
     }
+}
+
+/// Where an action happens: on a link, or on one node if both ends are equal. The nemesis uses
+/// `u64::MAX` and the kind of its fault.
+#[derive(Clone, Copy)]
+pub(crate) struct Place {
+    pub(crate) from: u64,
+    pub(crate) to: u64,
 }
 
 /// An element of the heap. It is small because the heap moves its elements. The action stays in its

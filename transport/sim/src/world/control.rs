@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use quorate_clocks::NodeId;
 
-use super::agenda::Action;
+use super::agenda::{Action, Place};
 use super::pairs;
 use crate::trace::Happening;
 use crate::{Clock, Faults, Link, Process, World};
@@ -196,8 +196,8 @@ impl<P: Process> World<P> {
                 } => (*incarnation, receipt.0),
                 _ => (id.0, 0),
             };
-            self.fabric
-                .schedule(self.fabric.now, (from, id.0), count, action);
+            let place = Place { from, to: id.0 };
+            self.fabric.schedule(self.fabric.now, place, count, action);
         }
         self.set_timer(at);
     }

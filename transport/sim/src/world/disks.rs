@@ -3,7 +3,7 @@
 use quorate_clocks::NodeId;
 use quorate_transport::{Machine, Receipt};
 
-use super::agenda::{Action, Op};
+use super::agenda::{Action, Op, Place};
 use super::fabric::Fabric;
 use super::turn::WRITTEN;
 use crate::trace::Happening;
@@ -45,7 +45,8 @@ impl<P: Process> World<P> {
             incarnation,
         };
         let then = self.fabric.now + delay;
-        self.fabric.schedule(then, (id, id), syncs, action);
+        let place = Place { from: id, to: id };
+        self.fabric.schedule(then, place, syncs, action);
     }
 
     pub(crate) fn synced(&mut self, at: usize, incarnation: u64) {

@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
 
-use super::agenda::{Action, Agenda, DELIVER, Flaw, Parcel};
+use super::agenda::{Action, Agenda, DELIVER, Flaw, Parcel, Place};
 use crate::clock::scaled;
 use crate::draws::Series;
 use crate::ladder::story::{Loss, Moment, Story};
@@ -142,13 +142,7 @@ impl<M: Clone + Debug + Hash> Fabric<M> {
 
     /// `place` and `count` identify the action, so that its order within the instant does not
     /// depend on other actions.
-    pub(crate) fn schedule(
-        &mut self,
-        at: Instant,
-        place: (u64, u64),
-        count: u64,
-        action: Action<M>,
-    ) {
+    pub(crate) fn schedule(&mut self, at: Instant, place: Place, count: u64, action: Action<M>) {
         let at = at.max(self.now);
         let tie = action.tie(self.draws, at, place, count);
         self.agenda.push(at, tie, action);

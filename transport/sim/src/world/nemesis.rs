@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use quorate_clocks::NodeId;
 
-use super::agenda::{Action, Op};
+use super::agenda::{Action, Op, Place};
 use crate::trace::Happening;
 use crate::{Knob, Process, Schedule, Span, World};
 
@@ -247,6 +247,10 @@ impl<P: Process> World<P> {
         let epoch = self.nemesis.epoch_of(op);
         let action = Action::Nemesis { epoch, op };
         let at = self.fabric.now + wait;
-        self.fabric.schedule(at, (u64::MAX, kind), count, action);
+        let place = Place {
+            from: u64::MAX,
+            to: kind,
+        };
+        self.fabric.schedule(at, place, count, action);
     }
 }

@@ -6,7 +6,7 @@ use alloc::format;
 use quorate_clocks::{Instant, NodeId};
 use quorate_transport::Machine;
 
-use super::agenda::Action;
+use super::agenda::{Action, Place};
 use super::fabric::{ORDERS, Sending};
 use crate::trace::Happening;
 use crate::{Knob, Process, World};
@@ -168,7 +168,10 @@ impl<P: Process> World<P> {
         });
         if let Some(number) = number {
             let node = &self.nodes[at];
-            let place = (node.id.0, to.0);
+            let place = Place {
+                from: node.id.0,
+                to: to.0,
+            };
             let action = Action::Unreachable {
                 node: at,
                 incarnation: node.incarnation,
@@ -227,6 +230,7 @@ impl<P: Process> World<P> {
             node: at,
             incarnation,
         };
-        self.fabric.schedule(due, (id, id), 0, action);
+        let place = Place { from: id, to: id };
+        self.fabric.schedule(due, place, 0, action);
     }
 }

@@ -11,16 +11,30 @@ use crate::linearizability::interner::Interner;
 pub(super) struct Gathered {
     positions: Vec<usize>,
     /// The call and the return of each operation, as numbers.
-    times: Vec<(u32, u32)>,
+    times: Vec<Times>,
     end: u32,
     elements: Vec<Element>,
     empties: Vec<Empty>,
-    /// Takes of unknown outcome, each after its call, sorted.
-    pub(super) unknown_takes: Vec<(u32, u32)>,
+    /// Takes of unknown outcome, sorted by call.
+    pub(super) unknown_takes: Vec<UnknownTake>,
     /// Operations that contradict each other by their number or order.
     impossible: Option<Vec<u32>>,
     /// A value was put in twice and taken. It was left out.
     pub(super) ambiguous: bool,
+}
+
+/// The numbered times of an operation.
+#[derive(Clone, Copy)]
+struct Times {
+    call: u32,
+    ret: u32,
+}
+
+/// A take of unknown outcome, with the time of its call.
+#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+pub(super) struct UnknownTake {
+    pub(super) call: u32,
+    pub(super) take: u32,
 }
 
 enum Kind {
@@ -76,9 +90,12 @@ impl Gathered {
         Some(gathered)
     }
 
-    fn time(&self, operation: u32) -> (u32, u32) {
+    fn time(&self, operation: u32) -> Times {
         let time = self.times.get(operation as usize);
-        time.copied().unwrap_or((self.end, self.end))
+        time.copied().unwrap_or(Times {
+            call: self.end,
+            ret: self.end,
+        })
     }
 
     fn match_up(
@@ -97,7 +114,7 @@ impl Gathered {
                 Kind::Put(value) => (&mut puts, value),
                 Kind::Take(value) => (&mut takes, value),
                 Kind::Empty => {
-                    let (call, ret) = self.time(at);
+                    let Times { call, ret } = self.time(at);
                     self.empties.push(Empty {
                         operation: at,
                         call,
@@ -106,7 +123,10 @@ impl Gathered {
                     continue;
                 }
                 Kind::Unknown => {
-                    self.unknown_takes.push((self.time(at).0, at));
+                    self.unknown_takes.push(UnknownTake {
+                        call: self.time(at).call,
+                        take: at,
+                    });
                     continue;
                 }
             };
@@ -154,8 +174,14 @@ impl Gathered {
     }
 
     fn push(&mut self, put: u32, take: u32, value: u32, numbers: Option<&[u32]>) {
-        let (put_call, put_ret) = self.time(put);
-        let (take_call, take_ret) = self.time(take);
+        let Times {
+            call: put_call,
+            ret: put_ret,
+        } = self.time(put);
+        let Times {
+            call: take_call,
+            ret: take_ret,
+        } = self.time(take);
         if take_ret < put_call {
             self.impossible = Some(vec![put, take]);
         }
@@ -186,13 +212,13 @@ impl Gathered {
 
     /// Returns whether no answered take has this element.
     pub(super) fn is_open(&self, element: &Element) -> bool {
-        element.take == NONE || self.time(element.take).1 == self.end
+        element.take == NONE || self.time(element.take).ret == self.end
     }
 
     /// Returns the time of the last return of its operations.
     pub(super) fn last_return(&self, element: &Element) -> u32 {
-        let (_, put) = self.time(element.put);
-        let (_, take) = self.time(element.take);
+        let put = self.time(element.put).ret;
+        let take = self.time(element.take).ret;
         let returned = [put, take].into_iter().filter(|&ret| ret < self.end);
         returned.max().unwrap_or(0)
     }
@@ -241,14 +267,20 @@ impl Gathered {
 
 /// Numbers the times from 0. Equal times have equal numbers. Also returns the number of the end of
 /// time.
-fn numbered(spans: &[(u64, Option<u64>)]) -> (Vec<(u32, u32)>, u32) {
+fn numbered(spans: &[(u64, Option<u64>)]) -> (Vec<Times>, u32) {
     let mut events = Vec::with_capacity(2 * spans.len());
     for (at, &(call, ret)) in spans.iter().enumerate() {
         events.push((call, 2 * at as u32));
         events.extend(ret.map(|ret| (ret, 2 * at as u32 + 1)));
     }
     events.sort_unstable();
-    let mut times = vec![(NONE, NONE); spans.len()];
+    let mut times = vec![
+        Times {
+            call: NONE,
+            ret: NONE
+        };
+        spans.len()
+    ];
     let mut number = 0;
     let mut last = None;
     for (time, event) in events {
@@ -256,12 +288,12 @@ fn numbered(spans: &[(u64, Option<u64>)]) -> (Vec<(u32, u32)>, u32) {
             number += 1;
         }
         last = Some(time);
-        if let Some((call, ret)) = times.get_mut(event as usize / 2) {
+        if let Some(Times { call, ret }) = times.get_mut(event as usize / 2) {
             *(if event % 2 == 0 { call } else { ret }) = number;
         }
     }
     let end = number + 1;
-    for (_, ret) in &mut times {
+    for Times { ret, .. } in &mut times {
         if *ret == NONE {
             *ret = end;
         }

@@ -26,7 +26,7 @@ use alloc::vec::Vec;
 use core::hash::Hash;
 
 use super::{Quick, Timed};
-use gather::Gathered;
+use gather::{Gathered, UnknownTake};
 use spare::{Discipline, deadlines};
 
 /// An operation on a container and its answer, for [`queue`], [`stack`] and [`priority_queue`].
@@ -132,14 +132,14 @@ fn decide<V: Eq + Hash>(
         let last = last.chain(empty.map(|empty| empty.ret)).max().unwrap_or(0);
         let mut in_time = unknown
             .iter()
-            .take_while(|&&(call, _)| call <= last)
+            .take_while(|unknown| unknown.call <= last)
             .peekable();
         let in_the_way = elements.iter().filter(|element| gathered.is_open(element));
         let in_the_way = in_the_way.min_by_key(|element| element.put_ret).copied();
         if in_the_way.is_none() || tried == 0 && in_time.peek().is_none() {
             let mut kept = gathered.evidence(&elements, empty);
             // The verification needs all takes that could have taken a value.
-            kept.extend(in_time.take(MAX_SPARE).map(|&(_, take)| take));
+            kept.extend(in_time.take(MAX_SPARE).map(|unknown| unknown.take));
             return gathered.violated(kept);
         }
         // A queue needs no guess: its values leave in the order in which their puts return.
@@ -148,7 +148,7 @@ fn decide<V: Eq + Hash>(
             open.retain(|element| gathered.is_open(element));
             open.sort_unstable_by_key(|element| (element.put_ret, element.put));
             if tried == 0 {
-                for (element, (call, take)) in open.iter().zip(&mut spare) {
+                for (element, UnknownTake { call, take }) in open.iter().zip(&mut spare) {
                     gathered.give(element.put, take, call);
                 }
                 continue;
@@ -156,13 +156,15 @@ fn decide<V: Eq + Hash>(
             // Too many values must have left.
             open.retain(|element| element.put_ret <= last);
             let mut kept = gathered.evidence(&[elements, open].concat(), empty);
-            kept.extend(in_time.map(|&(_, take)| take));
+            kept.extend(in_time.map(|unknown| unknown.take));
             return gathered.violated(kept);
         };
         if tried == 0 {
             for (deadline, put) in deadlines(discipline, &gathered.elements()) {
                 match spare.next() {
-                    Some((call, take)) if call <= deadline => gathered.give(put, take, call),
+                    Some(UnknownTake { call, take }) if call <= deadline => {
+                        gathered.give(put, take, call)
+                    }
                     _ => return gathered.violated_as_a_whole(),
                 }
             }
@@ -170,7 +172,7 @@ fn decide<V: Eq + Hash>(
         }
         // Assign the blocking element to the next take of unknown outcome.
         match (in_the_way, spare.next()) {
-            (Some(element), Some((call, take))) if element.take == NONE => {
+            (Some(element), Some(UnknownTake { call, take })) if element.take == NONE => {
                 gathered.give(element.put, take, call);
             }
             _ => break,

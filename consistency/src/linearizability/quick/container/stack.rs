@@ -60,7 +60,10 @@ fn order(all: &Elements<'_>) -> Found {
     let mut tower = Tower::new(all, &points);
     let moments = moments.into_iter();
     tower.empties = moments
-        .map(|(time, empty)| (points.at(time), empty.operation))
+        .map(|(time, empty)| EmptyTake {
+            time: points.at(time),
+            operation: empty.operation,
+        })
         .collect();
     match tower.build(points.end()) {
         Ok(order) => Found::Order(order),
@@ -110,6 +113,13 @@ impl Points {
     }
 }
 
+/// A take that found nothing, and when it takes effect.
+#[derive(Clone, Copy)]
+struct EmptyTake {
+    time: u32,
+    operation: u32,
+}
+
 /// A remaining step. Steps are done in reverse order.
 enum Task {
     /// Decide the section between two points, both excluded.
@@ -135,7 +145,7 @@ struct Tower {
     /// For elements that may be inside for a moment only, the start of this moment.
     moments: Least,
     /// The moments of takes that found nothing, with the takes.
-    empties: Vec<(u32, u32)>,
+    empties: Vec<EmptyTake>,
     tasks: Vec<Task>,
     order: Vec<u32>,
 }
@@ -233,9 +243,9 @@ impl Tower {
     /// Cuts a section at a moment when nothing is certainly inside.
     fn cut(&mut self, from: u32, cut: u32, to: u32) {
         self.tasks.push(Task::Section(cut, to));
-        let first = self.empties.partition_point(|&(time, _)| time < cut);
+        let first = self.empties.partition_point(|empty| empty.time < cut);
         let empties = self.empties.iter().skip(first);
-        for &(_, operation) in empties.take_while(|&&(time, _)| time == cut) {
+        for &EmptyTake { operation, .. } in empties.take_while(|empty| empty.time == cut) {
             self.tasks.push(Task::Effect(operation));
         }
         // Elements that may be inside for this moment only.

@@ -92,9 +92,9 @@ fn increment(addition: &Addition) -> Record {
             by: addition.amount,
         },
         output: match addition.acknowledged {
-            Some((value, revision)) => Outcome::Ok(Output::Counted {
-                value: Some(value),
-                revision: Some(revision),
+            Some(sum) => Outcome::Ok(Output::Counted {
+                value: Some(sum.value),
+                revision: Some(sum.revision),
             }),
             None => Outcome::Unknown,
         },
@@ -124,7 +124,7 @@ fn bytes(value: u64) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tools::demo::verdict::tests::{put, put_unknown, read};
+    use crate::tools::demo::verdict::tests::{content, put, put_unknown, read};
     use quorate_consistency::{Level, ReadLimits, read_history};
 
     #[test]
@@ -132,7 +132,7 @@ mod tests {
         let ops = [
             put("a", 1, 10, 0, 5),
             put_unknown("b", 2, 6, 9),
-            read("a", Level::Eventual, Some((1, 10)), 7, 8),
+            read("a", Level::Eventual, Some(content(1, 10)), 7, 8),
             read("b", Level::Linearizable, None, 9, 11),
         ];
         let records = records(&ops, &[]);

@@ -10,6 +10,7 @@ use super::plan::Phase;
 pub(crate) use super::span::Span;
 use super::tally::{Row, Tally};
 use super::timeline::{Request, Timeline};
+use crate::api::CounterValue;
 use crate::sync::{Lock, lock};
 
 /// Maximum number of recorded operations. Clients send slower in long runs to stay below it. The
@@ -70,6 +71,13 @@ pub(crate) enum Change {
     Unknown,
 }
 
+/// A value and its revision. Both are `0` if the key is absent.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+pub(crate) struct Content {
+    pub(crate) value: u64,
+    pub(crate) revision: u64,
+}
+
 /// An increment that was sent until it got an answer, always with the same idempotency key.
 #[derive(Clone, Debug)]
 pub(crate) struct Addition {
@@ -78,7 +86,7 @@ pub(crate) struct Addition {
     pub(crate) counter: Arc<str>,
     pub(crate) amount: i64,
     /// The sum and its revision.
-    pub(crate) acknowledged: Option<(i64, u64)>,
+    pub(crate) acknowledged: Option<CounterValue>,
     pub(crate) attempts: u32,
     /// Set if the increment was repeated after its answer: whether it got the same answer again.
     pub(crate) replay: Option<bool>,

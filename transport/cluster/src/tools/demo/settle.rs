@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_consistency::Level;
 use tokio::time::{Instant, sleep};
 
-use super::record::{Action, Op, Recorder};
+use super::record::{Action, Content, Op, Recorder};
 use super::workload::{all_counters, all_keys, seen};
 use crate::client::{Client, Route};
 
@@ -39,9 +39,6 @@ pub(super) struct Disagreement {
     pub(super) said: Option<Content>,
 }
 
-/// A value and its revision. Both are `0` if the key is absent.
-type Content = (u64, u64);
-
 pub(super) async fn settle(addresses: Vec<String>, recorder: &Recorder) -> Settled {
     let nodes = addresses.len();
     let mut client = Client::new(addresses, REQUEST_TIMEOUT);
@@ -53,7 +50,7 @@ pub(super) async fn settle(addresses: Vec<String>, recorder: &Recorder) -> Settl
         let item = Item::Counter(name.clone());
         match item.read_until(&mut client, deadline).await {
             Some(content) => {
-                settled.counters.insert(name, content.0 as i64);
+                settled.counters.insert(name, content.value as i64);
                 expected.push((item, content));
             }
             None => settled.unread += 1,
@@ -62,11 +59,11 @@ pub(super) async fn settle(addresses: Vec<String>, recorder: &Recorder) -> Settl
     for name in all_keys() {
         let item = Item::Key(name.clone());
         let call = recorder.now();
-        let Some((value, revision)) = item.read_until(&mut client, deadline).await else {
+        let Some(Content { value, revision }) = item.read_until(&mut client, deadline).await else {
             settled.unread += 1;
             continue;
         };
-        expected.push((item, (value, revision)));
+        expected.push((item, Content { value, revision }));
         recorder.op(Op {
             session: LAST_SESSION,
             phase: recorder.phase(),
@@ -130,7 +127,10 @@ impl Item {
                 let read = client.counter(name, level, route).await.ok()?;
                 let counter = read.found?;
                 // The cast is reversible, and the value is only compared.
-                Some((counter.value as u64, counter.revision))
+                Some(Content {
+                    value: counter.value as u64,
+                    revision: counter.revision,
+                })
             }
         }
     }

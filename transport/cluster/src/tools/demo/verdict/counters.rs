@@ -7,6 +7,7 @@ use quorate_consistency::{CounterAudit, CounterVerdict};
 
 use super::example::{Witness, wrong_sum};
 use super::{Verdict, at, grouped};
+use crate::api::CounterValue;
 use crate::tools::demo::record::Addition;
 
 pub(super) fn judge(additions: &[Addition], last: &BTreeMap<Arc<str>, i64>) -> Verdict {
@@ -19,7 +20,7 @@ pub(super) fn judge(additions: &[Addition], last: &BTreeMap<Arc<str>, i64>) -> V
     let mut example = None;
     let mut complete = true;
     for (counter, additions) in &mut counters {
-        additions.sort_by_key(|addition| addition.acknowledged.map(|(_, revision)| revision));
+        additions.sort_by_key(|addition| addition.acknowledged.map(|sum| sum.revision));
         wrong.extend(sum(counter, additions, last.get(counter).copied()));
         wrong.extend(steps(counter, additions, &mut example));
         complete &= last.contains_key(counter);
@@ -112,7 +113,7 @@ fn steps(
     let mut previous_value = 0;
     let mut previous_revision = 0;
     for addition in additions {
-        let Some((value, revision)) = addition.acknowledged else {
+        let Some(CounterValue { value, revision }) = addition.acknowledged else {
             continue;
         };
         let surplus = value - previous_value - addition.amount;
@@ -143,7 +144,11 @@ mod tests {
     use super::*;
     use crate::tools::demo::record::Span;
 
-    fn add(amount: i64, acknowledged: Option<(i64, u64)>) -> Addition {
+    const fn counted(value: i64, revision: u64) -> CounterValue {
+        CounterValue { value, revision }
+    }
+
+    fn add(amount: i64, acknowledged: Option<CounterValue>) -> Addition {
         Addition {
             session: 1,
             span: Span::default(),
@@ -161,18 +166,21 @@ mod tests {
 
     #[test]
     fn what_was_acknowledged_is_what_is_there() {
-        let additions = [add(3, Some((3, 1))), add(4, Some((7, 2)))];
+        let additions = [add(3, Some(counted(3, 1))), add(4, Some(counted(7, 2)))];
         assert_eq!(judged(&additions, 7).judgement, Judgement::Kept);
     }
 
     #[test]
     fn a_lost_increment_and_one_counted_twice_are_told_apart() {
-        let additions = [add(3, Some((3, 1))), add(4, Some((7, 2)))];
+        let additions = [add(3, Some(counted(3, 1))), add(4, Some(counted(7, 2)))];
         let lost = judged(&additions, 3);
         assert_eq!(lost.judgement, Judgement::Broken);
         assert!(lost.details[0].contains("4 was lost"), "{lost:?}");
         // The retry of the second increment was counted again.
-        let twice = judged(&[add(3, Some((3, 1))), add(4, Some((11, 3)))], 11);
+        let twice = judged(
+            &[add(3, Some(counted(3, 1))), add(4, Some(counted(11, 3)))],
+            11,
+        );
         assert_eq!(twice.judgement, Judgement::Broken);
         assert!(
             twice.details[0].contains("4 was counted twice"),
@@ -183,23 +191,31 @@ mod tests {
 
     #[test]
     fn an_increment_without_an_answer_may_have_been_counted_or_not() {
-        let additions = [add(3, Some((3, 1))), add(5, None), add(4, Some((12, 3)))];
+        let additions = [
+            add(3, Some(counted(3, 1))),
+            add(5, None),
+            add(4, Some(counted(12, 3))),
+        ];
         assert_eq!(judged(&additions, 12).judgement, Judgement::Kept);
-        let additions = [add(3, Some((3, 1))), add(5, None), add(4, Some((7, 3)))];
+        let additions = [
+            add(3, Some(counted(3, 1))),
+            add(5, None),
+            add(4, Some(counted(7, 3))),
+        ];
         assert_eq!(judged(&additions, 7).judgement, Judgement::Kept);
         assert_eq!(judged(&additions, 13).judgement, Judgement::Broken);
     }
 
     #[test]
     fn a_replay_with_another_answer_is_wrong() {
-        let mut addition = add(3, Some((3, 1)));
+        let mut addition = add(3, Some(counted(3, 1)));
         addition.replay = Some(false);
         assert_eq!(judged(&[addition], 3).judgement, Judgement::Broken);
     }
 
     #[test]
     fn nothing_retried_or_a_sum_not_read_tests_nothing() {
-        let mut addition = add(3, Some((3, 1)));
+        let mut addition = add(3, Some(counted(3, 1)));
         assert_eq!(
             judge(std::slice::from_ref(&addition), &BTreeMap::new()).judgement,
             Judgement::NotTested

@@ -56,7 +56,7 @@ pub(super) fn wrong_sum(before: Option<&Addition>, wrong: &Addition) -> Vec<Witn
             "client {} adds {}: {}{}",
             addition.session,
             addition.amount,
-            addition.acknowledged.map_or(0, |(sum, _)| sum),
+            addition.acknowledged.map_or(0, |sum| sum.value),
             if addition.attempts > 1 {
                 format!(", after {} attempts", addition.attempts)
             } else {
@@ -90,8 +90,9 @@ fn write(ops: &[Op], key: &str, revision: u64, with: &str) -> Option<Witness> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{put, read};
+    use super::super::tests::{content, put, read};
     use super::*;
+    use crate::api::CounterValue;
     use quorate_consistency::Level;
 
     #[test]
@@ -100,7 +101,7 @@ mod tests {
             put("a", 1, 10, 0, 5),
             put("b", 3, 11, 0, 5),
             put("a", 2, 12, 6, 8),
-            read("a", Level::Lease, Some((1, 10)), 9, 12),
+            read("a", Level::Lease, Some(content(1, 10)), 9, 12),
         ];
         let shown = stale_read(&ops, &ops[3], 10, 12);
         let shown: Vec<_> = shown
@@ -138,7 +139,10 @@ mod tests {
             span: Span::default(),
             counter: "c".into(),
             amount: 2,
-            acknowledged: Some((sum, 1)),
+            acknowledged: Some(CounterValue {
+                value: sum,
+                revision: 1,
+            }),
             attempts,
             replay: None,
         };

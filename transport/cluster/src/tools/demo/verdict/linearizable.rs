@@ -147,7 +147,7 @@ fn weaker_than_asked(ops: &[Op]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{put, put_unknown, read};
+    use super::super::tests::{content, put, put_unknown, read};
     use super::*;
     use crate::tools::demo::history::records;
 
@@ -160,7 +160,7 @@ mod tests {
         let ops = [
             put("a", 1, 10, 0, 5),
             put("a", 2, 11, 6, 8),
-            read("a", Level::Lease, Some((1, 10)), 9, 12),
+            read("a", Level::Lease, Some(content(1, 10)), 9, 12),
         ];
         let verdict = judged(&ops);
         assert_eq!(verdict.judgement, Judgement::Broken);
@@ -179,8 +179,8 @@ mod tests {
         let ops = [
             put("a", 1, 10, 0, 5),
             put("a", 2, 11, 6, 8),
-            read("a", Level::Eventual, Some((1, 10)), 9, 12),
-            read("a", Level::Linearizable, Some((2, 11)), 13, 15),
+            read("a", Level::Eventual, Some(content(1, 10)), 9, 12),
+            read("a", Level::Linearizable, Some(content(2, 11)), 13, 15),
         ];
         assert_eq!(judged(&ops).judgement, Judgement::Kept);
         assert_eq!(judged(&ops[..3]).judgement, Judgement::NotTested);
@@ -192,7 +192,7 @@ mod tests {
         let ops = [
             put_unknown("a", 1, 0, 5),
             seen(10, None),
-            seen(20, Some((1, 7))),
+            seen(20, Some(content(1, 7))),
         ];
         assert_eq!(judged(&ops).judgement, Judgement::Kept);
         let vanished = [&ops[..], &[seen(30, None)]].concat();

@@ -186,7 +186,7 @@ fn written(write: Acknowledged) -> String {
 pub(super) mod tests {
     use super::*;
     use crate::tools::demo::plan::Phase;
-    use crate::tools::demo::record::{Change, Span};
+    use crate::tools::demo::record::{Change, Content, Span};
     use quorate_consistency::Level;
 
     fn op(session: u64, key: &str, call: u64, ret: u64, action: Action) -> Op {
@@ -214,19 +214,17 @@ pub(super) mod tests {
         op(1, key, call, ret, Action::Delete { result })
     }
 
+    pub(crate) const fn content(value: u64, revision: u64) -> Content {
+        Content { value, revision }
+    }
+
     /// A read by session 2 of a value and its revision.
-    pub(crate) fn read(
-        key: &str,
-        level: Level,
-        seen: Option<(u64, u64)>,
-        call: u64,
-        ret: u64,
-    ) -> Op {
+    pub(crate) fn read(key: &str, level: Level, seen: Option<Content>, call: u64, ret: u64) -> Op {
         let action = Action::Read {
             level,
             served: Some(level),
-            value: seen.map(|(value, _)| value),
-            revision: seen.map_or(0, |(_, revision)| revision),
+            value: seen.map(|seen| seen.value),
+            revision: seen.map_or(0, |seen| seen.revision),
             node: Some(1),
         };
         op(2, key, call, ret, action)

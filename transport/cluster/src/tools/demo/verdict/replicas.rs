@@ -1,13 +1,14 @@
 //! Convergence: after the attacks, all nodes hold the same data.
 
 use super::{Verdict, grouped};
+use crate::tools::demo::record::Content;
 use crate::tools::demo::settle::Settled;
 
 pub(super) fn judge(settled: &Settled) -> Verdict {
-    let describe = |content: Option<(u64, u64)>| match content {
+    let describe = |content: Option<Content>| match content {
         None => "does not answer".to_owned(),
-        Some((_, 0)) => "holds nothing".to_owned(),
-        Some((value, revision)) => format!("holds {value} at revision {revision}"),
+        Some(Content { revision: 0, .. }) => "holds nothing".to_owned(),
+        Some(Content { value, revision }) => format!("holds {value} at revision {revision}"),
     };
     let wrong = settled.disagreements.iter().map(|disagreement| {
         format!(
@@ -49,9 +50,12 @@ mod tests {
         assert_eq!(judge(&settled).judgement, Judgement::NotTested);
         settled.disagreements.push(Disagreement {
             name: "a".into(),
-            leader: (7, 12),
+            leader: Content {
+                value: 7,
+                revision: 12,
+            },
             node: 1,
-            said: Some((0, 0)),
+            said: Some(Content::default()),
         });
         let verdict = judge(&settled);
         assert_eq!(verdict.judgement, Judgement::Broken);

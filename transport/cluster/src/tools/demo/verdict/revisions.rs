@@ -56,15 +56,15 @@ pub(super) fn judge(ops: &[Op]) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::super::Judgement;
-    use super::super::tests::{put, read};
+    use super::super::tests::{content, put, read};
     use super::*;
     use quorate_consistency::Level;
 
     #[test]
     fn a_value_at_two_revisions_is_a_lie() {
         let write = put("a", 1, 10, 0, 5);
-        let right = read("a", Level::Eventual, Some((1, 10)), 6, 7);
-        let lie = read("a", Level::Eventual, Some((1, 11)), 6, 7);
+        let right = read("a", Level::Eventual, Some(content(1, 10)), 6, 7);
+        let lie = read("a", Level::Eventual, Some(content(1, 11)), 6, 7);
         assert_eq!(judge(&[write.clone(), right]).judgement, Judgement::Kept);
         assert_eq!(judge(&[write, lie]).judgement, Judgement::Broken);
     }

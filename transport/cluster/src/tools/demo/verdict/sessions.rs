@@ -126,7 +126,7 @@ fn shown_revision(action: &Action) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::super::Judgement;
-    use super::super::tests::{delete, put, read};
+    use super::super::tests::{content, delete, put, read};
     use super::*;
     use crate::tools::demo::history::records;
 
@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn a_session_reads_its_own_writes() {
         let write = in_session_2(put("a", 1, 10, 0, 5));
-        let kept = read("a", Level::Session, Some((1, 10)), 6, 7);
+        let kept = read("a", Level::Session, Some(content(1, 10)), 6, 7);
         let lost = read("a", Level::Session, None, 6, 7);
         let easy = [write.clone(), kept.clone()];
         assert_eq!(judged(&[write.clone(), kept]), Judgement::Kept);
@@ -155,14 +155,14 @@ mod tests {
     #[test]
     fn reads_of_a_session_do_not_go_back() {
         let writes = [put("a", 1, 10, 0, 5), put("a", 2, 11, 6, 8)];
-        let first = read("a", Level::Eventual, Some((2, 11)), 10, 11);
-        let back = read("a", Level::Session, Some((1, 10)), 12, 13);
+        let first = read("a", Level::Eventual, Some(content(2, 11)), 10, 11);
+        let back = read("a", Level::Session, Some(content(1, 10)), 12, 13);
         let ops = [&writes[..], &[first.clone(), back.clone()]].concat();
         assert_eq!(judged(&ops), Judgement::Broken);
         // Another session may still see the older value.
         let mut other = back;
         other.session = 3;
-        let again = read("a", Level::Session, Some((2, 11)), 12, 13);
+        let again = read("a", Level::Session, Some(content(2, 11)), 12, 13);
         let ops = [&writes[..], &[first, other, again]].concat();
         assert_eq!(judged(&ops), Judgement::Kept);
     }
@@ -170,7 +170,7 @@ mod tests {
     #[test]
     fn what_one_key_showed_binds_the_reads_of_another() {
         let writes = [put("a", 1, 10, 0, 5), put("b", 2, 11, 6, 8)];
-        let newer = read("b", Level::Linearizable, Some((2, 11)), 10, 11);
+        let newer = read("b", Level::Linearizable, Some(content(2, 11)), 10, 11);
         let missing = read("a", Level::Session, None, 12, 13);
         let ops = [&writes[..], &[newer, missing]].concat();
         assert_eq!(judged(&ops), Judgement::Broken);
@@ -179,7 +179,7 @@ mod tests {
     #[test]
     fn an_absent_key_is_excused_by_a_deletion() {
         let writes = [put("a", 1, 10, 0, 5), delete("a", Some(11), 6, 8)];
-        let first = read("a", Level::Session, Some((1, 10)), 6, 7);
+        let first = read("a", Level::Session, Some(content(1, 10)), 6, 7);
         let absent = read("a", Level::Session, None, 8, 9);
         let ops = [&writes[..], &[first, absent]].concat();
         assert_eq!(judged(&ops), Judgement::Kept);

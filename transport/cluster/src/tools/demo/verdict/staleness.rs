@@ -80,8 +80,9 @@ pub(super) fn judge(ops: &[Op], writes: &Writes, trials: usize) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::super::Judgement;
-    use super::super::tests::{delete, put, read};
+    use super::super::tests::{content, delete, put, read};
     use super::*;
+    use crate::tools::demo::record::Content;
     use std::time::Duration;
 
     const MS: u64 = 1_000_000;
@@ -90,7 +91,7 @@ mod tests {
         judge(ops, &Writes::of(ops), 1)
     }
 
-    fn bounded(seen: Option<(u64, u64)>, call: u64) -> Op {
+    fn bounded(seen: Option<Content>, call: u64) -> Op {
         let level = Level::Bounded(Duration::from_millis(100));
         read("a", level, seen, call, call + MS)
     }
@@ -98,9 +99,9 @@ mod tests {
     #[test]
     fn a_read_may_be_behind_up_to_its_bound_and_no_more() {
         let writes = [put("a", 1, 10, 0, MS), put("a", 2, 11, 2 * MS, 3 * MS)];
-        let within = [&writes[..], &[bounded(Some((1, 10)), 103 * MS)]].concat();
+        let within = [&writes[..], &[bounded(Some(content(1, 10)), 103 * MS)]].concat();
         assert_eq!(judged(&within).judgement, Judgement::Kept);
-        let beyond = [&writes[..], &[bounded(Some((1, 10)), 104 * MS)]].concat();
+        let beyond = [&writes[..], &[bounded(Some(content(1, 10)), 104 * MS)]].concat();
         let verdict = judged(&beyond);
         assert_eq!(verdict.judgement, Judgement::Broken);
         assert!(
@@ -122,7 +123,10 @@ mod tests {
 
     #[test]
     fn reads_of_nodes_that_are_up_to_date_test_nothing() {
-        let ops = [put("a", 1, 10, 0, MS), bounded(Some((1, 10)), 2 * MS)];
+        let ops = [
+            put("a", 1, 10, 0, MS),
+            bounded(Some(content(1, 10)), 2 * MS),
+        ];
         assert_eq!(judged(&ops).judgement, Judgement::Kept);
         let easy = judge(&ops, &Writes::of(&ops), 0);
         assert_eq!(easy.judgement, Judgement::NotTested);

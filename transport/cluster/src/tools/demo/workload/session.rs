@@ -11,7 +11,7 @@ use crate::api::ProblemKind::{self, RevisionMismatch, StaleToken, StorageFull};
 use crate::client::seam::Observer;
 use crate::client::{Client, Condition, Failure, Outcome, Read, Route, WriteOptions};
 use crate::tools::demo::plan::Phase;
-use crate::tools::demo::record::{Action, Addition, Change, GARBAGE, Op, Span};
+use crate::tools::demo::record::{Action, Addition, Change, Content, GARBAGE, Op, Span};
 
 /// Where the clients of a run record what they see.
 pub(crate) trait Records: std::fmt::Debug + Send + Sync {
@@ -126,8 +126,9 @@ impl Session {
             at_victim,
         );
         let read = self.expect(outcome, &[]).ok()?;
-        let (value, revision) = seen(&read).unzip();
-        let revision = revision.unwrap_or_default();
+        let content = seen(&read);
+        let value = content.map(|content| content.value);
+        let revision = content.unwrap_or_default().revision;
         let action = Action::Read {
             level,
             served: read.served,
@@ -227,9 +228,12 @@ fn result_of(outcome: &Outcome<u64>) -> Option<Change> {
 }
 
 /// A value and its revision. `None` if the key was absent.
-pub(in crate::tools::demo) fn seen(read: &Read) -> Option<(u64, u64)> {
+pub(in crate::tools::demo) fn seen(read: &Read) -> Option<Content> {
     let found = read.found.as_ref()?;
     let text = std::str::from_utf8(&found.value).ok();
     let value = text.and_then(|text| text.parse().ok()).unwrap_or(GARBAGE);
-    Some((value, found.revision))
+    Some(Content {
+        value,
+        revision: found.revision,
+    })
 }

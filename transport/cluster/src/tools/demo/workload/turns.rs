@@ -6,7 +6,6 @@ use std::time::Duration;
 use quorate_consistency::Level::{self, Bounded, Eventual, Lease, Linearizable};
 
 use super::session::Session;
-use crate::api::CounterValue;
 use crate::client::{Outcome, Route, WriteOptions};
 use crate::tools::demo::record::Addition;
 
@@ -133,7 +132,7 @@ impl Session {
             span,
             counter,
             amount,
-            acknowledged: first.map(|CounterValue { value, revision }| (value, revision)),
+            acknowledged: first,
             attempts: self.attempts() - attempts + u32::from(is_impatient),
             replay: again.map(|again| Some(again) == first),
         });
