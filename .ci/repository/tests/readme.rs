@@ -1,7 +1,7 @@
 //! Checks that the README and the guides copy their Rust code from tested programs, and their
 //! figures from the comparison.
 
-use crate::read;
+use crate::{WORKSPACE, read};
 
 #[test]
 fn the_code_in_the_readme_is_in_the_example() {
@@ -64,14 +64,18 @@ fn the_figures_in_the_readme_are_those_of_the_comparison() {
 }
 
 /// A line `<!-- from PATH -->` names the tested program that the next block of code is taken from.
+/// Dependencies come from the front page of a crate, which `.ci/front_pages.py` compiles.
 #[test]
 fn the_code_in_the_guides_is_in_the_programs_that_they_name() {
     let lines =
         |text: &str| -> Vec<String> { text.lines().map(|line| line.trim().to_owned()).collect() };
-    for guide in ["docs/locks-and-keys.md", "docs/read-your-writes.md"] {
-        let text = read(guide);
+    let docs = WORKSPACE.workspace_root.join("docs");
+    for entry in docs.read_dir_utf8().unwrap() {
+        let guide = entry.unwrap().into_path();
+        let text = read(guide.as_str());
         let excerpts = Vec::from_iter(text.split("<!-- from ").skip(1));
-        assert_eq!(excerpts.len(), text.matches("```rust").count(), "{guide}");
+        let blocks = text.matches("```rust").count() + text.matches("```toml").count();
+        assert_eq!(excerpts.len(), blocks, "a block of {guide} names no source");
         for excerpt in excerpts {
             let (source, rest) = excerpt.split_once(" -->").unwrap();
             let (_language, block) = rest.split("```").nth(1).unwrap().split_once('\n').unwrap();

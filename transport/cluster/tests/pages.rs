@@ -1,14 +1,14 @@
-//! The pages of the repository: their links lead somewhere, and their code is that of programs that
-//! compile.
+//! The pages of the repository: their links lead somewhere, and they name no address that the
+//! project lacks.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-fn root() -> PathBuf {
+pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-fn read(path: &Path) -> String {
+pub(crate) fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
@@ -71,34 +71,6 @@ fn every_link_leads_to_a_file_and_a_heading() {
     }
     assert!(links > 100, "found only {links} links");
     assert!(broken.is_empty(), "{broken:#?}");
-}
-
-#[test]
-fn the_code_of_each_guide_is_in_its_example() {
-    // The indentation may differ.
-    let lines =
-        |text: &str| -> Vec<String> { text.lines().map(str::trim).map(Into::into).collect() };
-    for (guide, example) in [
-        ("embedding-raft.md", "raft-core/member/examples/bank.rs"),
-        ("custom-transport.md", "raft-core/node/examples/tcp.rs"),
-        (
-            "simulating-a-protocol.md",
-            "transport/sim/examples/primary_backup.rs",
-        ),
-    ] {
-        let text = read(&root().join("docs").join(guide));
-        let code = read(&root().join(example));
-        let code = lines(&code);
-        assert!(text.contains("```rust\n"), "{guide} shows no code");
-        for block in text.split("```rust\n").skip(1) {
-            let block = block.split("```").next().unwrap();
-            let wanted = lines(block);
-            assert!(
-                code.windows(wanted.len()).any(|window| window == wanted),
-                "{example} does not contain this code of {guide}:\n{block}"
-            );
-        }
-    }
 }
 
 /// Whether a line names Quorate at a public host. The project has no address there.

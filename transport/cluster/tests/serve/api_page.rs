@@ -1,8 +1,9 @@
-//! `docs/http-api.md` has the routes of the router, with their tokens and queries, and its examples
-//! are true.
+//! `docs/http-api.md` and the docs of the module `api` have the routes of the router, with their
+//! tokens and queries, and their examples are true.
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::sync::LazyLock;
 
 use axum::http::{Method, Request};
 use bytes::Bytes;
@@ -17,7 +18,16 @@ use super::access::{ADMIN, DATA, bearer};
 use super::processes::start;
 use super::support::{Http, directory, nowhere, options, single};
 
-const PAGE: &str = include_str!("../../../../docs/http-api.md");
+/// The guide, followed by the docs of the modules that it refers to.
+static PAGE: LazyLock<String> = LazyLock::new(|| {
+    let guide = include_str!("../../../../docs/http-api.md");
+    let modules = concat!(
+        include_str!("../../client/src/api/mod.rs"),
+        include_str!("../../client/src/api/header.rs"),
+    );
+    let docs = modules.lines().filter_map(|line| line.strip_prefix("//!"));
+    Vec::from_iter(guide.lines().chain(docs.map(str::trim))).join("\n")
+});
 
 /// A row of the table of routes.
 struct Route {
@@ -55,8 +65,8 @@ async fn status_of(http: &Http, path: &str, headers: &[(&str, &str)]) -> u16 {
 }
 
 fn routes() -> Vec<Route> {
-    let (_, table) = PAGE.split_once("|---|---|---|---|\n").unwrap();
-    let rows = table.lines().take_while(|line| !line.is_empty());
+    let tables = PAGE.split("|---|---|---|---|\n").skip(1);
+    let rows = tables.flat_map(|table| table.lines().take_while(|line| !line.is_empty()));
     let route = |row: &'static str| {
         let cells: Vec<_> = row.split('|').map(str::trim).collect();
         let (method, pattern) = cells[1].trim_matches('`').split_once(' ').unwrap();

@@ -14,6 +14,7 @@ mod digests;
 mod embedded;
 mod errors;
 mod formats;
+mod guides;
 mod idempotency;
 mod init;
 mod join;

@@ -9,6 +9,7 @@ use quorate::api::{LeaseGranted, ProblemKind};
 use quorate_test_kit::{Process, eventually, until, variables_in};
 
 use super::backup::backup;
+use super::guides::commands;
 use super::processes::{Cluster, Node, leader, put, quorate};
 use super::support::{Answer, Http, fresh_key};
 use super::tls::Authority;
@@ -176,6 +177,68 @@ async fn pods_with_the_secrets_of_the_guide_serve_its_commands() {
         plain.problem(ProblemKind::HttpsRequired);
         assert!(!pod.log().contains("unknown environment"), "{}", pod.log());
     }
+}
+
+/// Imitates a command of `kubectl`, and returns its output. Only the first pod has a `/tmp`.
+fn kubectl(cluster: &Cluster, pods: &mut Vec<Node>, line: &str) -> String {
+    let directory = cluster.dir.path();
+    let tmp = directory.join("tmp");
+    let in_pod = |id, arguments: &[&str]| {
+        let local = |word: &&str| word.replace("/tmp", tmp.to_str().unwrap());
+        let mut command = quorate(&[]);
+        command.args(arguments.iter().map(local));
+        command.envs(all_variables(cluster, id, 3));
+        command
+    };
+    match Vec::from_iter(line.strip_prefix("kubectl ").unwrap().split(' '))[..] {
+        ["exec", "quorate-0", "--", "quorate", ref arguments @ ..] => {
+            return printed(in_pod(0, arguments).output().unwrap());
+        }
+        ["apply", "-k", "transport/cluster/deploy/kubernetes"]
+        | ["scale", "statefulset/quorate", "--replicas=3"] => {
+            fs::create_dir(&tmp).unwrap();
+            pods.extend(
+                (0..3).map(|id| Node::listening(in_pod(id, &["serve"]), &cluster.http(id))),
+            );
+        }
+        ["scale", "statefulset/quorate", "--replicas=0"] => {
+            pods.clear();
+            fs::remove_dir_all(&tmp).unwrap();
+        }
+        ["cp", from, to] => {
+            let local = |path: &str| directory.join(path.trim_start_matches("quorate-0:/"));
+            fs::copy(local(from), local(to)).unwrap();
+        }
+        ["delete", "pvc", ref claims @ ..] => {
+            for claim in claims {
+                let id = claim.strip_prefix("data-quorate-").unwrap();
+                fs::remove_dir_all(cluster.data(id.parse().unwrap())).unwrap();
+            }
+        }
+        _ => panic!("cannot imitate {line}"),
+    }
+    String::new()
+}
+
+#[test]
+fn the_commands_of_the_guide_back_up_and_restore_the_pods() {
+    let cluster = Cluster::new();
+    create_secrets(&cluster);
+    let kv = |words| vec![format!("kubectl exec quorate-0 -- quorate kv {words}")];
+    let steps = [
+        commands("operations.md", "apply -k transport/cluster"),
+        kv("put a kept"),
+        commands("recovery.md", "quorate backup /tmp/backup"),
+        kv("put a lost"),
+        commands("recovery.md", "statefulset/quorate"),
+        kv("get a"),
+    ];
+    let mut pods = Vec::new();
+    let mut last_output = String::new();
+    for line in steps.concat() {
+        last_output = kubectl(&cluster, &mut pods, &line);
+    }
+    assert_eq!(last_output, "kept");
 }
 
 #[tokio::test]

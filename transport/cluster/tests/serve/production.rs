@@ -1,16 +1,19 @@
 //! The guides to operations and recovery: their program on `quorate-raft`, and all its commands.
 
+mod client;
 mod pods;
 mod program;
 
 use std::fs;
 
 use quorate_raft::{Client, ClientSettings, TlsOptions};
-use quorate_test_kit::{PATIENCE, eventually, until};
+use quorate_test_kit::{PATIENCE, eventually, nowhere, this_test, until};
 use rcgen::{CertificateParams, KeyPair};
 
 use self::pods::Pods;
 use self::program::Bank;
+use super::guides::{Machine, block};
+use super::processes::Cluster;
 use super::tls::Authority;
 
 const GUIDE: &str = concat!(
@@ -71,11 +74,12 @@ fn commands_with(words: &str) -> &'static str {
     blocks().find(|block| block.contains(words)).unwrap()
 }
 
-/// The blocks of commands for the pods of the program. The others are for the service.
+/// The blocks of commands for the pods of the program.
 fn blocks() -> impl Iterator<Item = &'static str> {
     GUIDE
         .split("```")
         .filter_map(|it| it.strip_prefix("console\n"))
+        .filter(|it| it.starts_with("$ kubectl"))
         .filter(|it| it.contains("bank") || it.contains("raft-core/member"))
 }
 
@@ -181,6 +185,60 @@ async fn every_command_of_the_guide_has_its_effect() {
     pods.run(mend).await;
     all_vote(&mut pods).await;
     assert_eq!(add(&pods, 1).await, 105);
+}
+
+/// Installs the program and its variables, with the certificates of the service.
+fn install(machine: &mut Machine) {
+    let program = this_test("serve::production::program::main");
+    let script = format!("#!/bin/sh\nexport IMAGE=registry.example/bank:1\nexec {program:?}\n");
+    fs::write(machine.terminal.directory.join("bank"), script).unwrap();
+    machine.run("install bank /usr/local/bin/bank");
+
+    let plain = include_str!("../../../../raft-core/member/deploy/systemd/bank.env");
+    let service = block("operations.md", "QUORATE_TLS_CERT=");
+    let files = service.lines().filter(|it| it.starts_with("QUORATE_TLS_"));
+    let files = Vec::from_iter(files).join("\n");
+    let domain = between(GUIDE, "`QUORATE_TLS_DOMAIN=", "`");
+    machine.configure(
+        "bank",
+        &format!("{plain}{files}\nQUORATE_TLS_DOMAIN={domain}\n"),
+    );
+}
+
+#[tokio::test]
+async fn the_program_is_deployed_with_systemd_and_tls_and_is_restored() {
+    let cluster = Cluster::new();
+    let add = async |amount: u64| {
+        let mut settings = ClientSettings::new([1, 2, 3].map(|id| cluster.raft(id)));
+        settings.timeout = PATIENCE;
+        settings.tls = Some(TlsOptions {
+            domain: "prod.example".to_owned(),
+            certificate: cluster.dir.path().join("node-1.pem"),
+            key: cluster.dir.path().join("node-1.key"),
+            authorities: cluster.dir.path().join("ca.pem"),
+        });
+        let client = Client::<Bank<1, false>>::new(settings).unwrap();
+        client.write(amount.to_string()).await.unwrap()
+    };
+    let mut machines = Machine::three(&cluster);
+    for machine in &mut machines {
+        install(machine);
+        machine.run("systemctl start bank");
+    }
+    let first = &mut machines[0].terminal;
+    first.follow("operations.md", "/etc/bank.env");
+    assert_eq!(add(1).await, 1);
+    first.follow("recovery.md", "quorate backup monday.backup");
+    assert_eq!(add(50).await, 51);
+
+    first.replace("127.0.0.1:7900", &nowhere());
+    first.replace("127.0.0.1:8900", &nowhere());
+    first.follow("recovery.md", "QUORATE_RESTORE=monday.backup");
+    first.jobs.clear();
+    Machine::empty_all(&mut machines, "bank");
+    let first = &mut machines[0].terminal;
+    first.follow("recovery.md", "--from /var/lib/bank");
+    assert_eq!(add(1).await, 2);
 }
 
 #[tokio::test]

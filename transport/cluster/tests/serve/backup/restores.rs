@@ -281,6 +281,7 @@ async fn the_guide_for_systemd_restores_a_file_in_the_data_directory() {
     written(directory.join("monday.jsonl"), file_of(9, 1, &["red"]));
     let mut shell = Command::new("sh");
     shell.args(["-ec", &script, env!("CARGO_BIN_EXE_quorate")]);
+    shell.env("QUORATE_SERVER", cluster.http(1));
     let output = shell.current_dir(directory).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     let read = get(&Vec::from_iter(&nodes), "/v1/kv/0").await;

@@ -1,0 +1,91 @@
+//! Stands for three machines with systemd: directories are their disks, and processes their units.
+//! Users, groups and the unit's sandbox are not imitated.
+
+use std::fs;
+
+use quorate_test_kit::{Process, Signal, nowhere};
+
+use super::{Terminal, commands};
+use crate::serve::processes::Cluster;
+
+pub(crate) struct Machine {
+    pub(crate) id: u64,
+    pub(crate) terminal: Terminal,
+    unit: Option<Process>,
+}
+
+impl Machine {
+    /// The machines 10.0.0.1 to 10.0.0.3, with the guide's certificates and tokens.
+    pub(crate) fn three(cluster: &Cluster) -> [Self; 3] {
+        let mut operator = Terminal::new(cluster.dir.path());
+        operator.replace("IP:10.0.0.$id", "IP:127.0.0.1");
+        operator.follow("operations.md", "-keyout ca.key");
+        [1, 2, 3].map(|id| {
+            let mut terminal = Terminal::new(&cluster.data(id));
+            terminal.run("mkdir -p etc/quorate var/lib usr/local/bin");
+            terminal.run(&format!("cp ../{{ca.pem,*.token,node-{id}.*}} etc/quorate"));
+            for folder in ["/var/lib/", "/etc/", "/usr/local/bin/"] {
+                terminal.replace(folder, &format!("{}{folder}", cluster.data(id).display()));
+            }
+            for other in 1..=3 {
+                terminal.replace(&format!("10.0.0.{other}:7000"), &cluster.raft(other));
+                terminal.replace(&format!("10.0.0.{other}:7101"), &cluster.raft(other));
+                terminal.replace(&format!("10.0.0.{other}:8000"), &cluster.http(other));
+                terminal.replace(&format!("10.0.0.{other}:8101"), &cluster.http(other));
+            }
+            // A command without an address must not reach the default port.
+            terminal.run(&format!("export QUORATE_SERVER={}", nowhere()));
+            Self {
+                id,
+                terminal,
+                unit: None,
+            }
+        })
+    }
+
+    /// Writes the variables of a unit, adapted from those of the first machine.
+    pub(crate) fn configure(&self, unit: &str, variables: &str) {
+        let mut variables = variables.to_owned();
+        for before in ["ID=", "LISTEN=10.0.0.", "HTTP=10.0.0.", "node-"] {
+            variables = variables.replace(&format!("{before}1"), &format!("{before}{}", self.id));
+        }
+        self.terminal.write(&format!("etc/{unit}.env"), &variables);
+    }
+
+    fn start(&mut self, unit: &str) {
+        let program = match unit {
+            "quorate" => "quorate serve",
+            "bank" => "/usr/local/bin/bank",
+            _ => panic!("there is no unit {unit}"),
+        };
+        fs::create_dir_all(self.terminal.directory.join("var/lib").join(unit)).unwrap();
+        let variables = format!("set -a; QUORATE_DATA=/var/lib/{unit}; . /etc/{unit}.env");
+        assert!(self.unit.is_none(), "{unit} runs already");
+        self.unit = Some(self.terminal.start(&format!("{variables}; exec {program}")));
+    }
+
+    pub(crate) fn run(&mut self, command: &str) {
+        match Vec::from_iter(command.split(' '))[..] {
+            ["systemctl", "start", unit] | ["systemctl", "enable", "--now", unit] => {
+                self.start(unit)
+            }
+            ["systemctl", "stop", _] => {
+                let mut process = self.unit.take().unwrap();
+                process.signal(Signal::TERM);
+                assert!(process.wait().success());
+            }
+            _ => drop(self.terminal.run(command)),
+        }
+    }
+
+    /// Follows the guide to stop all units, and to start them without their data.
+    pub(crate) fn empty_all(machines: &mut [Self], unit: &str) {
+        for step in ["systemctl stop", "systemctl start"] {
+            for machine in &mut *machines {
+                for command in commands("recovery.md", step) {
+                    machine.run(&command.replace("quorate", unit));
+                }
+            }
+        }
+    }
+}
