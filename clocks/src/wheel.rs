@@ -298,7 +298,8 @@ impl<T> TimingWheel<T> {
             ends.first = index;
         }
         if let Some(node) = self.nodes.get_mut(index as usize) {
-            (node.previous, node.next) = (last, NONE);
+            node.previous = last;
+            node.next = NONE;
             node.list = list as u16;
         }
         if let Some(last) = self.nodes.get_mut(last as usize) {

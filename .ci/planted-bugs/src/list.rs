@@ -95,7 +95,8 @@ fn parse(list: &str, text: &str) -> Result<Vec<Bug>, String> {
             source.clone_into(&mut bug.source);
         } else if let Some(rest) = line.strip_prefix("Caught by ") {
             let (catcher, symptom) = rest.split_once(": ").unwrap_or((rest, ""));
-            (bug.catcher, bug.symptom) = (catcher.to_owned(), symptom.to_owned());
+            bug.catcher = catcher.to_owned();
+            bug.symptom = symptom.to_owned();
         } else if !line.is_empty() {
             if !bug.description.is_empty() {
                 bug.description.push(' ');

@@ -119,7 +119,8 @@ fn history(transactions: usize, has_snapshots: bool) -> Transactions {
                 actions.push((appends, *key));
                 *elements += u64::from(appends);
                 if *elements == ELEMENTS {
-                    (*key, *elements) = (next_key, 0);
+                    *key = next_key;
+                    *elements = 0;
                     next_key += 1;
                 }
             }

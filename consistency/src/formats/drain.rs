@@ -93,7 +93,8 @@ impl Drains {
                 let input = model.read_input(request).map_err(wrong)?;
                 let mut dequeue = Operation::unknown(process, input, call);
                 if let Some(value) = value {
-                    (answer.kind, answer.value) = (EventKind::Ok, value.clone());
+                    answer.kind = EventKind::Ok;
+                    answer.value = value.clone();
                     dequeue.output = model.read_answer(&dequeue.input, &answer).map_err(wrong)?;
                     dequeue.ret = ret;
                 }

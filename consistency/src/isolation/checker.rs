@@ -381,7 +381,9 @@ impl<'a, 'b> PromiseChecker<'a, 'b> {
             return Ok(());
         }
         let meter = &mut self.meter;
-        (meter.left, meter.effort.promise, meter.effort.placed) = (steps, promise, 0);
+        meter.left = steps;
+        meter.effort.promise = promise;
+        meter.effort.placed = 0;
         meter.pass(0)?;
         let is_strong = promise.isolation.implies(Isolation::Prefix);
         if self.is_rough && !is_strong && promise.isolation.implies(Isolation::MonotonicView) {
@@ -424,7 +426,8 @@ impl<'a, 'b> PromiseChecker<'a, 'b> {
             diagnosis.keep(Promise::new(Isolation::Snapshot, order.min(self.strongest)));
         }
         self.cycles = Cycles::new(self.facts, self.returns, &guess, SHORTENING_BUDGET);
-        (self.guess, self.is_rough) = (guess, false);
+        self.guess = guess;
+        self.is_rough = false;
     }
 
     fn search_by_call(&mut self, promise: Promise) -> Result<Searched, GaveUp> {

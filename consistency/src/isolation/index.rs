@@ -129,7 +129,8 @@ impl<'a> Index<'a> {
                     Access::List(list) => {
                         let key = &mut index.keys[key as usize];
                         if list.len() > key.longest.len() {
-                            (key.longest, key.longest_read) = (list, at);
+                            key.longest = list;
+                            key.longest_read = at;
                         }
                     }
                     Access::Value(Some(_)) => {

@@ -340,7 +340,8 @@ impl Reader<'_, '_> {
         };
         let own = &mut self.own[key as usize];
         if list.len() as u32 > own.read {
-            (own.read, own.reader) = (list.len() as u32, at.action);
+            own.read = list.len() as u32;
+            own.reader = at.action;
         }
         let Some(before) = self.before_own(at, key, chain) else {
             self.impossible(at, Misread::MissesOwn);

@@ -77,7 +77,8 @@ impl<'a, M: Model> Evidence<'a, M> {
             };
             let shorter = judge.ignoring(&part, |number| number >= end);
             if let Quick::Violated { kept } = judge.deduce(&shorter) {
-                (part, suspects) = (shorter, kept);
+                part = shorter;
+                suspects = kept;
                 suspects.sort_unstable();
             } else {
                 low = end;

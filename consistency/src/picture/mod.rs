@@ -170,7 +170,8 @@ impl<'a, M: Model> Picture<'a, M> {
     #[doc(hidden)]
     #[must_use]
     pub const fn report(mut self, text: &'a str, writers: &'a [usize]) -> Self {
-        (self.report, self.writers) = (text, writers);
+        self.report = text;
+        self.writers = writers;
         self
     }
 

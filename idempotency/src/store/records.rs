@@ -466,7 +466,8 @@ impl Records {
         if list.first == NONE {
             list.first = at;
         }
-        (bookkeeping.before, bookkeeping.after) = (last, NONE);
+        bookkeeping.before = last;
+        bookkeeping.after = NONE;
         if let Some(last) = self.bookkeeping.get_mut(last as usize) {
             last.after = at;
         }

@@ -121,7 +121,8 @@ impl Heartbeat {
         while time::Instant::now() < end {
             let pause = sleep(lease / 3);
             let beat = |beat: &mut Beat, time: Time| {
-                (beat.written, beat.until) = (time.now, time.now.saturating_add(lease));
+                beat.written = time.now;
+                beat.until = time.now.saturating_add(lease);
                 Ok(Decision::Write(()))
             };
             // If each write took longer than this, a heartbeat would end before the next one

@@ -154,7 +154,8 @@ impl Keys {
                 let Some(in_progress) = heartbeat.in_progress(&driver, deadline).await? else {
                     // Decide again. If the attempt has completed meanwhile, the write of the
                     // takeover conflicts, and the driver decides with the new state.
-                    (known, without_heartbeat) = (Some(changed.known), overdue);
+                    known = Some(changed.known);
+                    without_heartbeat = overdue;
                     continue;
                 };
                 claim = in_progress;

@@ -305,7 +305,8 @@ impl LeaseHolder {
     /// hypervisor.
     pub fn handle_disruption(&mut self, incarnation: Incarnation, now: Instant) {
         // The clock may have jumped in either direction.
-        (self.now, self.last_read) = (now, now);
+        self.now = now;
+        self.last_read = now;
         self.incarnation = incarnation;
         self.start_over(EndReason::Disrupted);
     }

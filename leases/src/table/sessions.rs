@@ -188,7 +188,8 @@ impl Records {
         if let Some(session) = self.sessions.get_mut(at) {
             let ends = &mut self.session_ends;
             ends.cancel(session.timer, session.deadline, rank, at);
-            (session.deadline, session.closed) = (now, true);
+            session.deadline = now;
+            session.closed = true;
             ends.push_due(now, rank, at);
         }
     }

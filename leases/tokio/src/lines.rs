@@ -224,7 +224,8 @@ impl Line {
             free_for: Duration::ZERO,
         };
         if released >= *self.streak.get_or_insert(released) + poll * STREAK_POLLS {
-            (self.streak, turn.free_for) = (None, poll * 2);
+            self.streak = None;
+            turn.free_for = poll * 2;
         }
         self.wake_after(turn);
     }

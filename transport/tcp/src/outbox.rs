@@ -171,7 +171,8 @@ impl Outbox {
     /// bursts are written early.
     pub(crate) fn open(&self, version: u8, socket: Option<TcpStream>) {
         let mut queues = self.lock();
-        (queues.version, queues.socket) = (Some(version), socket);
+        queues.version = Some(version);
+        queues.socket = socket;
     }
 
     pub(crate) fn is_open(&self) -> bool {
@@ -182,8 +183,10 @@ impl Outbox {
     /// connection.
     pub(crate) fn shut(&self) {
         let mut queues = self.lock();
-        (queues.version, queues.has_refused) = (None, false);
-        (queues.socket, queues.is_steady_next) = (None, false);
+        queues.version = None;
+        queues.has_refused = false;
+        queues.socket = None;
+        queues.is_steady_next = false;
         let begun = mem::take(&mut queues.begun);
         let urgent = mem::take(&mut queues.urgent);
         let steady = mem::take(&mut queues.steady);

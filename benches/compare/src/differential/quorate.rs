@@ -221,7 +221,8 @@ impl Core for Quorate {
         if let Some((position, members)) = position.zip(members)
             && index > self.disk.start.index
         {
-            (self.disk.start, self.disk.members) = (position, members);
+            self.disk.start = position;
+            self.disk.members = members;
             self.disk
                 .entries
                 .retain(|entry| entry.position.index > index);

@@ -190,7 +190,8 @@ impl<M: Writer> World<M> {
                 self.delays.push(now.since(*begun));
                 // Exponential, as in a Poisson process.
                 let uniform = (self.random.below(1 << 32) + 1) as f64 / (1_u64 << 32) as f64;
-                (*begun, *has_begun) = (now + PAUSE.mul_f64(-uniform.ln()), false);
+                *begun = now + PAUSE.mul_f64(-uniform.ln());
+                *has_begun = false;
             }
         }
     }

@@ -59,7 +59,8 @@ impl<'a> Scan<'a> {
                     let list = || store.list(prefix, self.cursor.as_deref());
                     let page = patiently("list", list).await?;
                     self.has_all_pages = page.next.is_none();
-                    (self.unread, self.cursor) = (page.cells.into(), page.next);
+                    self.unread = page.cells.into();
+                    self.cursor = page.next;
                 }
             }
         }

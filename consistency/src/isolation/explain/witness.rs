@@ -45,14 +45,9 @@ impl<'a> Witnesses<'a> {
         }
     }
 
-    pub(super) fn action(
-        &self,
-        At {
-            transaction,
-            action,
-        }: At,
-    ) -> Option<&'a Action> {
-        self.history.operations.get(transaction)?.input.get(action)
+    pub(super) fn action(&self, at: At) -> Option<&'a Action> {
+        let transaction = self.history.operations.get(at.transaction)?;
+        transaction.input.get(at.action)
     }
 
     fn actions(&self) -> impl Iterator<Item = (At, &'a Action)> + use<'a> {
@@ -72,24 +67,16 @@ impl<'a> Witnesses<'a> {
     }
 
     /// Returns the action and the value of the next write of a transaction to the same key.
-    pub(super) fn next_write(
-        &self,
-        At {
-            transaction,
-            action,
-        }: At,
-    ) -> Option<(usize, &'a Bytes)> {
-        let key = self
-            .action(At {
-                transaction,
-                action,
-            })?
-            .key();
-        let actions = self.history.operations[transaction].input.iter();
-        actions.enumerate().skip(action + 1).find_map(|(at, next)| {
-            let (_, value) = written(next).filter(|(same, _)| *same == key)?;
-            Some((at, value))
-        })
+    pub(super) fn next_write(&self, at: At) -> Option<(usize, &'a Bytes)> {
+        let key = self.action(at)?.key();
+        let actions = self.history.operations[at.transaction].input.iter();
+        actions
+            .enumerate()
+            .skip(at.action + 1)
+            .find_map(|(at, next)| {
+                let (_, value) = written(next).filter(|(same, _)| *same == key)?;
+                Some((at, value))
+            })
     }
 
     /// Returns the values that a read returned.
@@ -130,10 +117,8 @@ impl<'a> Witnesses<'a> {
 
     /// Returns the write to a register that a read returned.
     pub(super) fn register_source(&mut self, read: At) -> Option<At> {
-        let (key, [value]) = (
-            self.action(read)?.key(),
-            self.seen(read.transaction, read.action),
-        ) else {
+        let key = self.action(read)?.key();
+        let [value] = self.seen(read.transaction, read.action) else {
             return None;
         };
         let write = *self.writers(key).get(value)?;
@@ -151,15 +136,12 @@ impl<'a> Witnesses<'a> {
         let reads = actions
             .filter(|(_, action)| action.key() == key)
             .take_while(|(_, action)| written(action).is_none());
-        let source = |(read, _)| {
-            Some((
-                self.register_source(At {
-                    transaction,
-                    action: read,
-                })?
-                .transaction,
-                read,
-            ))
+        let source = |(action, _)| {
+            let read = At {
+                transaction,
+                action,
+            };
+            Some((self.register_source(read)?.transaction, action))
         };
         reads.filter_map(source).collect()
     }

@@ -180,7 +180,9 @@ impl Memory {
                     _ => None,
                 },
             };
-            (key.latest, key.is_certain, key.order) = (latest, is_later, self.order);
+            key.latest = latest;
+            key.is_certain = is_later;
+            key.order = self.order;
         }
         for action in &transaction.input {
             if !matches!(action, Action::Read { .. })

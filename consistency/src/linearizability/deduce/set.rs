@@ -159,7 +159,8 @@ fn schedule<V: Ord>(operations: &[Asked<'_, In<V>, Out<V>>]) -> Result<Schedule,
             time: now.0,
             position: read.position,
         });
-        (before, earlier) = (read.action, this);
+        before = read.action;
+        earlier = this;
     }
     for (value, element) in elements {
         if stays(&value) && !element.present.is_empty() {

@@ -213,7 +213,8 @@ impl Client {
 #[doc(hidden)]
 impl Client {
     pub fn with_bearer(mut self, token: Token) -> Self {
-        (self.token, self.token_file) = (Some(token), None);
+        self.token = Some(token);
+        self.token_file = None;
         self
     }
 

@@ -55,7 +55,8 @@ impl Client {
         });
         for mut member in members {
             let is_new = !learned.borrow().contains_key(&member.nodes[0]);
-            (member.token, member.token_file) = (None, None);
+            member.token = None;
+            member.token_file = None;
             // An address behind a firewall would cost a timeout in each failover.
             if is_new && member.text("/healthz", 0).await.ok().is_some() {
                 learned.send_modify(|nodes| _ = nodes.insert(member.nodes.remove(0), true));

@@ -43,7 +43,8 @@ pub(super) async fn acquire(
     };
     tokio::spawn(client.learn_members());
     if args.wait > 0 {
-        (client.timeout, client.startup_patience) = (ATTEMPT, None);
+        client.timeout = ATTEMPT;
+        client.startup_patience = None;
     }
     let signal = tokio::select! {
         acquired = request.wait(client, patience, Duration::from_secs(args.wait)) => return acquired,

@@ -35,7 +35,8 @@ pub(super) async fn inspect(app: &App) -> Result<(NodeStatus, Usage), Failure> {
     let mut node = app.fresh_status().await?;
     let mut last = lock(&app.usage);
     if let Ok(usage) = usage {
-        (node.applied, *last) = (usage.applied, usage);
+        node.applied = usage.applied;
+        *last = usage;
     }
     Ok((node, *last))
 }

@@ -173,7 +173,8 @@ async fn an_answer_without_room_is_reported_as_lost() {
 #[tokio::test]
 async fn a_caller_that_never_reads_loses_its_connection() {
     let mut limits = PATIENT;
-    (limits.connections, limits.write_timeout) = (1, SHORT);
+    limits.connections = 1;
+    limits.write_timeout = SHORT;
     let server = Server::start(limits).await;
     let (_reader, mut writer) = split(server.connect().await, PATIENCE);
     writer.put(1, Kind::Request, &REQUEST_BYTES.to_string().into());

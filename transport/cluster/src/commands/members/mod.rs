@@ -126,7 +126,8 @@ async fn ask_service(
     }
     // A change may take long, so it goes to a node that has just answered.
     let listed = answer(asking.members(Route::Leader).await)?;
-    (asking.timeout, asking.patience) = (CHANGE, Some(deadline - Instant::now()));
+    asking.timeout = CHANGE;
+    asking.patience = Some(deadline - Instant::now());
     let members = answer(match command {
         MembersCommand::Add { id, address, http } => {
             asking.add_member(&AddMember { id, address, http }).await

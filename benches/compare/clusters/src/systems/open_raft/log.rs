@@ -38,7 +38,8 @@ impl Content {
             }
             Record::Purge(through, vote) => {
                 self.entries.drain(..self.before(through.index + 1));
-                (self.purged, self.vote) = (Some(through), vote);
+                self.purged = Some(through);
+                self.vote = vote;
             }
         }
     }

@@ -171,7 +171,8 @@ impl RaftNetworkV2<Types> for Link {
                     .feed(encode(&Request::Appends))
                     .await
                     .map_err(failed)?;
-                (self.connection, self.unanswered) = (Some(connection), 0);
+                self.connection = Some(connection);
+                self.unanswered = 0;
             }
             let mut appends = appends.fuse();
             let answers = stream::poll_fn(move |context| {

@@ -179,7 +179,8 @@ impl Records for Wire {
                     self.computer.count("a read is served on a lease");
                 }
                 if let Some(demanded) = self.demanded(*level, &detail) {
-                    (*level, *served) = (demanded, None);
+                    *level = demanded;
+                    *served = None;
                 }
                 if value.is_some() {
                     self.saw(*revision, &op.key, *value);
