@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the commands of the README and of the guide to `quorate-raft`, as a reader types them.
+"""Runs the commands of the README and of the guides that use cargo, as a reader types them.
 
     .ci/pages.py tests       the README's command for the tests
     .ci/pages.py optimised   the commands that need an optimised build
@@ -27,7 +27,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-PAGES = ["README.md", "docs/embedding-raft.md"]
+PAGES = [
+    "README.md",
+    "docs/embedding-raft.md",
+    "docs/custom-transport.md",
+    "docs/simulating-a-protocol.md",
+]
 BLOCK = re.compile(r"^```(\S*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 # For a command that runs until Ctrl-C, including its build.
 PATIENCE_SECONDS = 900
@@ -122,9 +127,11 @@ class Shell:
         self.variables.setdefault("CARGO_TARGET_DIR", str(ROOT / "target"))
 
     def data(self) -> dict[str, str]:
-        """Keeps the data of a member out of the checkout, where a developer can have their own."""
-        is_inside = ROOT.samefile(self.variables["PWD"])
-        return {"QUORATE_DATA": str(self.saved.with_name("data"))} if is_inside else {}
+        """Keeps the data of a member out of the folders where a developer can have their own."""
+        home = self.saved.parent
+        if ROOT.samefile(self.variables["PWD"]):
+            return {"QUORATE_DATA": str(home / "data")}
+        return {"TMPDIR": str(home)}
 
     def run(self, block: list[Command]) -> None:
         jobs: list[Job] = []

@@ -1,5 +1,7 @@
 //! Each level of a real server keeps its promise, also when connections are lost.
 
+use std::process::Command;
+
 use postgres::IsolationLevel;
 use quorate_consistency::isolation::{Diagnosis, Isolation, Options, Order, Promise, diagnose};
 use quorate_consistency::{Outcome, Seen, Transactions};
@@ -71,5 +73,33 @@ fn a_transaction_whose_commit_has_no_answer_is_unknown() {
         diagnosis.verdict(SNAPSHOTS).holds(),
         "{:?}",
         diagnosis.broken()
+    );
+}
+
+#[test]
+fn the_program_of_the_guide_reports_each_level() {
+    let Some(server) = Postgres::start() else {
+        return;
+    };
+    let guide = include_str!("../../../docs/checking-a-history.md");
+    let package = env!("CARGO_PKG_NAME");
+    let line = format!("$ cargo run -p {package} --bin quorate-postgres-isolation postgres://");
+    assert!(guide.contains(&line));
+
+    let mut program = Command::new(env!("CARGO_BIN_EXE_quorate-postgres-isolation"));
+    let output = program.arg(server.url()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let levels = |text: &str| -> Vec<String> {
+        let reports = text
+            .lines()
+            .filter(|it| it.ends_with("of 400 transactions committed"));
+        reports
+            .map(|it| it.split(':').next().unwrap().into())
+            .collect()
+    };
+    assert_eq!(levels(guide).len(), 3);
+    assert_eq!(
+        levels(str::from_utf8(&output.stdout).unwrap()),
+        levels(guide)
     );
 }

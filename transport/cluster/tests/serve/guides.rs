@@ -51,6 +51,14 @@ fn the_service_is_deployed_with_systemd_and_tls_and_is_restored() {
     let first = &mut machines[0].terminal;
     first.follow("recovery.md", "--from /var/lib/quorate");
     assert_eq!(first.run("quorate kv get colour"), "crimson");
+
+    first.run("ln -s \"$(command -v quorate)\" quorate");
+    // The loop of the guide would wait forever for a node that fails.
+    first.replace("sleep 1;", "sleep 1; test $SECONDS -lt 120;");
+    for command in commands("upgrading.md", "systemctl restart") {
+        machines[0].run(&command);
+    }
+    assert_eq!(machines[0].terminal.run("quorate kv get colour"), "crimson");
 }
 
 /// Starts the three nodes of the guide to the command. They are the terminal's jobs.

@@ -74,6 +74,10 @@ impl Machine {
                 process.signal(Signal::TERM);
                 assert!(process.wait().success());
             }
+            ["systemctl", "restart", unit] => {
+                self.run(&format!("systemctl stop {unit}"));
+                self.start(unit);
+            }
             _ => drop(self.terminal.run(command)),
         }
     }

@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 
 use quorate_test_kit::eventually;
 
+use crate::serve::guides::Terminal;
 use crate::serve::processes::{Cluster, Node};
 use crate::serve::support::Http;
 
@@ -64,13 +65,18 @@ impl Nodes {
         let mut nodes = Self {
             running: BTreeMap::new(),
             cluster: Cluster::steady(),
-            options: &["--cluster", "back"],
+            options: &["--cluster", "new"],
             is_restored: true,
             is_manual: false,
         };
         let data = nodes.cluster.data(1);
-        let restore = ["restore", backup, "--id", "1", "--data"];
-        program.done(&[&restore[..], &[data.to_str().unwrap()], nodes.options].concat());
+        std::fs::create_dir_all(&data).unwrap();
+        let mut terminal = Terminal::new(nodes.cluster.dir.path());
+        let command = program.command(&[]);
+        let restore = format!("{:?} restore {backup:?}", command.get_program());
+        terminal.replace("/var/lib/quorate", data.to_str().unwrap());
+        terminal.replace("quorate restore back.jsonl", &restore);
+        terminal.follow("upgrading.md", "restore back.jsonl");
         nodes.start(&IDS.map(|id| (id, program))).await;
         for (_, node) in nodes.running.values() {
             node.sees_voters(&IDS).await;
