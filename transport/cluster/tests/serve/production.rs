@@ -12,7 +12,7 @@ use rcgen::{CertificateParams, KeyPair};
 
 use self::pods::Pods;
 use self::program::Bank;
-use super::guides::{Machine, block};
+use super::guides::{Machine, Terminal, block};
 use super::processes::Cluster;
 use super::tls::Authority;
 
@@ -198,10 +198,11 @@ fn install(machine: &mut Machine) {
     let service = block("operations.md", "QUORATE_TLS_CERT=");
     let files = service.lines().filter(|it| it.starts_with("QUORATE_TLS_"));
     let files = Vec::from_iter(files).join("\n");
+    let name = between(GUIDE, "`QUORATE_CLUSTER=", "`");
     let domain = between(GUIDE, "`QUORATE_TLS_DOMAIN=", "`");
     machine.configure(
         "bank",
-        &format!("{plain}{files}\nQUORATE_TLS_DOMAIN={domain}\n"),
+        &format!("{plain}{files}\nQUORATE_CLUSTER={name}\nQUORATE_TLS_DOMAIN={domain}\n"),
     );
 }
 
@@ -209,18 +210,22 @@ fn install(machine: &mut Machine) {
 async fn the_program_is_deployed_with_systemd_and_tls_and_is_restored() {
     let cluster = Cluster::new();
     let add = async |amount: u64| {
-        let mut settings = ClientSettings::new([1, 2, 3].map(|id| cluster.raft(id)));
-        settings.timeout = PATIENCE;
+        let addresses = [1, 2, 3].map(|id| cluster.raft(id));
+        let secrets = cluster.dir.path();
+        let mut settings = ClientSettings::new(addresses);
+        settings.cluster = "bank".to_owned();
         settings.tls = Some(TlsOptions {
             domain: "prod.example".to_owned(),
-            certificate: cluster.dir.path().join("node-1.pem"),
-            key: cluster.dir.path().join("node-1.key"),
-            authorities: cluster.dir.path().join("ca.pem"),
+            certificate: secrets.join("client.pem"),
+            key: secrets.join("client.key"),
+            authorities: secrets.join("ca.pem"),
         });
+        settings.timeout = PATIENCE;
         let client = Client::<Bank<1, false>>::new(settings).unwrap();
         client.write(amount.to_string()).await.unwrap()
     };
     let mut machines = Machine::three(&cluster);
+    Terminal::new(cluster.dir.path()).follow("operations.md", "-keyout client.key");
     for machine in &mut machines {
         install(machine);
         machine.run("systemctl start bank");

@@ -19,8 +19,9 @@ use crate::serve::numbering::MAX_START;
     name = "backup",
     after_help = "EXAMPLE:\n  quorate backup --server 127.0.0.1:8101 monday.jsonl\n  quorate \
                   backup - | gzip > monday.jsonl.gz\n  quorate backup --raft 127.0.0.1:7001 \
-                  --cluster bank monday.backup\n\n`quorate restore` begins a new cluster with the \
-                  file.\n\nEXIT CODES: 0 done; 1 no complete backup (an older FILE is unchanged); \
+                  --cluster bank monday.backup\n\n`quorate init --from` or `quorate restore` \
+                  begins a new cluster with the file.\n\n\
+                  EXIT CODES: 0 done; 1 no complete backup (an older FILE is unchanged); \
                   2 invalid option, or\naccess denied; 130 interrupted by Ctrl-C."
 )]
 #[non_exhaustive]
