@@ -51,7 +51,7 @@ fn a_short_run_keeps_every_promise() {
         "{shown}\n{}",
         text(&ended.stderr)
     );
-    assert!(shown.contains("log damaged, healed in"), "{shown}");
+    assert!(shown.contains("log damaged, repaired in"), "{shown}");
     assert!(shown.contains("seed 11"), "{shown}");
     assert!(
         !shown.contains("BROKEN") && !shown.contains("NOT TESTED"),

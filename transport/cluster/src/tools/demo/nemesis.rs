@@ -57,7 +57,7 @@ impl fmt::Display for Attack {
             write!(f, "node {next} took over after {failover} ms; ")?;
         }
         if self.healed {
-            return write!(f, "log damaged, healed in {} ms", self.recovery_ms);
+            return write!(f, "log damaged, repaired in {} ms", self.recovery_ms);
         }
         write!(f, "recovered {} ms after the attack", self.recovery_ms)
     }
