@@ -24,7 +24,7 @@
 //! | `:ok` of a queue's `:drain` | a dequeue for each value, and one that found the queue empty. They are concurrent, so the order of the values is not checked |
 //! | `:info` of a `:drain` | a dequeue for each value that it lists. It may take any number of other values |
 //!
-//! # Fields
+//! # Fields of an event
 //!
 //! A field that can change the verdict is used, or the file is refused with the reason.
 //!

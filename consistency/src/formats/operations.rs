@@ -114,7 +114,8 @@ pub trait EventModel: Model {
 
 /// Reads a history from the events of a Jepsen test, in either [`Notation`].
 ///
-/// The time of an event in the history is its number in [the order of the events](super#fields). An
+/// The time of an event in the history is its number in
+/// [the order of the events](super#fields-of-an-event). An
 /// operation that ends with `:info`, or has no end, is [`Outcome::Unknown`]: it may take effect at
 /// any later time. Events of the nemesis are ignored.
 ///

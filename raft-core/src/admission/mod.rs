@@ -12,7 +12,7 @@
 //! |---|---|---|
 //! | 1 | **Only the seated disk counts**, for elections, commits, reads and leases. A node asks that about itself, too. One exception: the only seated voter counts open seats if it is in every quorum, as one of two voters is | `counts` and `lone_seat` in `seats.rs` |
 //! | 2 | Only an entry binds an open seat, and its leader has committed in its term. A bound seat stays until the member is removed. Adding an id makes an open seat | `may_bind`, `next_seat` and `awaits_binding` in `seats.rs` |
-//! | 3 | A message has a 32-bit [tag](crate::Tagged), a hash of both disks. It is dropped unless the tag fits the sender's last greeting. A greeting from another disk discards the answers so far | `accepts` and `forget_answers` in `filter.rs` |
+//! | 3 | A message has a 32-bit tag, a hash of both disks. It is dropped unless the tag fits the sender's last greeting. A greeting from another disk discards the answers so far | `accepts` and `forget_answers` in `filter.rs` |
 //! | 4 | A disk adopts one cluster, once and durably, before it handles Raft's messages. It takes them only from that cluster | `adopt` and `stranger` in `cluster.rs`, `hears` in `filter.rs` |
 //! | 5 | A vote is repeated only to the same disk, and not after a restart | `has_voted_for_disk_of` in `seats.rs` |
 //!

@@ -213,12 +213,17 @@ impl RecordedRaft {
         install_snapshot(snapshot: Snapshot) -> Result<(), InstallError>,
             Call::InstallSnapshot(snapshot.clone());
         set_zones(zones: BTreeMap<NodeId, u32>) -> (), Call::SetZones(zones.clone());
-        set_founding(founding: crate::Founding) -> (), Call::SetFounding(founding);
         remembered(number: u64) -> (), Call::Remembered(number);
         handle_unsupported(peer: NodeId) -> (), Call::Unsupported(peer);
         handle_full(to: NodeId) -> (), Call::Full(to);
         recover(lost: Option<Vec<NodeId>>, command: Option<Bytes>) -> Result<(), RecoverError>,
             Call::Recover(lost.clone(), command.clone());
+    }
+
+    /// Replaces `Config::founding`, and records that.
+    pub fn set_founding(&mut self, founding: crate::Founding, now: Instant) {
+        self.note(now, || Call::SetFounding(founding));
+        self.raft.set_founding(founding, now);
     }
 
     /// [`Raft::compact`], recorded.
