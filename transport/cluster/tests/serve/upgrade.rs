@@ -20,9 +20,12 @@ use super::support::{Http, fresh_key};
 /// Whether the old program is 0.1.0 or later. That of commit 30c7e66 has no cluster ids, no queues
 /// for leases, and no renewals beside a full table of idempotency keys.
 fn old_has_todays_formats() -> bool {
+    !old_commit().starts_with("30c7e66")
+}
+
+fn old_commit() -> String {
     let commit = std::env::var("QUORATE_OLD_COMMIT");
-    let commit = commit.expect("QUORATE_OLD_COMMIT must name the commit of the old program");
-    !commit.starts_with("30c7e66")
+    commit.expect("QUORATE_OLD_COMMIT must name the commit of the old program")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -224,6 +227,12 @@ async fn read_replicas_and_old_voters_exclude_each_other_and_a_rollback_keeps_th
         Node::start(command)
     };
     let replica = || cluster.command(3, &[&join[..], &["--read-replica"]].concat());
+    // A cluster that this version bootstraps can roll back to 0.1.1, but not to 0.1.0.
+    if old_commit().starts_with("616a96d9") {
+        let mut first = old(1, &[]);
+        put(&[&first], "0").await;
+        first.stop();
+    }
     let mut one = cluster.start(1, &[]);
     let mut two = old(2, &join);
     one.sees_voters(&[1, 2]).await;
