@@ -4,13 +4,13 @@ use std::net::TcpListener;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::{env, io, thread};
 
 use quorate_raft_node::NodeId;
 use quorate_test_kit::{Process, this_test};
 use tokio::runtime::Runtime;
 
+use super::files::Files;
 use super::ledger::Ledger;
 use super::{Addresses, KILLED};
 
@@ -54,14 +54,14 @@ fn member() {
     let addresses = addresses.collect();
     let listener = io::stdin().as_fd().try_clone_to_owned().unwrap();
     let installs = env::var(INSTALLS).unwrap() == "true";
-    let has_started = AtomicBool::new(false);
-    let open = move |place: &Path| {
-        // After the start, the node opens only copies.
-        while has_started.load(Ordering::Relaxed) && !installs {
+    let before = Files::of(&place);
+    let watched = place.clone();
+    let open = move |state: &Path| {
+        // A start can open the old state more than once, so only the files reveal an installation.
+        while !installs && Files::of(&watched).states() != before.states() {
             thread::park();
         }
-        has_started.store(true, Ordering::Relaxed);
-        Ledger::open(place)
+        Ledger::open(state)
     };
     Runtime::new().unwrap().block_on(async {
         let node = super::start(KILLED, &place, &listener.into(), &addresses, open).await;
