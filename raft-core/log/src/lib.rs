@@ -65,7 +65,8 @@
 //! | file | version | difference |
 //! |---|---|---|
 //! | segments, snapshots, `disk`, `end` | 1 | version 0.1.0 ignores `end`, so damage to its writes can pass for a torn write until this version opens the log |
-//! | `disk` | 3 | only from a repair until the member has its entries back; version 0.1.0 refuses it |
+//! | `disk` | 2 | has the id of the cluster |
+//! | `disk` | 3 | records how the cluster was bootstrapped, or that the member still lacks entries after a repair; version 0.1.0 refuses it |
 //! | `owner` | 1 | written before there was a file `disk` |
 //! | `owner` | 2 | the directory has a file `disk`; version 1 becomes version 2 at the next start |
 //! | snapshot of a [`SharedLog`] | 1 | no group has metadata |
