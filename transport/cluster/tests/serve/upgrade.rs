@@ -17,15 +17,25 @@ use super::process::failure;
 use super::processes::{Cluster, Node, get, put};
 use super::support::{Http, fresh_key};
 
-/// Whether the old program is 0.1.0 or later. That of commit 30c7e66 has no cluster ids, no queues
-/// for leases, and no renewals beside a full table of idempotency keys.
-fn old_has_todays_formats() -> bool {
-    !old_commit().starts_with("30c7e66")
+/// The versions in `.ci/releases`, oldest first.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+enum Release {
+    Preview,
+    /// Adds cluster ids, queues for leases, and renewals beside a full table of idempotency keys.
+    V0_1_0,
+    /// Adds `--replaces-itself`, and opens the directories that this version bootstraps.
+    V0_1_1,
 }
 
-fn old_commit() -> String {
-    let commit = std::env::var("QUORATE_OLD_COMMIT");
-    commit.expect("QUORATE_OLD_COMMIT must name the commit of the old program")
+/// Returns the version of the old program. Any other commit must do all that the last release does.
+fn old_release() -> Release {
+    let commit = std::env::var("QUORATE_OLD_COMMIT")
+        .expect("QUORATE_OLD_COMMIT must name the commit of the old program");
+    match &commit[..7] {
+        "30c7e66" => Release::Preview,
+        "616a96d" => Release::V0_1_0,
+        _ => Release::V0_1_1,
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -35,7 +45,7 @@ async fn a_cluster_is_upgraded_under_load() {
     let options = &["--max-idempotency-keys", "3000", "--snapshot-every", "500"];
     let mut nodes = Nodes::found_old(options).await;
     Old.done(&["status", "--server", &nodes.servers()]);
-    let has_todays_formats = old_has_todays_formats();
+    let has_todays_formats = old_release() >= Release::V0_1_0;
     let mut first_id = None;
     if has_todays_formats {
         first_id = Some(common_cluster_id(&nodes).await);
@@ -121,7 +131,7 @@ async fn a_backup_leads_back_after_the_last_node() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let backup = file.path().to_str().unwrap();
         from.done(&["backup", backup, "--server", &nodes.servers()]);
-        if to == Old && old_has_todays_formats() {
+        if to == Old && old_release() >= Release::V0_1_0 {
             // This release needs no backup: it opens the directories.
             for id in 1..=3 {
                 nodes.restart(id, Old).await;
@@ -130,7 +140,7 @@ async fn a_backup_leads_back_after_the_last_node() {
             assert_eq!(value, "red");
         }
         nodes.stop();
-        if to == Old && !old_has_todays_formats() {
+        if to == Old && old_release() == Release::Preview {
             let refused = Process::start(&mut nodes.command(1, Old)).wait();
             assert_eq!(refused.code(), Some(4));
         }
@@ -153,7 +163,7 @@ async fn an_old_newcomer_votes_only_if_it_can_read_the_log() {
     let mut old = Old.command(&[]);
     old.args(cluster.command(2, &["--join", &cluster.http(1)]).get_args());
     let two = Node::start(old);
-    if old_has_todays_formats() {
+    if old_release() >= Release::V0_1_0 {
         one.sees_voters(&[1, 2]).await;
     } else {
         one.logs("Upgrade it").await;
@@ -168,7 +178,7 @@ async fn a_cluster_switches_to_init_and_a_rollback_bootstraps_nothing() {
     let mut nodes = Nodes::found_old(&[]).await;
     Old.done(&["kv", "put", "a", "red", "--server", &nodes.servers()]);
     // Releases before 0.1.1 lack --replaces-itself, so their clusters are upgraded first.
-    let is_direct = Old.done(&["serve", "--help"]).contains("--replaces-itself");
+    let is_direct = old_release() >= Release::V0_1_1;
     if !is_direct {
         for id in 1..=3 {
             nodes.restart(id, New).await;
@@ -216,7 +226,7 @@ async fn a_cluster_switches_to_init_and_a_rollback_bootstraps_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/long upgrade`"]
 async fn read_replicas_and_old_voters_exclude_each_other_and_a_rollback_keeps_the_data() {
-    if !old_has_todays_formats() {
+    if old_release() == Release::Preview {
         return println!("this old program gets no vote in a new cluster, as another test shows");
     }
     let cluster = Cluster::steady();
@@ -228,12 +238,14 @@ async fn read_replicas_and_old_voters_exclude_each_other_and_a_rollback_keeps_th
     };
     let replica = || cluster.command(3, &[&join[..], &["--read-replica"]].concat());
     // A cluster that this version bootstraps can roll back to 0.1.1, but not to 0.1.0.
-    if old_commit().starts_with("616a96d9") {
-        let mut first = old(1, &[]);
-        put(&[&first], "0").await;
-        first.stop();
-    }
-    let mut one = cluster.start(1, &[]);
+    let mut one = match old_release() {
+        Release::V0_1_0 => old(1, &[]),
+        _ => cluster.start(1, &[]),
+    };
+    put(&[&one], "0").await;
+    one.stop();
+    one = cluster.start(1, &[]);
+    assert_eq!(get(&[&one], "/v1/kv/a").await.text(), "0");
     let mut two = old(2, &join);
     one.sees_voters(&[1, 2]).await;
     for leader in ["2", "1"] {
@@ -265,6 +277,25 @@ async fn read_replicas_and_old_voters_exclude_each_other_and_a_rollback_keeps_th
     let back = [old(1, &[]), old(2, &join)];
     assert_eq!(get(&[&back[0], &back[1]], "/v1/kv/a").await.text(), "2");
     assert!(back.iter().all(|node| !node.log().contains("damaged")));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/long upgrade`"]
+async fn an_old_program_opens_a_new_directory_or_refuses_it_and_keeps_the_data() {
+    let cluster = Cluster::new();
+    let mut node = cluster.start(1, &[]);
+    put(&[&node], "1").await;
+    node.stop();
+
+    let mut old = Old.command(&[]);
+    old.args(cluster.command(1, &[]).get_args());
+    if old_release() >= Release::V0_1_1 {
+        node = Node::start(old);
+    } else {
+        assert_eq!(Process::start(&mut old).wait().code(), Some(4));
+        node = cluster.start(1, &[]);
+    }
+    assert_eq!(get(&[&node], "/v1/kv/a").await.text(), "1");
 }
 
 async fn cluster_id(node: &Http) -> Option<String> {
