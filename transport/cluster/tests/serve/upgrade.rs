@@ -160,8 +160,7 @@ async fn an_old_newcomer_votes_only_if_it_can_read_the_log() {
     let cluster = Cluster::new();
     let mut one = cluster.start(1, &[]);
     put(&[&one], "1").await;
-    let mut old = Old.command(&[]);
-    old.args(cluster.command(2, &["--join", &cluster.http(1)]).get_args());
+    let old = Old.with_arguments_of(&cluster.command(2, &["--join", &cluster.http(1)]));
     let two = Node::start(old);
     if old_release() >= Release::V0_1_0 {
         one.sees_voters(&[1, 2]).await;
@@ -231,11 +230,7 @@ async fn read_replicas_and_old_voters_exclude_each_other_and_a_rollback_keeps_th
     }
     let cluster = Cluster::steady();
     let join = ["--join", &cluster.http(1)];
-    let old = |id, more: &[&str]| {
-        let mut command = Old.command(&[]);
-        command.args(cluster.command(id, more).get_args());
-        Node::start(command)
-    };
+    let old = |id, more: &[&str]| Node::start(Old.with_arguments_of(&cluster.command(id, more)));
     let replica = || cluster.command(3, &[&join[..], &["--read-replica"]].concat());
     // A cluster that this version bootstraps can roll back to 0.1.1, but not to 0.1.0.
     let mut one = match old_release() {
@@ -287,8 +282,7 @@ async fn an_old_program_opens_a_new_directory_or_refuses_it_and_keeps_the_data()
     put(&[&node], "1").await;
     node.stop();
 
-    let mut old = Old.command(&[]);
-    old.args(cluster.command(1, &[]).get_args());
+    let mut old = Old.with_arguments_of(&cluster.command(1, &[]));
     if old_release() >= Release::V0_1_1 {
         node = Node::start(old);
     } else {

@@ -29,6 +29,12 @@ impl Program {
         command
     }
 
+    pub(super) fn with_arguments_of(self, other: &Command) -> Command {
+        let mut command = self.command(&[]);
+        command.args(other.get_args());
+        command
+    }
+
     /// Runs a command that must succeed, and returns its output.
     #[track_caller]
     pub(super) fn done(self, arguments: &[&str]) -> String {
@@ -94,8 +100,7 @@ impl Nodes {
         if self.is_restored && id != 1 {
             serve.args(["--join", &self.cluster.http(1)]);
         }
-        let mut command = program.command(&[]);
-        command.args(serve.get_args());
+        let mut command = program.with_arguments_of(&serve);
         if self.is_manual {
             command.env("QUORATE_INIT", "manual");
             command.env("QUORATE_JOIN", self.servers());
