@@ -1,6 +1,6 @@
 //! The traits of the application.
 
-use std::any::TypeId;
+use std::any::{TypeId, type_name};
 use std::cell::Cell;
 use std::path::Path;
 use std::time::SystemTime;
@@ -134,41 +134,11 @@ pub trait App: Sized + Send + 'static {
     /// and stops this member, like a panic. **If the command has caused it, all members stop**,
     /// until they get a program that responds to it. So never use `?` on bad input.
     ///
-    /// With neither method, a program that starts a member fails in `cargo build`, but not in
-    /// `cargo check`:
-    ///
-    /// ```compile_fail,E0080
-    /// # use quorate_raft::{App, Member, Settings};
-    /// #[derive(Default, serde::Deserialize, serde::Serialize)]
-    /// struct Counter(u64);
-    ///
-    /// impl App for Counter {
-    ///     type Command = u64;
-    ///     type Response = u64;
-    /// }
-    ///
-    /// # #[tokio::main]
-    /// # async fn main() {
-    /// # let Ok(settings) = Settings::from_env() else { return };
-    /// let member = Member::<Counter>::start(settings).await;
-    /// # }
-    /// ```
-    ///
-    /// So does a call of this method on a type that has only `apply_in`. A wrapper of such a type
-    /// forwards only `apply_in`.
+    /// With neither method, the first command stops all members with an error that names the type.
+    /// One write to [`Member::for_test`](crate::Member::for_test) finds that mistake.
     fn apply(&mut self, command: Self::Command) -> Result<Self::Response, StoreError> {
         let _ = command;
-        // The compiler evaluates this only for the types whose default method it builds. With
-        // `-C link-dead-code`, it also builds the methods that nothing calls.
-        #[cfg(not(links_dead_code))]
-        const {
-            panic!(
-                "this type has no `App::apply`: implement `apply`, or implement and call \
-                 `apply_in`"
-            )
-        }
-        #[cfg(links_dead_code)]
-        Err("the program implements neither `App::apply` nor `App::apply_in`".into())
+        Err(missing::<Self>("App::apply", "App::apply_in"))
     }
 
     /// [`apply`](Self::apply) with an index, a time and a seed. A member calls only this method,
@@ -353,20 +323,11 @@ pub trait Stored: App {
     const IN_MEMORY: Option<InMemory<Self>> = None;
 
     /// Opens the state in a directory, and creates it if the directory is empty. The member chooses
-    /// the directory. **Implement this or [`open_with`](Self::open_with).** With neither, a program
-    /// that starts a member fails in `cargo build`.
+    /// the directory. **Implement this or [`open_with`](Self::open_with).** With neither, the start
+    /// of a member fails.
     fn open(directory: &Path) -> Result<Self, StoreError> {
         let _ = directory;
-        // As in `App::apply`.
-        #[cfg(not(links_dead_code))]
-        const {
-            panic!(
-                "this type has no `Stored::open`: implement `open`, or implement and call \
-                 `open_with`"
-            )
-        }
-        #[cfg(links_dead_code)]
-        Err("the program implements neither `Stored::open` nor `Stored::open_with`".into())
+        Err(missing::<Self>("Stored::open", "Stored::open_with"))
     }
 
     /// [`open`](Self::open) with the values of the program. A member calls only this method, whose
@@ -393,6 +354,14 @@ pub trait Stored: App {
     /// transaction, and return the slow part. All files must be in the directory itself, and need
     /// no sync.
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError>;
+}
+
+/// The error of a default method. A check at build time would also refuse a wrapper that forwards
+/// both methods to a type that has only one.
+fn missing<A>(method: &str, alternative: &str) -> StoreError {
+    let name = type_name::<A>();
+    format!("`{name}` has no `{method}`: implement it, or implement and call `{alternative}`")
+        .into()
 }
 
 /// What a member saves in each transaction of a [`Stored`] state.

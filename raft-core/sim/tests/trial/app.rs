@@ -235,6 +235,20 @@ fn a_migration_on_disk_that_differs_is_found() {
 }
 
 #[test]
+#[should_panic(expected = "NoApply` has no `App::apply`")]
+fn a_missing_apply_is_named() {
+    #[derive(Default, Deserialize, Serialize)]
+    struct NoApply;
+
+    impl App for NoApply {
+        type Command = i64;
+        type Response = i64;
+    }
+
+    Trial::commands::<NoApply>(|_| 1).seeds(0..1);
+}
+
+#[test]
 fn a_seed_repeats_its_run() {
     assert_eq!(
         in_memory(Mistake::None, 0..2),
