@@ -12,8 +12,8 @@
 //! | replay it | [`Recording::decode`], then [`Recording::replay`] |
 //!
 //! A replay checks the state before each call. If it differs from the recorded one,
-//! [`Replayed::differs_at`] names the step. Then the recording was made by a machine of another
-//! version, or something changed the state without a call.
+//! [`Replayed::differs_at`] names the step. Then the recording was made by a build of other
+//! sources, or something changed the state without a call.
 //!
 //! A recording contains the commands and everything else in the messages: protect it like the data
 //! itself.
@@ -48,15 +48,17 @@
 //! | bytes | field |
 //! |---|---|
 //! | 8 | `QRTFLY\r\n` |
-//! | 4 | format version: 2 |
+//! | 4 | format version: 3 |
+//! | 8, then that many | the version of this crate, as text |
 //! | | the state before the first call |
 //! | 8, 8 | when the call before that was made, and the checksum of the states up to there |
 //! | 8, then that many | the calls: kind 1, arguments; except for polls also the time since the last call 1 to 10, and a checksum of the state before the call 1 |
 //! | 8 | hash of the state after the last call |
 //! | 8 | hash of everything above |
 //!
-//! Read a recording with the version of this crate that wrote it: the state has other fields in
-//! other versions.
+//! Only the version of this crate that wrote a recording reads it. In other versions, the state has
+//! other fields, or the same calls have other results. Formats 1 and 2 do not name their version:
+//! 0.1.2 writes format 2, and earlier versions write format 1.
 
 mod call;
 mod hash;
@@ -69,4 +71,5 @@ pub use recorder::RecordedRaft;
 pub use replay::{Recording, RecordingError, Replayed, Step};
 
 const MAGIC: [u8; 8] = *b"QRTFLY\r\n";
-const VERSION: u32 = 2;
+const VERSION: u32 = 3;
+const CRATE_VERSION: &str = env!("CARGO_PKG_VERSION");

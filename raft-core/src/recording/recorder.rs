@@ -11,7 +11,7 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_transport::{Receipt, Transmit, Write};
 
 use super::call::Call;
-use super::{MAGIC, VERSION, hash};
+use super::{CRATE_VERSION, MAGIC, VERSION, hash};
 use crate::saved::Saved;
 use crate::wire::put_varint;
 use crate::{
@@ -129,6 +129,7 @@ impl RecordedRaft {
         let mut out = BytesMut::new();
         out.put_slice(&MAGIC);
         VERSION.save(&mut out);
+        Bytes::from(CRATE_VERSION).save(&mut out);
         first.raft.save(&mut out);
         first.last.save(&mut out);
         first.folded.save(&mut out);

@@ -1,5 +1,7 @@
 //! Reads a recording, and makes its calls again.
 
+use alloc::format;
+use alloc::string::String;
 use core::fmt;
 
 use bytes::{Buf, Bytes};
@@ -9,9 +11,9 @@ use quorate_clocks::internal::excerpt;
 use quorate_transport::WireError;
 
 use super::call::Call;
-use super::{MAGIC, VERSION, hash};
+use super::{CRATE_VERSION, MAGIC, VERSION, hash};
 use crate::saved::Saved;
-use crate::wire::take_varint;
+use crate::wire::{invalid, take_varint};
 use crate::{Raft, StartError};
 
 /// A decoded recording. See [the module](crate::recording) for an example.
@@ -134,6 +136,11 @@ impl Recording {
         };
         if hash::of_bytes(body) != u64::from_le_bytes(*end) {
             return Err(RecordingError::Damaged);
+        }
+        let writer = String::load(&mut bytes)?;
+        if writer != CRATE_VERSION {
+            let versions = format!("{writer:?} wrote it, and this is {CRATE_VERSION:?}");
+            return Err(RecordingError::Malformed(invalid(versions)));
         }
         let recording = Self {
             raft: Saved::load(&mut bytes)?,

@@ -2,6 +2,7 @@
 
 use std::process::{Command, Output};
 
+use quorate_clocks::internal::{FNV_BASIS, fnv_step};
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::recording::RecordedRaft;
 use quorate_raft_core::{Config, Raft, Recovered};
@@ -22,10 +23,8 @@ fn replay(file: &std::path::Path, options: &[&str]) -> (Option<i32>, String) {
     (status.code(), said)
 }
 
-#[test]
-fn a_recording_is_replayed_and_becomes_a_test() {
-    let directory = tempfile::tempdir().unwrap();
-    let file = directory.path().join("n1.flight");
+/// A sole node elects itself, and gets one command.
+fn recording() -> Vec<u8> {
     let config = Config::new(NodeId(1), [NodeId(1)]);
     let raft = Raft::new(config, Recovered::default(), 7, Instant::ORIGIN).unwrap();
     let mut raft = RecordedRaft::new(raft, 1 << 20);
@@ -35,7 +34,14 @@ fn a_recording_is_replayed_and_becomes_a_test() {
         raft.handle_written(write.receipt, now);
     }
     raft.propose("x = 1".into(), now).unwrap();
-    std::fs::write(&file, raft.recording().unwrap()).unwrap();
+    raft.recording().unwrap().into()
+}
+
+#[test]
+fn a_recording_is_replayed_and_becomes_a_test() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("n1.flight");
+    std::fs::write(&file, recording()).unwrap();
 
     let (code, said) = replay(&file, &["--steps", "2"]);
     assert_eq!(code, Some(0), "{said}");
@@ -69,4 +75,45 @@ fn a_recording_is_replayed_and_becomes_a_test() {
         said.ends_with("this is no recording of a Raft machine\n"),
         "{said}"
     );
+}
+
+#[track_caller]
+fn assert_refused(recording: &[u8], expected: &str) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, recording).unwrap();
+    let (code, said) = replay(file.path(), &[]);
+    assert_eq!(code, Some(2), "{said}");
+    assert!(said.contains(expected), "{said}");
+}
+
+/// The release 0.1.2 (commit cb5bbe81) wrote the file, with the calls of [`recording`].
+#[test]
+fn a_recording_of_0_1_2_is_refused() {
+    assert_refused(
+        include_bytes!("format-0.1.2/raft.flight"),
+        "has format 2, but this version reads 3; use the version that wrote it",
+    );
+}
+
+#[test]
+fn a_recording_of_another_version_with_the_same_format_is_refused() {
+    const VERSION: &str = env!("CARGO_PKG_VERSION");
+    let own = recording();
+    let magic_and_format = &own[..12];
+    let content = &own[20 + VERSION.len()..own.len() - 8];
+    let mut other = [magic_and_format, &6_u64.to_le_bytes(), b"99.0.0", content].concat();
+    other.extend(hash_of(&other).to_le_bytes());
+    let expected = format!(r#"use that version ("99.0.0" wrote it, and this is "{VERSION}")"#);
+    assert_refused(&other, &expected);
+}
+
+/// The hash at the end of a recording.
+fn hash_of(bytes: &[u8]) -> u64 {
+    let (words, rest) = bytes.as_chunks();
+    let words = words.iter().copied().map(u64::from_le_bytes);
+    let words = words.chain(rest.iter().copied().map(u64::from));
+    words.fold(FNV_BASIS, |hash, word| {
+        let hash = fnv_step(hash, word);
+        hash ^ hash >> 32
+    })
 }
