@@ -98,7 +98,8 @@
 //!
 //! The member that creates a cluster has a file `bootstrap` until a second member votes. Its line
 //! is `nodes=` and their number. A member or group that is [marked](Member::verify) has a file
-//! `diverged`, whose line is `index=` and an index.
+//! `diverged`, whose line is `index=` and an index. The membership in the log records the read
+//! replicas. 0.1.1 ignores that record and both files.
 //!
 //! The directory of [`Groups`] is that of a `Host`, with version 2 of the shared log. It also has a
 //! record of each group, in format 1. The file of a backup has format 1.

@@ -18,6 +18,7 @@ mod cluster;
 mod format_2;
 mod release_0_1_0;
 mod release_0_1_1;
+mod release_0_1_2;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -4,6 +4,7 @@
 //! Each member is n1, the only voter. It has added the learners n2 and n3, removed n3, and applied
 //! [`commands`].
 
+mod release_0_1_2;
 mod shared_log_2;
 
 use std::fs;

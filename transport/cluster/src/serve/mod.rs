@@ -32,6 +32,9 @@
 //! `docs/recovery.md` says how to replace such a node. A log that is only damaged is repaired from
 //! the other nodes.
 //!
+//! `quorate-raft-log` lists the files in `log` and their format versions. The files `bootstrap` and
+//! `diverged` there have the [formats of a `Member`](quorate_raft#formats).
+//!
 //! `docs/operations.md` says how to deploy the service. The rest of this page has the rare cases.
 //!
 //! # Variables

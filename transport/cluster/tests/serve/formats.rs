@@ -2,6 +2,7 @@
 
 mod release_0_1_0;
 mod release_0_1_1;
+mod release_0_1_2;
 
 use std::fs::{self, File};
 use std::path::Path;

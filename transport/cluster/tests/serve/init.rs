@@ -28,7 +28,7 @@ impl Waiting {
         Self { process, http }
     }
 
-    async fn is_not_ready_because(&self, text: &str) {
+    pub(super) async fn is_not_ready_because(&self, text: &str) {
         eventually(text, async || {
             let problem = self.http.get("/readyz").await;
             let problem = problem.problem(ProblemKind::NotReady);
@@ -40,7 +40,7 @@ impl Waiting {
 
 impl Cluster {
     /// Starts a node with the settings for production, and with the nodes 1 to `nodes` as seeds.
-    async fn start_manual(&self, id: u64, nodes: u64, more: &[&str]) -> Waiting {
+    pub(super) async fn start_manual(&self, id: u64, nodes: u64, more: &[&str]) -> Waiting {
         let seeds = Vec::from_iter((1..=nodes).map(|id| self.http(id))).join(",");
         let manual = ["--init", "manual", "--replaces-itself", "--join", &seeds];
         Waiting::start(self.command(id, &[&manual, more].concat()), &self.http(id)).await
