@@ -15,13 +15,26 @@
 //!
 //! The release 0.1.1 (commit b2e991ff) wrote `format-0.1.1/cells.txt` in the two seconds after
 //! [`EPOCH`], with two hourly jobs of `every`. `done` has run, and `failing` has failed twice.
+//!
+//! The release 0.1.2 (commit cb5bbe81) wrote `format-0.1.2/cells.txt` in the same way. Its hourly
+//! jobs also have a history.
+//!
+//! | job | schedule | first slot |
+//! |---|---|---|
+//! | `done` | a period | has run |
+//! | `abandoned` | a period with `max_attempts(1)` | has failed |
+//! | `waiting` | a period with `catch_up(false)` | was skipped |
+//! | `cron` | `0 * * * *` in `Europe/Berlin` | was skipped |
 
 use std::sync::Mutex;
 use std::time::UNIX_EPOCH;
 
+use metrics_util::debugging::{DebugValue, DebuggingRecorder};
 use quorate_cells::{CellStore as _, Faults, FaultyCells, Swap, Swapped};
 use quorate_clocks::WallTime;
-use quorate_idempotency_tokio::{AttemptToken, Fingerprint, Key, Once, Outcome, Resolution, Run};
+use quorate_idempotency_tokio::{
+    AttemptToken, Fingerprint, Key, Once, Outcome, Resolution, Run, Schedule,
+};
 use tokio::time::{sleep, timeout};
 
 use crate::world::{ANY, Database, SECOND, Transaction, key, listed, ran, replayed, succeed};
@@ -137,4 +150,48 @@ async fn jobs_of_0_1_1_go_on_where_they_were() {
         timeout(3_600 * SECOND, job).await.unwrap_err();
         assert_eq!(*runs.lock().unwrap(), expected, "{name}");
     }
+}
+
+/// Starts a job of 0.1.2 some hours after [`EPOCH`], and returns the slots that it runs at once.
+async fn resume(name: &str, schedule: Schedule, hours: u32) -> Vec<u64> {
+    let (_, once) = open_cells(include_str!("format-0.1.2/cells.txt")).await;
+    sleep(hours * 3_600 * SECOND).await;
+    let slots = Mutex::new(Vec::new());
+    let job = once.every(name, schedule, async |run: Run| {
+        let slot = run.slot().unwrap().duration_since(UNIX_EPOCH).unwrap();
+        slots.lock().unwrap().push(slot.as_secs());
+        Ok::<_, String>(())
+    });
+    timeout(60 * SECOND, job).await.unwrap_err();
+    slots.into_inner().unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn jobs_of_0_1_2_run_a_missed_slot_unless_their_schedule_has_changed() {
+    let period = |seconds: u32| Schedule::from(seconds * SECOND).catch_up(false);
+    for (name, schedule) in [
+        ("done", period(3_600)),
+        ("abandoned", period(3_600)),
+        ("waiting", period(3_600)),
+        #[cfg(feature = "cron")]
+        (
+            "cron",
+            Schedule::cron("0 * * * *", "Europe/Berlin").unwrap(),
+        ),
+    ] {
+        assert!(resume(name, schedule.clone(), 0).await.is_empty(), "{name}");
+        assert_eq!(resume(name, schedule, 1).await, [1_700_002_800], "{name}");
+        assert!(resume(name, period(1_800), 1).await.is_empty(), "{name}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_of_0_1_2_reports_its_last_success() {
+    let recorder = DebuggingRecorder::new();
+    let _default = metrics::set_default_local_recorder(&recorder);
+    assert!(resume("done", (3_600 * SECOND).into(), 0).await.is_empty());
+    let mut metrics = recorder.snapshotter().snapshot().into_vec().into_iter();
+    let name = "quorate_job_last_success_timestamp_seconds";
+    let (.., value) = metrics.find(|(key, ..)| key.key().name() == name).unwrap();
+    assert_eq!(value, DebugValue::Gauge(1_700_000_000.0.into()));
 }

@@ -3,6 +3,7 @@
 mod cells;
 mod connections;
 mod fence;
+mod formats;
 mod galera;
 mod refusals;
 mod server;

@@ -2,6 +2,10 @@
 //! called `create_tables`, `swap` for each cell, and `raise_fence_for("job", 7, 258)`.
 //!
 //! The cell `expired` was kept for a millisecond, and `expires` is kept for centuries.
+//!
+//! The release 0.1.2 (commit cb5bbe81) wrote the table in `format-0.1.2/cells.db`, which never
+//! changes. It raised `order/1` to 7, `order/2` to 9 and `job` to 3, each with the grant 258. Then
+//! it called `delete_fences` for `order/`.
 #![allow(clippy::disallowed_methods, reason = "writes a file")]
 
 use std::fs;
@@ -15,8 +19,12 @@ use tempfile::TempDir;
 use crate::shared::done;
 
 async fn open(directory: &TempDir) -> (SqliteCells, SqlitePool) {
+    open_file(directory, include_bytes!("../format-0.1.0/cells.db")).await
+}
+
+async fn open_file(directory: &TempDir, file: &[u8]) -> (SqliteCells, SqlitePool) {
     let path = directory.path().join("cells.db");
-    fs::write(&path, include_bytes!("../format-0.1.0/cells.db")).unwrap();
+    fs::write(&path, file).unwrap();
     let pool = SqlitePool::connect_lazy_with(SqliteConnectOptions::new().filename(path));
     let cells = SqliteCells::new(pool.clone());
     cells.create_tables().await.unwrap();
@@ -77,4 +85,18 @@ async fn a_file_of_0_1_0_keeps_its_fence() {
     cells.raise_fence_for("job", 8, 1).await.unwrap();
     let refused = fence.begin().await;
     assert!(matches!(refused, Err(FenceError::Stale { newest: 8, .. })));
+}
+
+#[tokio::test]
+async fn a_table_of_0_1_2_keeps_the_floor_of_its_deleted_fences() {
+    let directory = TempDir::new().unwrap();
+    let (cells, _) = open_file(&directory, include_bytes!("../format-0.1.2/cells.db")).await;
+    for (name, token) in [("order/1", 7), ("order/2", 9), ("order/3", 9), ("job", 2)] {
+        let refused = cells.raise_fence_for(name, token, 258).await;
+        assert!(matches!(refused, Err(FenceError::Stale { .. })), "{name}");
+    }
+    for (name, token) in [("order/4", 10), ("other", 1), ("job", 3)] {
+        let fence = cells.raise_fence_for(name, token, 258).await.unwrap();
+        fence.begin().await.unwrap().commit().await.unwrap();
+    }
 }

@@ -6,6 +6,7 @@ mod deleted;
 mod deploys;
 mod failovers;
 mod fence;
+mod formats;
 mod grants;
 mod lost_answers;
 mod neighbours;
