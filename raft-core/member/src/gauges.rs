@@ -11,10 +11,6 @@ const REPORT_EVERY: Duration = Duration::from_secs(1);
 
 /// Reports until it is dropped. `version` is that of the program.
 pub(crate) async fn report(local: &Local, version: u32) {
-    // A host can have thousands of groups, and a feature must not change the run of a simulation.
-    if local.link.group.is_some() || !local.link.env.has_tokio_timers() {
-        return;
-    }
     let node = [("node", local.roster.id().0.to_string())];
     loop {
         let help = "App::VERSION of this program.";

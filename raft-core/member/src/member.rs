@@ -397,8 +397,10 @@ fn work(
     dropped: oneshot::Receiver<Infallible>,
     limits: SessionLimits,
 ) -> Boxed<'static, ()> {
+    // A host can have thousands of groups. A feature must not change the run of a simulation, and
+    // even a task that ends at once would change it.
     #[cfg(feature = "metrics")]
-    {
+    if local.link.group.is_none() && local.link.env.has_tokio_timers() {
         let shown = Arc::clone(&local);
         local.spawn(Box::pin(async move {
             crate::gauges::report(&shown, shown.program.version).await;

@@ -223,8 +223,11 @@ where
     };
     parts.handle.proof = Some(Arc::clone(&alone.proof));
     let node = Node::new(parts.handle);
+    // A feature must not change the run of a simulation, as a task or a subscriber would.
     #[cfg(feature = "metrics")]
-    env.spawn(Box::pin(crate::metrics::facade::report(node.subscribe())));
+    if env.has_tokio_timers() {
+        env.spawn(Box::pin(crate::metrics::facade::report(node.subscribe())));
+    }
     env.spawn(Box::pin(alone.run(parts.log)));
     Ok(node)
 }

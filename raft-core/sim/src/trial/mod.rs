@@ -254,6 +254,8 @@ where
     /// In a debug build, a seed takes some tens of milliseconds. A seed with a state on disk can
     /// take a second.
     ///
+    /// Within one version of Quorate, a seed gives the same run whichever features are enabled.
+    ///
     /// # Panics
     ///
     /// At the first mistake, with a message that describes it.

@@ -19,6 +19,7 @@ struct Port {
     opened: u64,
     /// `None` while connections are refused.
     listens_at: Option<String>,
+    is_blocked: bool,
 }
 
 impl Addresses {
@@ -43,6 +44,11 @@ impl Addresses {
     /// The computer has a new address from its next start on.
     pub(super) fn change(&self, id: NodeId) {
         lock(&self.0).entry(id).or_default().moves += 1;
+    }
+
+    /// While a computer is blocked, its transport gets no messages. Calls still reach it.
+    pub(super) fn set_blocked(&self, id: NodeId, is_blocked: bool) {
+        lock(&self.0).entry(id).or_default().is_blocked = is_blocked;
     }
 
     /// Opens a transport whose settings have these addresses.
@@ -95,7 +101,7 @@ impl<M> Transport for Dialer<M> {
             |port: &&Port| port.listens_at.is_some() && dialled.contains(&port.listens_at.as_ref());
         let peer = lock(&self.addresses.0)
             .get(&to)
-            .filter(answers)
+            .filter(|port| answers(port) && !port.is_blocked)
             .map(|port| port.opened);
         let Some(peer) = peer else {
             return Err(Refused::Unreachable(transmit));

@@ -3,8 +3,8 @@
 //!
 //! `QUORATE_SEEDS=100..200` chooses other seeds. The ignored test prints all events of one.
 //!
-//! The feature `quorate-raft/metrics` adds tasks, and so changes the run of each seed. The pinned
-//! seeds need that feature. A build of the whole workspace enables it.
+//! Any change to a driver can change the run of each seed. So a regression test scripts its
+//! situation, and asserts that it occurred. The features of a build change no run: see [`replay`].
 
 mod book;
 mod clients;
@@ -17,6 +17,8 @@ mod ledger;
 mod member;
 mod node;
 mod operator;
+mod races;
+mod replay;
 mod script;
 mod settings;
 mod site;
@@ -51,6 +53,20 @@ use twins::twins;
 
 /// Runs a seed. With a trace, it also records all events there.
 type Run = fn(u64, &Plan, Option<&mut Vec<String>>) -> Result<Report, Failure>;
+
+const RUNS: [(&str, Run); 11] = [
+    ("nodes", nodes),
+    ("hosts", hosts),
+    ("twins", twins),
+    ("ledgers", ledgers),
+    ("operations", operations),
+    ("slips", slips),
+    ("inits", inits),
+    ("replicas", read_replicas),
+    ("bad", bad_machines),
+    ("damage", damage),
+    ("groups", groups),
+];
 
 fn nodes(seed: u64, plan: &Plan, trace: Option<&mut Vec<String>>) -> Result<Report, Failure> {
     if (seed / 8).is_multiple_of(2) {
@@ -149,6 +165,21 @@ fn sweep(run: Run, usual: Range<u64>, paths: &[&str]) {
     assert!(text.is_empty(), "{text}");
     if is_thorough() {
         assert_eq!(sum.never(paths), [""; 0], "rare paths were never taken");
+    }
+}
+
+/// Runs a script without random faults. It must take `path` with every seed.
+fn scripted(script: fn(u64, &Plan) -> Result<Report, Failure>, path: &str) {
+    for seed in seeds(0..bound(1, 6)) {
+        let report = script(seed, &calm_plan(3)).unwrap_or_else(|failure| panic!("{failure}"));
+        assert_eq!(report.never(&[path]), [""; 0], "seed {seed}");
+    }
+}
+
+fn calm_plan(nodes: u64) -> Plan {
+    Plan {
+        faults: Faults::NONE,
+        ..plan(0, nodes)
     }
 }
 
@@ -290,10 +321,9 @@ fn slips_lose_no_command() {
     sweep(slips, 0..bound(3, 24), &paths);
 }
 
-/// With this seed, a member starts on a second volume that has a cluster of its own.
 #[test]
 fn a_sole_member_is_refused_beside_another_cluster() {
-    let report = slips(8_300_018, &plan_of(8_300_018), None).unwrap();
+    let report = slips::founder_beside_its_cluster(4, &calm_plan(1)).unwrap();
     assert_eq!(report.never(&["a member is refused"]), [""; 0]);
 }
 
@@ -336,19 +366,19 @@ fn read_replicas_keep_their_role_and_lose_no_command() {
 
 #[test]
 fn inits_meet_a_missing_second_voter_and_a_slow_wall_clock() {
-    for (seed, path) in [
-        (2_000_132, "a sole node waits for a second voter"),
-        (2_000_034, "a wall clock is corrected"),
-    ] {
-        let report = inits(seed, &plan_of(seed), None).unwrap();
-        assert_eq!(report.never(&[path]), [""; 0]);
-    }
+    scripted(
+        inits::scripts::missing_second_voter,
+        "a sole node waits for a second voter",
+    );
+    scripted(inits::scripts::slow_wall_clock, "a wall clock is corrected");
 }
 
-/// With this seed, the plan gives up an empty learner whose core answers.
 #[test]
 fn a_recovery_accepts_the_list_of_its_plan() {
-    inits(2_000_950, &plan_of(2_000_950), None).unwrap();
+    scripted(
+        inits::scripts::empty_learner,
+        "a recovery hears a member of its list",
+    );
 }
 
 /// This is the documented limit of `init`. It also shows that the check spans clusters.
@@ -415,28 +445,38 @@ fn damage_and_recoveries_hide_no_command() {
 
 #[test]
 fn damage_reaches_the_limits_of_repair_and_recovery() {
-    for (seed, path) in [
-        (2_100_574, "no survivor knows a damaged member"),
-        (9_101_039, "the only log ends before its seat"),
-        (5, "a recovery reports dropped commands"),
-        (8_308_469, "the only voter is damaged"),
-    ] {
-        let report = damage(seed, &plan_of(seed), None).unwrap();
-        assert_eq!(report.never(&[path]), [""; 0]);
-    }
+    scripted(
+        damage::scripts::unknown_member,
+        "no survivor knows a damaged member",
+    );
+    scripted(
+        damage::scripts::dropped_commands,
+        "a recovery reports dropped commands",
+    );
+    scripted(
+        damage::scripts::damaged_sole_voter,
+        "the only voter is damaged",
+    );
+    scripted(
+        damage::scripts::log_without_seat,
+        "the only log ends before its seat",
+    );
 }
 
-/// With this seed, an `Admin` recovers the cluster, misses the next recovery, and makes the third.
 #[test]
 fn an_admin_follows_its_own_recovery() {
-    damage(9_401_484, &plan_of(9_401_484), None).unwrap();
+    scripted(
+        damage::scripts::three_recoveries,
+        "an admin misses a recovery",
+    );
 }
 
-/// With this seed, a learner has the newest log. Only damaged members hear it, and they have lost
-/// the entry with its seat.
 #[test]
 fn a_recovery_asks_a_learner_that_no_other_log_names() {
-    damage(9_405_995, &plan_of(9_405_995), None).unwrap();
+    scripted(
+        damage::scripts::unnamed_learner,
+        "a refusal names an unknown learner",
+    );
 }
 
 #[test]
@@ -473,16 +513,14 @@ fn three_nodes_work_for_a_minute_without_faults() {
     assert!(!report.paths.contains_key("a command is lost"), "{report}");
 }
 
-/// With this seed, the writers push each other's sessions out.
 #[test]
 fn a_new_session_is_used_at_once() {
-    ledgers(1_100_317, &plan_of(1_100_317), None).unwrap();
+    scripted(races::evicted_session, "a session is evicted");
 }
 
-/// With this seed, a founder asks another one just before that one loses its power.
 #[test]
 fn a_founding_that_is_not_durable_is_no_cluster() {
-    operations(1_200_358, &plan_of(1_200_358), None).unwrap();
+    scripted(races::undone_bootstrap, "a bootstrap is undone");
 }
 
 #[test]
@@ -519,18 +557,10 @@ fn a_seed_repeats_each_message_and_file_operation() {
 #[ignore = "prints all events of the first seed, of nodes, or of the run that QUORATE_RUN names"]
 #[allow(clippy::disallowed_methods, reason = "reads a variable")]
 fn print_a_trace() {
-    let run: Run = match std::env::var("QUORATE_RUN").as_deref() {
-        Ok("hosts") => hosts,
-        Ok("twins") => twins,
-        Ok("ledgers") => ledgers,
-        Ok("operations") => operations,
-        Ok("slips") => slips,
-        Ok("inits") => inits,
-        Ok("replicas") => read_replicas,
-        Ok("bad") => bad_machines,
-        Ok("damage") => damage,
-        Ok("groups") => groups,
-        _ => nodes,
+    let name = std::env::var("QUORATE_RUN").unwrap_or_else(|_| "nodes".to_owned());
+    let Some((_, run)) = RUNS.iter().find(|(known, _)| *known == name) else {
+        let names = RUNS.map(|(name, _)| name);
+        panic!("QUORATE_RUN is {name:?}; set it to one of {names:?}");
     };
     let seed = seeds(0..1).start;
     let mut trace = Vec::new();

@@ -50,6 +50,9 @@ async fn main<S: State>(seat: Seat, network: Network<Message>) {
             Ok(node) => {
                 pause = Duration::ZERO;
                 squeeze_disk(&seat);
+                // A subscriber, such as that of the metrics, changes when the driver wakes.
+                let is_watched = computer.life().seed.is_multiple_of(2);
+                let _subscriber = is_watched.then(|| node.subscribe());
                 match attend(&node, &seat).await {
                     End::Restart => stop(node, &seat, &mut may_be_locked).await,
                     end => end,

@@ -22,6 +22,11 @@ use crate::dialer::Addresses;
 /// The timeout of writes, reads and changes.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
 
+pub(super) const HANGING_DISK: Ailment = Ailment {
+    pools: "disk",
+    hangs: true,
+};
+
 pub(super) trait Sent: Wire + Clone + Debug + Hash + PartialEq + Send + 'static {}
 
 impl<M: Wire + Clone + Debug + Hash + PartialEq + Send + 'static> Sent for M {}
@@ -147,8 +152,10 @@ impl<M: Sent> Program for Supervisor<M> {
 /// A [`Lab`] with any type of messages.
 pub(super) trait AnyLab {
     fn pass(&mut self, millis: u64) -> Result<(), Failure>;
+    fn pass_micros(&mut self, micros: u64) -> Result<(), Failure>;
     fn calm(&mut self);
     fn cut_power(&mut self, id: NodeId);
+    fn kill(&mut self, id: NodeId);
     fn afflict(&mut self, id: NodeId, ailment: Option<Ailment>);
     fn set_trap(&mut self, id: NodeId, operation: Operation, word: &'static str);
     /// Kills the process and damages a file. Returns its path, and whether it has vanished.
@@ -165,6 +172,10 @@ impl<P: Program> AnyLab for Lab<P> {
         Self::pass(self, Duration::from_millis(millis))
     }
 
+    fn pass_micros(&mut self, micros: u64) -> Result<(), Failure> {
+        Self::pass(self, Duration::from_micros(micros))
+    }
+
     fn calm(&mut self) {
         Self::calm(self);
     }
@@ -172,6 +183,10 @@ impl<P: Program> AnyLab for Lab<P> {
     fn cut_power(&mut self, id: NodeId) {
         self.switch_off(id);
         self.switch_on(id);
+    }
+
+    fn kill(&mut self, id: NodeId) {
+        Self::kill(self, id);
     }
 
     fn afflict(&mut self, id: NodeId, ailment: Option<Ailment>) {

@@ -19,6 +19,7 @@ mod handle;
 mod program;
 mod record;
 mod recovery;
+pub(super) mod scripts;
 mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +28,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_clocks::{NodeId, SplitMix64};
-use quorate_raft_node::{Membership, NodeStatus, Role, Status, Transition};
+use quorate_raft_node::{Membership, NodeOptions, NodeStatus, Role, Status, Transition};
 use quorate_raft_sim::Plan;
 use quorate_raft_sim::real::{Report, lock};
 use quorate_sim::{Failure, Fault, Faults};
@@ -83,9 +84,27 @@ struct Setup {
     /// The initial members have the ids from 1 to this.
     founders: u64,
     clock_drift_ppm: u32,
+    /// Changes the options that the seed has chosen.
+    tune: fn(&mut NodeOptions),
     site: Site,
     outage: Arc<Mutex<Outage>>,
     record: Mutex<Record>,
+}
+
+impl Setup {
+    fn new(seed: u64, plan: &Plan, product: Product) -> Self {
+        Self {
+            seed,
+            product,
+            is_on_disk: false,
+            founders: plan.nodes,
+            clock_drift_ppm: 2 * plan.faults.clock_drift_ppm + 100,
+            tune: |_| {},
+            site: Site::default(),
+            outage: Arc::default(),
+            record: Mutex::default(),
+        }
+    }
 }
 
 pub(super) fn damage(
@@ -108,16 +127,22 @@ pub(super) fn damage(
         },
         ..*plan
     };
-    let setup = Arc::new(Setup {
-        seed,
-        product,
+    let setup = Setup {
         is_on_disk: product != Host && random.below(3) == 0,
-        founders: plan.nodes,
-        clock_drift_ppm: 2 * plan.faults.clock_drift_ppm + 100,
-        site: Site::default(),
-        outage: Arc::default(),
-        record: Mutex::default(),
-    });
+        ..Setup::new(seed, &plan, product)
+    };
+    operate(setup, &plan, trace, |operator| operator.run())
+}
+
+fn operate(
+    setup: Setup,
+    plan: &Plan,
+    trace: Option<&mut Vec<String>>,
+    work: impl Fn(&mut Operator<'_, '_>) -> Result<(), Failure>,
+) -> Result<Report, Failure> {
+    use Product::{Host, Member, Node};
+
+    let setup = Arc::new(setup);
     let script = |hands: Hands<'_>| {
         let mut operator = Operator {
             hands,
@@ -125,14 +150,15 @@ pub(super) fn damage(
             computers: BTreeSet::new(),
             last_id: setup.founders,
             settled_voters: Vec::new(),
+            recovers_on: None,
         };
-        operator.run()
+        work(&mut operator)
     };
     let site = &setup.site;
-    let run = (seed, &plan, trace);
+    let run = (setup.seed, plan, trace);
     let own = Arc::clone(&setup);
     let new = move |computer| Process::new(computer, &own);
-    let report = match product {
+    let report = match setup.product {
         Node => site.run(
             run,
             Box::new(move |on, net| Box::pin(new(on).node(net))),
@@ -164,6 +190,8 @@ struct Operator<'a, 'b> {
     last_id: u64,
     /// The voters that all members have known as committed.
     settled_voters: Vec<NodeId>,
+    /// The only survivor that is asked to recover. With `None`, each one is asked in turn.
+    recovers_on: Option<NodeId>,
 }
 
 impl Operator<'_, '_> {

@@ -136,10 +136,12 @@ impl Process {
     fn tuning(&self) -> impl Fn(&mut NodeOptions) + Send + Sync + use<> {
         let seed = self.setup.seed;
         let clock_drift_ppm = self.setup.clock_drift_ppm;
+        let tune_further = self.setup.tune;
         move |options| {
             tune(options, seed);
             options.raft.leases = true;
             options.raft.clock_drift_ppm = clock_drift_ppm;
+            tune_further(options);
         }
     }
 

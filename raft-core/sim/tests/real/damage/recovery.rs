@@ -98,6 +98,7 @@ impl Operator<'_, '_> {
     /// Usually begins with the newest log, as the guides say.
     fn try_survivors(&mut self, survivors: &[Status], names_lost: bool) -> Result<Round, Failure> {
         let mut order = Vec::from_iter(survivors);
+        order.retain(|raft| self.recovers_on.is_none_or(|id| id == raft.id));
         if self.hands.random.below(4) > 0 {
             order.sort_by_key(|raft| std::cmp::Reverse(raft.last));
         }
@@ -146,7 +147,11 @@ impl Operator<'_, '_> {
         }
     }
 
-    fn call_recover(&mut self, id: NodeId, lost: Option<Vec<NodeId>>) -> Result<Answer, Failure> {
+    pub(super) fn call_recover(
+        &mut self,
+        id: NodeId,
+        lost: Option<Vec<NodeId>>,
+    ) -> Result<Answer, Failure> {
         let (Some(process), Some(handle)) = (self.hands.process(id), self.handle(id)) else {
             return Ok(Answer::Refused("it does not run".to_owned()));
         };

@@ -14,6 +14,7 @@ mod program;
 mod record;
 mod remedy;
 mod replicas;
+pub(super) mod scripts;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -25,6 +26,7 @@ use quorate_raft_sim::real::{Computer, Report, lock};
 use quorate_sim::Failure;
 
 use self::program::Dns;
+pub(super) use self::program::History;
 use self::record::Record;
 use self::replicas::Replicas;
 use crate::site::Hands;

@@ -21,7 +21,7 @@ pub(super) const NAME: &str = "cluster:7000";
 
 /// The response to a command is the whole list.
 #[derive(Default, Deserialize, Serialize)]
-pub(super) struct History(Vec<u64>);
+pub(crate) struct History(pub(crate) Vec<u64>);
 
 impl App for History {
     type Command = u64;

@@ -147,10 +147,16 @@ impl Operator<'_, '_> {
             lock(&self.setup.replicas).changed.insert(survivor);
         }
         let admin = self.admin(vec![address]);
+        let named = plan.lost.clone();
         let recover = async move { admin.recover(Some(&plan.lost)).await };
         let call = self.begin_creating(Cause::Recovery, recover);
         match self.wait(&call)? {
-            Ok(_) => self.hands.count("a cluster is recovered"),
+            Ok(recovery) => {
+                self.hands.count("a cluster is recovered");
+                if named.iter().any(|id| !recovery.lost.contains(id)) {
+                    self.hands.count("a recovery hears a member of its list");
+                }
+            }
             Err(Error::Refused(why)) if why.contains("Correct its clock") => {
                 self.hands.count("a wall clock is corrected");
                 let numbers = why.split([' ', ',']).filter_map(|word| word.parse().ok());

@@ -97,6 +97,35 @@ impl Operator<'_, '_> {
         self.heal()
     }
 
+    /// The only initial member bootstraps again on a second volume, and restarts beside the first
+    /// cluster.
+    pub(super) fn restart_second_cluster(&mut self) -> Result<(), Failure> {
+        let setup = self.setup;
+        assert_eq!(setup.product, Product::Member);
+        assert_eq!(setup.founding, Founding::Auto);
+        let (&founder, others) = setup.ids.split_first().expect("there are three");
+        self.hands.lab.calm();
+        for &id in &setup.ids {
+            self.install(id, self.first_start(id));
+        }
+        self.heal()?;
+        others.iter().for_each(|id| self.hands.boot(*id, None));
+        self.empty(founder);
+        self.wait("no second cluster", PATIENCE_MS, &|_| {
+            lock(&setup.groups[0]).histories.len() == 2
+        })?;
+        self.hands.boot(founder, None);
+        others.iter().for_each(|id| self.restart(*id));
+        self.await_leader()?;
+        self.restart(founder);
+        self.wait("no refusal", PATIENCE_MS, &|_| {
+            let record = lock(&setup.groups[0]);
+            let refusal = record.refused.get(&(founder, 1));
+            refusal.is_some_and(|why| why.contains("has a cluster of its own"))
+        })?;
+        self.repair(0)
+    }
+
     /// The leader's disk hangs after a burst of large commands, which no longer fit in its memory.
     fn hang_with_backlog(&mut self) -> Result<(), Failure> {
         let setup = self.setup;

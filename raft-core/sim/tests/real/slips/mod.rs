@@ -23,6 +23,7 @@ use quorate_raft_sim::Plan;
 use quorate_raft_sim::real::{Report, lock};
 use quorate_sim::Failure;
 
+pub(super) use self::program::History;
 use self::program::Process;
 use self::record::{Record, Volume};
 use crate::site::{Hands, Site};
@@ -89,6 +90,14 @@ pub(super) fn founder_without_files(seed: u64, plan: &Plan) -> Result<Report, Fa
     let plan = Plan { nodes: 1, ..*plan };
     operate(seed, &plan, None, |operator| {
         operator.lose_files_of_founder()
+    })
+}
+
+/// The seed must choose a `Member` with `Founding::Auto`.
+pub(super) fn founder_beside_its_cluster(seed: u64, plan: &Plan) -> Result<Report, Failure> {
+    let plan = Plan { nodes: 1, ..*plan };
+    operate(seed, &plan, None, |operator| {
+        operator.restart_second_cluster()
     })
 }
 

@@ -27,7 +27,7 @@ const LARGE_BYTES: usize = 1 << 10;
 
 #[derive(Deserialize, Serialize)]
 #[serde(untagged)]
-pub(super) enum Command {
+pub(crate) enum Command {
     Small(u64),
     /// With a padding that the state ignores.
     Large(u64, Bytes),
@@ -54,7 +54,7 @@ impl Command {
 
 /// The response to a command is the whole list.
 #[derive(Default, Deserialize, Serialize)]
-pub(super) struct History(Vec<u64>);
+pub(crate) struct History(Vec<u64>);
 
 impl App for History {
     type Command = Command;
