@@ -3,6 +3,9 @@
 //! Each one writes to a resource with a fence while it holds the lease. Some are paused between the
 //! check and the write, and some die. In some runs, the store fails over to servers that have
 //! missed writes, or whose clocks differ. In others, an operator revokes leases.
+//!
+//! A seed chooses the faults and the steps of the processes. It does not repeat a run exactly:
+//! request ids and retry delays come from the operating system, as in production.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
