@@ -1,5 +1,5 @@
-//! A cluster that 0.1.1 has bootstrapped from a list switches to the settings for `init`, one
-//! member at a time, and rolls back with them.
+//! A cluster that a release has bootstrapped from a list switches to the settings for `init`, one
+//! member at a time, and rolls back with them. Since 0.1.2, either version can execute `init`.
 #![cfg(feature = "since-0-1-1")]
 
 use std::fs;
@@ -12,6 +12,11 @@ use quorate_test_kit::{eventually, nowhere};
 
 #[derive(Default, serde::Deserialize, serde::Serialize)]
 struct Counter(u64);
+
+/// A counter that diverges from the others.
+#[cfg(feature = "since-0-1-2")]
+#[derive(Default, serde::Deserialize, serde::Serialize)]
+struct Doubling(Counter);
 
 struct Cluster {
     dir: tempfile::TempDir,
@@ -41,6 +46,16 @@ macro_rules! program {
                 fn apply(&mut self, more: u64) -> Result<u64, StoreError> {
                     self.0 += more;
                     Ok(self.0)
+                }
+            }
+
+            #[cfg(feature = "since-0-1-2")]
+            impl App for Doubling {
+                type Command = u64;
+                type Response = u64;
+
+                fn apply(&mut self, more: u64) -> Result<u64, StoreError> {
+                    self.0.apply(2 * more)
                 }
             }
 
@@ -134,3 +149,66 @@ async fn members_switch_to_init_and_a_rollback_bootstraps_nothing() {
         assert_eq!(member.status().raft.cluster, None);
     }
 }
+
+/// The version `first` bootstraps a cluster, and marks n3 as diverged. Then the version `second`
+/// adds the read replica n4, and replaces all other members. At last, n4 changes to `first`.
+macro_rules! keeps_roles_and_marks {
+    ($name:ident, $first:ident: $first_raft:ident, $second:ident: $second_raft:ident) => {
+        #[cfg(feature = "since-0-1-2")]
+        #[tokio::test(flavor = "multi_thread")]
+        async fn $name() {
+            type First = $first_raft::Member<Counter>;
+            type Second = $second_raft::Member<Counter>;
+            let cluster = Cluster {
+                dir: tempfile::tempdir().unwrap(),
+                addresses: [(); 3].map(|()| nowhere()),
+            };
+            let admin = Admin::new(ClientSettings::new(cluster.addresses.clone())).unwrap();
+            let manual = |at| {
+                let mut settings = $first::joining(&cluster, at);
+                settings.init = $first_raft::InitMode::Manual;
+                settings
+            };
+            let (one, two, three, init) = tokio::join!(
+                First::start(manual(0)),
+                First::start(manual(1)),
+                $first_raft::Member::<Doubling>::start(manual(2)),
+                admin.init(Init::nodes(3))
+            );
+            assert!(init.unwrap().is_new);
+            let sound = [one.unwrap(), two.unwrap()];
+            let three = three.unwrap();
+            sound[0].write(5).await.unwrap();
+            assert_eq!(sound[0].verify().await.unwrap(), [three.id()]);
+
+            let address = nowhere();
+            let id = $second_raft::NodeId(4);
+            let mut settings = $second_raft::Settings::new(id, cluster.data(3), &address);
+            settings.join = cluster.addresses.to_vec();
+            settings.read_replica = true;
+            let replica = Second::start(settings).await.unwrap();
+            replica.ready().await.unwrap();
+
+            let mut members = Vec::new();
+            for (at, member) in sound.iter().enumerate() {
+                member.shutdown().await.unwrap();
+                members.push(Second::start($second::joining(&cluster, at)).await.unwrap());
+                members[at].ready().await.unwrap();
+            }
+            let marked_at = three.status().mark().unwrap().0;
+            three.shutdown().await.unwrap();
+            let three = Second::start($second::joining(&cluster, 2)).await.unwrap();
+            assert_eq!(three.status().mark().unwrap().0, marked_at);
+
+            replica.shutdown().await.unwrap();
+            let id = $first_raft::NodeId(4);
+            let settings = $first_raft::Settings::new(id, cluster.data(3), &address);
+            let replica = First::start(settings).await.unwrap();
+            assert_eq!(replica.write(1).await.unwrap(), 6);
+            assert!(replica.status().raft.membership.is_read_replica(id));
+        }
+    };
+}
+
+keeps_roles_and_marks!(an_upgrade_keeps_roles_and_marks, old: old_raft, new: new_raft);
+keeps_roles_and_marks!(a_rollback_keeps_roles_and_marks, new: new_raft, old: old_raft);

@@ -13,9 +13,12 @@ const PERIOD: Duration = Duration::from_secs(600);
 /// Runs the job for some time, and notes the slot of each run.
 macro_rules! process {
     ($version:ident, $store:expr, $slots:expr, $time:expr) => {
+        process!($version, $store, $slots, $time, PERIOD)
+    };
+    ($version:ident, $store:expr, $slots:expr, $time:expr, $schedule:expr) => {
         async {
             let once = $version::Once::new($store);
-            let job = once.every("report", PERIOD, async |run: $version::Run| {
+            let job = once.every("report", $schedule, async |run: $version::Run| {
                 $slots.lock().unwrap().push(run.slot().unwrap());
                 Ok::<_, String>(())
             });
@@ -43,4 +46,31 @@ async fn each_slot_runs_once_through_a_deploy_and_its_rollback() {
     for pair in slots.windows(2) {
         assert_eq!(pair[0] + PERIOD, pair[1], "{slots:?}");
     }
+}
+
+/// Without `catch_up`, a missed slot runs only if the stored history has the same schedule.
+#[cfg(feature = "since-0-1-2")]
+#[tokio::test(start_paused = true)]
+async fn each_version_recognises_the_schedule_of_the_other() {
+    use tokio::time::sleep;
+
+    let cells = MemoryCells::new();
+    let old = Old(Arc::new(cells.clone()));
+    let slots = Mutex::new(Vec::<SystemTime>::new());
+    let runs = || slots.lock().unwrap().len();
+    let old_schedule = || old_once::Schedule::from(PERIOD).catch_up(false);
+    let new_schedule = || new_once::Schedule::from(PERIOD).catch_up(false);
+    let time = PERIOD / 100;
+    // No slot begins while a process runs.
+    new_once::next_slot("report", PERIOD).await.unwrap();
+    sleep(PERIOD / 2).await;
+
+    process!(old_once, old.clone(), slots, time, old_schedule()).await;
+    assert_eq!(runs(), 0);
+    sleep(PERIOD).await;
+    process!(new_once, cells.clone(), slots, time, new_schedule()).await;
+    assert_eq!(runs(), 1);
+    sleep(PERIOD).await;
+    process!(old_once, old.clone(), slots, time, old_schedule()).await;
+    assert_eq!(runs(), 2);
 }

@@ -86,3 +86,25 @@ async fn each_version_respects_the_marks_and_grants_of_the_other() {
     let other = old.raise_fence_for("job", 2, 21).await;
     assert!(matches!(other, Err(old_sqlx::FenceError::Stale { .. })));
 }
+
+#[cfg(feature = "since-0-1-2")]
+#[tokio::test]
+async fn each_version_respects_the_fences_that_the_other_has_deleted() {
+    let server = Postgres::start().expect("PostgreSQL is installed");
+    let pool = PgPoolOptions::new().connect(&server.url()).await.unwrap();
+    let old = old_sqlx::PgCells::new(pool.clone());
+    let new = new_sqlx::PgCells::new(pool);
+    old.create_tables().await.unwrap();
+    let age = std::time::Duration::ZERO;
+
+    old.raise_fence_for("order/1", 10, 1).await.unwrap();
+    assert_eq!(old.delete_fences("order/", age).await.unwrap(), 1);
+    let again = new.raise_fence_for("order/1", 10, 1).await;
+    assert!(matches!(again, Err(new_sqlx::FenceError::Stale { .. })));
+
+    new.raise_fence_for("order/1", 20, 2).await.unwrap();
+    assert_eq!(new.delete_fences("order/", age).await.unwrap(), 1);
+    let again = old.raise_fence_for("order/1", 20, 2).await;
+    assert!(matches!(again, Err(old_sqlx::FenceError::Stale { .. })));
+    old.raise_fence_for("order/1", 30, 3).await.unwrap();
+}

@@ -1,5 +1,5 @@
 //! Follows `docs/upgrading.md` with two programs: that of a release, and this one.
-//! `.ci/long upgrade` runs these tests.
+//! `.ci/release upgrade` runs these tests.
 
 mod load;
 mod nodes;
@@ -11,10 +11,10 @@ use quorate_test_kit::{Process, eventually};
 
 use self::load::Load;
 use self::nodes::Nodes;
-use self::nodes::Program::{New, Old};
+use self::nodes::Program::{self, New, Old};
 use super::init::Waiting;
 use super::process::failure;
-use super::processes::{Cluster, Node, get, put};
+use super::processes::{Cluster, Node, get, put, voters};
 use super::support::{Http, fresh_key};
 
 /// The versions in `.ci/releases`, oldest first.
@@ -25,6 +25,8 @@ enum Release {
     V0_1_0,
     /// Adds `--replaces-itself`, and opens the directories that this version bootstraps.
     V0_1_1,
+    /// Adds `init`, read replicas, and the reuse of snapshot files.
+    V0_1_2,
 }
 
 /// Returns the version of the old program. Any other commit must do all that the last release does.
@@ -34,12 +36,13 @@ fn old_release() -> Release {
     match &commit[..7] {
         "30c7e66" => Release::Preview,
         "616a96d" => Release::V0_1_0,
-        _ => Release::V0_1_1,
+        "b2e991f" => Release::V0_1_1,
+        _ => Release::V0_1_2,
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/long upgrade`"]
+#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
 async fn a_cluster_is_upgraded_under_load() {
     // Many snapshots, so that each program reads those of the other.
     let options = &["--max-idempotency-keys", "3000", "--snapshot-every", "500"];
@@ -115,7 +118,7 @@ async fn a_cluster_is_upgraded_under_load() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/long upgrade`"]
+#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
 async fn a_backup_leads_back_after_the_last_node() {
     assert_ne!(Old.done(&["--version"]), New.done(&["--version"]));
     let mut nodes = Nodes::found_old(&[]).await;
@@ -155,7 +158,7 @@ async fn a_backup_leads_back_after_the_last_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/long upgrade`"]
+#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
 async fn an_old_newcomer_votes_only_if_it_can_read_the_log() {
     let cluster = Cluster::new();
     let mut one = cluster.start(1, &[]);
@@ -172,7 +175,7 @@ async fn an_old_newcomer_votes_only_if_it_can_read_the_log() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/long upgrade`"]
+#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
 async fn a_cluster_switches_to_init_and_a_rollback_bootstraps_nothing() {
     let mut nodes = Nodes::found_old(&[]).await;
     Old.done(&["kv", "put", "a", "red", "--server", &nodes.servers()]);
@@ -216,6 +219,21 @@ async fn a_cluster_switches_to_init_and_a_rollback_bootstraps_nothing() {
             eventually("an empty node", async || is_empty().await.then_some(())).await;
         }
     }
+    if old_release() >= Release::V0_1_2 {
+        // This release waits for `init`, too.
+        let servers = nodes.servers();
+        let mut waiting = Vec::new();
+        for (id, address) in (1..).zip(servers.split(',')) {
+            waiting.push(Waiting::start(nodes.command(id, Old), address).await);
+        }
+        for node in &waiting {
+            node.is_not_ready_because("The empty nodes are n1, n2, n3")
+                .await;
+        }
+        let said = New.done(&["init", "--nodes", "3", "--json", "--server", &servers]);
+        assert!(said.contains(r#""created":true"#), "{said}");
+        return;
+    }
     let ends = [1, 2, 3].map(|id| Process::start(&mut nodes.command(id, Old)));
     for mut node in ends {
         assert_eq!(node.wait().code(), Some(6), "it gets no answer to --join");
@@ -223,10 +241,13 @@ async fn a_cluster_switches_to_init_and_a_rollback_bootstraps_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/long upgrade`"]
+#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
 async fn read_replicas_and_old_voters_exclude_each_other_and_a_rollback_keeps_the_data() {
     if old_release() == Release::Preview {
         return println!("this old program gets no vote in a new cluster, as another test shows");
+    }
+    if old_release() >= Release::V0_1_2 {
+        return println!("this old program has read replicas, which another test covers");
     }
     let cluster = Cluster::steady();
     let join = ["--join", &cluster.http(1)];
@@ -275,7 +296,7 @@ async fn read_replicas_and_old_voters_exclude_each_other_and_a_rollback_keeps_th
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/long upgrade`"]
+#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
 async fn an_old_program_opens_a_new_directory_or_refuses_it_and_keeps_the_data() {
     let cluster = Cluster::new();
     let mut node = cluster.start(1, &[]);
@@ -290,6 +311,84 @@ async fn an_old_program_opens_a_new_directory_or_refuses_it_and_keeps_the_data()
         node = cluster.start(1, &[]);
     }
     assert_eq!(get(&[&node], "/v1/kv/a").await.text(), "1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
+async fn both_programs_execute_init_together_and_keep_a_read_replica() {
+    if old_release() < Release::V0_1_2 {
+        return println!("this old program has neither `init` nor read replicas");
+    }
+    for (first, second) in [(Old, New), (New, Old)] {
+        let cluster = Cluster::new();
+        let seeds = [1, 2, 3].map(|id| cluster.http(id)).join(",");
+        let start = |id, program: Program, more: &[&str]| {
+            let options = [&["--init", "manual", "--join", &seeds], more].concat();
+            let command = program.with_arguments_of(&cluster.command(id, &options));
+            Node::listening(command, &cluster.http(id))
+        };
+        let mut nodes = vec![
+            start(1, first, &[]),
+            start(2, second, &[]),
+            start(3, first, &[]),
+        ];
+        second.done(&["init", "--nodes", "3", "--server", &seeds]);
+        nodes.push(start(4, second, &["--read-replica"]));
+        nodes[3].http.ready().await;
+
+        for (program, value) in [(New, "upgraded"), (Old, "rolled back")] {
+            put(&Vec::from_iter(&nodes), value).await;
+            for (id, node) in (1..).zip(&mut nodes) {
+                node.stop();
+                *node = start(id, program, &[]);
+                node.http.ready().await;
+            }
+            let read = nodes[3].http.get("/v1/kv/a?consistency=eventual").await;
+            assert_eq!(read.text(), value);
+            for node in &nodes {
+                let members: Members = node.http.get("/v1/members").await.json();
+                assert_eq!(voters(&members), [1, 2, 3]);
+                assert!(members.members[3].read_replica, "{members:?}");
+            }
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
+async fn each_program_starts_on_the_spare_files_of_the_other() {
+    if old_release() < Release::V0_1_2 {
+        return println!("this old program does not reuse the files of snapshots");
+    }
+    let cluster = Cluster::steady();
+    let has_file = |folder: &str, prefix: &str| {
+        let files = std::fs::read_dir(cluster.data(1).join(folder));
+        let mut files = files.into_iter().flatten().flatten();
+        files.any(|file| file.file_name().to_string_lossy().starts_with(prefix))
+    };
+    let serve = cluster.command(1, &["--snapshot-every", "4"]);
+    let mut node = Node::start(Old.with_arguments_of(&serve));
+    node.http.ready().await;
+    for (letter, next) in [("x", New), ("y", Old)] {
+        // Two such values need a snapshot file, and nine fill a segment.
+        let value = letter.repeat(1_000_000);
+        let mut writes = 0;
+        eventually("a spare segment and a spare snapshot", async || {
+            writes += 1;
+            let path = format!("/v1/kv/{}", writes % 2);
+            node.http.put(&path, value.clone()).await.ok();
+            let has_spares = has_file("log", "spare-")
+                && has_file("log/snapshots", "unfinished-00000000000000000000");
+            (writes > 18 && has_spares).then_some(())
+        })
+        .await;
+        node.stop();
+        node = Node::start(next.with_arguments_of(&serve));
+        for path in ["/v1/kv/0", "/v1/kv/1"] {
+            assert!(get(&[&node], path).await.text() == value, "{path}");
+        }
+        assert!(!has_file("log", "damaged-"));
+    }
 }
 
 async fn cluster_id(node: &Http) -> Option<String> {
