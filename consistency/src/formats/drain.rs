@@ -73,7 +73,7 @@ impl Drains {
             };
         }
         let mut drains = Vec::from_iter(self.0);
-        drains.sort_by_key(|(at, _)| history.operations[*at].call);
+        drains.sort_by_cached_key(|(at, _)| history.operations[*at].call);
         for (at, (request, values)) in &drains {
             let drain = &history.operations[*at];
             let process = drain.process;

@@ -16,6 +16,7 @@ use super::error::{FormatError, Place, meaningless};
 use super::event::EventKind;
 use super::ignored::Ignored;
 use super::moment::{Moment, moment_of};
+use crate::linearizability::sorted;
 use crate::{Operation, Outcome};
 
 /// The fields of an event that say when it happened.
@@ -230,8 +231,7 @@ impl Timeline {
             let reason = format!("{reason}, or give each answer the :time at which it arrived");
             return Err(meaningless(place, reason));
         }
-        let mut by_time: Vec<usize> = (0..self.times.len()).collect();
-        by_time.sort_by_key(|event| self.times[*event]);
+        let by_time = sorted::indexes(&self.times);
         let mut numbers = alloc::vec![0; by_time.len()];
         for (number, event) in by_time.into_iter().enumerate() {
             numbers[event] = number as u64;

@@ -107,7 +107,7 @@ impl<'a, M: Model> Beam<'a, M> {
         earlier_twins: &[u32],
     ) -> Self {
         let answered = operations.len() - earlier_twins.len();
-        operations[..answered].sort_by_key(|operation| operation.ret);
+        operations[..answered].sort_by_cached_key(|operation| operation.ret);
         let mut twins = Vec::new();
         let mut groups = Vec::new();
         for (at, twin) in (answered..).zip(earlier_twins) {

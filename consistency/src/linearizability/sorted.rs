@@ -2,7 +2,7 @@
 //!
 //! The compiler generates a whole sorting algorithm for each closure, and a closure in a function
 //! that is generic over the model exists once for each model. These functions keep their closures
-//! outside of such code.
+//! outside of such code. So does `sort_by_cached_key`, which suits the rare paths.
 
 use alloc::vec::Vec;
 
@@ -14,6 +14,14 @@ pub(crate) fn by_time(positions: &[usize], time: impl Fn(usize) -> u64) -> Vec<u
     // Histories are nearly sorted, which only the stable algorithm makes use of.
     timed.sort();
     timed.into_iter().map(|(_, at)| at).collect()
+}
+
+/// The indexes of `keys`, sorted by key. Equal keys are sorted by index.
+#[cfg(feature = "std")]
+pub(crate) fn indexes<K: Ord>(keys: &[K]) -> Vec<usize> {
+    let mut indexes: Vec<usize> = (0..keys.len()).collect();
+    indexes.sort_by_key(|&at| &keys[at]);
+    indexes
 }
 
 pub(super) fn by_key<K: Ord>(order: &mut [Linearization<K>]) {

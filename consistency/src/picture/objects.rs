@@ -173,7 +173,7 @@ impl<M: Model> Object<'_, M> {
             .filter(|at| !chosen.contains(at))
             .filter_map(|at| Some((distance(span(operation(at)?), &spans), *at)))
             .collect();
-        others.sort_by_key(|(distance, _)| *distance);
+        others.sort_by_cached_key(|(distance, _)| *distance);
         others.truncate(picture.operations - chosen.len());
         others.into_iter().map(|(_, at)| at).collect()
     }

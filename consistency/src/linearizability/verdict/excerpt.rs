@@ -219,7 +219,7 @@ fn recent_changes<I, O>(history: &History<I, O>, changes: &[usize], blocked: usi
     let mut answered_before = (0..before).filter(|&it| is_answered(&operations[changes[it]]));
     let first = answered_before.nth_back(CHANGES_BEFORE - 1).unwrap_or(0);
     let mut recent = changes[first..].to_vec();
-    recent.sort_by_key(|&at| {
+    recent.sort_by_cached_key(|&at| {
         let change = &operations[at];
         let overlaps = !is_answered(change) || change.ret >= blocked.call;
         let distance = end(change).abs_diff(blocked.ret);

@@ -119,12 +119,17 @@ pub(crate) struct Story<M> {
 impl<M> Story<M> {
     /// Starts with the current state of the nodes.
     pub(crate) fn new(most: usize, nodes: impl IntoIterator<Item = (NodeId, Before)>) -> Self {
-        let before: BTreeMap<NodeId, Before> = nodes.into_iter().collect();
-        let states = before.iter().map(|(id, it)| (*id, it.state.clone()));
+        // `collect` would compile two sorting algorithms for each simulated protocol.
+        let mut before = BTreeMap::new();
+        let mut states = BTreeMap::new();
+        for (id, node) in nodes {
+            states.insert(id, node.state.clone());
+            before.insert(id, node);
+        }
         Self {
             most,
             moments: VecDeque::new(),
-            states: states.collect(),
+            states,
             before,
         }
     }

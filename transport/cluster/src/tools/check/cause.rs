@@ -90,7 +90,7 @@ pub(super) fn causes<M: Model<Input: Values, Output: Values>>(
             }
         }
     }
-    causes.sort_by_key(|(is_harmless, _)| *is_harmless);
+    causes.sort_by_cached_key(|(is_harmless, _)| *is_harmless);
     Some(causes.into_iter().take(NAMED).map(|it| it.1).collect())
 }
 
@@ -152,7 +152,7 @@ fn writers<'a, M: Model<Input: Values>>(
     let mut registers = BTreeMap::<_, Writers>::new();
     let all = operations.iter().enumerate();
     let mut own: Vec<_> = all.filter(|it| model.key(&it.1.input) == key).collect();
-    own.sort_by_key(|(_, operation)| operation.call.abs_diff(reader.ret));
+    own.sort_by_cached_key(|(_, operation)| operation.call.abs_diff(reader.ret));
     for (at, operation) in own.into_iter().rev() {
         let input = &operation.input;
         // Neither a compare-and-set nor a transaction explains its own answer, but an append can.
