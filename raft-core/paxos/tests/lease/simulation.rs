@@ -131,7 +131,9 @@ fn the_lease_is_a_mutex() {
         world.run_until(END, look).unwrap();
         onlooker.saw_a_mutex()
     };
-    assert!(seeds(0..50).all(|seed| holds(seed, Faults::swarm(seed))));
+    for seed in seeds(0..50) {
+        assert!(holds(seed, Faults::swarm(seed)), "seed {seed}");
+    }
     let frozen = Faults::NONE.with(Fault::ClockFreezes).with(Fault::Pauses);
     assert!(!(0..50).all(|seed| holds(seed, frozen)));
 }
