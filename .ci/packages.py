@@ -7,16 +7,18 @@ published   on crates.io
 pure        with the category `no-std`
 portable    published, and without `portable = false` in `[package.metadata.ci]`
 loom        with models for loom
-slow        with tests that are ignored as "slow"
-tests       not packages, but the integration tests of all that `.ci/test` builds
+bounded     with tests that have full bounds
+default     published, and tested by a plain `cargo test`
 """
 
 import json
+import re
 import subprocess
 import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
+BOUNDS = re.compile(rb"quorate_test_kit::(\{[^}]*)?\b(bound|is_thorough|scaled)\b|QUORATE_THOROUGH")
 
 
 def names(kind: str) -> list[str]:
@@ -33,12 +35,11 @@ def names(kind: str) -> list[str]:
             "pure": "no-std" in package["categories"],
             "portable": is_published and settings.get("portable", True),
             "loom": any(it["name"] == "loom" for it in package["dependencies"]),
-            "slow": any(b'#[ignore = "slow' in source.read_bytes() for source in sources),
+            "bounded": any(BOUNDS.search(source.read_bytes()) for source in sources),
+            "default": is_published and package["id"] in workspace["workspace_default_members"],
         }
         if kinds.get(kind):
             found.append(package["name"])
-        if kind == "tests" and not package["name"].startswith("quorate-compare"):
-            found.extend(it["name"] for it in package["targets"] if it["kind"] == ["test"])
     return found
 
 

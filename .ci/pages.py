@@ -2,6 +2,7 @@
 """Runs the commands of the README and of the guides that use cargo, as a reader types them.
 
     .ci/pages.py tests       the README's command for the tests
+    .ci/pages.py demo        the README's command for the demo
     .ci/pages.py optimised   the commands that need an optimised build
     .ci/pages.py others      all other commands
 
@@ -46,6 +47,8 @@ class Command:
     def kind(self) -> str:
         if re.search(r"--release|--profile", self.text):
             return "optimised"
+        if re.fullmatch(r"cargo run *(#.*)?", self.text) and "Ctrl-C" not in self.text:
+            return "demo"
         return "tests" if self.text.startswith("cargo test") else "others"
 
 
@@ -174,7 +177,7 @@ def follow(page: str, kind: str, shell: Shell) -> int:
 
 
 def main() -> None:
-    if sys.argv[1:2] not in (["tests"], ["optimised"], ["others"]):
+    if sys.argv[1:2] not in (["tests"], ["demo"], ["optimised"], ["others"]):
         sys.exit(__doc__)
     # A script's background jobs ignore SIGINT and SIGQUIT, and the commands would inherit that.
     for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM):

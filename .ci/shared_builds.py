@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""Fails if `cargo test` compiles a library again that `cargo run` has compiled."""
+"""Fails if the tests compile a library again that `cargo run` or `cargo test` has compiled.
+
+The arguments choose the packages of all tests, such as `--workspace`.
+"""
 
 import json
 import subprocess
@@ -12,7 +15,7 @@ ROOT = Path(__file__).resolve().parent.parent
 
 def libraries(*command: str) -> dict[str, set[str]]:
     """Returns the files of each library. Their names have a hash of all settings."""
-    options = ["--locked", "--quiet", "--message-format=json"]
+    options = ["--quiet", "--message-format=json-render-diagnostics"]
     output = subprocess.check_output(["cargo", *command, *options], cwd=ROOT)
     files: defaultdict[str, set[str]] = defaultdict(set)
     for message in map(json.loads, output.splitlines()):
@@ -23,13 +26,14 @@ def libraries(*command: str) -> dict[str, set[str]]:
 
 
 def main() -> None:
-    of_run = libraries("build")
-    of_test = libraries("test", "--no-run")
-    both = sorted(of_run.keys() & of_test.keys())
-    twice = [package for package in both if not of_run[package] & of_test[package]]
-    if twice or not both:
-        sys.exit("\n".join(["compiled twice; see .ci/features/Cargo.toml:", *twice]))
-    print(f"`cargo run` and `cargo test` share {len(both)} libraries")
+    of_all = libraries("test", "--no-run", *sys.argv[1:])
+    for command in (["build"], ["test", "--no-run"]):
+        own = libraries(*command, "--locked")
+        both = sorted(own.keys() & of_all.keys())
+        twice = [package for package in both if not own[package] & of_all[package]]
+        if twice or not both:
+            sys.exit("\n".join(["compiled twice; see .ci/features/Cargo.toml:", *twice]))
+        print(f"`cargo {command[0]}` shares {len(both)} libraries with all tests")
 
 
 if __name__ == "__main__":

@@ -1,29 +1,29 @@
 #!/usr/bin/env python3
 """Fails if the source has a test that no command runs.
 
-    .ci/unrun_tests.py CARGO TEST ARGUMENTS...
+    .ci/unrun_tests.py --workspace
 
-Each function with a test attribute must be in a program that the given command builds, or in a
-place that `ELSEWHERE` names. An ignored test must be chosen by a command in a script or in the
-docs, or be started by another test.
+The arguments choose the packages. Each function with a test attribute must be in a program that
+`cargo test` builds for them, or in a place that `ELSEWHERE` names. A test that
+`.config/nextest.toml` leaves out must be an ignored one. It must be chosen by a command in a script
+or in the docs, or be started by another test.
 """
 
 import json
 import re
 import subprocess
 import sys
-import tomllib
 from collections import Counter, defaultdict
-from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
+SCRIPTS = [".ci/run", ".ci/long", ".ci/release", ".ci/upgrade"]
 # A line with a backslash is part of a string.
 TEST = re.compile(r"^ *#\[(?:tokio::)?test\b[^\\\n]*$.*?\bfn (\$?\w+)", re.MULTILINE | re.DOTALL)
 # `.ci/run loom` counts these models, and fails unless it has run each.
 LOOM_MODULE = re.compile(r"^mod loom_tests \{.*?^\}", re.MULTILINE | re.DOTALL)
-# Folders that the given command does not build, and the command in `.ci/long` that tests each.
+# Folders that those packages do not build, and the command in `SCRIPTS` that tests each.
 ELSEWHERE = {
     ".ci/planted-bugs/added": "planted cargo thorough",
     ".ci/rolling-upgrades/tests": ".ci/rolling-upgrades/check",
@@ -34,7 +34,8 @@ ELSEWHERE = {
 
 def tracked(*patterns: str) -> list[Path]:
     listing = subprocess.check_output(["git", "ls-files", "-z", *patterns], cwd=ROOT, text=True)
-    return [ROOT / name for name in listing.split("\0") if name]
+    files = [ROOT / name for name in listing.split("\0") if name]
+    return [file for file in files if not file.is_symlink()]
 
 
 def package_of(file: Path) -> Path:
@@ -42,30 +43,30 @@ def package_of(file: Path) -> Path:
 
 
 @dataclass
-class Program:
+class Test:
     folder: Path
     package: str
-    target: str
-    executable: str
-
-    def tests(self, *options: str) -> list[str]:
-        command = [self.executable, "--list", *options]
-        output = subprocess.check_output(command, cwd=self.folder, text=True)
-        return re.findall(r"^(\S+): test$", output, re.MULTILINE)
+    program: str
+    name: str
+    is_ignored: bool
+    is_left_out: bool
 
 
-def programs(command: list[str]) -> Iterator[Program]:
-    """Builds the test programs of a command."""
-    output = subprocess.check_output([*command, "--no-run", "--quiet", "--message-format=json"])
-    for artifact in map(json.loads, output.splitlines()):
-        if artifact.get("executable") and artifact["profile"]["test"]:
-            manifest = Path(artifact["manifest_path"]).resolve()
-            yield Program(
-                folder=manifest.parent,
-                package=tomllib.loads(manifest.read_text())["package"]["name"],
-                target=artifact["target"]["name"],
-                executable=artifact["executable"],
-            )
+def built_tests(packages: list[str]) -> list[Test]:
+    command = ["cargo", "nextest", "list", "--run-ignored=all", "--message-format=json", *packages]
+    listing = json.loads(subprocess.check_output(command, cwd=ROOT))
+    return [
+        Test(
+            folder=Path(suite["cwd"]).resolve(),
+            package=suite["package-name"],
+            program=suite["binary-name"],
+            name=name,
+            is_ignored=case["ignored"],
+            is_left_out=case["filter-match"]["status"] != "matches",
+        )
+        for suite in listing["rust-suites"].values()
+        for name, case in suite["testcases"].items()
+    ]
 
 
 @dataclass
@@ -76,18 +77,18 @@ class Choice:
     programs: list[str]
     filters: list[str]
 
-    def includes(self, program: Program, test: str) -> bool:
+    def includes(self, test: Test) -> bool:
         return (
-            (not self.packages or program.package in self.packages)
-            and (not self.programs or program.target in self.programs)
-            and any(part in test for part in self.filters)
+            (not self.packages or test.package in self.packages)
+            and (not self.programs or test.program in self.programs)
+            and any(part in test.name for part in self.filters)
         )
 
 
 def choices() -> list[Choice]:
     """Reads the commands for ignored tests in the scripts and the docs."""
     found = []
-    for file in tracked(".ci/run", ".ci/long", ".ci/upgrade", "*.md", "*.rs"):
+    for file in tracked(*SCRIPTS, "*.md", "*.rs"):
         text = re.sub(r"\\\n(\s*//[/!])?", " ", file.read_text())
         for command in re.findall(r"cargo (?:test|thorough) ([^`#\n]*--ignored[^`#\n]*)", text):
             words = re.sub(r"(-p|--package|--test|--profile) \S+", "", command).split()
@@ -104,13 +105,12 @@ def main() -> None:
     if len(sys.argv) < 2:
         sys.exit(__doc__)
     built: defaultdict[Path, Counter[str]] = defaultdict(Counter)
-    ignored: list[tuple[Program, str]] = []
-    for program in programs(sys.argv[1:]):
-        built[program.folder].update(name.split("::")[-1] for name in program.tests())
-        ignored += [(program, name) for name in program.tests("--ignored")]
+    tests = built_tests(sys.argv[1:])
+    for test in tests:
+        built[test.folder][test.name.split("::")[-1]] += 1
 
-    long = (ROOT / ".ci/long").read_text()
-    elsewhere = [ROOT / folder for folder, command in ELSEWHERE.items() if command in long]
+    scripts = "".join((ROOT / script).read_text() for script in SCRIPTS)
+    elsewhere = [ROOT / folder for folder, command in ELSEWHERE.items() if command in scripts]
     sources: defaultdict[Path, str] = defaultdict(str)
     unrun = []
     count = 0
@@ -128,10 +128,11 @@ def main() -> None:
                 unrun.append(f"{file.relative_to(ROOT)}: no test program has {name}")
 
     chosen = choices()
-    for program, name in ignored:
-        is_started = re.search(rf'"(\w+::)*{name.split("::")[-1]}"', sources[program.folder])
-        if not is_started and not any(choice.includes(program, name) for choice in chosen):
-            unrun.append(f"{program.package}: no command runs the ignored test {name}")
+    for test in (it for it in tests if it.is_left_out):
+        is_started = re.search(rf'"(\w+::)*{test.name.split("::")[-1]}"', sources[test.folder])
+        is_chosen = any(choice.includes(test) for choice in chosen)
+        if not test.is_ignored or not (is_started or is_chosen):
+            unrun.append(f"{test.package}: no command runs {test.name}")
     if unrun:
         sys.exit("\n".join(unrun))
     print(f"a command runs each of the {count} tests")

@@ -13,18 +13,18 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        steps:
-          - pages
-          - release long_histories
-          - planted_bugs
-          - planted_in_drivers
-          - exactly_once failovers
-          - hot_paths
-          - clusters rivals
-          - slow_servers small_bounds start_search
-          - rolling_upgrades upgrade hanging_disk alerts
-          - lowest_versions newest_versions
+        command:
+          - .ci/long full_bounds failovers
+          - .ci/long fresh_seeds exactly_once start_search
+          - .ci/long same_runs hanging_disk rivals
+          - .ci/long planted_bugs
+          - .ci/long planted_in_drivers
+          - .ci/release comparison
+          - .ci/release installed long_histories
+          - .ci/release hot_paths clusters
+          - .ci/release rolling_upgrades upgrade
+          - .ci/release lowest_versions newest_versions
     uses: ./.github/workflows/steps.yml
     with:
-      command: .ci/long ${{ matrix.steps }}
+      command: ${{ matrix.command }}
       minutes: 120

@@ -25,6 +25,12 @@ jobs:
           fetch-depth: 0
       # The checkout belongs to a user outside of the container.
       - run: git config --global --add safe.directory "$PWD"
+      # Keeps the compiled dependencies of each command.
+      - uses: Swatinem/rust-cache@v2
+        with:
+          key: ${{ inputs.command }}
+      # The cache keeps only the folders of these tools, without their files.
+      - run: rm -rf target/kubernetes target/python
       - uses: mamba-org/setup-micromamba@v3
       - run: .ci/run tools
       - run: ${{ inputs.command }}

@@ -63,3 +63,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("two attempts, one charge");
     Ok(())
 }
+
+#[test]
+fn runs() {
+    main().unwrap();
+}

@@ -84,3 +84,8 @@ fn main() {
     assert_eq!((status, server.charged), (201, 2));
     println!("the payment ran once, and its retry got the same answer");
 }
+
+#[test]
+fn runs() {
+    main();
+}

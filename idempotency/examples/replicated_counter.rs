@@ -75,3 +75,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("the counter is {}", counter.value);
     Ok(())
 }
+
+#[test]
+fn runs() {
+    main().unwrap();
+}

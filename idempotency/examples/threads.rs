@@ -72,3 +72,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("four requests, one answer: {:?}", responses[0]);
     Ok(())
 }
+
+#[test]
+fn runs() {
+    main().unwrap();
+}

@@ -71,6 +71,40 @@ fn the_installed_command_has_no_features_for_tests() {
     assert!(!tokio.unwrap().contains("test-util"));
 }
 
+/// Cargo neither runs nor lists the tests of a target with these settings. A program may say
+/// `test = false`, because `.ci/unrun_tests.py` fails if it has a test.
+#[test]
+fn no_target_hides_its_tests() {
+    for package in &WORKSPACE.packages {
+        for target in &package.targets {
+            let name = format!("{} of {}", target.name, package.name);
+            assert!(
+                target.test || !(target.is_lib() || target.is_test()),
+                "{name}: remove `test = false`, and mark slow tests with `ignore`"
+            );
+            assert!(
+                target.doctest || !target.is_lib(),
+                "{name}: remove `doctest = false`"
+            );
+        }
+    }
+}
+
+/// A test behind a feature that is off is neither run nor listed.
+#[test]
+fn a_package_alone_is_tested_with_the_features_that_it_has_in_the_workspace() {
+    let together = tree("--depth 0 --workspace");
+    for package in &WORKSPACE.packages {
+        if !package.features.is_empty() {
+            let alone = tree(&format!("--depth 0 --package {}", package.name));
+            assert!(
+                alone.is_subset(&together),
+                "{alone:?} lacks features; enable them with a dev-dependency on `path = \".\"`"
+            );
+        }
+    }
+}
+
 /// With `autotests = false`, cargo ignores a file that is neither a module of `tests/main.rs` nor
 /// listed in `Cargo.toml`.
 #[test]
@@ -148,7 +182,7 @@ fn dev_dependencies_on_the_simulator_have_no_version() {
     }
 }
 
-/// `.ci/long front_pages` compiles the programs.
+/// `.ci/release front_pages` compiles the programs.
 #[test]
 fn every_front_page_has_the_same_parts_in_order() {
     for package in WORKSPACE.packages.iter().filter(|it| it.publish.is_none()) {

@@ -5,8 +5,8 @@ use crate::read;
 #[test]
 fn a_workflow_runs_each_step() {
     let ci = read(".github/workflows/ci.yml");
-    let nightly = read(".github/workflows/long.yml").replace("- ", ".ci/long ");
-    for script in [".ci/run", ".ci/long"] {
+    let nightly = read(".github/workflows/long.yml");
+    for script in [".ci/run", ".ci/long", ".ci/release"] {
         let lines = ci.lines().chain(nightly.lines());
         let jobs = lines.filter(|line| line.contains(script));
         let run: Vec<_> = jobs.flat_map(str::split_whitespace).collect();

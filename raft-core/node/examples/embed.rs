@@ -82,3 +82,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     }
     Ok(())
 }
+
+#[test]
+fn runs() {
+    main().unwrap();
+}

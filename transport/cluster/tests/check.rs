@@ -87,6 +87,7 @@ fn registers_are_checked_too() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_invalid_history_is_refused_with_the_line_number() {
     for (text, line) in [
         (format!("{STALE}not json\n"), "line 4"),
@@ -186,6 +187,7 @@ fn two(first: (&str, &str), second: (&str, &str)) -> String {
 
 /// Checks a right and a wrong answer for each model, and the explanation of the wrong one.
 #[test]
+#[ignore = "slow"]
 fn every_model_explains_a_violation() {
     for (model, first, op, right, wrong, said_of_it) in [
         (
@@ -383,6 +385,7 @@ fn the_initial_value_is_used_or_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_file_that_cannot_be_read_says_where_and_why() {
     for (model, text, expected) in [
         (

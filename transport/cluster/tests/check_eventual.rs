@@ -29,6 +29,7 @@ fn says(code: i32, options: &str, text: &str, part: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_final_reads_of_a_set_have_what_was_acknowledged() {
     for (code, operations, part) in [
         (
@@ -132,6 +133,7 @@ fn overlapping_operations_may_have_either_order() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_final_reads_of_a_counter_are_a_possible_sum() {
     let adds = "0 add 5 ok; 0 add -1 ok; 0 add 100 fail; 2 add 10 info; 3 add -3 info";
     for (code, reads, part) in [

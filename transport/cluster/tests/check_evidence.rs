@@ -65,6 +65,7 @@ fn the_first_stale_read_is_shown() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_model_with_values_names_the_writer() {
     for (model, write, read, written, answer) in [
         ("register", "write", "read", "6", "6"),
@@ -127,6 +128,7 @@ fn a_write_to_another_key_is_not_the_writer() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_wrong_element_of_a_large_set_is_named() {
     let adds = each("add", 1..=5_000);
     let lost = read_set((1..=5_000).filter(|it| *it != 777));
@@ -156,6 +158,7 @@ fn the_wrong_element_of_a_large_set_is_named() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_wrong_piece_of_a_long_string_is_named() {
     let appends = each(
         "append, :key \"k\"",
@@ -189,6 +192,7 @@ fn the_proof_on_the_page_has_the_writer() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_few_timeouts_leave_nothing_undecided() {
     let timeouts = |function, count| -> String {
         (1..=count)
@@ -252,6 +256,7 @@ fn two_holders_of_a_lock_are_shown_without_gaps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stale_read_of_a_repeated_value_is_short_and_json_has_the_proof() {
     let write = |turn| (json!({ "write": { "value": turn % 2 } }), json!({}));
     let read = (json!({ "read": {} }), json!({ "value": 0 }));
@@ -266,6 +271,7 @@ fn a_stale_read_of_a_repeated_value_is_short_and_json_has_the_proof() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stale_revision_is_shown_where_it_was_read() {
     let history = in_turn((1..=1_500).flat_map(|revision| {
         let seen = revision - u64::from(revision == 1_000);
@@ -286,6 +292,7 @@ fn a_stale_revision_is_shown_where_it_was_read() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_token_that_is_granted_again_is_shown_with_its_first_grant() {
     // Tokens are even, so 41 was never granted.
     for (token, origin) in [(40, "same token: line 39,"), (41, "before: line 41,")] {

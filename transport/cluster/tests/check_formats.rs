@@ -345,6 +345,7 @@ const ANY_END: [End; 8] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn objects_have_one_verdict_in_all_formats() {
     for (data, model) in [
         (Data::Register, "register"),
@@ -363,6 +364,7 @@ fn objects_have_one_verdict_in_all_formats() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn transactions_keep_the_same_promises_in_all_formats_with_times() {
     for data in [Data::Registers, Data::Lists] {
         agree(

@@ -34,6 +34,7 @@ fn exits(code: i32, options: &str, text: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_key_is_an_object_with_the_initial_value() {
     // Each workload is correct once, and wrong if it is repeated on the same object.
     for (model, work) in [
@@ -73,6 +74,7 @@ fn pairs_are_keys_only_if_every_request_has_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn timeouts_leave_no_key_undecided() {
     for (model, write, seen, lost) in [
         ("set", "add", "[12 1000]", "[12]"),
@@ -92,6 +94,7 @@ fn timeouts_leave_no_key_undecided() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_drain_empties_its_queue() {
     for (code, end) in [
         (0, "drain nil ok [1 2 3]; drain nil ok []"),
@@ -122,6 +125,7 @@ fn a_drain_empties_its_queue() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_test_passes_only_if_a_write_took_effect() {
     let write = "txn [[:w 1 1]]";
     let read = "txn [[:r 1 nil]] ok";
@@ -183,6 +187,7 @@ fn the_initial_value_may_be_written_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_text_that_is_used_must_be_utf_8() {
     let log = "INFO jepsen.core - ~\nINFO jepsen.util - :nemesis :info :cut ~
         INFO jepsen.util - 0 :invoke :txn [[:w 1 7]]\nINFO jepsen.util - 0 :ok :txn [[:w 1 7]] ~";

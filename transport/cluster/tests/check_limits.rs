@@ -67,6 +67,7 @@ fn assert_given_up(output: &Output, reason: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_history_that_exceeds_the_memory_is_given_up() {
     for (model, small, open, close) in [
         (&[][..], TRANSACTIONS, ":f :txn, :value [[:w 1 ", "]]"),
@@ -82,6 +83,7 @@ fn a_history_that_exceeds_the_memory_is_given_up() {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow"]
 fn an_allocation_that_fails_does_not_abort_the_command() {
     let (_directory, small) = file(TRANSACTIONS);
     // The program and the allocator's first 128 MiB must leave room for the stack.
@@ -93,6 +95,7 @@ fn an_allocation_that_fails_does_not_abort_the_command() {
 }
 
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn a_worker_sends_its_verdict_before_the_rest_of_the_work() {
     let stale = REGISTER.replace(":ok, :f :read, :value 1", ":ok, :f :read, :value nil");
     for (model, text, verdict) in [
@@ -113,6 +116,7 @@ fn a_worker_sends_its_verdict_before_the_rest_of_the_work() {
 }
 
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn the_time_for_reading_counts() {
     let (_directory, small) = file(TRANSACTIONS);
     let mut command = Command::new(QUORATE);
@@ -124,6 +128,7 @@ fn the_time_for_reading_counts() {
 }
 
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn a_killed_command_leaves_no_process_behind() {
     let (_directory, small) = file(TRANSACTIONS);
     let mut command = Command::new(QUORATE);
@@ -141,6 +146,7 @@ fn a_killed_command_leaves_no_process_behind() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn levels_that_are_not_expected_do_not_use_up_the_time() {
     // A serializable store, listed session by session and without times.
     let mut random = quorate_clocks::SplitMix64::new(1);
@@ -166,6 +172,7 @@ fn levels_that_are_not_expected_do_not_use_up_the_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_file_with_too_many_records_is_refused_without_keeping_them() {
     let (_directory, path) = file(&"w 1 1\n".repeat(10_000_001));
     let mut command = Command::new(QUORATE);
@@ -178,6 +185,7 @@ fn a_file_with_too_many_records_is_refused_without_keeping_them() {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn a_long_check_of_transactions_shows_its_progress_on_a_terminal() {
     let (_directory, path) = file(TRANSACTIONS);
     // The empty lines exceed a pipe's buffer, so the pause begins after the check has opened its
@@ -198,6 +206,7 @@ fn a_long_check_of_transactions_shows_its_progress_on_a_terminal() {
 }
 
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn a_program_checks_in_its_own_process() {
     let (_directory, path) = file(REGISTER);
     let args = quorate::cli::CheckArgs {

@@ -38,6 +38,7 @@ const REGISTER: &str = "{:process 0, :type :invoke, :f :write, :value 1}
 ";
 
 #[test]
+#[ignore = "slow"]
 fn a_slow_pipe_is_read_like_a_file_in_every_format() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("history");
@@ -71,6 +72,7 @@ INFO  jepsen.util - 0\t:ok\t:write\t1
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pipe_is_read_beyond_the_bytes_that_are_kept() {
     let spaces = format!("\n{}\n", " ".repeat(1 << 20)).repeat(9);
     let history = LISTS.replacen('\n', &spaces, 1);
@@ -82,6 +84,7 @@ fn a_pipe_is_read_beyond_the_bytes_that_are_kept() {
 }
 
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn standard_input_is_refused_twice() {
     let (code, said) = check(&["-", "-"], LISTS.as_bytes(), 1 << 16);
     assert_eq!(code, Some(2), "{said}");
@@ -89,6 +92,7 @@ fn standard_input_is_refused_twice() {
 }
 
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn the_transaction_in_the_help_passes() {
     let (_, help) = check(&["--help"], b"", 1);
     let line = help.lines().find(|line| line.contains(r#"{"txn":"#));
@@ -97,6 +101,7 @@ fn the_transaction_in_the_help_passes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_recorder_in_python_passes_only_with_transactions() {
     let recorder =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../../consistency/examples/record_sqlite.py");

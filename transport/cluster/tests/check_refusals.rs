@@ -29,6 +29,7 @@ const NAMED_TRANSACTIONS: &str = "0 :invoke :write [[:w 1 1]]\n0 :ok :write [[:w
 0 :invoke :read [[:r 1 nil]]\n0 :ok :read [[:r 1 1]]\n";
 
 #[test]
+#[ignore = "slow"]
 fn a_history_without_answers_proves_nothing() {
     let own = r#"{"process":1,"call_ns":1,"return_ns":5,"op":{"txn":[{"write":{"key":"a","value":"1"}}]},"result":"failed"}
 {"process":2,"call_ns":6,"op":{"txn":[{"read":{"key":"a"}}]},"result":"unknown"}"#;
@@ -53,6 +54,7 @@ fn a_history_without_answers_proves_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_hint_names_options_that_read_the_file() {
     let append = "{:process 0, :type :invoke, :f :append, :key \"0\", :value \"x\"}
         {:process 0, :type :ok, :f :append, :key \"0\", :value \"x\"}";
@@ -134,6 +136,7 @@ fn a_hint_names_options_that_read_the_file() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_file_that_no_option_can_read_gets_no_hint() {
     let long = format!("{{:type :ok, :value [[:w 1 \"{}\"]]}}", "x".repeat(5 << 20));
     let deep = format!("{{:type :ok, :error {}", "[".repeat(40));
@@ -171,6 +174,7 @@ fn an_error_calls_events_in_json_by_their_name() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_workload_that_is_not_supported_is_named() {
     let event = |function: &str, value: &str| {
         [

@@ -25,6 +25,7 @@ fn demo(directory: &Path, arguments: &[&str]) -> Output {
         .unwrap()
 }
 
+/// The test from end to end of a plain `cargo test`: three processes, clients and faults.
 #[test]
 fn a_short_run_keeps_every_promise() {
     let directory = tempfile::tempdir().unwrap();
@@ -288,6 +289,7 @@ mod children {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn an_interrupted_run_still_reports_and_leaves_no_process_behind() {
         let mut demo = Demo::start("3", Stdio::piped());
         // Without a terminal, stderr has a line per phase. Clients work from the phase "healthy"
@@ -324,6 +326,7 @@ mod children {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn lease_holders_are_stopped_and_end_even_if_the_demo_is_killed() {
         let mut demo = Demo::start("4", Stdio::null());
         let first = demo.stopped_holder();

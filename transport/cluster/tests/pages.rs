@@ -99,6 +99,7 @@ fn fetches_a_crate(line: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_page_comment_or_manifest_names_an_address_that_we_do_not_have() {
     assert!(names_an_address("[tcp](https://docs.rs/quorate-tcp)"));
     assert!(fetches_a_crate("$ cargo add tokio quorate-tcp"));

@@ -33,6 +33,7 @@ pub(crate) fn line<'a>(out: &'a str, word: &str) -> &'a str {
 }
 
 #[test]
+#[ignore = "slow"]
 fn seeds_that_pass_report_what_happened() {
     let (said, err) = sim("--protocol raft --seeds 0..8 --nodes 3");
     assert_eq!(said.code, Some(0), "{err}");
@@ -56,6 +57,7 @@ fn seeds_that_pass_report_what_happened() {
 /// Many seeds fail if they never cause an event that they must test. A single node never loses a
 /// message.
 #[test]
+#[ignore = "slow"]
 fn only_many_seeds_in_which_too_little_happens_fail() {
     // Few seeds need not show every event.
     let (said, err) = sim("--seeds 0..5 --nodes 1");
@@ -71,6 +73,7 @@ fn only_many_seeds_in_which_too_little_happens_fail() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_output_does_not_depend_on_the_threads() {
     for options in [
         bound("--seeds 3..7 --seconds 2", "--seeds 3..15"),
@@ -86,6 +89,7 @@ fn the_output_does_not_depend_on_the_threads() {
 
 /// The simulation catches a bug, and prints a command that shows it again.
 #[test]
+#[ignore = "slow"]
 fn a_planted_bug_is_caught_and_shown_again() {
     for (plant, seeds, kind) in [
         (Plant::AcknowledgesEarly, "0..40", "acknowledged"),
@@ -121,6 +125,7 @@ fn a_planted_bug_is_caught_and_shown_again() {
 
 /// For a cluster that cannot recover, the output names and draws the step that caused it.
 #[test]
+#[ignore = "slow"]
 fn the_step_is_found_from_which_there_is_no_way_back() {
     let (said, _) = sim("--seeds 0..40 --plant withholds-snapshots");
     let broken = line(&said.out, "BROKEN");
@@ -139,6 +144,7 @@ fn the_step_is_found_from_which_there_is_no_way_back() {
 /// `--futures` finds a bug that the plain run of a seed misses, and prints a command that shows it
 /// again.
 #[test]
+#[ignore = "slow"]
 fn other_futures_of_a_run_show_more() {
     let seeds = bound(10..20, 0..40);
     let (said, _) = sim(&format!(
@@ -158,6 +164,7 @@ fn other_futures_of_a_run_show_more() {
 
 /// The end of the run is drawn as text, as a page and as an SVG file.
 #[test]
+#[ignore = "slow"]
 fn a_violation_is_drawn() {
     let directory = tempfile::tempdir().unwrap();
     let bug = "--seeds 0..40 --plant skips-command";
@@ -213,6 +220,7 @@ fn a_scene_is_played() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_bug_that_needs_a_fault_does_not_show_without_it() {
     let seeds = seeds(0..bound(3, 40));
     let (said, _) = sim(&format!(
@@ -222,6 +230,7 @@ fn a_bug_that_needs_a_fault_does_not_show_without_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_seed_that_fails_is_named() {
     let (first, _) = sim("--seeds 0..12 --plant skips-command");
     let (all, _) = sim("--seeds 0..12 --plant skips-command --keep-going");

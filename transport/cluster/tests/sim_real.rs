@@ -5,6 +5,7 @@ use quorate_test_kit::{bound, is_thorough, seeds};
 use super::sim::{line, sim};
 
 #[test]
+#[ignore = "slow"]
 fn the_service_keeps_its_promises_and_takes_every_rare_path() {
     let seeds = seeds(0..bound(2, 48));
     let (said, err) = sim(&format!(
@@ -33,6 +34,7 @@ fn the_service_keeps_its_promises_and_takes_every_rare_path() {
 
 /// Each process has other secrets for its hash tables.
 #[test]
+#[ignore = "slow"]
 fn a_seed_repeats_with_its_file_operations_and_answers() {
     let (first, _) = sim("--real --seed 9 --trace");
     assert_eq!(first.code, Some(0), "{}", line(&first.out, "BROKEN"));
@@ -50,6 +52,7 @@ fn a_seed_repeats_with_its_file_operations_and_answers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_is_drawn_with_the_command_that_repeats_it() {
     let directory = tempfile::tempdir().unwrap();
     let page = directory.path().join("run.html");

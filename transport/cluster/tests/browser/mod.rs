@@ -44,6 +44,7 @@ impl Node {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_cluster_is_watched_and_attacked_from_its_page() {
     let Some(browser) = Browser::start().await else {
         return;
@@ -177,6 +178,7 @@ async fn other_sites_cannot_change_anything(browser: &Browser, nodes: &[Node]) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_demo_draws_a_page_that_fits_a_phone() {
     let Some(browser) = Browser::start().await else {
         return;

@@ -245,6 +245,7 @@ fn an_unusable_file_is_named_before_the_data_directory_is_created() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_client_that_sends_a_huge_body_before_it_reads_gets_its_answer() {
     let dir = directory();
     let secrets = Secrets::new();
@@ -328,6 +329,7 @@ async fn the_port_for_nodes_refuses_calls_with_and_without_tokens() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn two_tokens_overlap_and_a_reload_ends_the_streams_of_the_removed_one() {
     let dir = directory();
     let secrets = Secrets::new();

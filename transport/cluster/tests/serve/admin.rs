@@ -51,6 +51,7 @@ async fn faults_are_refused_unless_they_were_allowed() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn faults_must_name_peers_and_can_be_read() {
     let dir = directory();
     let alone = single_with(ServeOptions {

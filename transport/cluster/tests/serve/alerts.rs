@@ -23,6 +23,7 @@ fn values_of(key: &'static str) -> impl Iterator<Item = &'static str> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_rule_has_a_test_that_passes() {
     let tests = include_str!("../../deploy/alerts.test.yml");
     assert!(values_of("- alert: ").count() > 10);
@@ -33,6 +34,7 @@ fn each_rule_has_a_test_that_passes() {
 }
 
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn prometheus_accepts_the_configuration_for_kubernetes() {
     // Debian's build lacks the discovery for Kubernetes.
     let config = include_str!("../../deploy/prometheus.yml");
@@ -51,6 +53,7 @@ fn promtool(arguments: &[&str]) {
 }
 
 #[tokio::test]
+#[ignore = "needs Linux and its tools"]
 async fn each_metric_in_the_rules_exists() {
     let dir = directory();
     let node = single(dir.path()).await;

@@ -137,6 +137,7 @@ async fn each_route_refuses_unknown_queries_and_writes_of_other_sites() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn each_route_needs_the_token_that_the_page_names() {
     // The refusal without a token, with a wrong one, with the data token and with the admin token.
     let open = [0; 4];

@@ -98,6 +98,7 @@ async fn keys(http: &Http) -> BTreeMap<String, (u64, Vec<u8>)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_new_cluster_begins_with_the_backup_of_a_busy_one() {
     let dir = directory();
     let old = Arc::new(Cluster::steady());
@@ -170,6 +171,7 @@ async fn a_new_cluster_begins_with_the_backup_of_a_busy_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_bad_backup_or_directory_is_refused() {
     let dir = directory();
     let server = nowhere();

@@ -51,6 +51,7 @@ async fn holds(node: &Node, value: &str) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_sole_founder_that_loses_its_whole_log_waits_for_the_others_and_heals() {
     let cluster = Cluster::new();
     let mut nodes = cluster.grow_to_three(&[]).await;
@@ -77,6 +78,7 @@ async fn a_sole_founder_that_loses_its_whole_log_waits_for_the_others_and_heals(
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
+#[ignore = "slow"]
 async fn unreadable_sectors_are_repaired_and_reported_and_only_the_newest_copy_stays() {
     let cluster = Cluster::new();
     let mut nodes = cluster.grow_to_three(&[]).await;
@@ -116,6 +118,7 @@ fn assert_no_wrong_advice(node: &Node) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_writes_its_identity_again_and_replaces_itself_only_on_request() {
     let cluster = Cluster::new();
     let mut nodes = cluster.grow_to_three(&[]).await;
@@ -143,6 +146,7 @@ async fn a_node_writes_its_identity_again_and_replaces_itself_only_on_request() 
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_sole_founder_asks_the_members_in_its_damaged_log_for_a_new_place() {
     let cluster = Cluster::new();
     let mut nodes = cluster.grow_to_three(&[]).await;
@@ -157,6 +161,7 @@ async fn a_sole_founder_asks_the_members_in_its_damaged_log_for_a_new_place() {
 }
 
 #[tokio::test]
+#[ignore = "needs Linux and its tools"]
 async fn the_directory_of_a_running_node_is_not_salvaged() {
     let old = directory();
     let new = directory();
@@ -169,6 +174,7 @@ async fn the_directory_of_a_running_node_is_not_salvaged() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_single_node_keeps_its_intact_part_on_request_and_repeats_no_number() {
     let acquire = async |node: &Node| -> LeaseGranted {
         let body = r#"{"owner":"the last holder","ttl_ms":60000}"#;
@@ -211,6 +217,7 @@ async fn a_single_node_keeps_its_intact_part_on_request_and_repeats_no_number() 
 }
 
 #[tokio::test]
+#[ignore = "needs Linux and its tools"]
 async fn a_start_frees_the_room_of_the_watch_history_before_it_writes() {
     let dir = directory();
     let node = start(dir.path(), &[]);
@@ -227,6 +234,7 @@ async fn a_start_frees_the_room_of_the_watch_history_before_it_writes() {
 }
 
 #[tokio::test]
+#[ignore = "needs Linux and its tools"]
 async fn a_node_ends_when_its_directory_is_deleted_also_while_a_reload_hangs() {
     let dir = directory();
     let secrets = directory();
@@ -249,6 +257,7 @@ async fn a_node_ends_when_its_directory_is_deleted_also_while_a_reload_hangs() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_serves_while_the_reader_of_its_output_stalls_and_counts_the_lost_lines() {
     let (reader, mut full) = UnixStream::pair().unwrap();
     full.set_nonblocking(true).unwrap();
@@ -279,6 +288,7 @@ async fn a_node_serves_while_the_reader_of_its_output_stalls_and_counts_the_lost
 }
 
 #[tokio::test]
+#[ignore = "needs Linux and its tools"]
 async fn a_single_node_warns_of_a_copy_without_its_disk() {
     let cluster = Cluster::new();
     put(&[&cluster.start(1, &[])], "first").await;

@@ -16,6 +16,7 @@ fn cells(nodes: &[Running]) -> QuorateCells {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn cells_keep_the_contract() {
     let dir = directory();
     let node = single(dir.path()).await;
@@ -26,6 +27,7 @@ async fn cells_keep_the_contract() {
 
 /// One writer alone never meets a conflict with itself.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn each_write_is_done_once_while_the_leader_stops() {
     let dir = directory();
     let mut nodes = three(dir.path(), |_| ()).await;

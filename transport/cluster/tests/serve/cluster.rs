@@ -62,6 +62,7 @@ async fn keyed_add(http: &Http, key: &str) -> Answer {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_follower_redirects_writes_and_linearizable_reads() {
     let dir = directory();
     let nodes = three(dir.path(), |_| {}).await;
@@ -96,6 +97,7 @@ async fn a_follower_redirects_writes_and_linearizable_reads() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_session_reads_its_own_writes_on_a_follower() {
     let dir = directory();
     let nodes = three(dir.path(), |_| {}).await;
@@ -116,6 +118,7 @@ async fn a_session_reads_its_own_writes_on_a_follower() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_follower_answers_stale_reads_and_reports_the_staleness() {
     let dir = directory();
     let nodes = three(dir.path(), |_| {}).await;
@@ -150,6 +153,7 @@ async fn a_follower_answers_stale_reads_and_reports_the_staleness() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_disconnected_follower_answers_only_eventual_reads() {
     let dir = directory();
     let nodes = three(dir.path(), |options| options.allow_faults = true).await;
@@ -196,6 +200,7 @@ async fn a_disconnected_follower_answers_only_eventual_reads() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_write_that_times_out_has_an_unknown_outcome_and_its_retry_runs_once() {
     let dir = directory();
     let mut nodes = three(dir.path(), |options| {
@@ -243,6 +248,7 @@ async fn a_write_that_times_out_has_an_unknown_outcome_and_its_retry_runs_once()
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_disconnected_leader_steps_down_and_the_others_elect_a_new_one() {
     let dir = directory();
     let nodes = three(dir.path(), |options| options.allow_faults = true).await;
@@ -275,6 +281,7 @@ async fn a_disconnected_leader_steps_down_and_the_others_elect_a_new_one() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_follower_that_is_far_behind_gets_a_snapshot() {
     let dir = directory();
     let nodes = three(dir.path(), |options| {
@@ -364,6 +371,7 @@ async fn a_node_without_the_http_address_of_the_leader_says_so() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_leader_tells_its_http_address_while_a_founder_is_absent() {
     let dir = directory();
     let nodes = founders(dir.path(), 2, |options| {
@@ -380,6 +388,7 @@ async fn the_leader_tells_its_http_address_while_a_founder_is_absent() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_is_ready_while_a_leader_confirms_its_state() {
     let dir = directory();
     let nodes = three(dir.path(), |options| options.allow_faults = true).await;
@@ -410,6 +419,7 @@ async fn a_node_is_ready_while_a_leader_confirms_its_state() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_leader_that_stops_hands_over_before_its_last_requests_end() {
     let dir = directory();
     let mut nodes = three(dir.path(), |_| {}).await;

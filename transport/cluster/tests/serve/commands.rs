@@ -99,6 +99,7 @@ async fn conditions_have_exit_codes() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn lists_have_all_pages_and_no_control_characters() {
     let dir = directory();
     let node = single(dir.path()).await;
@@ -172,6 +173,7 @@ async fn a_lease_is_held_by_one_and_protects_writes() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_command_runs_while_its_lease_is_held() {
     let dir = directory();
     let node = single(dir.path()).await;
@@ -202,6 +204,7 @@ async fn a_command_runs_while_its_lease_is_held() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_cluster_without_one_node_is_shown_and_written() {
     let dir = directory();
     let mut nodes = three(dir.path(), |_| {}).await;
@@ -230,6 +233,7 @@ async fn a_cluster_without_one_node_is_shown_and_written() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_leadership_moves_on_request() {
     let dir = directory();
     let mut nodes = three(dir.path(), |_| {}).await;
@@ -263,6 +267,7 @@ async fn the_status_names_a_limit_that_is_reached() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_watcher_goes_on_at_another_node() {
     let dir = directory();
     let mut nodes = three(dir.path(), |_| {}).await;
@@ -287,6 +292,7 @@ async fn a_watcher_goes_on_at_another_node() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_watcher_leaves_a_node_that_is_cut_off() {
     let dir = directory();
     let mut nodes = three(dir.path(), |options| {

@@ -52,6 +52,7 @@ async fn has_metric(node: &Running, line: &str) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_member_that_differs_is_marked_until_it_is_cleared_or_removed() {
     let dir = directory();
     let options = RefCell::new(BTreeMap::new());

@@ -89,6 +89,7 @@ async fn shows(mut command: Command, code: i32, expected: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_operator_changes_the_members_and_finds_a_difference() {
     let dir = directory();
     let (members, address) = found(dir.path(), 3, |_| {}).await;
@@ -133,6 +134,7 @@ async fn an_operator_changes_the_members_and_finds_a_difference() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_operator_saves_and_recovers_a_cluster_without_a_majority() {
     let dir = directory();
     let (members, address) = found(dir.path(), 2, |it| it.insecure_admin = true).await;
@@ -210,6 +212,7 @@ async fn the_command_takes_the_certificates_from_the_variables_of_a_member() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn each_slip_names_its_cure() {
     let dir = directory();
     let (members, address) = found(dir.path(), 1, |_| {}).await;

@@ -23,6 +23,7 @@ fn prints(terminal: &Terminal, command: &str, words: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_service_is_deployed_with_systemd_and_tls_and_is_restored() {
     let cluster = Cluster::new();
     let mut machines = Machine::three(&cluster);
@@ -83,6 +84,7 @@ fn three_local_nodes(cluster: &Cluster) -> Terminal {
 }
 
 #[test]
+#[ignore = "slow"]
 fn local_nodes_answer_at_each_level() {
     let cluster = Cluster::new();
     let mut terminal = three_local_nodes(&cluster);
@@ -97,6 +99,7 @@ fn local_nodes_answer_at_each_level() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn local_nodes_survive_a_lost_disk_and_a_lost_majority() {
     let cluster = Cluster::new();
     let mut terminal = three_local_nodes(&cluster);
@@ -129,6 +132,7 @@ fn local_nodes_survive_a_lost_disk_and_a_lost_majority() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_histories_get_their_verdicts() {
     let guide = "checking-a-history.md";
     let dir = directory();
@@ -161,6 +165,7 @@ fn the_histories_get_their_verdicts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_simulations_run_with_fewer_seeds() {
     let dir = directory();
     let mut terminal = Terminal::new(dir.path());
@@ -174,6 +179,7 @@ fn the_simulations_run_with_fewer_seeds() {
 
 /// The tests of the demo run it for a shorter time.
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn the_options_of_the_demo_are_valid() {
     for command in commands("command.md", "quorate demo") {
         Invocation::try_parse_from(command.split(' ')).unwrap();

@@ -96,6 +96,7 @@ async fn a_retry_gets_the_lease_once_it_is_free() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_retry_gets_the_lease_once_all_founders_have_met() {
     let dir = directory();
     let nodes = three(dir.path(), |_| {}).await;

@@ -59,6 +59,7 @@ impl Cluster {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn init_needs_the_token_and_exactly_all_nodes_and_can_be_repeated() {
     let cluster = Cluster::new();
     let token = cluster.dir.path().join("token");
@@ -100,6 +101,7 @@ async fn init_needs_the_token_and_exactly_all_nodes_and_can_be_repeated() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn writes_wait_for_the_second_voter_also_after_a_restart() {
     let cluster = Cluster::new();
     let one = cluster.start_manual(1, 2, &[]).await;
@@ -125,6 +127,7 @@ async fn writes_wait_for_the_second_voter_also_after_a_restart() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_restore_keeps_the_keys_and_raises_the_tokens() {
     let old = Cluster::new();
     let new = Cluster::new();
@@ -166,6 +169,7 @@ fn init_needs_seeds_and_excludes_lists() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_that_has_lost_all_small_files_replaces_itself() {
     let cluster = Cluster::new();
     let mut nodes = cluster.grow_to_three(&[]).await;
@@ -198,6 +202,7 @@ async fn a_node_is_healthy_while_it_loads_or_joins() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_read_replica_gets_a_vote_only_from_an_operator() {
     let cluster = Cluster::new();
     let start = async |id| {

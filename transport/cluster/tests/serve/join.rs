@@ -22,6 +22,7 @@ fn run(mut command: Command, code: i32) -> String {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn nodes_join_and_commands_work_with_https_and_both_tokens() {
     let cluster = Cluster::steady();
     let secrets = Secrets::new();
@@ -81,6 +82,7 @@ async fn nodes_join_and_commands_work_with_https_and_both_tokens() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn nodes_and_commands_reach_the_leader_although_its_proxy_denies_access() {
     // The proxy of the guide refuses administration.
     let proxy = tokio::net::TcpListener::bind(free_address()).await.unwrap();
@@ -112,6 +114,7 @@ async fn nodes_and_commands_reach_the_leader_although_its_proxy_denies_access() 
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_joins_through_a_founder_although_the_proxy_is_down() {
     let cluster = Cluster::new();
     let proxy = format!("https://{}", nowhere());

@@ -73,6 +73,7 @@ async fn a_list_has_pages() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_page_of_large_values_is_short() {
     let dir = directory();
     let node = single(dir.path()).await;

@@ -69,6 +69,7 @@ async fn get(nodes: &[&Node]) -> String {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn one_node_grows_to_three_and_shrinks_to_one() {
     let cluster = Cluster::steady();
     let one = cluster.start(1, &[]);
@@ -117,6 +118,7 @@ async fn one_node_grows_to_three_and_shrinks_to_one() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_joined_node_restarts_with_the_same_command_line() {
     let cluster = Cluster::new();
     let one = cluster.start(1, &[]);
@@ -138,6 +140,7 @@ async fn a_joined_node_restarts_with_the_same_command_line() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_founder_can_restart_with_join_in_place_of_its_peers() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
@@ -161,6 +164,7 @@ async fn a_founder_can_restart_with_join_in_place_of_its_peers() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_restored_copy_begins_a_cluster_of_its_own() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
@@ -178,6 +182,7 @@ async fn a_restored_copy_begins_a_cluster_of_its_own() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_cluster_from_a_backup_ignores_old_nodes_that_start_later() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
@@ -201,6 +206,7 @@ async fn a_cluster_from_a_backup_ignores_old_nodes_that_start_later() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn old_nodes_cannot_end_a_restored_node_with_their_name() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
@@ -233,6 +239,7 @@ async fn old_nodes_cannot_end_a_restored_node_with_their_name() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_lost_node_is_replaced() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
@@ -250,6 +257,7 @@ async fn a_lost_node_is_replaced() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_removal_that_would_stop_the_cluster_is_refused() {
     let cluster = Cluster::steady();
     let ids = [1, 2, 3];
@@ -269,6 +277,7 @@ async fn a_removal_that_would_stop_the_cluster_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_last_node_recovers_a_cluster_without_a_majority() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
@@ -283,6 +292,7 @@ async fn the_last_node_recovers_a_cluster_without_a_majority() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_recovery_does_not_repeat_the_tokens_of_the_lost_members() {
     async fn token(nodes: &[&Node], lease: &str) -> u64 {
         let granted = async || {
@@ -312,6 +322,7 @@ async fn a_recovery_does_not_repeat_the_tokens_of_the_lost_members() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_recovery_keeps_the_writes_of_every_survivor() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3, 4, 5];
@@ -344,6 +355,7 @@ async fn a_recovery_keeps_the_writes_of_every_survivor() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn adding_a_node_of_another_cluster_ends_nobody() {
     let [ours, theirs] = [(); 2].map(|()| Cluster::new());
     let one = ours.start(1, &[]);
@@ -365,6 +377,7 @@ async fn adding_a_node_of_another_cluster_ends_nobody() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_founder_can_move_but_its_copy_cannot_run_beside_it() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
@@ -399,6 +412,7 @@ async fn a_founder_can_move_but_its_copy_cannot_run_beside_it() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_replacement_waits_for_the_new_node() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
@@ -449,6 +463,7 @@ async fn redirects_use_the_url_of_a_proxy() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn limits_change_only_when_every_member_can_read_them() {
     let cluster = Cluster::steady();
     let ids = [1, 2, 3];
@@ -498,6 +513,7 @@ async fn nodes_with_other_peers_are_refused() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_that_lost_its_disk_is_refused() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];

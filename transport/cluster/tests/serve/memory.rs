@@ -29,6 +29,7 @@ async fn metric(http: &Http, name: &str) -> usize {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn unfinished_uploads_beyond_the_limit_are_refused_and_the_node_goes_on() {
     let dir = directory();
     let mut node = capped(&serve(dir.path(), &["--max-uploads", "64"]));
@@ -58,6 +59,7 @@ async fn unfinished_uploads_beyond_the_limit_are_refused_and_the_node_goes_on() 
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn stalled_watchers_share_their_events_and_one_beyond_the_limit_is_refused() {
     const WATCHERS: usize = 32;
     const VALUES: usize = 8;

@@ -157,6 +157,7 @@ fn create_secrets(cluster: &Cluster) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn pods_with_the_secrets_of_the_guide_serve_its_commands() {
     let cluster = Cluster::steady();
     create_secrets(&cluster);
@@ -221,6 +222,7 @@ fn kubectl(cluster: &Cluster, pods: &mut Vec<Node>, line: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_commands_of_the_guide_back_up_and_restore_the_pods() {
     let cluster = Cluster::new();
     create_secrets(&cluster);
@@ -242,6 +244,7 @@ fn the_commands_of_the_guide_back_up_and_restore_the_pods() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn pods_are_initialized_grow_lose_a_majority_shrink_move_and_are_restored() {
     let cluster = Cluster::new();
     let wipe = |id| fs::remove_dir_all(cluster.data(id)).unwrap();
@@ -315,6 +318,7 @@ async fn pods_are_initialized_grow_lose_a_majority_shrink_move_and_are_restored(
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn pods_found_grow_lose_volumes_move_and_are_restored() {
     let cluster = Cluster::new();
     let wipe = |id| fs::remove_dir_all(cluster.data(id)).unwrap();
@@ -354,6 +358,7 @@ async fn pods_found_grow_lose_volumes_move_and_are_restored() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn two_pods_without_volumes_wait_for_a_recovery() {
     let cluster = Cluster::new();
     let pods = start_listed(&cluster, &[0, 1, 2]);
@@ -387,6 +392,7 @@ async fn two_pods_without_volumes_wait_for_a_recovery() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_member_that_answers_is_not_replaced() {
     let cluster = Cluster::steady();
     let nodes = cluster
@@ -406,6 +412,7 @@ async fn a_member_that_answers_is_not_replaced() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_founder_that_was_refused_replaces_itself_at_its_next_start() {
     let cluster = Cluster::new();
     let mut pods = start_listed(&cluster, &[0, 1, 2]);

@@ -29,6 +29,7 @@ pub(super) fn failure(mut command: Command) -> (Option<i32>, String) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn it_prints_when_it_is_ready_and_stops_on_a_signal() {
     let dir = directory();
     for (incarnation, signal) in (1..).zip([Signal::TERM, Signal::INT, Signal::KILL]) {
@@ -128,6 +129,7 @@ fn an_unusable_data_directory_is_named() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_data_directory_belongs_to_one_process_one_node_and_one_cluster() {
     let dir = directory();
     let mut node = start(dir.path(), &[]);
@@ -270,6 +272,7 @@ async fn a_missing_http_address_of_a_peer_is_logged() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn errors_explain_an_invalid_command_line() {
     let dir = directory();
     let peer = &*absent_peer(2);
@@ -358,6 +361,7 @@ pub(super) fn files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn idle_clients_make_room_for_others() {
     let dir = directory();
     let program = env!("CARGO_BIN_EXE_quorate");

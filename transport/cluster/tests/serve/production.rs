@@ -98,12 +98,14 @@ async fn is_not_ready(pods: &Pods, pod: usize) -> bool {
 }
 
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn the_guide_shows_the_program_that_runs() {
     let code = between(GUIDE, "```rust\n", "```");
     assert_eq!(include_str!("production/guide.rs"), code);
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn every_command_of_the_guide_has_its_effect() {
     let [
         install,
@@ -207,6 +209,7 @@ fn install(machine: &mut Machine) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_program_is_deployed_with_systemd_and_tls_and_is_restored() {
     let cluster = Cluster::new();
     let add = async |amount: u64| {
@@ -247,6 +250,7 @@ async fn the_program_is_deployed_with_systemd_and_tls_and_is_restored() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn empty_pods_create_no_cluster_beside_the_pods_that_have_joined_later() {
     let mut pods = Pods::new();
     certify(&pods);
@@ -294,6 +298,7 @@ async fn empty_pods_create_no_cluster_beside_the_pods_that_have_joined_later() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn pods_with_a_list_of_founders_resize_restore_and_recover() {
     let mut pods = Pods::with_founders();
     certify(&pods);

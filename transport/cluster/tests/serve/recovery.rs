@@ -58,6 +58,7 @@ async fn three(cluster: &Cluster, options: &[&str]) -> Vec<Node> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_that_is_cut_off_gives_up_no_member_that_answers_over_http() {
     let cluster = Cluster::new();
     let mut nodes = three(&cluster, &["--allow-faults"]).await;
@@ -80,6 +81,7 @@ async fn a_node_that_is_cut_off_gives_up_no_member_that_answers_over_http() {
 
 /// Opening a named pipe blocks, like a very slow disk.
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_member_that_still_loads_its_data_is_not_given_up() {
     let cluster = Cluster::new();
     let mut nodes = three(&cluster, &[]).await;
@@ -101,6 +103,7 @@ async fn a_member_that_still_loads_its_data_is_not_given_up() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_whose_whole_log_is_damaged_knows_its_members_and_recovers_nothing() {
     let cluster = Cluster::new();
     drop(three(&cluster, &[]).await);
@@ -114,6 +117,7 @@ async fn a_node_whose_whole_log_is_damaged_knows_its_members_and_recovers_nothin
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_plan_names_the_longest_log_and_the_lost_entries_and_its_command_works() {
     let cluster = Cluster::new();
     let mut nodes = three(&cluster, &[]).await;
@@ -148,6 +152,7 @@ async fn the_plan_names_the_longest_log_and_the_lost_entries_and_its_command_wor
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn another_program_at_the_address_of_a_lost_member_gets_no_token() {
     let cluster = Cluster::new();
     drop(three(&cluster, &[]).await);

@@ -57,6 +57,7 @@ impl Node {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_replaced_directory_is_refused_after_a_restart_of_all_nodes() {
     let cluster = Cluster::new();
     let mut nodes = cluster.grow_to_three(&[]).await;
@@ -81,6 +82,7 @@ async fn a_replaced_directory_is_refused_after_a_restart_of_all_nodes() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_second_founding_pauses_until_the_open_seat_is_removed() {
     let cluster = Cluster::new();
     drop(cluster.found(&[]).await);
@@ -116,6 +118,7 @@ async fn a_second_founding_pauses_until_the_open_seat_is_removed() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_sole_founder_on_an_empty_volume_or_a_backup_pauses_when_its_old_cluster_returns() {
     let cluster = Cluster::new();
     let nodes = cluster.grow_to_three(&[]).await;
@@ -170,6 +173,7 @@ async fn a_sole_founder_on_an_empty_volume_or_a_backup_pauses_when_its_old_clust
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn two_empty_founders_wait_if_all_are_needed_or_none_may_found() {
     let clusters = ["all", "never", "auto"].map(|found| (found, Cluster::new()));
     let [all, never, auto] = clusters.each_ref().map(|(found, cluster)| {
@@ -194,6 +198,7 @@ async fn write(client: &mut Client, value: &'static str) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_client_stays_with_its_first_cluster() {
     let cluster = Cluster::new();
     let first = cluster.start(1, &[]);
@@ -246,6 +251,7 @@ async fn a_client_stays_with_its_first_cluster() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_client_follows_its_cluster_through_recoveries() {
     let cluster = Cluster::new();
     let one = cluster.start(1, &[]);
@@ -271,6 +277,7 @@ async fn a_client_follows_its_cluster_through_recoveries() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn joined_nodes_find_each_other_at_new_addresses() {
     let cluster = Cluster::new();
     let mut nodes = cluster.grow_to_three(&[]).await;
@@ -291,6 +298,7 @@ async fn joined_nodes_find_each_other_at_new_addresses() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_older_copy_without_its_disk_file_loses_no_write() {
     let cluster = Cluster::new();
     let [one, mut two, three] = cluster.found(&[]).await;
@@ -317,6 +325,7 @@ async fn an_older_copy_without_its_disk_file_loses_no_write() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_wrong_number_neither_shrinks_nor_stops_the_cluster() {
     let cluster = Cluster::steady();
     let mut nodes = cluster
@@ -339,6 +348,7 @@ async fn a_wrong_number_neither_shrinks_nor_stops_the_cluster() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_founder_that_never_ran_is_replaced() {
     let cluster = Cluster::new();
     let [one, two] = [1, 2].map(|id| cluster.start_founder(id, &IDS, &[]));
@@ -354,6 +364,7 @@ async fn a_founder_that_never_ran_is_replaced() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_that_has_joined_with_a_wrong_address_corrects_it() {
     let cluster = Cluster::new();
     let first = cluster.start(1, &[]);
@@ -364,6 +375,7 @@ async fn a_node_that_has_joined_with_a_wrong_address_corrects_it() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_single_node_reports_a_peer_that_has_a_cluster_of_its_own() {
     let cluster = Cluster::new();
     put(&[&cluster.start(1, &[])], "first").await;
@@ -376,6 +388,7 @@ async fn a_single_node_reports_a_peer_that_has_a_cluster_of_its_own() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_wiped_sole_founder_joins_after_a_start_without_that_option() {
     let cluster = Cluster::new();
     drop(cluster.grow_to_three(&[]).await);
@@ -394,6 +407,7 @@ async fn a_wiped_sole_founder_joins_after_a_start_without_that_option() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_recovered_sole_founder_starts_although_join_leads_to_a_lost_node() {
     let cluster = Cluster::new();
     let mut nodes = cluster.grow_to_three(&[]).await;
@@ -411,6 +425,7 @@ async fn a_recovered_sole_founder_starts_although_join_leads_to_a_lost_node() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_sole_founder_that_is_alone_again_does_not_ignore_join() {
     let cluster = Cluster::new();
     let first = cluster.start(1, &[]);

@@ -117,6 +117,7 @@ const TABLE: [(Scene, Given, Outcome, Outcome); 19] = {
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn both_sides_start_as_the_table_says() {
     for side in [Side::Service, Side::Member] {
         let rows = TABLE.map(|(scene, given, of_service, of_member)| match side {

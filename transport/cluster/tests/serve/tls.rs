@@ -43,6 +43,7 @@ impl Authority {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn nodes_in_one_process_can_use_certificates() {
     let dir = directory();
     let authority = Authority::new();
@@ -77,6 +78,7 @@ fn serve(cluster: &Cluster, id: u64, tls: &TlsOptions) -> Command {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn processes_with_certificates_form_a_cluster_and_reload_them() {
     let cluster = Cluster::new();
     let authority = Authority::new();

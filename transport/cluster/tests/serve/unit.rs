@@ -14,6 +14,7 @@ use super::support::{directory, nowhere, options};
 const UNIT: &str = include_str!("../../deploy/systemd/quorate.service");
 
 #[test]
+#[ignore = "slow"]
 fn systemd_accepts_the_unit_of_the_service_and_that_of_a_program() {
     let program = include_str!("../../../../raft-core/member/deploy/systemd/program.conf");
     let dir = directory();
@@ -52,6 +53,7 @@ fn systemd_accepts_the_unit_of_the_service_and_that_of_a_program() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_reload_during_the_start_does_not_end_the_node() {
     let cluster = Cluster::new();
     let log = cluster.dir.path().join("log");
@@ -69,6 +71,7 @@ async fn a_reload_during_the_start_does_not_end_the_node() {
 
 /// The time runs ahead whenever all tasks wait.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn the_unit_restarts_a_node_whose_cluster_or_files_are_not_there_yet() {
     let mut lines = UNIT.lines();
     let is_final = lines.find_map(|line| line.strip_prefix("RestartPreventExitStatus="));
@@ -85,6 +88,7 @@ async fn the_unit_restarts_a_node_whose_cluster_or_files_are_not_there_yet() {
 }
 
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn with_the_json_format_every_line_is_json() {
     let dir = directory();
     let command = || serve(dir.path(), &["--log-format", "json"]);

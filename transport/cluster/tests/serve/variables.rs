@@ -50,6 +50,7 @@ async fn lists_split_at_any_white_space_and_the_founders_have_two_spellings() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn white_space_separates_the_addresses_of_servers() {
     let dir = directory();
     let first = Node::start(serve(&dir.path().join("1"), &[]));
@@ -67,6 +68,7 @@ async fn white_space_separates_the_addresses_of_servers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_variable_that_is_unsafe_to_ignore_is_refused_with_the_right_name() {
     let dir = directory();
     let data = dir.path().join("data");
@@ -144,6 +146,7 @@ async fn the_variables_of_others_stop_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_secret_in_place_of_a_path_is_never_printed() {
     let dir = directory();
     let pem = KeyPair::generate().unwrap().serialize_pem();

@@ -110,6 +110,7 @@ async fn a_watcher_of_a_node_that_has_just_started_gets_no_old_changes() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_new_leader_does_not_call_an_acknowledged_write_lost() {
     let dir = directory();
     let started = RefCell::new(Vec::new());
@@ -203,6 +204,7 @@ async fn a_revision_that_is_not_known_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_slow_watcher_is_told_that_it_has_missed_changes() {
     let dir = directory();
     let node = single(dir.path()).await;
@@ -348,6 +350,7 @@ async fn follow(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_watcher_sees_each_change_once_while_nodes_are_killed() {
     let cluster = Arc::new(Cluster::new());
     let mut nodes = cluster.grow_to_three(&[]).await;

@@ -7,7 +7,7 @@
 //!
 //! - `processes.rs`: TCP, timers, file locks, and races between threads.
 //! - `disks.rs`: a database that was copied while its node ran.
-//! - `upgrade.rs` and `.ci/long rolling_upgrades`: nodes of earlier releases.
+//! - `upgrade.rs` and `.ci/release rolling_upgrades`: nodes of earlier releases.
 //! - `known_bugs/acceptor.rs` of `quorate-paxos`: the limit for writes that wait for a disk.
 
 mod accidents;

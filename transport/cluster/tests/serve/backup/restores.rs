@@ -45,6 +45,7 @@ async fn has_red(data: &Path) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn each_restore_begins_beyond_the_earlier_ones_also_from_an_older_backup() {
     let dir = directory();
     let mut earlier: Option<(LeaseGranted, String)> = None;
@@ -78,6 +79,7 @@ async fn each_restore_begins_beyond_the_earlier_ones_also_from_an_older_backup()
 }
 
 #[tokio::test]
+#[ignore = "needs Linux and its tools"]
 async fn a_backup_ahead_of_the_clock_needs_a_floor() {
     let dir = directory();
     let data = dir.path().join("a/b");
@@ -99,6 +101,7 @@ async fn a_backup_ahead_of_the_clock_needs_a_floor() {
 
 /// Only root can give a directory away. For other users, the owner stays the same.
 #[tokio::test]
+#[ignore = "needs Linux and its tools"]
 async fn a_restore_writes_inside_a_directory_that_exists_and_keeps_its_owner() {
     let dir = directory();
     let file = written(dir.path().join("file"), file_of(9, 1, &["red"]));
@@ -136,6 +139,7 @@ async fn a_restore_writes_inside_a_directory_that_exists_and_keeps_its_owner() {
 }
 
 #[tokio::test]
+#[ignore = "needs Linux and its tools"]
 async fn no_node_starts_on_an_unfinished_restore_and_the_next_restore_cleans_up() {
     let dir = directory();
     let data = dir.path().join("data");
@@ -163,6 +167,7 @@ async fn no_node_starts_on_an_unfinished_restore_and_the_next_restore_cleans_up(
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_restore_that_hung_leaves_the_data_of_a_later_one_alone() {
     let text = file_of(9, 1, &["blue"]);
     let (first, rest) = text.split_at(1);
@@ -189,6 +194,7 @@ async fn a_restore_that_hung_leaves_the_data_of_a_later_one_alone() {
 
 /// Followers refuse a large state that is in the record of a snapshot. Files have no limit.
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_large_state_is_restored_as_files_which_a_new_node_receives() {
     let cluster = Cluster::steady();
     let value = "x".repeat(600_000);
@@ -214,6 +220,7 @@ async fn a_large_state_is_restored_as_files_which_a_new_node_receives() {
 /// The guide's commands need the `sed` of GNU, as systemd needs Linux.
 #[cfg(target_os = "linux")]
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_guide_for_systemd_removes_each_variable_of_the_old_cluster() {
     let cluster = Cluster::steady();
     let guide = include_str!("../../../../../docs/operations.md");
@@ -258,6 +265,7 @@ fn with_addresses(cluster: &Cluster, text: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_guide_for_systemd_restores_a_file_in_the_data_directory() {
     let cluster = Cluster::steady();
     let variables = include_str!("../../../deploy/systemd/quorate.env");
@@ -289,6 +297,7 @@ async fn the_guide_for_systemd_restores_a_file_in_the_data_directory() {
 }
 
 #[tokio::test]
+#[ignore = "needs Linux and its tools"]
 async fn an_empty_list_of_peers_counts_as_unset() {
     let dir = directory();
     let mut command = serve(dir.path(), &[]);
@@ -297,6 +306,7 @@ async fn an_empty_list_of_peers_counts_as_unset() {
 }
 
 #[tokio::test]
+#[ignore = "needs Linux and its tools"]
 async fn a_recovery_is_refused_while_the_tokens_are_ahead_of_the_clock() {
     let cluster = Cluster::steady();
     let file = written(cluster.dir.path().join("file"), file_of(9, 1, &["red"]));

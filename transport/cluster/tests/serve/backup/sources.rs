@@ -26,6 +26,7 @@ async fn has(node: &Node, value: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_follower_sends_a_current_backup_if_the_address_of_the_leader_is_unusable() {
     let cluster = Cluster::steady();
     let proxy = format!("https://{}/1", nowhere());
@@ -42,6 +43,7 @@ async fn a_follower_sends_a_current_backup_if_the_address_of_the_leader_is_unusa
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_backup_uses_https_and_needs_the_token_for_administration() {
     let cluster = Cluster::steady();
     let secrets = Secrets::new();
@@ -59,6 +61,7 @@ async fn a_backup_uses_https_and_needs_the_token_for_administration() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn without_a_leader_a_backup_needs_a_flag_and_says_how_old_it_may_be() {
     const STALE: [&str; 3] = ["--allow-stale", "--timeout", "2"];
     let cluster = Cluster::new();

@@ -24,6 +24,7 @@ fn make_pipe(path: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Linux and its tools"]
 async fn a_backup_goes_through_pipes_and_links() {
     let dir = directory();
     let text = file_of(9, 1, &["red"]);
@@ -75,6 +76,7 @@ async fn a_backup_goes_through_pipes_and_links() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Linux and its tools"]
 async fn a_bad_answer_replaces_nothing_and_the_next_server_is_asked() {
     let dir = directory();
     let text = file_of(9, 1, &["red"]);
@@ -99,6 +101,7 @@ async fn a_bad_answer_replaces_nothing_and_the_next_server_is_asked() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Linux and its tools"]
 async fn every_signal_removes_the_unfinished_file() {
     let dir = directory();
     let text = file_of(9, 1, &["red"]);
@@ -125,6 +128,7 @@ async fn every_signal_removes_the_unfinished_file() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Linux and its tools"]
 async fn a_cluster_that_went_back_destroys_no_backup() {
     let dir = directory();
     let good = file_of(9, 1, &["red"]);
@@ -141,6 +145,7 @@ async fn a_cluster_that_went_back_destroys_no_backup() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Linux and its tools"]
 async fn a_backup_replaces_only_a_backup_or_an_empty_file() {
     let dir = directory();
     let text = file_of(9, 1, &["red"]);

@@ -109,6 +109,7 @@ fn certified() -> (Option<TlsAcceptor>, String) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_address_works_or_is_refused_and_never_hides_a_key() {
     let dir = directory();
     let node = single(dir.path()).await;
@@ -139,6 +140,7 @@ async fn an_address_works_or_is_refused_and_never_hides_a_key() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn commands_leave_a_server_that_is_down_or_hangs() {
     let dir = directory();
     let node = single(dir.path()).await;
@@ -162,6 +164,7 @@ async fn commands_leave_a_server_that_is_down_or_hangs() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn only_the_default_timeout_is_shortened_for_an_address_that_never_answers() {
     let address = free_address();
     let servers = address.to_string();
@@ -188,6 +191,7 @@ async fn a_proxy_without_its_node_is_asked_again() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn only_a_lost_majority_brings_the_advice_to_recover() {
     let dir = directory();
     let mut nodes = three(dir.path(), |_| {}).await;

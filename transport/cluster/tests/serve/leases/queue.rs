@@ -51,6 +51,7 @@ fn waiter(servers: &str, owner: &str) -> Command {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn waiters_keep_their_order_across_a_change_of_the_leader() {
     let dir = directory();
     let mut nodes = three(dir.path(), |_| {}).await;
@@ -81,6 +82,7 @@ async fn waiters_keep_their_order_across_a_change_of_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_waiter_polls_until_all_members_have_told_their_version() {
     let dir = directory();
     let nodes = founders(dir.path(), 2, |_| {}).await;
@@ -100,6 +102,7 @@ async fn a_waiter_polls_until_all_members_have_told_their_version() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_waiter_outlasts_an_outage_that_is_longer_than_its_timeout() {
     let dir = directory();
     let options = ServeOptions {

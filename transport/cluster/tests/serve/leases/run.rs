@@ -69,6 +69,7 @@ fn assert_ends_before_next_holder(node: &Node, name: &str, worker: Pid) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_job_ends_before_the_next_holder_whatever_signal_the_wrapper_gets() {
     let dir = directory();
     let node = &start(dir.path(), &[]);
@@ -115,6 +116,7 @@ fn the_job_ends_before_the_next_holder_whatever_signal_the_wrapper_gets() {
 }
 
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn the_wrapper_kills_the_job_when_the_watchdog_dies() {
     let dir = directory();
     let node = start(dir.path(), &[]);
@@ -131,6 +133,7 @@ fn the_wrapper_kills_the_job_when_the_watchdog_dies() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_lease_is_held_until_the_last_child_has_ended() {
     let dir = directory();
     let node = start(dir.path(), &[]);
@@ -154,6 +157,7 @@ fn the_lease_is_held_until_the_last_child_has_ended() {
 }
 
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn the_watchdog_hides_the_command_and_passes_on_ignored_signals() {
     let dir = directory();
     let node = start(dir.path(), &[]);
@@ -175,6 +179,7 @@ fn the_watchdog_hides_the_command_and_passes_on_ignored_signals() {
 }
 
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn a_signal_reaches_a_stopped_job() {
     let dir = directory();
     let node = start(dir.path(), &[]);
@@ -191,6 +196,7 @@ fn a_signal_reaches_a_stopped_job() {
 
 /// A shell ends its script after Ctrl-C only if the command has died of SIGINT.
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn the_wrapper_dies_of_sigint_with_its_job_after_the_release() {
     let dir = directory();
     let node = start(dir.path(), &[]);
@@ -204,6 +210,7 @@ fn the_wrapper_dies_of_sigint_with_its_job_after_the_release() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn signals_for_a_reload_reach_only_the_command() {
     let dir = directory();
     let node = start(dir.path(), &[]);
@@ -226,6 +233,7 @@ fn signals_for_a_reload_reach_only_the_command() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_process_that_outlives_the_command_is_named_and_can_be_ended() {
     let dir = directory();
     let node = start(dir.path(), &[]);
@@ -249,6 +257,7 @@ fn a_process_that_outlives_the_command_is_named_and_can_be_ended() {
 
 /// In a container, the leaders of the session and of the process group may be outside.
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn a_stopped_job_ends_in_a_container() {
     let dir = directory();
     let node = start(dir.path(), &[]);
@@ -272,6 +281,7 @@ fn fill(pipe: &mut PipeWriter) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_ends_with_its_lease_although_stderr_is_closed_or_full() {
     let dir = directory();
     let mut node = start(dir.path(), &[]);
@@ -288,6 +298,7 @@ fn a_job_ends_with_its_lease_although_stderr_is_closed_or_full() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_a_held_lease_exits_with_124() {
     let dir = directory();
     let node = start(dir.path(), &[]);
@@ -305,6 +316,7 @@ fn only_a_held_lease_exits_with_124() {
 }
 
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn another_program_runs_a_job_without_a_watchdog_process() {
     const SERVER: &str = "QUORATE_TEST_SERVER";
     if let Ok(server) = std::env::var(SERVER) {

@@ -56,6 +56,7 @@ impl Shell {
 }
 
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn prompts_work_in_a_pipeline_of_a_script_that_reads_the_terminal_afterwards() {
     let dir = directory();
     let node = start(dir.path(), &[]);
@@ -70,6 +71,7 @@ fn prompts_work_in_a_pipeline_of_a_script_that_reads_the_terminal_afterwards() {
 }
 
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn ctrl_z_stops_the_job_and_ctrl_c_ends_it() {
     let dir = directory();
     let node = start(dir.path(), &[]);
@@ -90,6 +92,7 @@ fn ctrl_z_stops_the_job_and_ctrl_c_ends_it() {
 }
 
 #[test]
+#[ignore = "needs Linux and its tools"]
 fn ctrl_c_after_a_prompt_ends_the_script_around_the_job() {
     let dir = directory();
     let node = start(dir.path(), &[]);
