@@ -207,7 +207,8 @@ async fn a_command_runs_while_its_lease_is_held() {
 #[ignore = "slow"]
 async fn a_cluster_without_one_node_is_shown_and_written() {
     let dir = directory();
-    let mut nodes = three(dir.path(), |_| {}).await;
+    // The leader needs an election timeout to notice the stop, and `status` gives it two seconds.
+    let mut nodes = three(dir.path(), |options| options.election_timeout /= 2).await;
     let stopped = nodes.remove(0);
     let id = stopped.id();
     let address = stopped.http.address().to_owned();
