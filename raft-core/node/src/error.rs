@@ -82,10 +82,10 @@ pub enum ProposeFailed {
     /// A new leader replaced the entry. The command never runs.
     #[error("a new leader replaced the command, which will never run; propose it again")]
     Lost,
-    /// The command was proposed, but this node cannot know its result: the node stopped, was
-    /// removed from the cluster, or received a snapshot from a new leader. Or the leader's answer
-    /// to [`propose_anywhere`](crate::Node::propose_anywhere) was lost or late. The command may
-    /// have run, or may run later.
+    /// The command was proposed, but this node cannot know its result: the node stopped, stalled,
+    /// was removed from the cluster, or received a snapshot from a new leader. Or the leader's
+    /// answer to [`propose_anywhere`](crate::Node::propose_anywhere) was lost or late. The command
+    /// may have run, or may run later.
     #[error("the command was proposed, and this node cannot know whether it ran or will run")]
     Unknown,
     /// The node has stopped or is stopping.

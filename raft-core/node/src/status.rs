@@ -27,7 +27,8 @@ pub struct NodeStatus {
     /// The status of the Raft core.
     pub raft: Status,
     /// The last entry that the state machine has applied. It can be less than `raft.applied`, the
-    /// last entry that was passed to it.
+    /// last entry that was passed to it. On a leader with a state in memory, it can exceed
+    /// `raft.durable`.
     pub applied: Index,
     /// The last entry in the newest durable snapshot, or 0.
     pub snapshot: Index,
