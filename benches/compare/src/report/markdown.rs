@@ -14,6 +14,12 @@ pub(super) enum Extent {
     Full,
 }
 
+/// The rows for `benches/DETAILS.md`: the end of their titles, and the heading of their table.
+const COSTS: [(&str, &str); 2] = [
+    (": processor time of a call", "processor time of a call"),
+    (": flushes of the disk for 1,000 calls", "for 1,000 calls"),
+];
+
 pub(super) fn tables(results: &Results, extent: Extent) -> String {
     let machine = &results.machine;
     let mut out = wrapped(&format!(
@@ -40,7 +46,8 @@ pub(super) fn tables(results: &Results, extent: Extent) -> String {
         }
         let is_shown = |row: &&Row| {
             let mut texts = section.in_summary.iter();
-            extent == Extent::Full || texts.any(|text| row.title.contains(text))
+            let is_cost = COSTS.iter().any(|(end, _)| row.title.ends_with(end));
+            extent == Extent::Full || (!is_cost && texts.any(|text| row.title.contains(text)))
         };
         let rows: Vec<_> = comparison.rows.iter().filter(is_shown).collect();
         for comparable in by_variant(&rows) {
@@ -61,6 +68,28 @@ pub(super) fn tables(results: &Results, extent: Extent) -> String {
     out
 }
 
+/// A table for each of [`COSTS`], in which each variant of Quorate is followed by its rivals.
+pub(super) fn costs(results: &Results) -> String {
+    let mut out = String::new();
+    for (end, heading) in COSTS {
+        let mut rows = Vec::new();
+        for row in results.sections().flat_map(|(_, it)| &it.rows) {
+            if let Some(title) = row.title.strip_suffix(end) {
+                rows.push(Row {
+                    title: title.to_owned(),
+                    ..row.clone()
+                });
+            }
+        }
+        if !rows.is_empty() {
+            let rows = by_variant(&Vec::from_iter(&rows)).concat();
+            measurements(&mut out, heading, &rows);
+            out.push('\n');
+        }
+    }
+    out
+}
+
 /// Groups the rows by their variant of Quorate. Only systems that took turns can be compared, so
 /// each group gets its own table.
 fn by_variant<'a>(rows: &[&'a Row]) -> Vec<Vec<&'a Row>> {
@@ -77,10 +106,14 @@ fn by_variant<'a>(rows: &[&'a Row]) -> Vec<Vec<&'a Row>> {
     groups
 }
 
-/// A table with a column for each system.
-fn measurements(out: &mut String, processor: &str, rows: &[&Row]) {
+/// A table with a column for each system. Rows with the same label share a line.
+fn measurements(out: &mut String, heading: &str, rows: &[&Row]) {
+    let mut labels = Vec::new();
     let mut names = Vec::new();
     for row in rows {
+        if !labels.contains(&row.label()) {
+            labels.push(row.label());
+        }
         let measured = row.systems.iter().map(|system| &system.name);
         for name in measured.chain(row.failed.keys()) {
             if !names.contains(&name) {
@@ -88,11 +121,14 @@ fn measurements(out: &mut String, processor: &str, rows: &[&Row]) {
             }
         }
     }
-    let mut head = vec![processor.to_owned()];
+    let mut head = vec![heading.to_owned()];
     head.extend(names.iter().map(|&name| name.clone()));
-    let lines = rows.iter().map(|row| {
-        let cells = names.iter().map(|name| cell(row, name).unwrap_or_default());
-        [row.label()].into_iter().chain(cells).collect::<Vec<_>>()
+    let lines = labels.iter().map(|label| {
+        let cells = names.iter().map(|name| {
+            let mut in_line = rows.iter().filter(|row| row.label() == *label);
+            in_line.find_map(|row| cell(row, name)).unwrap_or_default()
+        });
+        [label.clone()].into_iter().chain(cells).collect::<Vec<_>>()
     });
     table(out, &head, &lines.collect::<Vec<_>>());
 }

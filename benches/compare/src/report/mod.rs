@@ -120,6 +120,7 @@ fn write(arguments: &Arguments, results: &Results) -> std::io::Result<()> {
     let mut files = vec![
         ("report.md", markdown::tables(results, Extent::Full)),
         ("tables.md", markdown::tables(results, Extent::Summary)),
+        ("costs.md", markdown::costs(results)),
     ];
     for (section, comparison) in results.sections() {
         if let Some(Drawing { file, axis }) = section.drawing {
@@ -196,6 +197,18 @@ mod tests {
             assert!(markdown::tables(&results, Extent::Full).contains(text));
             assert!(!summary(&results).contains(text));
         }
+    }
+
+    #[test]
+    fn costs_share_a_table_outside_the_summary_and_still_count_as_losses() {
+        let title = "writes: processor time of a call";
+        let pair = vec![Summary::exact("quorate 2", 3.0), Summary::exact("d", 9.0)];
+        let rows = vec![row(title, 2.0, 1.0), Row::new(title, "ns", pair)];
+        let results = results("clusters", rows);
+        let line = "| writes | 2 ns | 1 (0.50×) | 3 ns | 9 (3.0×) |";
+        assert!(markdown::costs(&results).contains(line));
+        assert!(!summary(&results).contains("| writes"));
+        assert!(summary(&results).contains(&format!("- {title}")));
     }
 
     #[test]

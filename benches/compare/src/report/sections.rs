@@ -37,7 +37,8 @@ pub(super) struct Section {
     /// More arguments for `--quick`.
     pub(super) quick: &'static str,
     pub(super) builds: &'static [Build],
-    /// `tables.md` shows the rows whose title contains one of these texts.
+    /// `tables.md` shows the rows whose title contains one of these texts, except for those of
+    /// `costs.md`.
     pub(super) in_summary: &'static [&'static str],
     pub(super) drawing: Option<Drawing>,
 }
@@ -70,13 +71,12 @@ pub(super) const SECTIONS: &[Section] = &[
     Section {
         name: "clusters",
         title: "Clusters of three processes",
-        about: "Three processes on this machine talk over TCP, and a majority fsyncs each write \
-                before its answer. The state has 100,000 values of 1,000 bytes. The systems of one \
-                table take turns, and only they can be compared with each other. \
-                The callers of a library are tasks in the leader's process. A latency \
-                counts from when its call was due. The figures are over all runs together, \
-                because a median would hide the runs with a snapshot. The clusters with a round \
-                trip of 20 ms begin empty. `benches/DETAILS.md` has the settings of each system.",
+        about: "Three processes talk over TCP, and a majority fsyncs each write. Only the systems \
+                of one table are comparable. The state has 100,000 values of 1,000 bytes, in \
+                memory except with SQLite, hiqlite and etcd. A leader with its state on disk waits \
+                for that disk, so a hang pauses it longer. `Member` reads with `read_inline`; \
+                `read` adds a thread switch. `benches/DETAILS.md` has the settings, processor \
+                times and flushes.",
         obstacle: "Quorate has threads of its own for Raft and for the state, and each call \
                    crosses them. `Member` also runs each write exactly once, and by default reads \
                    each snapshot back into a second state.",
@@ -92,12 +92,11 @@ pub(super) const SECTIONS: &[Section] = &[
     Section {
         name: "raft-batches",
         title: "Raft core",
-        about: "The time of an entry, from its proposal until all members have applied it. The \
-                cores share one thread, and messages and disks take no time. omnipaxos stores \
-                commands in an `Arc<[u8]>`, which is faster than `Vec` or `Bytes`. raft-rs keeps \
-                its log in memory without a lock. Each core has one driver in this program, as in \
-                yours. An entry alone needs six messages and three writes. No single function \
-                takes a large part of that time.",
+        about: "The time from an entry's proposal until all members have applied it. Alone, it \
+                needs six messages and three writes. The cores share one thread, each has one \
+                driver, and messages and disks take no time. omnipaxos stores commands in an \
+                `Arc<[u8]>`, which is faster than `Vec` or `Bytes`. raft-rs keeps its log in \
+                memory without a lock.",
         program: Program::RaftCores,
         arguments: "--payload 256 --batch 1,4,16,64,256 --millis 80",
         builds: BOTH_PROFILES,
@@ -136,21 +135,19 @@ pub(super) const SECTIONS: &[Section] = &[
     Section {
         name: "busy-groups",
         title: "Busy Raft groups",
-        about: "The time of a command of 256 bytes, until all three cores of its group have \
-                applied it. 1,024 commands at a time go to random groups. The cores share one \
-                thread, messages and disks take no time, and there are no heartbeats. Among \
-                10,000 groups, each command travels alone, and its group is in no cache of the \
-                processor.",
+        about: "The time until three cores in one thread have applied a command of 256 bytes, \
+                without I/O or heartbeats. 1,024 commands at a time go to random groups. Among \
+                10,000 groups, each command travels alone, and misses the processor's caches.",
         arguments: "busy-groups",
         ..USUAL
     },
     Section {
         name: "logs",
         title: "Raft log",
-        about: "The time to append an entry of 256 bytes to a log in the temporary folder. Each \
-                batch is synced, and every 8 MiB the old entries are dropped. raft-engine reuses \
-                its files and does not compress, which is fastest for random bytes. redb has one \
-                table, and one transaction for each batch.",
+        about: "The time to append an entry of 256 bytes in the temporary folder. Each batch is \
+                synced, and old entries are dropped every 8 MiB. raft-engine reuses files and does \
+                not compress, which is fastest for random bytes. redb has one table, and one \
+                transaction per batch.",
         obstacle: "Quorate and raft-engine each make one sync for a batch, and the sync takes \
                    most of the time. Quorate also syncs a snapshot before it drops entries.",
         program: Program::LargeRivals,
@@ -170,9 +167,8 @@ pub(super) const SECTIONS: &[Section] = &[
     Section {
         name: "transport",
         title: "Transport",
-        about: "The time of a round, in which messages go to another thread and back over \
-                loopback TCP. The rivals are echo programs on plain tokio. The floors echo raw \
-                bytes and know no messages.",
+        about: "In a round, messages go to another thread and back over loopback TCP. The rivals \
+                are echo programs on tokio. The floors echo raw bytes.",
         obstacle: "The echo programs answer on the same socket and in the same task. Quorate has \
                    a connection for each direction, and a round passes through six tasks. These \
                    fixed costs decide the short rounds. In long rounds, the CRC-32 costs most, \
@@ -184,11 +180,10 @@ pub(super) const SECTIONS: &[Section] = &[
     Section {
         name: "hybrid-clocks",
         title: "Hybrid clocks",
-        about: "The wall clock stands still, so that only the hybrid clock is measured. The \
-                clocks of uhlc and hlc-gen can always be shared by threads. Quorate has \
-                `HybridClock` for one owner, `AtomicHybridClock` to share, and a `HybridHandle` \
-                for each thread. Only the rows that say shared compare like with like. The other \
-                rows set `HybridClock` against clocks that pay for sharing.",
+        about: "The wall clock stands still. Threads can always share the clocks of uhlc and \
+                hlc-gen, so only the shared rows (`AtomicHybridClock`) compare like with like. The \
+                others use `HybridClock`, which has one owner. The last column gives each thread a \
+                `HybridHandle`.",
         obstacle: "A shared clock needs one atomic instruction for each stamp, in every crate.",
         arguments: "clocks --only hybrid --millis 60",
         builds: BOTH_PROFILES,
@@ -237,11 +232,10 @@ pub(super) const SECTIONS: &[Section] = &[
     Section {
         name: "checkers",
         title: "Linearizability checkers",
-        about: "The time for each operation of a history of a register with four concurrent \
-                clients. Quorate also returns a valid order or a minimal violation. stateright \
-                needs exponential time, so it gets only the smallest histories. \
-                These Rust crates are weak rivals. For Porcupine, which is written in Go, see \
-                `benches/DETAILS.md`.",
+        about: "The time per operation, for a register with four concurrent clients. Quorate also \
+                returns a valid order or a minimal violation. stateright needs exponential time, \
+                so it gets only the smallest histories. `benches/DETAILS.md` has a stronger rival, \
+                Porcupine.",
         obstacle: "Quorate also shrinks a violation to the few operations that cause it.",
         arguments: "histories --runs 5 --millis 40",
         builds: BOTH_PROFILES,
@@ -251,9 +245,8 @@ pub(super) const SECTIONS: &[Section] = &[
     Section {
         name: "isolation",
         title: "Isolation checkers",
-        about: "The processor time and the peak memory for each of 100,000 transactions, which 16 \
-                clients ran on lists. Quorate judges 30 promises. adya judges the one that it is \
-                asked for, here strict serializability.",
+        about: "Processor time and peak memory for each of 100,000 transactions, which 16 clients \
+                ran on lists. Quorate judges 30 promises, and adya only strict serializability.",
         obstacle: "Half of Quorate's memory is the schedule of its search for an order. A quarter \
                    is the graph of dependencies.",
         arguments: "isolation --runs 3",
