@@ -39,4 +39,5 @@ mod tls;
 mod unit;
 mod upgrade;
 mod variables;
+mod variables_page;
 mod watch;
