@@ -1,5 +1,5 @@
-//! A driver with a slow disk and a slow network: the leader crashes and restarts, and a fourth
-//! member joins.
+//! A driver with a slow disk, a slow network and snapshots: the leader crashes and restarts, and a
+//! fourth member joins.
 //!
 //! Run it with `cargo run -p quorate-raft-core --example driver`. Time, disks and messages are
 //! simulated, so it ends at once. In production each member is a process, and [`Member::step`] is
@@ -7,33 +7,109 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::error::Error;
+use std::ops::RangeBounds;
 use std::time::Duration;
 
+use bytes::{Bytes, BytesMut};
 use quorate_clocks::{Instant, NodeId, SplitMix64};
 use quorate_raft_core::{
-    ChangeError, Config, Entry, Event, HardState, Message, Payload, Persist, Raft, Recovered, Role,
+    ChangeError, Config, Entry, Event, Index, Message, Payload, Persist, Position, Raft, Recovered,
+    Role, Snapshot, wire,
 };
-use quorate_transport::{Transmit, Write};
+use quorate_transport::{Transmit, WireError, Write};
 
-/// The data that survives a crash. Without snapshots, the log always starts at index 1.
+/// A member takes a snapshot when it has applied this many entries since the last one.
+const SNAPSHOT_EVERY: u64 = 2;
+
+/// The data that survives a crash, as a key-value store would keep it.
 #[derive(Default)]
 struct Disk {
-    hard_state: HardState,
-    log: Vec<Entry>,
+    hard_state: Option<Bytes>,
+    snapshot: Option<Bytes>,
+    /// The entries after the snapshot.
+    log: BTreeMap<Index, Bytes>,
+}
+
+fn encoded(encode: impl FnOnce(&mut BytesMut)) -> Bytes {
+    let mut out = BytesMut::new();
+    encode(&mut out);
+    out.freeze()
 }
 
 impl Disk {
+    /// In a real store, this is one transaction.
     fn write(&mut self, what: Persist) {
-        assert!(what.snapshot.is_none(), "no member compacts its log");
-        self.hard_state = what.hard_state.unwrap_or(self.hard_state);
-        if let Some(first) = what.entries.first() {
-            self.log.truncate(first.position.index.prev().0 as usize);
-            self.log.extend(what.entries);
+        if let Some(hard_state) = what.hard_state {
+            self.hard_state = Some(encoded(|out| wire::encode_hard_state(hard_state, out)));
+        }
+        if let Some(snapshot) = &what.snapshot {
+            // The leader's snapshot replaces the whole log.
+            self.log.clear();
+            self.save_snapshot(snapshot);
+        }
+        for entry in what.entries {
+            let index = entry.position.index;
+            let entries = [entry].into_iter().collect();
+            self.log.split_off(&index);
+            self.log
+                .insert(index, encoded(|out| wire::encode_entries(&entries, out)));
         }
     }
 
-    fn recover(&self) -> Recovered {
-        Recovered::from_log(self.hard_state, None, self.log.clone())
+    fn save_snapshot(&mut self, snapshot: &Snapshot) {
+        self.snapshot = Some(encoded(|out| wire::encode_snapshot(snapshot, out)));
+        self.log = self.log.split_off(&snapshot.position.index.next());
+    }
+
+    fn snapshot(&self) -> Result<Option<Snapshot>, WireError> {
+        self.snapshot
+            .clone()
+            .as_mut()
+            .map(wire::decode_snapshot)
+            .transpose()
+    }
+
+    fn entries(&self, range: impl RangeBounds<Index>) -> Result<Vec<Entry>, WireError> {
+        let mut entries = Vec::new();
+        for (_, bytes) in self.log.range(range) {
+            entries.extend(wire::decode_entries(&mut bytes.clone())?);
+        }
+        Ok(entries)
+    }
+
+    fn recover(&self) -> Result<Recovered, WireError> {
+        let hard_state = self
+            .hard_state
+            .clone()
+            .as_mut()
+            .map(wire::decode_hard_state);
+        let hard_state = hard_state.transpose()?.unwrap_or_default();
+        let snapshot = self.snapshot()?;
+        Ok(Recovered::from_log(
+            hard_state,
+            snapshot.as_ref(),
+            self.entries(..)?,
+        ))
+    }
+}
+
+/// The state of the application: all commands, one after another.
+#[derive(Default)]
+struct State {
+    text: Vec<u8>,
+    /// The last entry that `text` includes.
+    applied: Position,
+    /// The last entry of the newest snapshot.
+    saved: Index,
+}
+
+impl From<Snapshot> for State {
+    fn from(snapshot: Snapshot) -> Self {
+        Self {
+            text: snapshot.data.into(),
+            applied: snapshot.position,
+            saved: snapshot.position.index,
+        }
     }
 }
 
@@ -42,24 +118,23 @@ struct Member {
     disk: Disk,
     /// Writes that are not durable yet, and when each will be. A crash loses them.
     writing: VecDeque<(Instant, Write<Persist>)>,
-    /// The state of the application. It is not saved, so after a restart the core passes all
-    /// committed entries again.
-    applied: Vec<String>,
+    /// After a restart, the core passes the committed entries after the snapshot again.
+    state: State,
 }
 
 impl Member {
     fn start(config: Config, disk: Disk, now: Instant) -> Result<Self, Box<dyn Error>> {
         let seed = config.id.0 ^ now.as_nanos(); // Different for each member and each restart.
         Ok(Self {
-            raft: Raft::new(config, disk.recover(), seed, now)?,
+            raft: Raft::new(config, disk.recover()?, seed, now)?,
+            state: disk.snapshot()?.map(State::from).unwrap_or_default(),
             disk,
             writing: VecDeque::new(),
-            applied: Vec::new(),
         })
     }
 
     /// Does everything that is due, and returns the messages to send.
-    fn step(&mut self, now: Instant) -> Vec<Transmit<Message>> {
+    fn step(&mut self, now: Instant) -> Result<Vec<Transmit<Message>>, WireError> {
         if self.raft.poll_timeout().is_some_and(|due| due <= now) {
             self.raft.handle_timeout(now);
         }
@@ -74,16 +149,27 @@ impl Member {
                 Event::Committed { entries } => {
                     for entry in &entries {
                         if let Payload::Command(command) = entry.payload {
-                            let command = String::from_utf8_lossy(command);
-                            self.applied.push(command.into_owned());
+                            self.state.text.extend_from_slice(command);
                         }
+                        self.state.applied = entry.position;
                     }
                 }
                 // The core keeps only the newest entries in memory.
                 Event::Load { from, to, .. } => {
-                    let wanted = &self.disk.log[from.prev().0 as usize..to.0 as usize];
-                    let entries = wanted.iter().cloned().collect();
-                    self.raft.provide_entries(from, entries, now);
+                    let mut entries = self.disk.entries(from..=to)?;
+                    if !self.disk.log.contains_key(&from) {
+                        entries.clear();
+                    }
+                    self.raft
+                        .provide_entries(from, entries.into_iter().collect(), now);
+                }
+                // A follower needs entries that the log no longer has.
+                Event::SnapshotWanted { to } => {
+                    self.raft.provide_snapshot(to, self.disk.snapshot()?, now);
+                }
+                Event::Restore { snapshot } => {
+                    println!("{now}: {} restores a snapshot", self.raft.config().id);
+                    self.state = snapshot.into();
                 }
                 // This program needs no reads, lost proposals or role changes.
                 _ => {}
@@ -93,7 +179,27 @@ impl Member {
             let done = now + Duration::from_millis(2);
             self.writing.push_back((done, write));
         }
-        std::iter::from_fn(|| self.raft.poll_transmit()).collect()
+        self.take_snapshot();
+        Ok(std::iter::from_fn(|| self.raft.poll_transmit()).collect())
+    }
+
+    /// Saves the state if that is due, and only then lets the core forget the entries in it.
+    fn take_snapshot(&mut self) {
+        let position = self.state.applied;
+        let is_due = position.index.0 >= self.state.saved.0 + SNAPSHOT_EVERY;
+        // The snapshot must not overtake a write that is on its way to the disk.
+        if is_due
+            && self.writing.is_empty()
+            && let Some(membership) = self.raft.membership_at(position.index)
+        {
+            self.disk.save_snapshot(&Snapshot {
+                position,
+                membership: membership.clone(),
+                data: self.state.text.clone().into(),
+            });
+            self.state.saved = position.index;
+            self.raft.compact(position.index);
+        }
     }
 }
 
@@ -128,7 +234,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         let leads = |member: &&mut Member| member.raft.role() == Role::Leader;
         let leader = members.values_mut().find(leads).map(|it| &mut it.raft);
         match (millis, leader) {
-            (2_000, Some(leader)) => drop(leader.propose("first".into(), now)?),
+            (2_000, Some(leader)) => drop(leader.propose("first ".into(), now)?),
             (3_000, Some(leader)) => {
                 let id = leader.config().id;
                 println!("{now}: {id} leads, and crashes");
@@ -153,7 +259,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         }
 
         for (from, member) in &mut members {
-            for transmit in member.step(now) {
+            for transmit in member.step(now)? {
                 let arrives = now + Duration::from_millis(1 + random.below(10));
                 network.push((arrives, *from, transmit));
             }
@@ -167,9 +273,16 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
 
     for (id, member) in &members {
-        println!("{id}: {:?}, {}", member.applied, member.raft.membership());
-        assert_eq!(member.applied, ["first", "second"]);
+        let text = String::from_utf8_lossy(&member.state.text);
+        println!("{id}: {text:?}, {}", member.raft.membership());
+        assert_eq!(text, "first second");
+        assert!(!member.disk.log.contains_key(&Index(1)));
         assert!(member.raft.membership().is_voter(fourth));
     }
     Ok(())
+}
+
+#[test]
+fn all_members_get_the_state_although_the_log_is_compacted() {
+    main().unwrap();
 }

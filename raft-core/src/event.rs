@@ -13,7 +13,7 @@ use crate::{
 /// Data to make durable, atomically: after a crash the disk has all of it or none.
 ///
 /// Apply the fields in their order. To make that atomic, write each `Persist` as one checksummed
-/// record.
+/// record. [`wire`](crate::wire) encodes each field.
 ///
 /// ```
 /// use quorate_raft_core::{HardState, Persist, Term};

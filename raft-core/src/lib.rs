@@ -19,7 +19,7 @@
 //! | survive the loss of a data centre | [`Config::zones`] or [`QuorumSet::majority_of`] |
 //! | find out why nothing moves | [`Raft::explain`] |
 //! | run thousands of groups on the same nodes | [`MultiRaft`] |
-//! | send messages as bytes | [`wire`] |
+//! | turn messages, entries, the vote and snapshots into bytes | [`wire`] |
 //! | put an [`Index`], a [`Term`], a [`Position`] or a group's id into your own messages | the feature `serde` |
 //! | reproduce what a member did | [`recording`] |
 #![no_std]

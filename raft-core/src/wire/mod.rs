@@ -1,4 +1,7 @@
-//! Messages and entries as bytes: little-endian, of fixed width, with one encoding for each value.
+//! Messages and durable data as bytes: little-endian, with one encoding for each value.
+//!
+//! [`Message`] implements [`Wire`]. The functions encode the three fields of a
+//! [`Persist`](crate::Persist) for a log of your own, which must add a checksum.
 //!
 //! | field | bytes |
 //! |---|---|
@@ -9,6 +12,8 @@
 //! | entry with a payload | 21 and the payload: term 8, index 8, kind 1 (1 command, 2 membership), length 4 |
 //! | run of entries without a payload | 21: term 8, index 8 of the first entry, kind 1 (0), number of further entries 4 |
 //! | entries | number of records 4, then the records, each of one of the two kinds above |
+//! | hard state | 9 or 17: term 8, a flag, and with that flag the vote 8 |
+//! | snapshot | position 16, the membership, length 8, then the data |
 //!
 //! Entries have the same bytes on the wire and in the durable log. Witnesses are sent only runs and
 //! memberships. A run is as long as possible: one that continues the run before it is malformed,
@@ -17,6 +22,7 @@
 //! The frame of a message names its version. The bytes of a released version never change. Anything
 //! that an older node would refuse, such as a new kind of entry, needs a new version.
 
+mod durable;
 mod entries;
 #[doc(hidden)]
 pub mod fields;
@@ -40,6 +46,7 @@ use crate::{
     StateDigest, Term, TimeoutNow, VoteReply, VoteRequest,
 };
 
+pub use durable::{decode_hard_state, decode_snapshot, encode_hard_state, encode_snapshot};
 pub use entries::{ENTRY_HEADER_BYTES, decode_entries, encode_entries, entries_len};
 use entries::{put_entry_header, put_records, take_records};
 use fields::take_flag;
