@@ -6,7 +6,6 @@
 published   on crates.io
 pure        with the category `no-std`
 portable    published, and without `portable = false` in `[package.metadata.ci]`
-loom        with models for loom
 bounded     with tests that have full bounds
 default     published, and tested by a plain `cargo test`
 """
@@ -34,7 +33,6 @@ def names(kind: str) -> list[str]:
             "published": is_published,
             "pure": "no-std" in package["categories"],
             "portable": is_published and settings.get("portable", True),
-            "loom": any(it["name"] == "loom" for it in package["dependencies"]),
             "bounded": any(BOUNDS.search(source.read_bytes()) for source in sources),
             "default": is_published and package["id"] in workspace["workspace_default_members"],
         }

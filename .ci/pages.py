@@ -3,6 +3,7 @@
 
     .ci/pages.py tests       the README's command for the tests
     .ci/pages.py demo        the README's command for the demo
+    .ci/pages.py loom        the README's command for the loom models
     .ci/pages.py optimised   the commands that need an optimised build
     .ci/pages.py others      all other commands
 
@@ -30,6 +31,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 PAGES = [
     "README.md",
+    "docs/composing.md",
     "docs/embedding-raft.md",
     "docs/custom-transport.md",
     "docs/simulating-a-protocol.md",
@@ -45,8 +47,10 @@ class Command:
     expected: list[str] = field(default_factory=list)
 
     def kind(self) -> str:
-        if re.search(r"--release|--profile", self.text):
+        if re.search(r"--release|--profile|^cargo bench", self.text):
             return "optimised"
+        if self.text.startswith("cargo loom"):
+            return "loom"
         if re.fullmatch(r"cargo run *(#.*)?", self.text) and "Ctrl-C" not in self.text:
             return "demo"
         return "tests" if self.text.startswith("cargo test") else "others"
@@ -177,7 +181,7 @@ def follow(page: str, kind: str, shell: Shell) -> int:
 
 
 def main() -> None:
-    if sys.argv[1:2] not in (["tests"], ["demo"], ["optimised"], ["others"]):
+    if sys.argv[1:2] not in (["tests"], ["demo"], ["loom"], ["optimised"], ["others"]):
         sys.exit(__doc__)
     # A script's background jobs ignore SIGINT and SIGQUIT, and the commands would inherit that.
     for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM):
