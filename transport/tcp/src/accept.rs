@@ -1,44 +1,36 @@
-//! Incoming connections: the handshake, then the messages.
+//! Accepts incoming connections, and runs their handshakes.
 
 use std::fmt;
 use std::future::pending;
 use std::io;
-use std::mem;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_transport::{
-    FRAME_HEADER_BYTES, FrameDecoder, FrameError, Hello, LaneGroup, Wire, WireError,
-};
-use tokio::io::AsyncReadExt;
+use quorate_transport::{Hello, Wire};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc, watch};
-use tokio::task::{JoinSet, yield_now};
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
 
-use crate::acks::Acks;
 use crate::caller::Caller;
 use crate::calls::CallHello;
 use crate::counters::count;
 use crate::handshake::{HandshakeError, read_hello};
-use crate::inbox::{Arrivals, Arrived};
+use crate::inbox::Arrivals;
 use crate::own::OwnStream;
+use crate::panics::survive;
 use crate::peer::Known;
 use crate::registry::{Admission, NotAdmitted};
-use crate::setup::{Setup, closed, has_one_thread};
+use crate::seldom::seldom;
+use crate::setup::{Setup, closed};
 use crate::socket;
 use crate::stream::Stream;
 
 /// The pause when the system cannot accept connections, for example without free file descriptors.
 /// Retrying at once would spin, because the connection stays in the backlog.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-
-/// After a read of this size, there is usually more. On a single-threaded runtime, other tasks run
-/// first: the receiver then finds the messages in the processor's cache, and answers while the rest
-/// arrives.
-const TURN_BYTES: usize = 32 << 10;
 
 /// Listens, and runs one task for each incoming connection.
 pub(crate) struct Acceptor<M> {
@@ -121,6 +113,12 @@ fn is_connection_error(error: &io::Error) -> bool {
 
 impl<M: Wire + Send + 'static> Acceptor<M> {
     pub(crate) async fn run(mut self) {
+        while survive("the listener", self.accept()).await.is_none() {
+            sleep(ACCEPT_PAUSE).await;
+        }
+    }
+
+    async fn accept(&mut self) {
         let mut closing = self.inbound.setup.closing.clone();
         // Dropping this ends all connections.
         let mut connections = JoinSet::new();
@@ -156,7 +154,7 @@ impl<M: Wire + Send + 'static> Acceptor<M> {
                 continue;
             };
             let inbound = Arc::clone(&self.inbound);
-            connections.spawn(async move {
+            connections.spawn(survive("an incoming connection", async move {
                 let limit = inbound.setup.handshake_timeout;
                 let greeted = timeout(limit, inbound.greet(stream))
                     .await
@@ -173,7 +171,7 @@ impl<M: Wire + Send + 'static> Acceptor<M> {
                         warn!(%address, %error, "refused a connection");
                     }
                 }
-            });
+            }));
         }
     }
 }
@@ -187,7 +185,7 @@ struct Greeted {
 }
 
 impl<M: Wire> Inbound<M> {
-    /// Returns `None` for a connection for calls, which runs elsewhere, and for a probe.
+    /// Returns `None` for a connection for calls, which runs elsewhere, and for a health check.
     async fn greet(&self, arrival: Arrival) -> Result<Option<Greeted>, HandshakeError> {
         let setup = &*self.setup;
         let mut stream = match arrival {
@@ -197,8 +195,6 @@ impl<M: Wire> Inbound<M> {
                 if socket.peek(&mut [0]).await.unwrap_or(0) == 0 {
                     return Ok(None);
                 }
-                // This side sends nothing after its hello, so only the kernel can notice that a
-                // silent peer is gone.
                 socket::prepare(&socket, setup.write_timeout).map_err(HandshakeError::Io)?;
                 setup.security.accept(socket).await?
             }
@@ -245,7 +241,7 @@ impl<M: Wire> Inbound<M> {
         let group = hello.group;
         let end = tokio::select! {
             biased;
-            end = admission.ended() => Ok(end),
+            end = seldom(admission.ended()) => Ok(end),
             end = self.receive(stream, &caller, group) => end,
         };
         let peer = caller.id;
@@ -263,134 +259,6 @@ impl<M: Wire> Inbound<M> {
             }
         }
     }
-
-    /// Delivers messages until the connection ends or sends invalid data. Returns the reason for
-    /// the end.
-    async fn receive(
-        &self,
-        mut stream: Stream,
-        caller: &Caller,
-        group: LaneGroup,
-    ) -> Result<&'static str, BadFrame> {
-        let inbox = match group {
-            LaneGroup::Prompt => &self.prompt,
-            LaneGroup::Bulk => &self.bulk,
-        };
-        let allowance = caller.allowance(group);
-        let mut decoder = FrameDecoder::new(caller.max_frame_bytes);
-        let mut arrived = Vec::new();
-        let mut acks = Acks::default();
-        let one_thread = has_one_thread();
-        loop {
-            let read = match stream.read_buf(decoder.read_buffer()).await {
-                Ok(0) if decoder.buffered_bytes() > 0 => {
-                    return Ok("the peer closed it in the middle of a message");
-                }
-                Ok(0) => return Ok("the peer closed it"),
-                Ok(read) => read,
-                Err(_) => return Ok("the network connection broke"),
-            };
-            count(&self.setup.counters.bytes_received, read);
-            loop {
-                let more = self.take(&mut decoder, group, inbox.together(), &mut arrived);
-                if let Some(socket) = stream.socket() {
-                    acks.after_read(socket, read, arrived.len(), tokio::time::Instant::now());
-                }
-                if !arrived.is_empty() {
-                    // The next read often brings as many messages.
-                    let next = Vec::with_capacity(arrived.len());
-                    let arrived = mem::replace(&mut arrived, next);
-                    // While this waits for room, the socket is not read, so TCP slows the peer
-                    // down.
-                    if inbox.put(caller.id, arrived, allowance).await.is_err() {
-                        return Ok("this node shuts down");
-                    }
-                }
-                if !more? {
-                    break;
-                }
-            }
-            if one_thread && read >= TURN_BYTES {
-                yield_now().await;
-            }
-        }
-    }
-
-    /// Decodes at most `most` messages, and returns whether there may be more. On an error,
-    /// `arrived` has the messages before it.
-    fn take(
-        &self,
-        decoder: &mut FrameDecoder,
-        group: LaneGroup,
-        most: usize,
-        arrived: &mut Vec<Arrived<M>>,
-    ) -> Result<bool, BadFrame> {
-        while arrived.len() < most {
-            let Some(frame) = decoder.next_frame()? else {
-                return Ok(false);
-            };
-            if LaneGroup::of(frame.lane) != group {
-                return Err(BadFrame::WrongLane {
-                    lane: frame.lane.to_byte(),
-                    group,
-                });
-            }
-            let bytes = frame.body.len() + FRAME_HEADER_BYTES;
-            let channel = frame.channel;
-            let version = frame.version;
-            let kind = frame.kind;
-            match frame.decode() {
-                Ok(message) => arrived.push(Arrived { message, bytes }),
-                Err(error) => self.skip_unknown(channel, version, kind, error)?,
-            }
-        }
-        Ok(true)
-    }
-
-    /// Ignores a frame for a machine that this node does not have, because a newer peer may send
-    /// it. Fails for all others.
-    #[cold]
-    fn skip_unknown(
-        &self,
-        channel: u8,
-        version: u8,
-        kind: u8,
-        source: WireError,
-    ) -> Result<(), BadFrame> {
-        let elsewhere = match source {
-            WireError::UnknownChannel { .. } => true,
-            WireError::UnknownKind { .. } => channel != 0,
-            _ => false,
-        };
-        if !elsewhere {
-            return Err(BadFrame::Message {
-                channel,
-                version,
-                kind,
-                source,
-            });
-        }
-        count(&self.setup.counters.frames_unknown, 1);
-        Ok(())
-    }
-}
-
-/// Why a peer's data is invalid.
-#[derive(Debug, thiserror::Error)]
-enum BadFrame {
-    #[error("{0}")]
-    Frame(#[from] FrameError),
-    #[error("a frame of lane {lane} arrived on the connection of the {group} lanes")]
-    WrongLane { lane: u8, group: LaneGroup },
-    #[error(
-        "cannot decode a message of channel {channel}, version {version} and kind {kind}: {source}"
-    )]
-    Message {
-        channel: u8,
-        version: u8,
-        kind: u8,
-        source: WireError,
-    },
 }
 
 #[cfg(all(test, unix))]

@@ -47,7 +47,7 @@ impl Acks {
 
 /// `true` also sends the acknowledgement that waits. A failure only costs segments.
 #[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
-fn set_quick(socket: &TcpStream, is_quick: bool) {
+pub(crate) fn set_quick(socket: &TcpStream, is_quick: bool) {
     #[cfg(target_os = "linux")]
     let _ = rustix::net::sockopt::set_tcp_quickack(socket, is_quick);
 }

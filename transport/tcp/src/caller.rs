@@ -6,6 +6,7 @@ use quorate_clocks::NodeId;
 use quorate_transport::LaneGroup;
 
 use crate::inbox::Allowance;
+use crate::liveness::Activity;
 use crate::presence::Presence;
 use crate::registry::Registry;
 
@@ -16,6 +17,8 @@ pub(crate) struct Caller {
     prompt: Allowance,
     bulk: Allowance,
     pub(crate) presence: Presence,
+    /// Any bytes from this node.
+    pub(crate) heard: Activity,
     pub(crate) registry: Arc<Registry>,
 }
 
@@ -27,6 +30,7 @@ impl Caller {
             max_frame_bytes,
             prompt: Allowance::new(receive_bytes),
             bulk: Allowance::new(receive_bytes),
+            heard: Activity::default(),
             presence: Presence::default(),
             registry: Arc::default(),
         }

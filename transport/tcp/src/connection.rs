@@ -1,23 +1,28 @@
 //! An outgoing connection, which writes the queued messages.
 
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::io;
 use std::mem;
 use std::pin::{Pin, pin};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
-use bytes::Buf;
+use bytes::{Buf, Bytes};
 use quorate_clocks::Incarnation;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
-use tokio::sync::watch;
+use quorate_transport::LaneGroup;
+use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::time::timeout;
 
+use crate::attempt::Attempt;
 use crate::counters::{Counters, count};
+use crate::liveness::{self, Activity, Dead, Periods};
 use crate::outbox::{Batch, Outbox};
+use crate::peer::Peer;
 use crate::presence::Restarts;
+use crate::probe;
+use crate::seldom::seldom;
 use crate::setup::{Setup, closed, has_one_thread};
-use crate::stream::Stream;
+use crate::stream::{Stream, poll_write_some};
 
 /// A connection that passed the handshake.
 pub(crate) struct Connection {
@@ -26,6 +31,9 @@ pub(crate) struct Connection {
     pub(crate) version: u8,
     /// The incarnation of the peer.
     pub(crate) incarnation: Incarnation,
+    pub(crate) group: LaneGroup,
+    /// Whether the peer accepts probes.
+    pub(crate) is_probed: bool,
 }
 
 /// Why a connection ended.
@@ -43,8 +51,9 @@ pub(crate) enum End {
     /// process.
     #[error("the peer restarted")]
     Restarted,
-    /// The peer accepts no data. If it accepts data but does not acknowledge it, the kernel ends
-    /// the connection.
+    #[error("{0}")]
+    Dead(Dead),
+    /// A peer without probes accepts no data.
     #[error(
         "the peer accepted no data for {0:?}; check the network, and whether the peer is overloaded"
     )]
@@ -54,65 +63,159 @@ pub(crate) enum End {
 }
 
 impl Connection {
-    /// Writes messages from `outbox` until the connection ends.
+    /// Writes the messages for `peer` until the connection ends. `attempt` has made it.
     pub(crate) async fn carry(
         self,
-        outbox: &Outbox,
+        peer: &Peer,
         setup: &Setup,
+        attempt: Attempt<'_>,
         mut restarts: Restarts,
-        closing: &mut watch::Receiver<bool>,
     ) -> End {
         let Self {
-            mut stream,
+            stream,
             version,
             incarnation,
+            group,
+            is_probed,
         } = self;
+        let outbox = peer.outbox(group);
         let _open = Open::new(outbox, version, &stream);
-        let limit = setup.write_timeout;
-        let counters = &*setup.counters;
+        let is_watched_by_kernel = stream.is_watched_by_kernel();
+        let (reader, stream) = tokio::io::split(stream);
+        let writer = Writer {
+            stream,
+            setup,
+            probe: is_probed.then(|| probe::encoded(group)),
+        };
+        let heard = Activity::default();
+        let dead = async {
+            if is_probed {
+                liveness::watch(&heard, attempt).await
+            } else if is_watched_by_kernel {
+                pending().await
+            } else {
+                peer.unanswered(group, setup.write_timeout).await
+            }
+        };
+        // The writer comes last, because it can use up the task's whole turn.
+        tokio::select! {
+            biased;
+            end = read_echoes(reader, is_probed, &heard) => end,
+            dead = seldom(dead) => End::Dead(dead),
+            () = seldom(restarts.newer_than(incarnation)) => End::Restarted,
+            written = writer.run(outbox, &peer.sent) => written.err().unwrap_or(End::Closing),
+        }
+    }
+}
+
+/// Returns when the peer closes the connection, or sends anything but echoes.
+async fn read_echoes(mut reader: ReadHalf<Stream>, is_probed: bool, heard: &Activity) -> End {
+    loop {
+        match reader.read_u8().await {
+            Ok(probe::ECHO) if is_probed => heard.note(),
+            Ok(_) => return End::Spoke,
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return End::Closed,
+            Err(error) => return End::Broken(error),
+        }
+    }
+}
+
+struct Writer<'a> {
+    stream: WriteHalf<Stream>,
+    setup: &'a Setup,
+    /// `None` if the peer accepts no probes.
+    probe: Option<Bytes>,
+}
+
+enum Next {
+    Messages,
+    Probe,
+    Close,
+}
+
+impl Writer<'_> {
+    /// Returns `Ok` when the transport closes.
+    async fn run(mut self, outbox: &Outbox, sent: &Activity) -> Result<(), End> {
+        let counters = &*self.setup.counters;
         let mut urgent = Batch::default();
         let mut steady = Batch::default();
-        let mut restarted = pin!(restarts.newer_than(incarnation));
-        let mut closing = pin!(closed(closing));
+        let mut closing = self.setup.closing.clone();
+        let mut closing = pin!(seldom(closed(&mut closing)));
+        let mut periods = Periods::new();
+        // The first probe asks for echoes, so it must not wait until the connection is idle.
+        let mut next = Next::Probe;
         loop {
-            let end = poll_fn(|cx| {
-                if let Poll::Ready(()) = outbox.poll_take(cx, &mut urgent, &mut steady) {
-                    return Poll::Ready(None);
+            match next {
+                Next::Messages => {
+                    sent.note();
+                    let frames = Underway {
+                        frames: mem::take(&mut urgent.frames) + mem::take(&mut steady.frames),
+                        counters,
+                    };
+                    let both = (&mut urgent.pieces).chain(&mut steady.pieces);
+                    count(&counters.writes, self.write(both).await?);
+                    frames.sent();
+                    urgent.shrink();
+                    steady.shrink();
                 }
-                if let Poll::Ready(end) = poll_spoken(&mut stream, cx) {
-                    return Poll::Ready(Some(end));
+                Next::Probe => {
+                    if let Some(probe) = self.probe.clone()
+                        && outbox.hold_early_writes()
+                    {
+                        self.write(probe).await?;
+                    }
                 }
-                if let Poll::Ready(()) = restarted.as_mut().poll(cx) {
-                    return Poll::Ready(Some(End::Restarted));
+                Next::Close => break,
+            }
+            // The outbox comes first, so all accepted messages are written before the close.
+            let due = poll_fn(|cx| {
+                if outbox.poll_take(cx, &mut urgent, &mut steady).is_ready() {
+                    Poll::Ready(Next::Messages)
+                } else if periods.poll_tick(cx).is_ready() {
+                    Poll::Ready(Next::Probe)
+                } else {
+                    closing.as_mut().poll(cx).map(|()| Next::Close)
                 }
-                closing.as_mut().poll(cx).map(|()| Some(End::Closing))
             });
-            match end.await {
-                None => {}
-                Some(End::Closing) => break,
-                Some(end) => return end,
-            }
-            let frames = Underway {
-                frames: mem::take(&mut urgent.frames) + mem::take(&mut steady.frames),
-                counters,
-            };
-            let mut both = (&mut urgent.pieces).chain(&mut steady.pieces);
-            let written = tokio::select! {
-                biased;
-                written = write(&mut stream, &mut both, limit, counters) => written,
-                () = &mut restarted => Err(End::Restarted),
-            };
-            if let Err(end) = written {
-                return end;
-            }
-            frames.sent();
-            urgent.shrink();
-            steady.shrink();
+            next = due.await;
         }
-        // All accepted messages are written by now, because the loop checks the outbox before it
-        // checks for the close.
-        let _ = timeout(limit, stream.shutdown()).await;
-        End::Closing
+        outbox.shut();
+        let _ = timeout(self.setup.write_timeout, self.stream.shutdown()).await;
+        if self.probe.is_some() {
+            // An echo that meets a closed socket resets the connection, which drops the messages
+            // that are still on their way. So wait until the peer has read them, and closes too.
+            pending::<()>().await;
+        }
+        Ok(())
+    }
+
+    /// Writes all of `batch`, and returns the number of writes.
+    async fn write(&mut self, mut batch: impl Buf) -> Result<usize, End> {
+        let mut writes = 0;
+        while batch.has_remaining() {
+            let written = self.step(|stream, cx| poll_write_some(stream, cx, &mut batch));
+            let bytes = written.await?;
+            count(&self.setup.counters.bytes_sent, bytes);
+            writes += 1;
+        }
+        // TLS may buffer encrypted data.
+        self.step(|stream, cx| Pin::new(stream).poll_flush(cx))
+            .await?;
+        Ok(writes)
+    }
+
+    /// Calls `act` until it is ready. Only echoes tell a slow peer from a dead one, so without them
+    /// it must be ready within the write timeout.
+    async fn step<T>(
+        &mut self,
+        mut act: impl FnMut(&mut WriteHalf<Stream>, &mut Context<'_>) -> Poll<io::Result<T>>,
+    ) -> Result<T, End> {
+        let done = poll_fn(|cx| act(&mut self.stream, cx).map_err(End::Broken));
+        if self.probe.is_some() {
+            return done.await;
+        }
+        let limit = self.setup.write_timeout;
+        timeout(limit, done).await.unwrap_or(Err(End::Stuck(limit)))
     }
 }
 
@@ -153,56 +256,4 @@ impl Drop for Underway<'_> {
             count(&self.counters.frames_lost, self.frames);
         }
     }
-}
-
-/// Writes all of `batch`. Each write must make progress within `limit`.
-async fn write(
-    stream: &mut Stream,
-    batch: &mut impl Buf,
-    limit: Duration,
-    counters: &Counters,
-) -> Result<(), End> {
-    while batch.has_remaining() {
-        let bytes = within(limit, stream, |stream, cx| {
-            stream.poll_write_some(cx, batch)
-        })
-        .await?;
-        count(&counters.writes, 1);
-        count(&counters.bytes_sent, bytes);
-    }
-    // TLS may buffer encrypted data.
-    within(limit, stream, |stream, cx| Pin::new(stream).poll_flush(cx)).await
-}
-
-/// Calls `act` until it is ready, the peer ends the connection, or `limit` has passed.
-async fn within<T>(
-    limit: Duration,
-    stream: &mut Stream,
-    mut act: impl FnMut(&mut Stream, &mut Context<'_>) -> Poll<io::Result<T>>,
-) -> Result<T, End> {
-    // It is usually ready at once. Then no timer is needed.
-    if let Poll::Ready(done) = poll_fn(|cx| Poll::Ready(act(stream, cx))).await {
-        return done.map_err(End::Broken);
-    }
-    let done = poll_fn(|cx| match act(stream, cx) {
-        Poll::Ready(done) => Poll::Ready(done.map_err(End::Broken)),
-        Poll::Pending => poll_spoken(stream, cx).map(Err),
-    });
-    let done = timeout(limit, done).await;
-    done.unwrap_or(Err(End::Stuck(limit)))
-}
-
-/// Ready when the peer closes the connection or sends data. Only a read notices a close while there
-/// is nothing to write.
-fn poll_spoken(stream: &mut Stream, cx: &mut Context<'_>) -> Poll<End> {
-    let mut byte = [0; 1];
-    let mut buffer = ReadBuf::new(&mut byte);
-    let read = ready!(Pin::new(stream).poll_read(cx, &mut buffer));
-    Poll::Ready(match read {
-        Ok(()) if buffer.filled().is_empty() => End::Closed,
-        Ok(()) => End::Spoke,
-        // The peer closed a TLS connection without an alert.
-        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => End::Closed,
-        Err(error) => End::Broken(error),
-    })
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub struct TcpCounts {
     /// Frames that were written to a socket. Some of them may not have arrived.
     pub frames_sent: u64,
-    /// The bytes of these frames.
+    /// The bytes of these frames, and of the probes that watch a connection.
     pub bytes_sent: u64,
     /// Writes to sockets. `frames_sent / writes` tells how many frames one write contains.
     pub writes: u64,

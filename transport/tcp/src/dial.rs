@@ -1,22 +1,20 @@
 //! Dials a peer: one task for each peer and lane group.
 
-use std::io;
-use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::Ordering::Relaxed;
 
 use quorate_transport::{Backoff, LaneGroup};
-use tokio::net::{TcpStream, lookup_host};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
-use crate::connection::{Connection, End};
+use crate::attempt::Attempt;
+use crate::connection::End;
 use crate::counters::count;
-use crate::handshake::HandshakeError;
+use crate::panics::survive;
 use crate::peer::Peer;
+use crate::seldom::seldom;
 use crate::setup::{Setup, closed};
-use crate::socket;
 
 /// Keeps a connection to one peer, for the lanes of one group.
 pub(crate) struct Dialer {
@@ -46,16 +44,24 @@ impl Dialer {
     /// Ends when the transport closes, or the peer is removed or moved.
     pub(crate) async fn run(mut self) {
         let peer = Arc::clone(&self.peer);
+        let dial = async {
+            while survive("an outgoing connection", self.dial())
+                .await
+                .is_none()
+            {
+                sleep(self.backoff.next_delay()).await;
+            }
+        };
         tokio::select! {
             biased;
             // This drops the connection.
-            () = peer.dismissed() => {}
-            () = self.dial(look_up) => {}
+            () = seldom(peer.dismissed()) => {}
+            () = dial => {}
         }
     }
 
-    /// Connects again and again, until the transport closes. `look_up` resolves `host:port`.
-    async fn dial<F: Future<Output = Resolved>>(&mut self, look_up: fn(String) -> F) {
+    /// Connects again and again, until the transport closes.
+    async fn dial(&mut self) {
         let peer = self.peer.id;
         let group = self.group;
         let presence = &self.peer.caller.presence;
@@ -64,11 +70,20 @@ impl Dialer {
             // Created before the attempt, so that a peer which starts during it is noticed.
             let mut peer_connected = pin!(presence.connected());
             let restarts = presence.restarts();
-            let (address, _) = self.peer.address_for(self.backoff.attempts());
+            let (address, earlier) = self.peer.address_for(self.backoff.attempts());
+            let attempt = Attempt {
+                security: &self.setup.security,
+                cluster: self.setup.identity.cluster,
+                address,
+                peer: Some(peer),
+                earlier,
+                handshake_timeout: self.setup.handshake_timeout,
+                write_timeout: self.setup.write_timeout,
+            };
             let connected = tokio::select! {
                 biased;
                 () = closed(&mut closing) => return,
-                connected = self.connect(look_up) => connected,
+                connected = self.setup.identity.introduce(attempt, peer, group) => connected,
             };
             match connected {
                 Ok(connection) => {
@@ -76,9 +91,9 @@ impl Dialer {
                     count(&self.setup.counters.connections_opened, 1);
                     self.peer.caller.registry.answered(connection.incarnation);
                     info!(%peer, %group, address, version = connection.version, "connected");
-                    let outbox = self.peer.outbox(group);
+                    self.peer.has_warned.store(false, Relaxed);
                     let end = connection
-                        .carry(outbox, &self.setup, restarts, &mut closing)
+                        .carry(&self.peer, &self.setup, attempt, restarts)
                         .await;
                     // A handshake alone is no success: it also works if two nodes share an id and
                     // replace each other's connections, or if the peer refuses this node's
@@ -89,8 +104,12 @@ impl Dialer {
                     // Forget that the peer connected in the meantime.
                     peer_connected.set(presence.connected());
                     match end {
-                        End::Closing => return,
-                        End::Spoke | End::Stuck(_) => {
+                        _ if *closing.borrow() => return,
+                        // The prompt connection reports the same cause.
+                        End::Dead(_) if group == LaneGroup::Bulk => {
+                            info!(%peer, %group, "closed an outgoing connection: {end}");
+                        }
+                        End::Spoke | End::Stuck(_) | End::Dead(_) => {
                             warn!(%peer, %group, "closed an outgoing connection: {end}");
                         }
                         _ => info!(%peer, %group, "an outgoing connection ended: {end}"),
@@ -102,8 +121,8 @@ impl Dialer {
                 }
                 Err(error) => {
                     count(&self.setup.counters.connections_failed, 1);
-                    // Warn once, not for each retry.
-                    if self.backoff.attempts() == 0 {
+                    // Warn once, not for each retry and each group.
+                    if !self.peer.has_warned.swap(true, Relaxed) {
                         warn!(%peer, %group, address, %error, "cannot connect, retrying");
                     } else {
                         debug!(%peer, %group, address, %error, "cannot connect, retrying");
@@ -119,73 +138,11 @@ impl Dialer {
             }
         }
     }
-
-    async fn connect<F: Future<Output = Resolved>>(
-        &self,
-        look_up: fn(String) -> F,
-    ) -> Result<Connection, HandshakeError> {
-        let setup = &self.setup;
-        let peer = self.peer.id;
-        let attempt = async {
-            // The host may have moved since the last attempt.
-            let (address, attempts) = self.peer.address_for(self.backoff.attempts());
-            let mut stream = match setup.security.dial_own(address).await? {
-                Some(stream) => stream,
-                None => {
-                    let addresses = look_up(address.to_owned()).await?;
-                    let socket = open(addresses, attempts, setup.write_timeout).await?;
-                    setup.security.dial(socket, peer).await?
-                }
-            };
-            let (version, incarnation) = setup
-                .identity
-                .introduce(&mut stream, peer, self.group)
-                .await?;
-            Ok(Connection {
-                stream,
-                version,
-                incarnation,
-            })
-        };
-        timeout(setup.handshake_timeout, attempt)
-            .await
-            .unwrap_or(Err(HandshakeError::Timeout(setup.handshake_timeout)))
-    }
-}
-
-type Resolved = Result<Vec<SocketAddr>, HandshakeError>;
-
-pub(crate) async fn look_up(address: String) -> Resolved {
-    let found = lookup_host(address).await;
-    Ok(found.map_err(HandshakeError::Io)?.collect())
-}
-
-/// Connects to one of `addresses`, and sets the options of the socket.
-pub(crate) async fn open(
-    addresses: Vec<SocketAddr>,
-    attempts: u32,
-    write_timeout: Duration,
-) -> Result<TcpStream, HandshakeError> {
-    let stream = reach(addresses, attempts)
-        .await
-        .map_err(HandshakeError::Io)?;
-    socket::prepare(&stream, write_timeout).map_err(HandshakeError::Io)?;
-    Ok(stream)
-}
-
-/// Connects to one of the addresses of a host.
-///
-/// Each attempt starts with the next address. If a firewall drops the packets to the first one, the
-/// attempt times out before it gets to another.
-async fn reach(mut addresses: Vec<SocketAddr>, attempts: u32) -> io::Result<TcpStream> {
-    let first = attempts as usize % addresses.len().max(1);
-    addresses.rotate_left(first);
-    TcpStream::connect(&*addresses).await
 }
 
 #[cfg(test)]
 mod tests {
-    use std::cell::Cell;
+    use std::time::Duration;
 
     use quorate_clocks::NodeId;
     use quorate_transport::{HELLO_BYTES, Hello};
@@ -195,48 +152,31 @@ mod tests {
     use super::*;
     use crate::stream::Stream;
 
-    thread_local! {
-        /// Where the host `moving` is.
-        static MOVING: Cell<Option<SocketAddr>> = const { Cell::new(None) };
-    }
-
+    /// Only Linux has several loopback addresses by default.
+    #[cfg(target_os = "linux")]
     #[tokio::test]
     async fn a_host_is_looked_up_for_each_connection() {
+        use crate::net::tests::{at, serve};
+
+        let reserved = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = reserved.local_addr().unwrap().port();
+        let mut questions = serve("moving.test");
         let (setup, close) = Setup::of(NodeId(1));
-        let peer = Peer::new(&setup, NodeId(2), "moving:1".to_owned(), None);
+        let peer = Peer::new(&setup, NodeId(2), format!("moving.test:{port}"), None);
         let mut dialer = Dialer::new(Arc::new(setup), Arc::new(peer), LaneGroup::Prompt);
         let moves = async {
-            for _ in 0..3 {
-                let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-                MOVING.set(Some(listener.local_addr().unwrap()));
-                let dialed = timeout(Duration::from_secs(30), listener.accept()).await;
-                dialed.expect("the new address is dialed").unwrap();
+            for host in 2..5 {
+                let listener = TcpListener::bind(&*at(host, port)).await.unwrap();
+                loop {
+                    tokio::select! {
+                        dialed = listener.accept() => break drop(dialed.unwrap()),
+                        Some(question) = questions.recv() => question.send(Ok(at(host, 0))).unwrap(),
+                    }
+                }
             }
             close.send_replace(true);
         };
-        let look_up = |_| std::future::ready(Ok(MOVING.get().into_iter().collect()));
-        tokio::join!(dialer.dial(look_up), moves);
-    }
-
-    /// For example a host whose IPv6 address is not reachable.
-    #[cfg(target_os = "linux")]
-    #[tokio::test]
-    async fn an_address_that_swallows_everything_does_not_hide_the_next_one() {
-        let bind = || std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let hole = bind();
-        let open = bind();
-        let addresses = [&hole, &open].map(|listener| listener.local_addr().unwrap());
-        // The backlog has room for one connection. The packets of the next one are dropped.
-        rustix::net::listen(&hole, 0).unwrap();
-        let _queued = TcpStream::connect(addresses[0]).await.unwrap();
-        let swallowed = reach(addresses.into(), 0);
-        let reached = reach(addresses.into(), 1);
-        let reached = async { timeout(Duration::from_secs(30), reached).await.unwrap() };
-        tokio::select! {
-            biased;
-            swallowed = swallowed => panic!("{swallowed:?}"),
-            reached = reached => assert_eq!(reached.unwrap().peer_addr().unwrap(), addresses[1]),
-        }
+        tokio::join!(dialer.dial(), quorate_test_kit::soon("each address", moves));
     }
 
     const CONNECTIONS: u32 = 8;
@@ -264,7 +204,7 @@ mod tests {
             let _connection = listener.accept().await.unwrap();
             close.send_replace(true);
         };
-        tokio::join!(dialer.dial(look_up), answer);
+        tokio::join!(dialer.dial(), answer);
         dialer.backoff.attempts()
     }
 

@@ -8,6 +8,9 @@ use quorate_clocks::{Incarnation, NodeId};
 use quorate_transport::{Expected, HELLO_BYTES, Hello, HelloError, LaneGroup};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use crate::attempt::Attempt;
+use crate::connection::Connection;
+use crate::probe;
 use crate::stream::Stream;
 
 /// What this node says in its hello.
@@ -40,18 +43,22 @@ impl Identity {
         }
     }
 
-    /// For the dialing side. Checks that `peer` answers, and returns the common message version and
-    /// the peer's incarnation.
+    /// For the dialing side. Connects, and checks that `peer` answers.
     pub(crate) async fn introduce(
         &self,
-        stream: &mut Stream,
+        attempt: Attempt<'_>,
         peer: NodeId,
         group: LaneGroup,
-    ) -> Result<(u8, Incarnation), HandshakeError> {
-        write_hello(stream, &self.hello(peer, group).encode()).await?;
-        let answer = Hello::decode(&read_hello(stream).await?)?;
-        let version = answer.verify(&self.expected(Some(peer)))?;
-        Ok((version, answer.incarnation))
+    ) -> Result<Connection, HandshakeError> {
+        let (stream, answer) = attempt.greet(&self.hello(peer, group).encode()).await?;
+        let answer = Hello::decode(&answer)?;
+        Ok(Connection {
+            stream,
+            group,
+            version: answer.verify(&self.expected(Some(peer)))?,
+            incarnation: answer.incarnation,
+            is_probed: answer.group == probe::offer(group),
+        })
     }
 
     /// For the dialed side. Checks the hello of the dialing node. Call [`answer`](Self::answer)
@@ -75,7 +82,8 @@ impl Identity {
         stream: &mut Stream,
         hello: &Hello,
     ) -> Result<(), HandshakeError> {
-        write_hello(stream, &self.hello(hello.node, hello.group).encode()).await
+        let answer = self.hello(hello.node, probe::offer(hello.group));
+        write_hello(stream, &answer.encode()).await
     }
 }
 
@@ -144,6 +152,8 @@ pub(crate) enum HandshakeError {
     NoNode(NodeId),
     #[error("no handshake within {0:?}; check the network, and whether the peer is overloaded")]
     Timeout(Duration),
+    #[error("cannot resolve the name within {0:?}; check the name servers")]
+    SlowLookup(Duration),
 }
 
 fn network_advice(error: &io::Error) -> &'static str {

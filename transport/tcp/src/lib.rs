@@ -21,12 +21,26 @@
 //! and authenticates byte streams of any kind, and the transport runs its handshakes, messages and
 //! calls over them.
 //!
+//! # Dead links
+//!
+//! Both sides of each connection send a sign of life every 500 ms, also while a call or the
+//! receiver is slow. A connection ends after a silence of [`TcpOptions::write_timeout`], or after
+//! about 2 s if a new connection gets through meanwhile. A runtime that is blocked for that timeout
+//! also loses its connections. The first failure to reach a peer logs one warning with its cause.
+//!
+//! Versions up to 0.1.2 send no signs of life. On Linux, the kernel watches the sockets to them.
+//! Elsewhere, and with [`Connections`], a node dials such a peer again if it keeps sending and gets
+//! no message for the write timeout. If calls get no answer for that time, they keep waiting, and
+//! further calls use a new connection.
+//!
 //! # Addresses
 //!
 //! A protocol that knows the addresses of its members passes them to the transport. In
 //! `quorate-raft-node`, the membership contains the addresses, so set them there. With any other
 //! protocol, add, move and remove all peers through [`TcpTransport::peers`]. The transport looks up
-//! a host name for each connection, so a host can get a new IP address.
+//! a host name for each connection, so a host can get a new IP address. If the lookup fails or
+//! takes over 200 ms, it dials the last address that this process has found. The lookup goes on,
+//! and the next attempt uses its answer.
 //!
 //! If all addresses change at once, no leader can be elected that could change the membership. So
 //! restart the nodes with the new addresses in [`TcpOptions::peers`]: the transport tries both.
@@ -53,7 +67,7 @@
 //! `TcpOptions::max_handshakes`.
 //!
 //! A node whose version has no calls refuses the connection. `src/calls/hello.rs` and
-//! `src/calls/message.rs` describe the wire format.
+//! `src/calls/message.rs` describe the wire format, whose version 2 adds the signs of life.
 //!
 //! # Metrics
 //!
@@ -70,6 +84,7 @@
 
 mod accept;
 mod acks;
+mod attempt;
 mod caller;
 mod calls;
 mod connection;
@@ -77,6 +92,7 @@ mod counters;
 mod dial;
 mod handshake;
 mod inbox;
+mod liveness;
 #[cfg(feature = "tls-no-provider")]
 #[doc(hidden)]
 pub mod loader;
@@ -84,17 +100,23 @@ pub mod loader;
 mod metrics;
 #[cfg(feature = "tls-no-provider")]
 mod names;
+#[doc(hidden)]
+pub mod net;
 mod options;
 mod outbox;
 mod own;
+mod panics;
 mod peer;
 mod peers;
 mod peers_file;
 mod presence;
+mod probe;
+mod receive;
 mod registry;
 #[doc(hidden)]
 pub mod secrets;
 mod security;
+mod seldom;
 mod setup;
 mod socket;
 mod stats;

@@ -80,18 +80,16 @@ pub struct TcpOptions {
     /// Each connection also buffers the message that is arriving. So a node needs at most
     /// `2 * (receive_bytes + 2 * max_frame_bytes)` per peer, and some memory for each read.
     pub receive_bytes: usize,
-    /// The time limit to establish a connection, with its handshake: 3 s by default.
+    /// The time limit to establish a connection, with its handshake: 3 s by default. An attempt
+    /// also waits this long for the first lookup of a host name.
     pub handshake_timeout: Duration,
     /// How many incoming connections may be in their handshake at once: 64 by default. At least 1.
     /// Others are refused.
     pub max_handshakes: usize,
     /// A connection ends after this time without a sign of life from the peer: 5 s by default.
     ///
-    /// The time starts when the peer stops accepting or acknowledging data. An idle connection is
-    /// checked with TCP keepalive, which counts in whole seconds and needs at least 2.
-    ///
-    /// Only Linux has a limit for missing acknowledgements. On other systems, it can take minutes
-    /// to notice a broken link, so your protocol needs its own timeouts.
+    /// A silence must last at least 2 s. On Linux, a socket also ends if the peer accepts or
+    /// acknowledges no data for this time. See [dead links](crate#dead-links).
     pub write_timeout: Duration,
     /// The longest delay before the first retry of a failed connection: 20 ms by default. Doubles
     /// with each retry.

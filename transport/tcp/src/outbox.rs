@@ -175,6 +175,14 @@ impl Outbox {
         queues.socket = socket;
     }
 
+    /// Lets the task write a frame of its own: no early write begins before the next `poll_take`.
+    /// Returns `false` if the rest of one must be written first.
+    pub(crate) fn hold_early_writes(&self) -> bool {
+        let mut queues = self.lock();
+        queues.is_steady_next = false;
+        queues.begun.frames == 0
+    }
+
     pub(crate) fn is_open(&self) -> bool {
         self.lock().version.is_some()
     }

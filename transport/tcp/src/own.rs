@@ -5,12 +5,20 @@ use std::io;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use quorate_clocks::internal::lock;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
 
-use crate::Origin;
+use crate::calls::Limits;
+use crate::{Origin, net, socket};
+
+/// Maximum number of calls of the connector for one connection.
+const MAX_PENDING: u32 = 4;
 
 /// The accepted streams that may wait for the transport.
 const BACKLOG: usize = 1_024;
@@ -19,24 +27,20 @@ const BACKLOG: usize = 1_024;
 /// node shares your port, your TLS and your service discovery. Clones share their state, so each
 /// node needs a value of its own.
 ///
-/// Your program encrypts the streams, checks who answers, and says who has connected. It should
-/// also enable `TCP_NODELAY`, and a keepalive: otherwise a peer that vanishes is noticed only when
-/// it returns, or when the stream accepts no more data.
+/// Your program encrypts the streams, checks who answers, and says who has connected. The
+/// transport itself notices a [dead link](crate#dead-links). For TCP, begin with
+/// [`open_socket`](Self::open_socket) and [`prepare_socket`](Self::prepare_socket).
 ///
 /// ```
 /// use quorate_tcp::{Connections, Origin};
-/// use tokio::net::{TcpListener, TcpStream};
+/// use tokio::net::TcpListener;
 ///
 /// fn on_a_private_network(listener: TcpListener) -> Connections {
-///     let connections = Connections::new(async |address| {
-///         let socket = TcpStream::connect(address).await?;
-///         socket.set_nodelay(true)?;
-///         Ok(socket)
-///     });
+///     let connections = Connections::new(Connections::open_socket);
 ///     let incoming = connections.clone();
 ///     tokio::spawn(async move {
 ///         while let Ok((socket, _)) = listener.accept().await {
-///             let _ = socket.set_nodelay(true);
+///             let _ = Connections::prepare_socket(&socket);
 ///             incoming.accept_as(socket, Origin::Node);
 ///         }
 ///     });
@@ -69,8 +73,10 @@ impl Connections {
     /// `connect` opens a stream to the node at an address. The address has the form `host:port`,
     /// but only your function gives it a meaning.
     ///
-    /// The future runs on the runtime of the transport, so it must not block. It has 3 s by
-    /// default, and is retried after an error.
+    /// The future runs on the runtime of the transport, so it must not block. An error or a panic
+    /// fails only that attempt. A future that is still pending after the handshake timeout, 3 s by
+    /// default, is followed by another call. After a failure, up to four such futures run side by
+    /// side, so a slow one has 12 s.
     pub fn new<S, F>(connect: impl Fn(String) -> F + Send + Sync + 'static) -> Self
     where
         S: AsyncRead + AsyncWrite + Send + 'static,
@@ -84,6 +90,29 @@ impl Connections {
             connect: Arc::new(connect),
             transports: Arc::default(),
         }
+    }
+
+    /// Connects to `host:port` as the transport does without `Connections`, and
+    /// [prepares](Self::prepare_socket) the socket. While the name servers are slow or down, it
+    /// uses the host's last known address.
+    ///
+    /// # Errors
+    ///
+    /// The name has never been resolved, or none of its addresses accepts the connection.
+    pub async fn open_socket(address: impl AsRef<str>) -> io::Result<TcpStream> {
+        let socket = net::connect(net::resolve(address.as_ref()).await?).await?;
+        Self::prepare_socket(&socket)?;
+        Ok(socket)
+    }
+
+    /// Sets `TCP_NODELAY`, without which small messages wait. Also sets a keepalive and, on Linux,
+    /// `TCP_USER_TIMEOUT`, both for 5 s. They detect a dead link to a version up to 0.1.2.
+    ///
+    /// # Errors
+    ///
+    /// The system refuses an option.
+    pub fn prepare_socket(socket: &TcpStream) -> io::Result<()> {
+        socket::prepare(socket, Limits::DEFAULT.write_timeout)
     }
 
     /// Hands over an incoming stream with the least permissions, those of [`Origin::Client`].
@@ -107,11 +136,35 @@ impl Connections {
         }
     }
 
-    pub(crate) async fn connect(&self, address: &str) -> io::Result<OwnStream> {
-        Ok(OwnStream {
-            bytes: (self.connect)(address.to_owned()).await?,
-            origin: Origin::Node,
-        })
+    /// Calls the connector, and again after each `limit`, once for each `earlier` attempt.
+    ///
+    /// A pending call may wait for a slow name server, and then needs more time. Or its packets
+    /// were lost, and then a new call is faster. So both run, and the first result counts.
+    pub(crate) async fn connect(
+        &self,
+        address: &str,
+        earlier: u32,
+        limit: Duration,
+    ) -> io::Result<OwnStream> {
+        let calls = earlier.saturating_add(1).min(MAX_PENDING);
+        let mut pending = JoinSet::new();
+        for _ in 0..calls {
+            let connect = Arc::clone(&self.connect);
+            let address = address.to_owned();
+            pending.spawn(async move { connect(address).await });
+            if let Ok(Some(ended)) = timeout(limit, pending.join_next()).await {
+                let panicked = |error| io::Error::other(format!("the connector's {error}"));
+                return Ok(OwnStream {
+                    bytes: ended.map_err(panicked)??,
+                    origin: Origin::Node,
+                });
+            }
+        }
+        let text = format!(
+            "the connector gave no stream within {:?}",
+            limit.saturating_mul(calls)
+        );
+        Err(io::Error::new(io::ErrorKind::TimedOut, text))
     }
 
     pub(crate) fn listen(&self) -> mpsc::Receiver<OwnStream> {
@@ -123,7 +176,7 @@ impl Connections {
     }
 }
 
-// A panic of `connect` ends only its own connection.
+// A panic of `connect` fails only its own attempt.
 impl UnwindSafe for Connections {}
 impl RefUnwindSafe for Connections {}
 

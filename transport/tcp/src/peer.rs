@@ -2,14 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use quorate_clocks::NodeId;
 use quorate_transport::LaneGroup;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use crate::caller::Caller;
+use crate::liveness::{Activity, Dead, Silence};
 use crate::outbox::Outbox;
 use crate::setup::Setup;
+
+/// An answer is expected once this many periods had messages to a silent peer.
+const UNANSWERED_PERIODS: u32 = 3;
 
 /// A snapshot of the peers, for lookups without a lock.
 pub(crate) type Known = Arc<BTreeMap<NodeId, Arc<Peer>>>;
@@ -25,6 +31,12 @@ pub(crate) struct Peer {
     /// connected.
     pub(crate) other_address: Option<String>,
     is_dismissed: watch::Sender<bool>,
+    /// Whether a failure to connect was logged since the last success.
+    pub(crate) has_warned: AtomicBool,
+    /// Any messages to this peer.
+    pub(crate) sent: Activity,
+    /// Ends the bulk connection together with the prompt one: see [`unanswered`](Self::unanswered).
+    is_unanswered: Notify,
     prompt: Outbox,
     bulk: Outbox,
     pub(crate) caller: Arc<Caller>,
@@ -50,6 +62,9 @@ impl Peer {
             address,
             other_address,
             is_dismissed: watch::Sender::new(false),
+            has_warned: AtomicBool::new(false),
+            sent: Activity::default(),
+            is_unanswered: Notify::new(),
             prompt: outbox(),
             bulk: outbox(),
             caller: Arc::new(caller),
@@ -69,6 +84,30 @@ impl Peer {
         match group {
             LaneGroup::Prompt => &self.prompt,
             LaneGroup::Bulk => &self.bulk,
+        }
+    }
+
+    /// For a peer without probes. Returns when it has sent nothing for `limit`, although this node
+    /// keeps sending. The last message before an idle time needs no answer.
+    pub(crate) async fn unanswered(&self, group: LaneGroup, limit: Duration) -> Dead {
+        if group == LaneGroup::Bulk {
+            self.is_unanswered.notified().await;
+            return Dead::Silent(limit);
+        }
+        let mut silence = Silence::new(&self.caller.heard);
+        let mut unanswered = 0;
+        loop {
+            silence.tick().await;
+            if silence.is_broken() {
+                unanswered = 0;
+            }
+            unanswered += u32::from(self.sent.take());
+            if unanswered < UNANSWERED_PERIODS {
+                silence.restart();
+            } else if let Err(dead) = silence.check(limit) {
+                self.is_unanswered.notify_waiters();
+                return dead;
+            }
         }
     }
 

@@ -21,15 +21,6 @@ pub(crate) struct Security {
 
 #[cfg_attr(not(feature = "tls-no-provider"), allow(clippy::unused_async))] // why: only TLS needs to wait
 impl Security {
-    /// For the dialing side. `None` if the transport opens its own sockets.
-    pub(crate) async fn dial_own(&self, address: &str) -> Result<Option<Stream>, HandshakeError> {
-        let Some(own) = &self.own else {
-            return Ok(None);
-        };
-        let stream = own.connect(address).await.map_err(HandshakeError::Io)?;
-        Ok(Some(Stream::Own(stream)))
-    }
-
     /// For the dialing side. Checks that `peer` answers.
     pub(crate) async fn dial(
         &self,

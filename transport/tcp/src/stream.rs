@@ -51,28 +51,33 @@ impl Stream {
         }
     }
 
-    /// Writes a part of `batch`, and returns its length. Does not copy payloads.
-    pub(crate) fn poll_write_some(
-        &mut self,
-        cx: &mut Context<'_>,
-        batch: &mut impl Buf,
-    ) -> Poll<io::Result<usize>> {
-        let first = batch.chunk();
-        let written = if first.len() == batch.remaining() {
-            // A plain write is faster than a vectored write with one slice.
-            ready!(Pin::new(self).poll_write(cx, first))?
-        } else {
-            let mut slices = [IoSlice::new(&[]); SLICES];
-            let filled = batch.chunks_vectored(&mut slices);
-            let slices = slices.get(..filled).unwrap_or_default();
-            ready!(Pin::new(self).poll_write_vectored(cx, slices))?
-        };
-        if written == 0 {
-            return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
-        }
-        batch.advance(written);
-        Poll::Ready(Ok(written))
+    /// Whether the kernel ends the connection if the peer acknowledges nothing.
+    pub(crate) const fn is_watched_by_kernel(&self) -> bool {
+        cfg!(any(target_os = "linux", target_os = "android")) && !matches!(self, Self::Own(_))
     }
+}
+
+/// Writes a part of `batch`, and returns its length. Does not copy payloads.
+pub(crate) fn poll_write_some(
+    stream: &mut (impl AsyncWrite + Unpin),
+    cx: &mut Context<'_>,
+    batch: &mut impl Buf,
+) -> Poll<io::Result<usize>> {
+    let first = batch.chunk();
+    let written = if first.len() == batch.remaining() {
+        // A plain write is faster than a vectored write with one slice.
+        ready!(Pin::new(stream).poll_write(cx, first))?
+    } else {
+        let mut slices = [IoSlice::new(&[]); SLICES];
+        let filled = batch.chunks_vectored(&mut slices);
+        let slices = slices.get(..filled).unwrap_or_default();
+        ready!(Pin::new(stream).poll_write_vectored(cx, slices))?
+    };
+    if written == 0 {
+        return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+    }
+    batch.advance(written);
+    Poll::Ready(Ok(written))
 }
 
 fn duplicate(socket: &TcpStream) -> io::Result<std::net::TcpStream> {

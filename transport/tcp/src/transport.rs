@@ -173,7 +173,10 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
         tasks.spawn(acceptor.run());
         #[cfg(feature = "tls-no-provider")]
         if let Some(tls) = setup.security.tls.clone() {
-            tasks.spawn(tls.follow(Arc::clone(&setup)));
+            let follow = tls.follow(Arc::clone(&setup));
+            tasks.spawn(async {
+                crate::panics::survive("the reloading of certificates", follow).await;
+            });
         }
 
         let limits = Limits {
@@ -240,7 +243,8 @@ impl<M> TcpTransport<M> {
 
     /// Stops listening, writes the queued messages, and closes all connections.
     ///
-    /// Takes at most [`TcpOptions::close_timeout`]. Messages that are not written by then are lost.
+    /// Takes at most [`TcpOptions::close_timeout`]. Messages that have not arrived by then may be
+    /// lost.
     pub async fn close(mut self) {
         poll_fn(|cx| self.poll_end(cx)).await;
     }

@@ -4,12 +4,11 @@
 use std::sync::Arc;
 
 use quorate_clocks::Incarnation;
-use quorate_transport::{HELLO_BYTES, Hello, LaneGroup};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use quorate_transport::{Hello, LaneGroup};
 use tokio::time::timeout;
 
 use crate::TcpOptions;
+use crate::attempt::Attempt;
 use crate::security::Security;
 
 impl TcpOptions {
@@ -36,16 +35,18 @@ impl TcpOptions {
             own: None,
         };
         // A node refuses a hello with its own id, but answers it first.
-        let ask = async {
-            let stream = TcpStream::connect(address).await.ok()?;
-            let mut stream = security.dial(stream, self.id).await.ok()?;
-            stream.write_all(&hello.encode()).await.ok()?;
-            stream.flush().await.ok()?;
-            let mut answer = [0; HELLO_BYTES];
-            stream.read_exact(&mut answer).await.ok()?;
-            Hello::decode(&answer).ok()
+        let attempt = Attempt {
+            security: &security,
+            cluster: self.cluster,
+            address,
+            peer: Some(self.id),
+            earlier: 0,
+            handshake_timeout: self.handshake_timeout,
+            write_timeout: self.write_timeout,
         };
-        let answer = timeout(self.handshake_timeout, ask).await.ok()??;
+        let greeted = timeout(self.handshake_timeout, attempt.greet(&hello.encode())).await;
+        let (_, answer) = greeted.ok()?.ok()?;
+        let answer = Hello::decode(&answer).ok()?;
         (answer.node == self.id && answer.cluster == self.cluster).then_some(answer.incarnation)
     }
 }

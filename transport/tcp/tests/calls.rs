@@ -20,6 +20,10 @@ const LARGEST: usize = 16 << 20;
 /// The hello of a client of cluster 77, and the node's answer.
 const CLIENT_HELLO: &[u8; HELLO_BYTES] = b"quorate\n\x01\x01\x01\x02\x4d\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\xd2\xd4\x58\xfc";
 const NODE_HELLO: &[u8; HELLO_BYTES] = b"quorate\n\x01\x01\x01\x02\x4d\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\xf5\xb1\x7d\x7d";
+/// The same two with version 2, and its probe.
+const CLIENT_HELLO_2: &[u8; HELLO_BYTES] = b"quorate\n\x01\x01\x02\x02\x4d\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\xa1\x5f\x63\xc4";
+const NODE_HELLO_2: &[u8; HELLO_BYTES] = b"quorate\n\x01\x01\x02\x02\x4d\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x86\x3a\x46\x45";
+const PROBE: &[u8; 17] = b"\0\0\0\0\0\0\0\0\0\0\0\0\x04\x9b\x82\x19\x08";
 /// The first call of a connection.
 const REQUEST: &[u8; 21] = b"\x04\0\0\0\x01\0\0\0\0\0\0\0\0\x16\xed\xe0\x63ping";
 const ANSWER: &[u8; 21] = b"\x04\0\0\0\x01\0\0\0\0\0\0\0\x01\xa6\xc4\x80\x5eping";
@@ -246,7 +250,7 @@ async fn both_sides_speak_version_1() {
     let address = listener.local_addr().unwrap().to_string();
     let node = async {
         let (mut stream, _) = listener.accept().await.unwrap();
-        expect(&mut stream, CLIENT_HELLO).await;
+        expect(&mut stream, CLIENT_HELLO_2).await;
         stream.write_all(NODE_HELLO).await.unwrap();
         expect(&mut stream, REQUEST).await;
         stream.write_all(ANSWER).await.unwrap();
@@ -254,6 +258,18 @@ async fn both_sides_speak_version_1() {
     let client = TcpCalls::new(CLUSTER);
     let (answer, ()) = tokio::join!(client.call(&address, "ping".into()), node);
     assert_eq!(answer.unwrap(), "ping");
+}
+
+#[tokio::test]
+async fn version_2_has_probes() {
+    let node = echoing().await;
+    let mut stream = TcpStream::connect(node.local_addr()).await.unwrap();
+    stream
+        .write_all(&[&CLIENT_HELLO_2[..], PROBE].concat())
+        .await
+        .unwrap();
+    expect(&mut stream, NODE_HELLO_2).await;
+    expect(&mut stream, PROBE).await;
 }
 
 #[tokio::test]

@@ -7,6 +7,7 @@
 
 mod calls;
 mod common;
+mod dead_links;
 mod exchange;
 mod machines;
 mod members;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use quorate_clocks::{Incarnation, NodeId};
-use quorate_test_kit::until;
+use quorate_test_kit::{soon, until};
 use quorate_transport::{Frame, Hello, Lane, LaneGroup, Refused, Transport};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -443,4 +443,16 @@ async fn a_peer_that_sends_on_an_outgoing_connection_is_dialed_again() {
         closed(&mut stream).await;
     }
     assert!(one.stats().counts().connections_opened >= 3);
+}
+
+#[tokio::test]
+async fn the_bytes_of_an_offer_a_probe_and_an_echo_never_change() {
+    let one = Ports::new(2).node(1).await;
+    let (mut stream, answer) = knock(one.local_addr(), &hello(2, 1, 0)).await;
+    assert_eq!(answer.unwrap().group, LaneGroup::Bulk);
+    stream
+        .write_all(b"\0\0\0\0\xeb\xbd\x14\x57\0\0\x02\0")
+        .await
+        .unwrap();
+    assert_eq!(soon("an echo", stream.read_u8()).await.unwrap(), 0);
 }

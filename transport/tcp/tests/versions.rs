@@ -75,6 +75,8 @@ const NEEDS_TAG: u32 = 99;
 const HELLO_OF_OLD: &str = "71756f726174650a010101004d00000000000000000000000000000002000000000000000100000000000000000000000000000068cb7001";
 /// From node 1 to node 2, with versions 1 to 2.
 const HELLO_OF_NEW: &str = "71756f726174650a010102004d000000000000000000000000000000010000000000000002000000000000000000000000000000c15d9d48";
+/// The same as an answer. It offers probes in the byte of the group, which no older dialer reads.
+const ANSWER_OF_NEW: &str = "71756f726174650a010102014d00000000000000000000000000000001000000000000000200000000000000000000000000000060cd8aa0";
 /// Number 7 in version 1, in the log lane.
 const MEMO_IN_1: &str = "0800000052fa0ae1010001000700000000000000";
 /// Number 7 with tag 5 in version 2.
@@ -109,7 +111,7 @@ async fn a_new_node_talks_to_one_of_the_first_release() {
         .await
         .unwrap();
     dialed.write_all(&bytes_of(HELLO_OF_OLD)).await.unwrap();
-    hears(&mut dialed, HELLO_OF_NEW).await;
+    hears(&mut dialed, ANSWER_OF_NEW).await;
     dialed.write_all(&bytes_of(MEMO_IN_1)).await.unwrap();
     let received = receive(&mut new).await;
     let without_tag = Memo { number: 7, tag: 0 };

@@ -15,14 +15,15 @@ use super::Origin;
 
 const MAGIC_AND_LAYOUT: &[u8; 9] = b"quorate\n\x01";
 const GROUP: u8 = 2;
-/// The version of the messages after the hello.
-const VERSION: u8 = 1;
+/// The versions of the messages after the hello. Version 2 adds probes.
+const OLDEST: u8 = 1;
+const VERSION: u8 = 2;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct CallHello {
     min_version: u8,
     max_version: u8,
-    cluster: u128,
+    pub(super) cluster: u128,
     /// What the sender claims to be. With TLS, only its certificate counts.
     pub(super) claim: Origin,
     /// Only the node's hello has another verdict than `Accepted`.
@@ -40,9 +41,9 @@ pub(super) enum Verdict {
 }
 
 impl CallHello {
-    pub(super) const fn new(cluster: u128, claim: Origin) -> Self {
+    pub(crate) const fn new(cluster: u128, claim: Origin) -> Self {
         Self {
-            min_version: VERSION,
+            min_version: OLDEST,
             max_version: VERSION,
             cluster,
             claim,
@@ -57,7 +58,7 @@ impl CallHello {
         hello
     }
 
-    pub(super) fn encode(&self) -> [u8; HELLO_BYTES] {
+    pub(crate) fn encode(&self) -> [u8; HELLO_BYTES] {
         let mut hello = [0; HELLO_BYTES];
         let (covered, mut checksum) = hello.split_at_mut(HELLO_BYTES - 4);
         let mut fields = &mut *covered;
@@ -68,6 +69,17 @@ impl CallHello {
         fields.put_u8(self.verdict as u8);
         checksum.put_u32_le(crc32fast::hash(covered));
         hello
+    }
+
+    /// Whether the sender knows probes.
+    pub(super) const fn has_probes(&self) -> bool {
+        self.max_version >= 2
+    }
+
+    /// Offers no newer version than `other` has.
+    pub(super) fn limited_to(mut self, other: &Self) -> Self {
+        self.max_version = self.max_version.min(other.max_version);
+        self
     }
 
     /// Returns `None` for all bytes but an intact hello for calls.
@@ -106,8 +118,8 @@ impl CallHello {
             });
         }
         let theirs = self.min_version..=self.max_version;
-        if !theirs.contains(&VERSION) {
-            let ours = VERSION..=VERSION;
+        let ours = OLDEST..=VERSION;
+        if !ours.clone().any(|version| theirs.contains(&version)) {
             return Err(HelloError::NoCommonVersion { ours, theirs });
         }
         Ok(())

@@ -1,6 +1,7 @@
 //! The node's side: the transport admits a connection, and the runtime of `serve` runs it.
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -13,9 +14,11 @@ use tracing::debug;
 use super::Origin;
 use super::hello::{CallHello, Verdict};
 use super::limits::{ANSWER_BYTES, Budget, CALL_BYTES, Charge, Limits};
-use super::message::{self, End, Kind, Reader, Writer};
+use super::message::{self, End, Header, Kind, Reader, Writer};
 use crate::counters::count;
 use crate::handshake::{HandshakeError, write_hello};
+use crate::liveness::{Activity, Silence};
+use crate::panics::survive;
 use crate::setup::{Setup, closed};
 use crate::stream::Stream;
 
@@ -42,6 +45,8 @@ struct Quota {
 /// An admitted connection, which waits for the node's hello.
 struct Admitted {
     stream: Stream,
+    /// The hello to answer with.
+    hello: CallHello,
     origin: Origin,
     /// From the quota of its kind of callers.
     bytes: Arc<Semaphore>,
@@ -74,6 +79,7 @@ impl CallListener {
                 count(&setup.counters.connections_accepted, 1);
                 let _ = server.admitted.send(Admitted {
                     stream,
+                    hello: answer(Verdict::Accepted).limited_to(&hello),
                     origin: proved.unwrap_or(Origin::Node),
                     bytes,
                     permit,
@@ -130,7 +136,6 @@ where
     let call_listener = &setup.call_listener.0;
     *lock(call_listener) = Some(Arc::new(server));
 
-    let hello = CallHello::answer(setup.identity.cluster, Verdict::Accepted);
     let mut closing = setup.closing.clone();
     let answer = Arc::new(answer);
     async move {
@@ -145,10 +150,10 @@ where
             };
             let Some(connection) = connection else { return };
             let answer = Arc::clone(&answer);
-            connections.spawn(async move {
-                let Err(end) = connection.run(hello, limits, answer).await;
+            connections.spawn(survive("an incoming connection for calls", async move {
+                let Err(end) = connection.run(limits, answer).await;
                 debug!("an incoming connection for calls ended: {end}");
-            });
+            }));
         }
     }
 }
@@ -156,12 +161,12 @@ where
 impl Admitted {
     async fn run<F: Future<Output = Bytes> + Send + 'static>(
         self,
-        hello: CallHello,
         limits: Limits,
         answer: Arc<impl Fn(Origin, Bytes) -> F + Send + Sync + 'static>,
     ) -> Result<Infallible, End> {
         let Self {
             mut stream,
+            hello,
             origin,
             bytes,
             permit: _permit,
@@ -171,7 +176,8 @@ impl Admitted {
         let said = write_hello(&mut stream, &hello.encode()).await;
         said.or(Err(End::Closed))?;
 
-        let (reader, writer) = message::split(stream, limits.write_timeout);
+        let heard = Activity::default();
+        let (reader, writer) = message::split(stream, limits.write_timeout, &heard);
         let (replies, ready) = mpsc::channel(limits.connection_bytes / CALL_BYTES + REFUSALS);
         let budget = Budget::new(limits.connection_bytes, &bytes);
         let handle = |request, reply: Reply| {
@@ -180,7 +186,7 @@ impl Admitted {
         };
         tokio::select! {
             biased;
-            end = write_replies(writer, ready) => end,
+            end = write_replies(writer, ready, &heard, hello.has_probes(), limits) => end,
             end = read_requests(reader, limits, budget, replies, handle) => end,
         }
     }
@@ -188,7 +194,7 @@ impl Admitted {
 
 /// Starts a task for each request that has room, and refuses the others.
 async fn read_requests<F: Future<Output = ()> + Send + 'static>(
-    mut reader: Reader,
+    mut reader: Reader<'_>,
     limits: Limits,
     budget: Budget,
     replies: mpsc::Sender<Ready>,
@@ -197,18 +203,9 @@ async fn read_requests<F: Future<Output = ()> + Send + 'static>(
     // Dropping this aborts the open calls.
     let mut calls = JoinSet::new();
     loop {
-        // A period only counts as idle if no call was open at its start.
-        loop {
-            let was_idle = !budget.has_open_calls();
-            match timeout(limits.idle, reader.arrival()).await {
-                Ok(arrived) => break arrived?,
-                Err(_) if was_idle => return Err(End::Idle),
-                Err(_) => {}
-            }
-        }
+        let header = next_header(&mut reader, &budget, limits).await?;
         let place = replies.clone().reserve_owned().await;
         let place = place.or(Err(End::Closed))?;
-        let header = reader.header().await?;
         if header.kind != Kind::Request {
             return Err(End::Unexpected(header.kind as u8));
         }
@@ -226,6 +223,33 @@ async fn read_requests<F: Future<Output = ()> + Send + 'static>(
                 body: Bytes::new(),
                 charge: None,
             });
+        }
+    }
+}
+
+/// Skips probes, which do not keep an idle connection open.
+async fn next_header(
+    reader: &mut Reader<'_>,
+    budget: &Budget,
+    limits: Limits,
+) -> Result<Header, End> {
+    let mut header = pin!(async {
+        loop {
+            reader.arrival().await?;
+            let header = reader.header().await?;
+            if header.kind != Kind::Probe {
+                return Ok(header);
+            }
+            reader.skip(&header).await?;
+        }
+    });
+    loop {
+        // A period only counts as idle if no call was open at its start.
+        let was_idle = !budget.has_open_calls();
+        match timeout(limits.idle, &mut header).await {
+            Ok(header) => return header,
+            Err(_) if was_idle => return Err(End::Idle),
+            Err(_) => {}
         }
     }
 }
@@ -284,11 +308,27 @@ impl Drop for Reply {
 async fn write_replies(
     mut writer: Writer,
     mut ready: mpsc::Receiver<Ready>,
+    heard: &Activity,
+    is_probed: bool,
+    limits: Limits,
 ) -> Result<Infallible, End> {
     // A reply holds its memory until it is written.
     let mut charges = Vec::new();
+    let mut silence = Silence::new(heard);
     loop {
-        let mut next = Some(ready.recv().await.ok_or(End::Closed)?);
+        let mut next = tokio::select! {
+            biased;
+            first = ready.recv() => Some(first.ok_or(End::Closed)?),
+            () = silence.tick(), if is_probed => {
+                // Only the caller can dial again, so this side is in no hurry. The runtime of a
+                // blocking client does not run between its calls.
+                silence.check(limits.idle.max(limits.write_timeout)).map_err(End::Dead)?;
+                if !silence.is_suspect() {
+                    writer.probe().await?;
+                }
+                continue;
+            }
+        };
         // Other calls finish first, so that their replies share this write.
         yield_now().await;
         while let Some(reply) = next {

@@ -9,7 +9,10 @@
 //! its own. Unlike a `FrameDecoder`, the reader returns the header first: a node decides by it
 //! whether the body gets memory.
 
+use std::future::poll_fn;
 use std::io;
+use std::pin::pin;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
@@ -18,6 +21,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, ReadHal
 use tokio::time::timeout;
 
 use super::limits::{ANSWER_BYTES, REQUEST_BYTES};
+use crate::liveness::{Activity, Dead, Noting};
 use crate::stream::Stream;
 
 /// The header without its checksum.
@@ -37,12 +41,15 @@ pub(super) enum Kind {
     Busy = 2,
     /// The node handled the request, but has no answer to send. The body is the reason, as text.
     Lost = 3,
+    /// A probe of the caller, or an echo of the node. It has the number 0, and no body.
+    Probe = 4,
 }
 
 impl Kind {
     const fn max_bytes(self) -> usize {
         match self {
             Self::Answer => ANSWER_BYTES,
+            Self::Probe => 0,
             _ => REQUEST_BYTES,
         }
     }
@@ -69,6 +76,8 @@ pub(super) enum End {
          peer is overloaded"
     )]
     Stuck(Duration),
+    #[error("{0}")]
+    Dead(Dead),
     #[error("the peer announced a message of {0} bytes, the limit is {1}")]
     TooLarge(usize, usize),
     #[error("the peer sent an unexpected message of kind {0}")]
@@ -88,10 +97,11 @@ impl From<io::Error> for End {
     }
 }
 
-pub(super) fn split(stream: Stream, limit: Duration) -> (Reader, Writer) {
-    let (read, write) = tokio::io::split(stream);
+/// The reader notes in `heard` when bytes arrive.
+pub(super) fn split(stream: Stream, limit: Duration, heard: &Activity) -> (Reader<'_>, Writer) {
+    let (reader, write) = tokio::io::split(stream);
     let reader = Reader {
-        stream: BufReader::with_capacity(READ_BUFFER_BYTES, read),
+        stream: BufReader::with_capacity(READ_BUFFER_BYTES, Noting { reader, heard }),
         limit,
     };
     let writer = Writer {
@@ -102,12 +112,12 @@ pub(super) fn split(stream: Stream, limit: Duration) -> (Reader, Writer) {
     (reader, writer)
 }
 
-pub(super) struct Reader {
-    stream: BufReader<ReadHalf<Stream>>,
+pub(super) struct Reader<'a> {
+    stream: BufReader<Noting<'a, ReadHalf<Stream>>>,
     limit: Duration,
 }
 
-impl Reader {
+impl Reader<'_> {
     /// Waits until the next message begins. Cancel-safe.
     pub(super) async fn arrival(&mut self) -> Result<(), End> {
         match self.stream.fill_buf().await? {
@@ -132,6 +142,7 @@ impl Reader {
                 1 => Kind::Answer,
                 2 => Kind::Busy,
                 3 => Kind::Lost,
+                4 => Kind::Probe,
                 kind => return Err(End::Unexpected(kind)),
             },
             fields,
@@ -197,6 +208,11 @@ impl Writer {
         self.batch.put_shared(body);
     }
 
+    pub(super) async fn probe(&mut self) -> Result<(), End> {
+        self.put(0, Kind::Probe, &Bytes::new());
+        self.write().await
+    }
+
     /// Whether the next write has room for more messages.
     pub(super) fn has_room(&self) -> bool {
         self.batch.remaining() < STEP_BYTES
@@ -220,5 +236,10 @@ fn checksum(fields: &[u8], body: &[u8]) -> u32 {
 }
 
 async fn within<T>(limit: Duration, step: impl Future<Output = io::Result<T>>) -> Result<T, End> {
+    let mut step = pin!(step);
+    // It is usually ready at once. Then no timer is needed.
+    if let Poll::Ready(done) = poll_fn(|cx| Poll::Ready(step.as_mut().poll(cx))).await {
+        return Ok(done?);
+    }
     Ok(timeout(limit, step).await.or(Err(End::Stuck(limit)))??)
 }

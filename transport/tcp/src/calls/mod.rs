@@ -9,7 +9,9 @@ mod outgoing;
 mod tests;
 
 use std::fmt;
+use std::future::pending;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -111,14 +113,26 @@ impl TcpCalls {
     /// All calls to one address share a connection. It runs on the tokio runtime of the call that
     /// opened it.
     ///
-    /// Only the handshake has a time limit, so set your own. If you drop the future, the node may
-    /// still handle the request.
+    /// A call fails if its [link is dead](crate#dead-links), but has no time limit, so set your
+    /// own. If you drop the future, the node may still handle the request.
     ///
     /// # Errors
     ///
     /// Each [`CallError`] says whether the node may have handled the request.
     pub async fn call(&self, address: &str, request: Bytes) -> Result<Bytes, CallError> {
-        self.pool.call(address, request).await
+        self.pool.call(address, request, pending()).await
+    }
+
+    /// Like [`call`](Self::call), until `expired` returns the time that has passed. A request that
+    /// has not left by then is withdrawn, and is [`CallError::NotSent`].
+    #[doc(hidden)]
+    pub async fn call_until(
+        &self,
+        address: &str,
+        request: Bytes,
+        expired: impl Future<Output = Duration>,
+    ) -> Result<Bytes, CallError> {
+        self.pool.call(address, request, expired).await
     }
 
     /// Answers the calls that arrive on the transport's port. The transport refuses calls until you

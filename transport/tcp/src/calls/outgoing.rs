@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -11,15 +12,18 @@ use quorate_clocks::internal::lock;
 use quorate_transport::Hello;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::yield_now;
-use tokio::time::timeout;
+use tokio::time::Instant;
 
 use super::CallError;
 use super::hello::{CallHello, Verdict};
 use super::limits::{Budget, Charge, Limits, REQUEST_BYTES};
 use super::message::{self, End, Kind, Reader, Writer};
-use crate::dial;
-use crate::handshake::{HandshakeError, read_hello, write_hello};
+use crate::attempt::Attempt;
+use crate::handshake::HandshakeError;
+use crate::liveness::{self, Activity, Periods, Silence};
+use crate::panics::survive;
 use crate::security::Security;
+use crate::seldom::seldom;
 use crate::stream::Stream;
 
 /// The connections of a caller. Dropping it ends them.
@@ -42,6 +46,8 @@ struct Connection {
 /// works on it.
 struct Waiter {
     answer: oneshot::Sender<Result<Bytes, CallError>>,
+    /// The writer sets this to send the request, and the caller to withdraw it. The first one wins.
+    is_taken: Arc<AtomicBool>,
     charge: Charge,
 }
 
@@ -66,7 +72,12 @@ impl Pool {
         self.dialer.limits
     }
 
-    pub(super) async fn call(&self, address: &str, request: Bytes) -> Result<Bytes, CallError> {
+    pub(super) async fn call(
+        &self,
+        address: &str,
+        request: Bytes,
+        expired: impl Future<Output = Duration>,
+    ) -> Result<Bytes, CallError> {
         if request.len() > REQUEST_BYTES {
             return Err(CallError::Refused(format!(
                 "cannot call {address}: the request has {} bytes, the limit is {REQUEST_BYTES}",
@@ -74,12 +85,31 @@ impl Pool {
             )));
         }
         let (answer, answered) = oneshot::channel();
-        self.enqueue(address, request, answer)
+        let is_taken = Arc::<AtomicBool>::default();
+        self.enqueue(address, request, answer, Arc::clone(&is_taken))
             .map_err(|reason| CallError::NotSent(format!("cannot call {address}: {reason}")))?;
-        answered.await.unwrap_or_else(|_| {
-            Err(CallError::Unanswered(format!(
-                "no answer from {address}: the runtime of the connection has shut down"
-            )))
+        let expired = tokio::select! {
+            biased;
+            answer = answered => match answer {
+                Ok(answer) => return answer,
+                Err(_) => None,
+            },
+            limit = expired => Some(limit),
+        };
+        let ended = "the connection has panicked, or its runtime has shut down";
+        Err(if is_taken.swap(true, Relaxed) {
+            CallError::Unanswered(match expired {
+                Some(limit) => format!("{address} did not answer within {limit:.1?}"),
+                None => format!("no answer from {address}: {ended}"),
+            })
+        } else {
+            CallError::NotSent(match expired {
+                Some(limit) => format!(
+                    "{address} did not answer within {limit:.1?}, and the request was not sent; \
+                     check the network and the name servers"
+                ),
+                None => format!("cannot call {address}: {ended}"),
+            })
         })
     }
 
@@ -88,6 +118,7 @@ impl Pool {
         address: &str,
         request: Bytes,
         answer: oneshot::Sender<Result<Bytes, CallError>>,
+        is_taken: Arc<AtomicBool>,
     ) -> Result<(), &'static str> {
         let mut connections = lock(&self.connections);
         let connection = match connections.get(address) {
@@ -108,13 +139,21 @@ impl Pool {
         };
         let charge = connection.budget.charge(request.len());
         let charge = charge.ok_or("this process is busy with too many open calls; retry later")?;
-        let queued = connection.queue.send((request, Waiter { answer, charge }));
+        let queued = connection.queue.send((
+            request,
+            Waiter {
+                answer,
+                is_taken,
+                charge,
+            },
+        ));
         queued.or(Err("the connection has just ended; retry"))
     }
 
     fn open(&self, address: &str, attempts: u32) -> Connection {
         let (queue, queued) = mpsc::unbounded_channel();
-        tokio::spawn(Arc::clone(&self.dialer).run(address.to_owned(), attempts, queued));
+        let run = Arc::clone(&self.dialer).run(address.to_owned(), attempts, queued);
+        tokio::spawn(survive("an outgoing connection for calls", run));
         Connection {
             queue,
             budget: Budget::new(self.dialer.limits.connection_bytes, &self.total),
@@ -139,16 +178,33 @@ impl Dialer {
     /// Runs one connection. A call is either in `queue` or in `sent`, and that decides its error at
     /// the end.
     async fn run(self: Arc<Self>, address: String, attempts: u32, mut queue: Queue) {
-        let error = match self.connect(&address, attempts).await {
-            Ok(stream) => {
-                let (reader, writer) = message::split(stream, self.limits.write_timeout);
+        let limits = self.limits;
+        let attempt = Attempt {
+            security: &self.security,
+            cluster: self.hello.cluster,
+            address: &address,
+            peer: None,
+            earlier: attempts,
+            handshake_timeout: limits.handshake_timeout,
+            write_timeout: limits.write_timeout,
+        };
+        let error = match self.connect(attempt).await {
+            Ok((stream, is_probed)) => {
+                let heard = Activity::default();
+                let (reader, writer) = message::split(stream, limits.write_timeout, &heard);
+                let watch = if is_probed {
+                    Watch::Probes(Periods::new())
+                } else {
+                    Watch::Answers(Silence::new(&heard))
+                };
                 let sent = Sent::default();
                 // The reader comes first: no request is written to a connection whose end has
                 // arrived.
                 let Err(end) = tokio::select! {
                     biased;
                     end = read_answers(reader, &sent, &address) => end,
-                    end = write_requests(writer, &sent, &mut queue, self.limits.idle / 2) => end,
+                    dead = seldom(liveness::watch(&heard, attempt)), if is_probed => Err(End::Dead(dead)),
+                    end = write_requests(writer, &sent, &mut queue, watch, limits) => end,
                 };
                 // Before any caller wakes up, so that its retry opens a new connection.
                 queue.close();
@@ -168,48 +224,39 @@ impl Dialer {
         }
     }
 
-    async fn connect(&self, address: &str, attempts: u32) -> Result<Stream, CallError> {
-        let limit = self.limits.handshake_timeout;
-        let greeted = timeout(limit, self.greet(address, attempts)).await;
-        let text = |reason: &str| format!("cannot call {address}: {reason}");
-        match greeted.unwrap_or(Err(HandshakeError::Timeout(limit))) {
-            Ok((stream, Verdict::Accepted)) => Ok(stream),
-            Ok((_, Verdict::NotServing)) => Err(CallError::NotSent(text(
+    /// Returns the stream, and whether the node accepts probes.
+    async fn connect(&self, attempt: Attempt<'_>) -> Result<(Stream, bool), CallError> {
+        let text = |reason: &str| format!("cannot call {}: {reason}", attempt.address);
+        let (stream, answer) = match self.greet(attempt).await {
+            Ok(greeted) => greeted,
+            Err(error) if is_permanent(&error) => {
+                return Err(CallError::Refused(text(&error.to_string())));
+            }
+            Err(error) => return Err(CallError::NotSent(text(&error.to_string()))),
+        };
+        match answer.verdict {
+            Verdict::Accepted => Ok((stream, answer.has_probes())),
+            Verdict::NotServing => Err(CallError::NotSent(text(
                 "the node does not serve calls; retry if it is starting or stopping",
             ))),
-            Ok((_, Verdict::Full)) => Err(CallError::NotSent(text(
+            Verdict::Full => Err(CallError::NotSent(text(
                 "the node is busy with too many connections; retry later",
             ))),
-            Ok((_, Verdict::Forbidden)) => Err(CallError::Refused(text(
+            Verdict::Forbidden => Err(CallError::Refused(text(
                 "the node refuses this caller; check the name in the certificate, and see the \
                  node's log",
             ))),
-            Err(error) if is_permanent(&error) => Err(CallError::Refused(text(&error.to_string()))),
-            Err(error) => Err(CallError::NotSent(text(&error.to_string()))),
         }
     }
 
-    async fn greet(
-        &self,
-        address: &str,
-        attempts: u32,
-    ) -> Result<(Stream, Verdict), HandshakeError> {
-        let mut stream = match self.security.dial_own(address).await? {
-            Some(stream) => stream,
-            None => {
-                let addresses = dial::look_up(address.to_owned()).await?;
-                let socket = dial::open(addresses, attempts, self.limits.write_timeout).await?;
-                self.security.dial_any(socket).await?
-            }
-        };
-        write_hello(&mut stream, &self.hello.encode()).await?;
-        let bytes = read_hello(&mut stream).await?;
+    async fn greet(&self, attempt: Attempt<'_>) -> Result<(Stream, CallHello), HandshakeError> {
+        let (stream, bytes) = attempt.greet(&self.hello.encode()).await?;
         let Some(answer) = CallHello::decode(&bytes) else {
-            Hello::decode(&bytes)?;
-            return Ok((stream, Verdict::NotServing));
+            let cluster = Hello::decode(&bytes)?.cluster;
+            return Ok((stream, CallHello::answer(cluster, Verdict::NotServing)));
         };
         answer.verify(&self.hello)?;
-        Ok((stream, answer.verdict))
+        Ok((stream, answer))
     }
 }
 
@@ -226,21 +273,62 @@ fn is_permanent(error: &HandshakeError) -> bool {
     }
 }
 
+/// How the writer helps to notice a dead link.
+enum Watch<'a> {
+    Probes(Periods),
+    /// The node accepts no probes, so a dead link looks like a slow call.
+    Answers(Silence<'a>),
+}
+
+impl Watch<'_> {
+    async fn tick(&mut self) {
+        match self {
+            Self::Probes(periods) => periods.tick().await,
+            Self::Answers(silence) => silence.tick().await,
+        }
+    }
+}
+
 async fn write_requests(
     mut writer: Writer,
     sent: &Sent,
     queue: &mut Queue,
-    idle: Duration,
+    mut watch: Watch<'_>,
+    limits: Limits,
 ) -> Result<Infallible, End> {
+    let is_awaited = || lock(sent).values().any(|sent| !sent.answer.is_closed());
     let mut call = 0;
+    let mut last_request = Instant::now();
     loop {
-        let mut next = match timeout(idle, queue.recv()).await {
-            Ok(Some(first)) => Some(first),
-            Err(_) if lock(sent).values().any(|sent| !sent.answer.is_closed()) => continue,
-            Ok(None) | Err(_) => return Err(End::Idle),
+        let mut next = tokio::select! {
+            biased;
+            next = queue.recv() => next,
+            () = watch.tick() => {
+                if last_request.elapsed() >= limits.idle / 2 && !is_awaited() {
+                    return Err(End::Idle);
+                }
+                match &mut watch {
+                    Watch::Probes(_) => writer.probe().await?,
+                    Watch::Answers(silence) if lock(sent).is_empty() => silence.restart(),
+                    // The next call then opens another connection.
+                    Watch::Answers(silence) => {
+                        if silence.check(limits.write_timeout).is_err() {
+                            queue.close();
+                        }
+                    }
+                }
+                continue;
+            }
         };
+        if next.is_none() {
+            while is_awaited() {
+                watch.tick().await;
+            }
+            return Err(End::Idle);
+        }
+        last_request = Instant::now();
         while let Some((request, waiter)) = next {
-            if !waiter.answer.is_closed() {
+            if !waiter.answer.is_closed() && !waiter.is_taken.swap(true, Relaxed) {
                 call += 1;
                 writer.put(call, Kind::Request, &request);
                 lock(sent).insert(call, waiter);
@@ -253,7 +341,11 @@ async fn write_requests(
     }
 }
 
-async fn read_answers(mut reader: Reader, sent: &Sent, address: &str) -> Result<Infallible, End> {
+async fn read_answers(
+    mut reader: Reader<'_>,
+    sent: &Sent,
+    address: &str,
+) -> Result<Infallible, End> {
     loop {
         reader.arrival().await?;
         let header = reader.header().await?;
@@ -267,6 +359,7 @@ async fn read_answers(mut reader: Reader, sent: &Sent, address: &str) -> Result<
                 "no answer from {address}: {}",
                 String::from_utf8_lossy(&body)
             ))),
+            Kind::Probe => continue,
             Kind::Request => return Err(End::Unexpected(header.kind as u8)),
         };
         let waiter = lock(sent).remove(&header.call);

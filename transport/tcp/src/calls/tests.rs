@@ -1,8 +1,6 @@
 //! What happens at each limit. The limits are small here.
 
-use std::future::pending;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::time::Duration;
 
 use quorate_clocks::NodeId;
 use quorate_test_kit::{PATIENCE, eventually, soon, until};
@@ -17,6 +15,7 @@ use super::limits::{CALL_BYTES, REQUEST_BYTES};
 use super::message::{Kind, split};
 use super::*;
 use crate::handshake::{read_hello, write_hello};
+use crate::liveness::{Activity, PERIOD};
 use crate::stream::Stream;
 use crate::{TcpOptions, TcpTransport};
 
@@ -176,7 +175,8 @@ async fn a_caller_that_never_reads_loses_its_connection() {
     limits.connections = 1;
     limits.write_timeout = SHORT;
     let server = Server::start(limits).await;
-    let (_reader, mut writer) = split(server.connect().await, PATIENCE);
+    let heard = Activity::default();
+    let (_reader, mut writer) = split(server.connect().await, PATIENCE, &heard);
     writer.put(1, Kind::Request, &REQUEST_BYTES.to_string().into());
     writer.put(2, Kind::Request, &REQUEST_BYTES.to_string().into());
     writer.write().await.unwrap();
@@ -204,12 +204,15 @@ async fn a_node_ends_an_idle_connection_but_not_one_with_an_open_call() {
     let mut busy = Stream::Plain(TcpStream::connect(&server.address).await.unwrap());
     let hello = CallHello::new(7, Origin::Client).encode();
     write_hello(&mut busy, &hello).await.unwrap();
-    let (_reader, mut writer) = split(busy, PATIENCE);
+    let heard = Activity::default();
+    let (_reader, mut writer) = split(busy, PATIENCE, &heard);
     writer.put(1, Kind::Request, &"hold".into());
     writer.write().await.unwrap();
     for _ in 0..3 {
         let mut idle = server.connect().await;
-        soon("the end", idle.read_u8()).await.unwrap_err();
+        soon("the end", idle.read_to_end(&mut Vec::new()))
+            .await
+            .unwrap();
     }
     writer.put(2, Kind::Request, &"hold".into());
     writer.write().await.unwrap();
@@ -224,7 +227,7 @@ async fn a_caller_ends_a_connection_only_when_nobody_waits() {
     limits.idle = SHORT;
     let client = client(limits);
     let held = server.hold(&client).await;
-    sleep(2 * SHORT).await;
+    sleep(2 * PERIOD).await;
     assert!(!held.is_finished());
     held.abort();
     server.await_room().await;
