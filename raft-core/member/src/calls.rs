@@ -34,6 +34,23 @@ pub trait Calls: Send + Sync {
     /// The process at `address` handles the request at most once.
     fn call<'a>(&'a self, address: &'a str, request: Bytes) -> Boxed<'a, Result<Bytes, CallError>>;
 
+    /// Like [`call`](Self::call), for at most `limit`. An implementation that knows which requests
+    /// have left reports the others as not sent.
+    fn call_within<'a>(
+        &'a self,
+        env: &'a Arc<dyn Env>,
+        address: &'a str,
+        request: Bytes,
+        limit: Duration,
+    ) -> Boxed<'a, Result<Bytes, CallError>> {
+        Box::pin(async move {
+            let answer = env.timeout(limit, self.call(address, request)).await;
+            answer.map_err(|_| {
+                CallError::Unanswered(format!("{address} did not answer within {limit:.1?}"))
+            })?
+        })
+    }
+
     /// One address for each IP address of a name. Just the name if it has one, or none.
     fn resolve<'a>(&'a self, address: &'a str) -> Boxed<'a, Vec<String>> {
         Box::pin(async move { vec![address.to_owned()] })
@@ -58,6 +75,16 @@ impl Calls for WithoutDns {
     fn call<'a>(&'a self, address: &'a str, request: Bytes) -> Boxed<'a, Result<Bytes, CallError>> {
         Calls::call(&self.0, address, request)
     }
+
+    fn call_within<'a>(
+        &'a self,
+        env: &'a Arc<dyn Env>,
+        address: &'a str,
+        request: Bytes,
+        limit: Duration,
+    ) -> Boxed<'a, Result<Bytes, CallError>> {
+        self.0.call_within(env, address, request, limit)
+    }
 }
 
 impl Calls for TcpCalls {
@@ -65,9 +92,25 @@ impl Calls for TcpCalls {
         Box::pin(Self::call(self, address, request))
     }
 
+    fn call_within<'a>(
+        &'a self,
+        env: &'a Arc<dyn Env>,
+        address: &'a str,
+        request: Bytes,
+        limit: Duration,
+    ) -> Boxed<'a, Result<Bytes, CallError>> {
+        Box::pin(self.call_until(address, request, async move {
+            env.sleep(limit).await;
+            limit
+        }))
+    }
+
     fn resolve<'a>(&'a self, address: &'a str) -> Boxed<'a, Vec<String>> {
         Box::pin(async move {
-            let found = tokio::net::lookup_host(address).await.into_iter().flatten();
+            let found = quorate_tcp::net::resolve(address)
+                .await
+                .into_iter()
+                .flatten();
             let found = BTreeSet::from_iter(found);
             if found.len() < 2 {
                 return vec![address.to_owned()];
@@ -129,10 +172,10 @@ impl Link {
         head.extend(self.group.iter().flat_map(|group| group.0.to_le_bytes()));
         let request = codec::write_own(head, request).into();
         async move {
-            let answer = self.calls.call(address, request);
-            let answer = self.env.timeout(patience, answer).await.map_err(|_| {
-                CallError::Unanswered(format!("{address} did not answer within {patience:.1?}"))
-            })??;
+            let answer = self
+                .calls
+                .call_within(&self.env, address, request, patience);
+            let answer = answer.await?;
             let text = |text| format!("{address}: {}", String::from_utf8_lossy(text));
             match &answer[..] {
                 [0, body @ ..] => codec::read(body).map_err(|error| {
