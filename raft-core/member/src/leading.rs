@@ -225,6 +225,8 @@ pub(crate) async fn while_leading(
 ) {
     let mut tokens = local.token.subscribe();
     let mut last = None;
+    let id = local.roster.id().0;
+    let group = local.link.group.map(|group| group.0);
     loop {
         let is_new = |token: &Option<u64>| token.is_some() && *token != last;
         let Ok(Some(token)) = tokens.wait_for(is_new).await.map(|token| *token) else {
@@ -233,8 +235,6 @@ pub(crate) async fn while_leading(
         last = Some(token);
         let runs = async {
             while let Err(panic) = caught(Box::pin(async { task(token).await })).await {
-                let id = local.roster.id().0;
-                let group = local.link.group.map(|group| group.0);
                 tracing::error!(
                     id,
                     group,
@@ -244,10 +244,20 @@ pub(crate) async fn while_leading(
                 local.link.env.sleep(RESTART_PAUSE).await;
             }
         };
-        tokio::select! {
-            biased;
-            () = end_of(token, tokens.clone()) => {}
-            () = runs => {}
+        let term = async {
+            tokio::select! {
+                biased;
+                () = end_of(token, tokens.clone()) => {}
+                () = runs => {}
+            }
+        };
+        if let Err(panic) = caught(Box::pin(term)).await {
+            tracing::error!(
+                id,
+                group,
+                panic,
+                "the leader's task has panicked in a destructor"
+            );
         }
     }
 }

@@ -104,6 +104,11 @@ impl Local {
         }));
     }
 
+    /// Like [`spawn`](Self::spawn), for a task whose panic must stop the member.
+    pub(crate) fn spawn_supervised(&self, task: Boxed<'static, ()>) {
+        self.spawn(on_node!(&self.node, |node| node.supervise(task)));
+    }
+
     /// Offers the addresses of the settings to the node, or to its whole host.
     pub(crate) fn suggest_addresses(&self, addresses: &BTreeMap<NodeId, String>) {
         for (&id, address) in addresses.iter().filter(|(id, _)| **id != self.roster.id()) {

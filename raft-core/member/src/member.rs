@@ -103,7 +103,7 @@ impl<A: Stored> Member<A> {
             settings,
             contacts,
         ));
-        local.spawn(work(Arc::clone(&local), dropped, limits));
+        local.spawn_supervised(work(Arc::clone(&local), dropped, limits));
         Self {
             local,
             owner: Some(Arc::new(owner)),
@@ -287,7 +287,7 @@ impl<A: Stored> Member<A> {
         };
         let local = Arc::clone(&self.local);
         self.local
-            .spawn(Box::pin(leading::while_leading(local, Box::new(task))));
+            .spawn_supervised(Box::pin(leading::while_leading(local, Box::new(task))));
     }
 
     /// Compares the whole states of all members at one entry, and returns the members that differ

@@ -69,7 +69,7 @@ impl<A: Stored> Member<A> {
         local.suggest_addresses(&local.settings.founders);
         front.hand_over(Arc::new(answerer(&member)));
         let desk = Arc::clone(&front.desk);
-        local.spawn(follow(Arc::clone(local), desk, started.gate));
+        local.spawn_supervised(follow(Arc::clone(local), desk, started.gate));
         member
     }
 }

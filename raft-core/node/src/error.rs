@@ -546,7 +546,7 @@ pub enum Fault {
         /// The cause.
         source: RestoreError,
     },
-    /// The state machine, or the log, panicked.
+    /// The state machine, the log, or a background task of a member panicked.
     #[error("the {thread} thread panicked: {message}")]
     Panicked {
         /// The purpose of the thread.

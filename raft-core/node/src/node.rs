@@ -5,6 +5,7 @@ use std::panic::resume_unwind;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use quorate_clocks::internal::catch_panic;
 use quorate_clocks::{NodeId, SystemClock};
 use quorate_raft_core::{Index, Position, Rejection, Term};
 use tokio::sync::{Semaphore, oneshot, watch};
@@ -12,10 +13,11 @@ use tokio::task::coop::consume_budget;
 
 use crate::apply::{self, ApplyJob};
 use crate::command::{Command, Reply};
+use crate::env::Task;
 use crate::inbox::Inbox;
 use crate::read::{Closure, Thread};
 use crate::staleness::Proof;
-use crate::work::{Jobs, lock};
+use crate::work::{Ended, Jobs, Reported as _, lock};
 use crate::{Fault, NodeStatus, ProposeFailed, ReadAt, ReadFailed, ReadLevel, Replicated, Stopped};
 
 /// A running member of a cluster. Clones are handles of the same node.
@@ -309,6 +311,22 @@ impl<S: Replicated> Node<S> {
     pub fn failed(&self) -> impl Future<Output = Option<Fault>> + Send + use<S> {
         let ended = self.ended();
         async { ended.await.err() }
+    }
+
+    /// Wraps a task that the node's owner needs, so that its panic stops the node with
+    /// [`Fault::Panicked`]. The wrapper does not keep the node running.
+    #[doc(hidden)]
+    pub fn supervise(&self, task: Task) -> Task {
+        let inbox = self.inbox();
+        Box::pin(async move {
+            if let Err(payload) = catch_panic(task).await {
+                let name = "background";
+                let panic = Some(Fault::panicked(name, &*payload));
+                inbox.report(Ended { name, panic });
+                // The `Env` logs the panic, or fails its simulation.
+                resume_unwind(payload);
+            }
+        })
     }
 
     fn ended(&self) -> impl Future<Output = Result<(), Fault>> + Send + use<S> {

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::events::Events;
 use super::record::{Birth, Record};
-use crate::any_node::AnyNode;
+use crate::any_node::{AnyNode, on_node};
 use crate::calls::Link;
 use crate::entry::SessionLimits;
 use crate::replica::State;
@@ -209,7 +209,7 @@ impl<A: Stored> Table<A> {
                 member.local().roster.want_vote();
                 let local = Arc::clone(member.local());
                 let address = self.options.address.clone();
-                member.local().spawn(Box::pin(async move {
+                member.local().spawn_supervised(Box::pin(async move {
                     let me = Some(local.roster.id());
                     let gate = Gate::new(true);
                     let version = local.announced_version();
@@ -218,8 +218,11 @@ impl<A: Stored> Table<A> {
             }
             self.events.changed(id);
         }
-        let follow = Arc::clone(self).follow(Arc::clone(&group));
-        self.link.env.spawn(Box::pin(follow));
+        let follow = Box::pin(Arc::clone(self).follow(Arc::clone(&group)));
+        self.link.env.spawn(match &group.started {
+            Ok(member) => on_node!(&member.local().node, |node| node.supervise(follow)),
+            Err(_) => follow,
+        });
         group
     }
 

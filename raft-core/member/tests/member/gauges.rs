@@ -17,13 +17,24 @@ use super::*;
 static SERIES: Mutex<BTreeMap<String, Arc<AtomicU64>>> = Mutex::new(BTreeMap::new());
 static IS_PAUSED: AtomicBool = AtomicBool::new(false);
 
+/// A series of a node, of a member and of a host. Their reports must go on after the panic.
+const PANICS_ONCE: [&str; 3] = [
+    "quorate_apply_lag_entries 1",
+    "quorate_program_version 1",
+    "quorate_groups 12",
+];
+
 /// Unlike `DebuggingRecorder`, keeps the values when they are read.
 struct Keeper;
 
 fn register(key: &Key) -> Arc<AtomicU64> {
     let labels = Vec::from_iter(key.labels().map(|label| label.value()));
     let name = format!("{} {}", key.name(), labels.join(" "));
-    Arc::clone(SERIES.lock().unwrap().entry(name).or_default())
+    let is_new = !SERIES.lock().unwrap().contains_key(&name);
+    let panics = is_new && PANICS_ONCE.contains(&name.as_str());
+    let series = Arc::clone(SERIES.lock().unwrap().entry(name).or_default());
+    assert!(!panics, "a bug in the recorder");
+    series
 }
 
 impl Recorder for Keeper {
@@ -92,6 +103,8 @@ fn metrics_show_versions_sessions_lag_failed_snapshots_and_certificates() {
     assert!(said.contains("ok. 1 passed"), "{said}{errors}");
     assert!(said.contains("correct how the program encodes"), "{said}");
     assert!(!said.contains("whether it is full"), "{said}");
+    let panics = said.matches("the metrics recorder has panicked").count();
+    assert_eq!(panics, PANICS_ONCE.len(), "{said}");
     for span in ["write{member=2}", "write{member=11 group=1}"] {
         assert!(said.contains(span), "{said}");
     }

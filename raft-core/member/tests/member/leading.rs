@@ -154,3 +154,68 @@ async fn a_task_that_panics_starts_again_in_the_same_term() {
         assert_eq!(soon("another run", tokens.recv()).await, Some(first));
     }
 }
+
+#[tokio::test]
+async fn a_task_whose_destructor_panics_starts_again_in_the_next_term() {
+    struct Guard;
+    impl Drop for Guard {
+        fn drop(&mut self) {
+            panic!("in a destructor");
+        }
+    }
+
+    let cluster = Cluster::of(2);
+    let (sender, mut leaders) = mpsc::unbounded_channel();
+    let members = cluster.found::<Counter>().await;
+    for member in &members {
+        let sender = sender.clone();
+        member.while_leading(move |handle, _| {
+            let _ = sender.send(handle);
+            async {
+                let _guard = Guard;
+                pending().await
+            }
+        });
+    }
+    // Three terms of two members include a second term of one.
+    for _ in 0..3 {
+        let leader = soon("a task", leaders.recv()).await.unwrap();
+        let other = NodeId(3 - leader.id().0);
+        leader.transfer(Some(other)).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_panic_in_the_background_work_stops_the_member() {
+    #[derive(Default, Deserialize)]
+    struct Unwritable;
+    impl Serialize for Unwritable {
+        fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+            // The first leader encodes its state there, to share it.
+            let is_running = thread::current()
+                .name()
+                .is_some_and(|it| it.contains("apply"));
+            assert!(!is_running, "a bug in the encoding");
+            serializer.serialize_unit_struct("Unwritable")
+        }
+    }
+    impl App for Unwritable {
+        type Command = ();
+        type Response = ();
+
+        fn apply(&mut self, (): ()) -> Result<(), StoreError> {
+            Ok(())
+        }
+    }
+
+    let cluster = Cluster::of(1);
+    let member = cluster.start::<Unwritable>(1).await;
+    let end = soon("the end", member.run_until(pending::<()>())).await;
+    let Err(Error::Fault(fault)) = end else {
+        panic!("{end:?}");
+    };
+    assert_eq!(
+        fault.to_string(),
+        "the background thread panicked: a bug in the encoding"
+    );
+}

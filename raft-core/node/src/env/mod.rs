@@ -38,6 +38,9 @@ pub trait Env: Debug + Send + Sync {
         false
     }
     /// Starts a task. It can be dropped at each `await`, for example with its runtime.
+    ///
+    /// A panic of the task is only logged. So a long-lived task must stop its owner when it ends,
+    /// or run in `Node::supervise`.
     fn spawn(&self, task: Task);
     /// Starts threads with this name. They end when the result is dropped.
     fn pool(&self, name: String, threads: usize) -> io::Result<Arc<dyn Schedule>>;

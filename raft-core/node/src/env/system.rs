@@ -1,11 +1,13 @@
 //! The real world: the clocks and files of the operating system, and tokio.
 
 use std::io;
+use std::panic::resume_unwind;
 use std::pin::Pin;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::task::Context;
 use std::time::Duration;
 
+use quorate_clocks::internal::{catch_panic, panic_message};
 use quorate_clocks::{Instant, SystemClock, WallTime};
 use quorate_raft_log::files::{self, FileSystem};
 use tokio::runtime::Handle as Runtime;
@@ -72,6 +74,12 @@ impl Env for System {
     }
 
     fn spawn(&self, task: Task) {
+        let task = async {
+            if let Err(panic) = catch_panic(task).await {
+                tracing::error!(panic = panic_message(&*panic), "a task has panicked");
+                resume_unwind(panic);
+            }
+        };
         match &self.runtime {
             Some(runtime) => runtime.spawn(task),
             None => tokio::spawn(task),

@@ -8,6 +8,7 @@ use metrics::{counter, gauge, labels};
 use quorate_clocks::NodeId;
 
 use crate::NodeStatus;
+use crate::metrics::facade::RecorderPanics;
 use crate::metrics::{COUNTERS, GAUGES};
 
 /// The groups in one step, so that a sweep delays no heartbeat.
@@ -20,6 +21,7 @@ pub(super) struct Sweep {
     sums: Sums,
     /// The counters of the last sweep.
     reported: [u64; COUNTERS.len()],
+    panics: RecorderPanics,
 }
 
 #[derive(Default)]
@@ -55,6 +57,13 @@ impl Sweep {
         }
         self.next_slot = 0;
         let sums = mem::take(&mut self.sums);
+        let reported = mem::replace(&mut self.reported, sums.counters);
+        self.panics.catch(|| sums.report(host, &reported));
+    }
+}
+
+impl Sums {
+    fn report(&self, host: NodeId, reported: &[u64]) {
         let labels = labels!("node" => host.0.to_string());
         let set = |name: &'static str, help: &'static str, value: u64| {
             gauge!(description: help, name, &labels).set(value as f64);
@@ -62,23 +71,22 @@ impl Sweep {
         set(
             "quorate_groups",
             "Groups that run on this host.",
-            sums.groups,
+            self.groups,
         );
         let help = "Groups on this host that know no leader.";
-        set("quorate_groups_without_leader", help, sums.without_leader);
+        set("quorate_groups_without_leader", help, self.without_leader);
         let help = "1 if a leader is known, otherwise 0.";
         set(
             "quorate_has_leader",
             help,
-            u64::from(sums.without_leader == 0),
+            u64::from(self.without_leader == 0),
         );
-        for ((name, help, _), sum) in GAUGES.into_iter().zip(sums.gauges) {
+        for ((name, help, _), sum) in GAUGES.into_iter().zip(self.gauges) {
             set(name, help, sum);
         }
-        let reported = mem::replace(&mut self.reported, sums.counters);
         for (at, (name, help, _)) in COUNTERS.into_iter().enumerate() {
             // A sum shrinks when a group stops.
-            let new = sums.counters[at].saturating_sub(reported[at]);
+            let new = self.counters[at].saturating_sub(reported[at]);
             counter!(description: help, name, &labels).increment(new);
         }
     }

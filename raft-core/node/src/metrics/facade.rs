@@ -1,6 +1,9 @@
 //! The feature `metrics`: reports each published status through the `metrics` facade.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use metrics::{Unit, counter, gauge, histogram, labels};
+use quorate_clocks::internal::panic_message;
 use tokio::sync::watch;
 
 use super::{COUNTERS, GAUGES, GAUGES_OF_ONE_GROUP, HISTOGRAMS};
@@ -12,27 +15,34 @@ use crate::NodeStatus;
 /// they go on.
 pub(crate) fn report(mut published: watch::Receiver<NodeStatus>) -> impl Future<Output = ()> {
     let mut reported = published.borrow().clone();
-    let labels = labels!("node" => reported.raft.id.0.to_string());
+    let mut panics = RecorderPanics::default();
     async move {
         while published.changed().await.is_ok() {
             let status = published.borrow_and_update().clone();
-            // These macros ask for the recorder each time, so a program may install it after it has
-            // started the node.
-            for (name, help, value) in GAUGES.into_iter().chain(GAUGES_OF_ONE_GROUP) {
-                gauge!(description: help, name, &labels).set(value(&status) as f64);
-            }
-            for (name, help, value) in COUNTERS {
-                let new = value(&status).saturating_sub(value(&reported));
-                counter!(description: help, name, &labels).increment(new);
-            }
-            for (name, help, value) in HISTOGRAMS {
-                let histogram = histogram!(description: help, unit: Unit::Seconds, name, &labels);
-                for (took, count) in value(&status).since(&value(&reported)).buckets() {
-                    histogram.record_many(took.as_secs_f64(), count as usize);
-                }
-            }
-            report_peers(&reported, &status);
+            panics.catch(|| {
+                report_node(&reported, &status);
+                report_peers(&reported, &status);
+            });
             reported = status;
+        }
+    }
+}
+
+fn report_node(before: &NodeStatus, now: &NodeStatus) {
+    let labels = labels!("node" => now.raft.id.0.to_string());
+    // These macros ask for the recorder each time, so a program may install it after it has started
+    // the node.
+    for (name, help, value) in GAUGES.into_iter().chain(GAUGES_OF_ONE_GROUP) {
+        gauge!(description: help, name, &labels).set(value(now) as f64);
+    }
+    for (name, help, value) in COUNTERS {
+        let new = value(now).saturating_sub(value(before));
+        counter!(description: help, name, &labels).increment(new);
+    }
+    for (name, help, value) in HISTOGRAMS {
+        let histogram = histogram!(description: help, unit: Unit::Seconds, name, &labels);
+        for (took, count) in value(now).since(&value(before)).buckets() {
+            histogram.record_many(took.as_secs_f64(), count as usize);
         }
     }
 }
@@ -47,5 +57,28 @@ fn report_peers(before: &NodeStatus, now: &NodeStatus) {
         let lag = led.map_or(0, |peer| last.saturating_sub(peer.matched.0));
         let labels = labels!("node" => now.raft.id.0.to_string(), "peer" => id.0.to_string());
         gauge!(description: help, "quorate_peer_lag_entries", &labels).set(lag as f64);
+    }
+}
+
+/// Limits a panic of the program's recorder to one report.
+#[derive(Default)]
+pub(crate) struct RecorderPanics {
+    has_logged: bool,
+}
+
+impl RecorderPanics {
+    /// Runs `report`, and logs the first panic after a success.
+    pub(crate) fn catch(&mut self, report: impl FnOnce()) {
+        let reported = catch_unwind(AssertUnwindSafe(report));
+        if let Err(panic) = &reported
+            && !self.has_logged
+        {
+            let panic = panic_message(&**panic);
+            tracing::error!(
+                panic,
+                "the metrics recorder has panicked, so a report is lost"
+            );
+        }
+        self.has_logged = reported.is_err();
     }
 }

@@ -153,8 +153,8 @@ impl Member {
             usage: Default::default(),
             page: Default::default(),
         });
-        app.env
-            .spawn(Box::pin(work_until_stop(app.clone(), follower)));
+        let work = Box::pin(work_until_stop(app.clone(), follower));
+        app.env.spawn(app.node.supervise(work));
         let data = options.data;
         Ok(Self {
             app,
