@@ -10,6 +10,7 @@ use bytes::Bytes;
 use quorate_cells::driver::{Decision, Known, Time, deadline_after};
 use quorate_cells::{CellError, SwapIn, Swapped};
 use quorate_clocks::Instant;
+use quorate_clocks::internal::{catch_panic, panic_message};
 use quorate_idempotency::{
     AttemptToken, Claim, Class, CompleteError, Completion, Fingerprint, Key, KeyStore, Request,
 };
@@ -212,7 +213,7 @@ pub async fn renewing<T>(run: &Run, work: impl Future<Output = T>) -> T {
     let renewals = async move {
         sleep((state.keys.policy.lease / 3).saturating_sub(state.since.elapsed())).await;
         // In a box, since few attempts come this far.
-        Box::pin(state.renew_until(end)).await;
+        Box::pin(state.renew_despite_panics(end)).await;
     };
     // A slow claim has used up a part of the time until the first renewal.
     let period = (keys.policy.lease / 6).saturating_sub(since.elapsed());
@@ -336,6 +337,19 @@ impl State {
             "the work has reached `longest_run`, so its lease ends and its key will be in doubt. \
              Raise `longest_run` if the work is healthy"
         );
+    }
+
+    /// The work goes on after a panic of the store, so its lease must go on too.
+    async fn renew_despite_panics(&self, end: time::Instant) {
+        while let Err(panic) = catch_panic(self.renew_until(end)).await {
+            tracing::error!(
+                scope = self.key.scope(),
+                key = self.key.name(),
+                panic = panic_message(&*panic),
+                "the renewal of a request's lease has panicked, and is retried"
+            );
+            sleep(self.keys.policy.lease / 6).await;
+        }
     }
 
     /// Extends the key's record, which expires after `abandoned` in spite of heartbeats.

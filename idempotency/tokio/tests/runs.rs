@@ -143,3 +143,12 @@ async fn three_replicas_run_a_job_once_in_each_slot() {
     assert!((8..=9).contains(&slots.len()), "{slots:?}");
     assert_eq!(database.effects(), slots.len());
 }
+
+#[tokio::test(start_paused = true)]
+async fn renewals_go_on_after_a_panic_of_the_store() {
+    let database = Database::default();
+    let _work = hang(&Once::new(database.clone()), "a").await;
+    database.panic_once();
+    sleep(3 * LEASE).await;
+    assert_eq!(succeed(&Once::new(database), "a").await, Outcome::Busy);
+}

@@ -26,6 +26,7 @@ pub(crate) struct Database {
     pub(crate) cells: MemoryCells,
     effects: Arc<AtomicUsize>,
     is_down: Arc<AtomicBool>,
+    panics: Arc<AtomicBool>,
 }
 
 /// Has one effect and at most one write. Dropping it rolls it back.
@@ -42,6 +43,10 @@ impl Database {
 
     pub(crate) fn set_down(&self, is_down: bool) {
         self.is_down.store(is_down, Ordering::SeqCst);
+    }
+
+    pub(crate) fn panic_once(&self) {
+        self.panics.store(true, Ordering::SeqCst);
     }
 
     pub(crate) fn effects(&self) -> usize {
@@ -68,6 +73,7 @@ impl Database {
     }
 
     fn check(&self) -> Result<(), CellError> {
+        assert!(!self.panics.swap(false, Ordering::SeqCst), "a bug");
         if self.is_down.load(Ordering::SeqCst) {
             return Err(CellError::NotDone("the connection was refused".into()));
         }

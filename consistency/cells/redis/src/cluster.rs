@@ -7,6 +7,7 @@
 use std::sync::{Arc, Mutex};
 
 use quorate_cells::CellError;
+use quorate_clocks::internal::{catch_panic, panic_message};
 use redis::RedisResult;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
@@ -21,7 +22,9 @@ pub(crate) struct Cluster<C> {
 }
 
 impl<C> Cluster<C> {
-    pub(crate) async fn connect<F>(connect: impl Fn() -> F + Send + 'static) -> RedisResult<Self>
+    pub(crate) async fn connect<F>(
+        mut connect: impl Fn() -> F + Send + 'static,
+    ) -> RedisResult<Self>
     where
         C: Send + 'static,
         F: Future<Output = RedisResult<C>> + Send + 'static,
@@ -31,9 +34,16 @@ impl<C> Cluster<C> {
         let shared = Arc::clone(&current);
         tokio::spawn(async move {
             while requests.recv().await.is_some() {
+                // A shared reference would require `Sync`.
+                let connect = &mut connect;
                 // After a failure, the next call without an answer asks again.
-                if let Ok(connection) = connect().await {
-                    *lock(&shared) = connection;
+                match catch_panic(async move { connect().await }).await {
+                    Ok(Ok(connection)) => *lock(&shared) = connection,
+                    Ok(Err(_)) => {}
+                    Err(panic) => tracing::error!(
+                        panic = panic_message(&*panic),
+                        "the function that connects to the Redis cluster has panicked"
+                    ),
                 }
                 sleep(LEAVE_INTERVAL).await;
             }
@@ -65,5 +75,28 @@ impl Drop for Unanswered<'_> {
             // A full channel already has a request.
             let _ = replace.try_send(());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::future::ready;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_panic_of_the_connector_fails_only_its_attempt() {
+        let calls = Cell::new(0);
+        let connect = move || {
+            calls.set(calls.get() + 1);
+            assert_ne!(calls.get(), 2, "a bug in the connector");
+            ready(Ok(calls.get()))
+        };
+        let cluster = Cluster::connect(connect).await.unwrap();
+        for _ in 0..2 {
+            cluster.replace.send(()).await.unwrap();
+        }
+        quorate_test_kit::until("a new connection", || *lock(&cluster.current) == 3).await;
     }
 }

@@ -186,8 +186,14 @@ impl Server {
 
     async fn revive(server: Weak<Self>, limit: Duration) {
         while let Some(server) = server.upgrade() {
-            if within(limit, server.ask()).await.is_ok() {
-                return server.down.store(false, Relaxed);
+            // In a task of its own, because the pool's callbacks can panic.
+            let asked = Arc::clone(&server);
+            match tokio::spawn(async move { within(limit, asked.ask()).await }).await {
+                Ok(Ok(_)) => return server.down.store(false, Relaxed),
+                Err(error) if error.is_panic() => {
+                    tracing::error!(server = server.address, %error, "cannot check this server");
+                }
+                _ => {}
             }
             sleep(RETRY).await;
         }

@@ -20,6 +20,7 @@ async fn a_standby_serves_the_sessions_whose_writes_it_has() {
     let standby = primary.standby().unwrap();
     round_trips(&primary, &standby).await;
     dead_and_hanging_standbys(&primary, &standby).await;
+    panic_while_a_standby_is_down(&primary, &standby).await;
     one_pool_in_both_roles(&primary).await;
     write_just_after_an_outage(&primary).await;
     forged_tokens(&primary, &standby).await;
@@ -28,6 +29,22 @@ async fn a_standby_serves_the_sessions_whose_writes_it_has() {
     // From here on, the standby replays no commit.
     guarantees(&primary, &standby).await;
     layer::carries_the_token(&primary, &standby).await;
+}
+
+async fn panic_while_a_standby_is_down(primary: &Postgres, standby: &Postgres) {
+    let calls = AtomicUsize::new(0);
+    let options = PgPoolOptions::new().after_connect(move |_, _| {
+        assert!(calls.fetch_add(1, SeqCst) > 0, "a bug in the callback");
+        Box::pin(async { Ok(()) })
+    });
+    // The role is missing at first, so only the check in the background reaches the callback.
+    let late = url(standby.port()).replace("app@", "late@");
+    let standbys = [options.connect_lazy(&late).unwrap()];
+    let replicas = PgReplicas::new(pool(&url(primary.port())), standbys).with_timeout(PATIENCE);
+    let mut ann = User::named(&replicas, "Ann").await;
+    assert_eq!(ann.read(&replicas).await, "Ann@primary");
+    sql(primary, "create role late login in role app").await;
+    ann.read_until(&replicas, "Ann@standby").await;
 }
 
 async fn one_pool_in_both_roles(primary: &Postgres) {
