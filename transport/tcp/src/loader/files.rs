@@ -34,38 +34,75 @@ pub struct Files {
     pub authorities: Option<PathBuf>,
 }
 
+/// The files of one loader.
+#[derive(Debug)]
+pub(super) enum Source {
+    Certificate(Files),
+    /// Only certificate authorities (CAs), for a client without a certificate.
+    Authorities(PathBuf),
+}
+
 /// What the [`Files`] contain.
-#[derive(PartialEq)]
+#[derive(Default, PartialEq)]
 pub struct Content {
-    /// Never empty.
+    /// The chain and the keys are empty only for `Source::Authorities`.
     pub(crate) chain: Vec<CertificateDer<'static>>,
-    key: PrivateKeyDer<'static>,
+    keys: Vec<PrivateKeyDer<'static>>,
     pub(crate) authorities: Vec<CertificateDer<'static>>,
 }
 
-impl Files {
+impl Source {
     pub(super) fn read(&self) -> Result<Content, TlsError> {
-        Ok(Content {
-            chain: read_pem(CERTIFICATE, &self.certificate)?,
-            key: read_pem(KEY, &self.key)?.swap_remove(0),
-            authorities: match &self.authorities {
-                Some(path) => read_pem(AUTHORITIES, path)?,
-                None => Vec::new(),
-            },
-        })
+        let mut content = Content::default();
+        let authorities = match self {
+            Self::Certificate(files) => {
+                content.chain = read_pem(CERTIFICATE, &files.certificate)?;
+                content.keys = read_pem(KEY, &files.key)?;
+                files.authorities.as_ref()
+            }
+            Self::Authorities(path) => Some(path),
+        };
+        if let Some(path) = authorities {
+            content.authorities = read_pem(AUTHORITIES, path)?;
+        }
+        Ok(content)
+    }
+
+    /// The file that stands for all in the log.
+    pub(super) fn path(&self) -> &Path {
+        match self {
+            Self::Certificate(files) => &files.certificate,
+            Self::Authorities(path) => path,
+        }
+    }
+
+    /// The files of [`Content::lists`] whose expiry causes a warning. A client's CAs may be a
+    /// public bundle, in which expired certificates are usual.
+    pub(super) fn expiring(&self) -> Vec<&PathBuf> {
+        let Self::Certificate(files) = self else {
+            return Vec::new();
+        };
+        Vec::from_iter([&files.certificate].into_iter().chain(&files.authorities))
     }
 
     /// Whether a path leads to a pipe or a device, where a second read could block for good.
     pub(super) fn has_stream(&self) -> bool {
-        let paths = [&self.certificate, &self.key].into_iter();
-        let mut found = paths.chain(&self.authorities).flat_map(fs::metadata);
-        found.any(|it| !it.is_file() && !it.is_dir())
+        let is_stream = |path| fs::metadata(path).is_ok_and(|it| !it.is_file() && !it.is_dir());
+        match self {
+            Self::Certificate(files) => {
+                let paths = [&files.certificate, &files.key].into_iter();
+                paths.chain(&files.authorities).any(is_stream)
+            }
+            Self::Authorities(path) => is_stream(path),
+        }
     }
+}
 
+impl Files {
     /// Checks that the key is supported, and belongs to the certificate.
     pub(super) fn certified(&self, content: &Content) -> Result<CertifiedKey, TlsError> {
         let chain = content.chain.clone();
-        let key = content.key.clone_key();
+        let key = content.keys[0].clone_key();
         CertifiedKey::from_der(chain, key, &*provider()?).map_err(|error| match error {
             InconsistentKeys(_) => TlsError::Key {
                 key: self.key.clone(),

@@ -1,15 +1,17 @@
 //! Keeps certificates current: reads their files again, and keeps the old content while the new
-//! content is unusable. Nodes, callers and the HTTPS of the service `quorate` share this.
+//! content is unusable. Nodes, callers, and both ends of the service's HTTPS share this.
 
 mod advice;
 mod files;
 
 use std::fmt;
 use std::panic::AssertUnwindSafe;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use quorate_clocks::internal::lock;
+use rustls::RootCertStore;
 use rustls::pki_types::UnixTime;
 use rustls::sign::CertifiedKey;
 use tokio::task::spawn_blocking;
@@ -19,7 +21,7 @@ pub use self::advice::advice;
 use self::advice::span;
 pub(crate) use self::files::AUTHORITIES;
 pub use self::files::{Content, Files, KEY, check_alone, provider};
-use self::files::{Validity, first_to_expire};
+use self::files::{Source, Validity, first_to_expire};
 use crate::TlsError;
 
 const CHECK_EVERY: Duration = Duration::from_secs(1);
@@ -27,12 +29,17 @@ const WARN_BEFORE_SECS: u64 = 14 * 86_400;
 
 /// Checks the content for one use, and makes its configuration. Also gets the one in use, if any.
 type Build<T> = dyn Fn(&Content, CertifiedKey, Option<T>) -> Result<T, TlsError> + Send + Sync;
+/// A [`Build`] for any [`Source`].
+type Rebuild<T> = dyn Fn(&Content, Option<T>) -> Result<T, TlsError> + Send + Sync;
+
+/// The certificate authorities (CAs) in one file, for a client without a certificate.
+pub type Authorities = Loader<Arc<RootCertStore>>;
 
 /// A configuration of TLS that follows its files.
 pub struct Loader<T> {
-    files: Files,
+    files: Source,
     /// It has no state that a panic could break. The public handles are unwind safe.
-    build: AssertUnwindSafe<Box<Build<T>>>,
+    build: AssertUnwindSafe<Box<Rebuild<T>>>,
     /// Locked during a whole reload, so that older content never replaces newer content.
     seen: Mutex<Seen>,
     /// Never locked during I/O, so that a disk that hangs delays no handshake of a node.
@@ -62,22 +69,45 @@ pub struct Health {
     pub failed_reloads: u64,
 }
 
+impl Authorities {
+    /// Has no CA until [`reload`](Self::reload) or [`refresh`](Self::refresh) finds a usable file.
+    pub fn unread(path: PathBuf) -> Arc<Self> {
+        let files = Source::Authorities(path.clone());
+        let build = move |content: &Content, _| {
+            let mut roots = RootCertStore::empty();
+            for authority in &content.authorities {
+                let added = roots.add(authority.clone());
+                added.map_err(|error| TlsError::file(AUTHORITIES, &path, error))?;
+            }
+            Ok(Arc::new(roots))
+        };
+        let empty = Arc::new(RootCertStore::empty());
+        Self::with(files, Box::new(build), Content::default(), empty)
+    }
+}
+
 impl<T: Clone + Send + 'static> Loader<T> {
     /// Reads the files for the first time.
     pub fn new(files: Files, build: Box<Build<T>>) -> Result<Arc<Self>, TlsError> {
-        let content = files.read()?;
-        let built = build(&content, files.certified(&content)?, None)?;
+        let source = Source::Certificate(files.clone());
+        let build = move |content: &Content, old| build(content, files.certified(content)?, old);
+        let content = source.read()?;
+        let built = build(&content, None)?;
+        Ok(Self::with(source, Box::new(build), content, built))
+    }
+
+    fn with(files: Source, build: Box<Rebuild<T>>, content: Content, built: T) -> Arc<Self> {
         let health = Health {
             expiries: content.expiries(),
             failed_reloads: 0,
         };
         let warnings = Vec::new();
-        Ok(Arc::new(Self {
+        Arc::new(Self {
             files,
             build: AssertUnwindSafe(build),
             seen: Mutex::new(Seen { content, warnings }),
             in_use: Mutex::new(InUse { built, health }),
-        }))
+        })
     }
 
     /// The configuration for a new connection.
@@ -99,18 +129,23 @@ impl<T: Clone + Send + 'static> Loader<T> {
     /// Checks the files until the loader is dropped, and calls `report` after each check.
     pub async fn follow(loader: Weak<Self>, mut report: impl FnMut(Health)) {
         while let Some(loader) = loader.upgrade() {
-            report(loader.refresh().await);
+            let health = loader.refresh().await;
+            crate::panics::survive("the report of the certificates", async { report(health) })
+                .await;
             sleep(CHECK_EVERY).await;
         }
     }
 
     /// Reloads the files if they have changed, and logs new warnings.
-    pub(crate) async fn refresh(self: Arc<Self>) -> Health {
+    pub async fn refresh(self: Arc<Self>) -> Health {
         let loader = Arc::clone(&self);
-        for warning in spawn_blocking(move || loader.check())
-            .await
-            .unwrap_or_default()
+        let checked = spawn_blocking(move || loader.check()).await;
+        if let Err(error) = &checked
+            && error.is_panic()
         {
+            tracing::error!(%error, "cannot check the certificates, retrying");
+        }
+        for warning in checked.unwrap_or_default() {
             tracing::warn!("{warning}");
         }
         self.health()
@@ -132,9 +167,7 @@ impl<T: Clone + Send + 'static> Loader<T> {
                 "cannot renew the certificates, so the old ones stay in use: {error}"
             ));
         }
-        let paths = [&self.files.certificate]
-            .into_iter()
-            .chain(&self.files.authorities);
+        let paths = self.files.expiring().into_iter();
         for (path, certificates) in paths.zip(seen.content.lists()) {
             if let Some(end) = first_to_expire(certificates).and_then(near_end) {
                 let path = path.display();
@@ -150,9 +183,11 @@ impl<T: Clone + Send + 'static> Loader<T> {
 
     fn adopt(&self, seen: &mut Seen, read: Result<Content, TlsError>) -> Result<(), TlsError> {
         let adopted = read.and_then(|content| {
-            let certified = self.files.certified(&content)?;
-            let built = (self.build.0)(&content, certified, Some(self.current()))?;
-            tracing::info!(file = %self.files.certificate.display(), "loaded the certificates");
+            let built = (self.build.0)(&content, Some(self.current()))?;
+            // The first read is no renewal.
+            if seen.content != Content::default() {
+                tracing::info!(file = %self.files.path().display(), "loaded the certificates");
+            }
             let mut in_use = lock(&self.in_use);
             in_use.built = built;
             in_use.health.expiries = content.expiries();
