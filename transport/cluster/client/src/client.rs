@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::header::HeaderValue;
+use quorate_tcp::TlsError;
+use quorate_tcp::loader::Authorities;
 use quorate_tcp::secrets::without_credentials;
 use tokio::sync::watch;
 
@@ -13,6 +15,7 @@ use crate::address::{is_https, normalize};
 use crate::env::{Env, Observer};
 use crate::pools::Pools;
 use crate::token::Token;
+use crate::trust::Trust;
 
 /// The node to ask. The numbers are positions in the list of [`Client::new`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -36,10 +39,15 @@ pub enum Route {
 /// [`OtherCluster`](crate::api::ProblemKind::OtherCluster), and the next one goes to the next node.
 /// A restored cluster is another cluster, and needs a new client.
 ///
-/// It sends each request once, unless it has [`with_retries`](Self::with_retries).
+/// It sends each request once, unless it has [`with_retries`](Self::with_retries). A request
+/// that times out before it has a connection is [`Failed`](crate::Outcome::Failed).
+///
+/// The first request looks up the names of all nodes. While the name servers are slow or down, the
+/// client uses the last known addresses. If a node answers nothing at all while a request times
+/// out, further requests to that node use new connections.
 #[derive(Clone, Debug)]
 pub struct Client {
-    pools: Pools,
+    pub(crate) pools: Pools,
     #[doc(hidden)]
     pub env: Arc<dyn Env>,
     #[doc(hidden)]
@@ -53,6 +61,13 @@ pub struct Client {
     /// A shorter patience while no node has ever accepted a connection.
     #[doc(hidden)]
     pub startup_patience: Option<Duration>,
+    /// Extends the patience if a lookup is slow. It must be far below the lifetime of an
+    /// idempotency key.
+    #[doc(hidden)]
+    pub lookup_grace: Duration,
+    /// How long a request for one certain node may wait for a lookup, despite its timeout.
+    #[doc(hidden)]
+    pub lookup_patience: Duration,
     /// Whether the last answer was the stored one of an earlier request.
     #[doc(hidden)]
     pub was_replayed: bool,
@@ -100,6 +115,8 @@ impl Client {
             observer: None,
             patience: None,
             startup_patience: None,
+            lookup_grace: Duration::ZERO,
+            lookup_patience: Duration::ZERO,
             learned: None,
             token_file: None,
             was_admitted: false,
@@ -150,10 +167,21 @@ impl Client {
 
     /// Also trusts the certificate authorities (CAs) in this PEM text for HTTPS. Fails if it has no
     /// certificate, or a damaged one.
-    pub fn with_authorities(mut self, pem: &[u8]) -> Result<Self, CredentialsError> {
-        self.pools.trust(pem).map_err(CredentialsError)?;
-        self.env = Arc::new(self.pools.clone());
-        Ok(self)
+    pub fn with_authorities(self, pem: &[u8]) -> Result<Self, CredentialsError> {
+        let trust = self.pools.trust.with_pem(pem).map_err(CredentialsError)?;
+        Ok(self.trusting(trust))
+    }
+
+    /// Like [`with_authorities`](Self::with_authorities), with the text of a file. The client reads
+    /// the file again for each new connection, and keeps the old CAs while the file is unusable. A
+    /// second call replaces the file.
+    pub fn with_authorities_file(self, path: impl Into<PathBuf>) -> Result<Self, CredentialsError> {
+        let file = Authorities::unread(path.into());
+        match file.reload() {
+            Ok(()) => Ok(self.with_loader(file)),
+            Err(TlsError::File { reason, .. }) => Err(CredentialsError(reason)),
+            Err(error) => Err(CredentialsError(error.to_string())),
+        }
     }
 
     /// Uses only the cluster with this [id](crate::api::Members::cluster_id), in place of the first
@@ -184,6 +212,12 @@ impl Client {
     /// The session token for the next request.
     pub fn session_token(&self) -> Option<&str> {
         self.session.as_ref()?.to_str().ok()
+    }
+
+    fn trusting(mut self, trust: Trust) -> Self {
+        self.pools = self.pools.trusting(trust);
+        self.env = Arc::new(self.pools.clone());
+        self
     }
 
     /// Returns whether the file has another token now.
@@ -218,6 +252,11 @@ impl Client {
         self
     }
 
+    pub fn with_loader(self, file: Arc<Authorities>) -> Self {
+        let trust = self.pools.trust.with_file(file);
+        self.trusting(trust)
+    }
+
     pub fn without_token(mut self) -> Self {
         self.token = None;
         self.token_file = None;
@@ -240,7 +279,7 @@ impl Client {
     pub fn load_authorities(&self) {
         if self.nodes.iter().any(|node| is_https(node)) {
             // The request reports an error.
-            let _ = self.pools.https();
+            let _ = self.pools.trust.config();
         }
     }
 

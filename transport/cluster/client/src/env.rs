@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -28,10 +29,14 @@ pub trait Env: Debug + Send + Sync {
         self.sleep(timeout)
     }
 
-    /// One address for each IP address of a node's name. Just the node if it has one, or none.
+    /// One address for each IP address of a node's name. Just the node if it has one, and nothing
+    /// if the lookup fails.
     fn resolve(&self, node: String) -> Pending<'_, Vec<String>> {
         Box::pin(async { vec![node] })
     }
+
+    /// Is called before each request, with all nodes that its attempts may need.
+    fn prepare(&self, _nodes: &[String]) {}
 
     /// Only after [`Failure::ConnectionLost`] may a request without an answer have arrived.
     fn send(
@@ -39,6 +44,20 @@ pub trait Env: Debug + Send + Sync {
         node: String,
         request: Request<Bytes>,
     ) -> Pending<'_, Result<Response<Body>, Failure>>;
+}
+
+/// An extension of each request. [`Env::send`] sets it if its future is dropped, and the request
+/// has certainly not left. While it is empty, the request may have run.
+pub(crate) type Unsent = Arc<OnceLock<Stage>>;
+
+/// What an unsent request was waiting for.
+#[derive(Debug)]
+pub(crate) enum Stage {
+    Lookup {
+        node: String,
+    },
+    /// The handshake of TCP or TLS.
+    Connection,
 }
 
 impl dyn Env {

@@ -12,6 +12,7 @@ use crate::address::{self, normalize};
 use crate::answer::Answer;
 use crate::api::header as names;
 use crate::client::{Client, Route};
+use crate::env::{Stage, Unsent};
 use crate::options::WriteOptions;
 use crate::outcome::{Failure, Outcome};
 use crate::retry::{Repeat, Retries};
@@ -88,9 +89,17 @@ impl Client {
         let is_for_leader = call.route == Route::Leader;
         let patience = self.patience.filter(|_| is_for_leader);
         let mut retries = patience.map(|patience| Retries::new(self, patience, call.repeat));
+        let start = self.env.now();
+        self.env.prepare(&self.nodes);
         loop {
             let timeout = retries.as_ref().map_or(self.timeout, Retries::timeout);
             let outcome = self.attempt(&call, timeout).await.and_then(&read);
+            if !is_for_leader
+                && matches!(outcome, Outcome::Failed(Failure::Lookup { .. }))
+                && self.env.now() - start < self.lookup_patience
+            {
+                continue;
+            }
             let is_denied = matches!(&outcome, Outcome::Refused(problem) if problem.is_denial());
             self.was_admitted |= outcome.is_definite() && !is_denied;
             if is_for_leader && (is_denied || !outcome.is_definite()) {
@@ -107,17 +116,26 @@ impl Client {
 
     async fn attempt(&mut self, call: &Call<'_>, timeout: Duration) -> Outcome<Answer> {
         let env = self.env.clone();
+        let unsent = Unsent::default();
         let answer = env.timeout(timeout, async {
-            let mut answer = self.follow(call).await?;
+            let mut answer = self.follow(call, &unsent).await?;
             if matches!(answer.status.as_u16(), 401 | 403) && self.reload_token() {
-                answer = self.follow(call).await?;
+                answer = self.follow(call, &unsent).await?;
             }
             if !call.streams || !answer.status.is_success() {
                 answer.collect().await?;
             }
             Ok(answer)
         });
-        let outcome = match answer.await.unwrap_or(Err(Failure::Timeout(timeout))) {
+        let answer = answer.await;
+        // This concerns the last request. Any earlier one of this attempt was redirected or denied.
+        if let Some(stage) = unsent.get() {
+            return Outcome::Failed(match stage {
+                Stage::Lookup { node } => Failure::Lookup { node: node.clone() },
+                Stage::Connection => Failure::Timeout(timeout),
+            });
+        }
+        let outcome = match answer.unwrap_or(Err(Failure::Timeout(timeout))) {
             Ok(answer) if answer.status.is_success() || answer.is_absent() => Outcome::Ok(answer),
             Ok(answer) => answer.error(call.path),
             // Only a request that was sent may have run.
@@ -134,7 +152,7 @@ impl Client {
     }
 
     /// Returns the first answer that is no redirect.
-    async fn follow(&mut self, call: &Call<'_>) -> Result<Answer, Failure> {
+    async fn follow(&mut self, call: &Call<'_>, unsent: &Unsent) -> Result<Answer, Failure> {
         let route = call.route;
         let mut at = match route {
             Route::Leader => self.leader,
@@ -150,6 +168,7 @@ impl Client {
                 request = request.header(names::CLUSTER_ID, id);
             }
             let request = request
+                .extension(Unsent::clone(unsent))
                 .body(call.body.clone())
                 .map_err(Failure::Unsendable)?;
             let mut answer = Answer::new(node.clone(), self.env.send(node.clone(), request).await?);

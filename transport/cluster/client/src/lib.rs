@@ -4,7 +4,7 @@
 //! [`WriteOptions`]: WriteOptions
 //! [`Route`]: Route
 //! [`Client::with_token_file`]: Client::with_token_file
-//! [`Client::with_authorities`]: Client::with_authorities
+//! [`Client::with_authorities_file`]: Client::with_authorities_file
 //! [`Client::learn_members`]: Client::learn_members
 //! [`Client::watch`]: Client::watch
 //! [`QuorateCells`]: QuorateCells
@@ -19,6 +19,7 @@ mod answer;
 mod calls;
 mod cells;
 mod client;
+mod dial;
 mod discovery;
 mod env;
 mod exchange;
@@ -30,6 +31,7 @@ mod retry;
 #[cfg(test)]
 mod tests;
 mod token;
+mod trust;
 mod watch;
 
 pub use calls::{Found, Page, Read};

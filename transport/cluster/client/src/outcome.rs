@@ -121,6 +121,11 @@ pub enum Failure {
     /// The request is not valid HTTP. Nothing was sent.
     #[error("cannot send the request: {0}")]
     Unsendable(hyper::http::Error),
+    /// The request has timed out during the lookup of the node's name. Nothing was sent. The lookup
+    /// goes on, and a later request uses its answer.
+    #[error("cannot resolve {node} in time; check the name servers")]
+    #[non_exhaustive]
+    Lookup { node: String },
 }
 
 impl Failure {

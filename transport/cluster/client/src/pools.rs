@@ -1,107 +1,122 @@
-//! Connections with and without TLS.
+//! Keeps the connections to each node, and replaces them when they may be dead.
 
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;
-use std::sync::{Arc, OnceLock};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::header::HOST;
-use hyper::{Request, Response, Uri};
-use hyper_rustls::HttpsConnector;
+use hyper::{Request, Response};
 use hyper_util::client::legacy::Client as Pool;
-use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::connect::{CaptureConnection, capture_connection};
 use hyper_util::rt::TokioExecutor;
-use quorate_tcp::loader::{advice, provider};
+use quorate_clocks::internal::lock;
+use quorate_tcp::loader::advice;
 use tokio::time::Instant;
-use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
-use tokio_rustls::rustls::{self, ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
+use tokio_rustls::rustls;
 
-use crate::address::is_https;
-use crate::env::{Body, Env, Pending};
+use crate::address::{is_https, normalize, url};
+use crate::dial::{self, Dialer, Resolve};
+use crate::env::{Body, Env, Pending, Stage, Unsent};
 use crate::names::Names;
 use crate::outcome::Failure;
+use crate::trust::Trust;
 
-type HttpsPool = Pool<HttpsConnector<HttpConnector>, Full<Bytes>>;
+/// A request that the program cancels sooner says nothing about its connection.
+const MIN_SILENCE: Duration = Duration::from_millis(250);
+/// At this number of addresses, the client closes its idle connections, and so forgets old nodes.
+const MAX_LINKS: usize = 1_024;
 
 /// Clones share their connections.
 #[derive(Clone, Debug)]
 pub(crate) struct Pools {
     created: Instant,
-    connector: HttpConnector,
-    http: Pool<HttpConnector, Full<Bytes>>,
-    /// Made at its first use, because reading the system's CAs takes time.
-    https: Arc<OnceLock<HttpsPool>>,
-    private_authorities: Arc<RootCertStore>,
+    /// [`MIN_SILENCE`], or less for a client with a short timeout.
+    min_silence: Duration,
+    links: Arc<Mutex<BTreeMap<String, Arc<Link>>>>,
+    is_prepared: Arc<AtomicBool>,
+    resolve: Resolve,
     names: Names,
+    pub(crate) trust: Arc<Trust>,
+}
+
+/// The connections to one node.
+#[derive(Debug)]
+struct Link {
+    pool: Pool<Dialer, Full<Bytes>>,
+    is_resolved: Arc<AtomicBool>,
+    answers: AtomicUsize,
+}
+
+/// A request that waits for the head of its answer. A timeout drops it.
+struct Waiting<'a> {
+    pools: &'a Pools,
+    node: &'a str,
+    link: &'a Arc<Link>,
+    began: Instant,
+    answers_before: usize,
+    connection: CaptureConnection,
+    unsent: Option<Unsent>,
+    has_ended: bool,
 }
 
 impl Pools {
-    pub(crate) fn new(connect_timeout: Duration) -> Self {
-        let mut connector = HttpConnector::new();
-        connector.set_nodelay(true);
-        connector.set_connect_timeout(Some(connect_timeout));
-        connector.enforce_http(false);
+    /// `timeout` is that of a request.
+    pub(crate) fn new(timeout: Duration) -> Self {
         Self {
-            http: Pool::builder(TokioExecutor::new()).build(connector.clone()),
             created: Instant::now(),
-            connector,
-            https: Arc::default(),
-            private_authorities: Arc::new(RootCertStore::empty()),
+            min_silence: MIN_SILENCE.min(timeout / 2),
+            links: Arc::default(),
+            is_prepared: Arc::default(),
+            resolve: dial::resolve,
             names: Names::default(),
+            trust: Arc::default(),
         }
     }
 
-    /// Also trusts the certificate authorities (CAs) in this PEM text.
-    pub(crate) fn trust(&mut self, pem: &[u8]) -> Result<(), String> {
-        let pem = pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(pem);
-        let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-        let certificates =
-            certificates.map_err(|error| format!("the PEM text is damaged: {error}"))?;
-        if certificates.is_empty() {
-            return Err(
-                "found no certificate. It must be PEM text with BEGIN CERTIFICATE".to_owned(),
-            );
+    /// The result shares no connections with earlier clones.
+    pub(crate) fn trusting(self, trust: Trust) -> Self {
+        Self {
+            links: Arc::default(),
+            trust: Arc::new(trust),
+            ..self
         }
-        for certificate in certificates {
-            let added = Arc::make_mut(&mut self.private_authorities).add(certificate);
-            added.map_err(|error| format!("a certificate cannot be used: {error}"))?;
-        }
-        self.https = Arc::default();
-        Ok(())
     }
 
-    /// Fails while rustls has no provider.
-    pub(crate) fn https(&self) -> Result<&HttpsPool, String> {
-        if let Some(pool) = self.https.get() {
-            return Ok(pool);
+    fn link(&self, node: &str) -> Result<Arc<Link>, Failure> {
+        let mut links = lock(&self.links);
+        if let Some(link) = links.get(node) {
+            return Ok(Arc::clone(link));
         }
-        let provider = provider().map_err(|error| error.to_string())?;
-        let builder = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(|error| format!("cannot use the provider of rustls: {error}"))?;
-        Ok(self.https.get_or_init(|| self.https_pool(builder)))
-    }
-
-    fn https_pool(&self, builder: ConfigBuilder<ClientConfig, WantsVerifier>) -> HttpsPool {
-        let mut authorities = RootCertStore::clone(&self.private_authorities);
-        // A system without CAs can still use the private ones.
-        authorities.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        let config = builder
-            .with_root_certificates(authorities)
-            .with_no_client_auth();
-        let names = self.names.clone();
-        let server_name = move |uri: &Uri| {
-            let name = names.of(uri);
-            let host = name.as_ref().map(|name| name.host()).or_else(|| uri.host());
-            // An IPv6 address has brackets in a URI.
-            ServerName::try_from(host.unwrap_or_default().trim_matches(['[', ']']).to_owned())
+        let node = node.to_owned();
+        if is_https(&node)
+            && let Err(detail) = self.trust.config()
+        {
+            return Err(Failure::Tls { node, detail });
+        }
+        let dialer = Dialer {
+            resolve: self.resolve,
+            names: self.names.clone(),
+            trust: Arc::clone(&self.trust),
+            is_resolved: Arc::default(),
         };
-        let connector =
-            HttpsConnector::new(self.connector.clone(), config, false, Arc::new(server_name));
-        Pool::builder(TokioExecutor::new()).build(connector)
+        let link = Arc::new(Link {
+            is_resolved: Arc::clone(&dialer.is_resolved),
+            pool: Pool::builder(TokioExecutor::new()).build(dialer),
+            answers: AtomicUsize::new(0),
+        });
+        if links.len() >= MAX_LINKS {
+            links.clear();
+        }
+        links.insert(node, Arc::clone(&link));
+        Ok(link)
     }
 }
 
@@ -123,6 +138,19 @@ impl Env for Pools {
         })
     }
 
+    /// Slow lookups then run side by side, and a failover during an outage of the name servers
+    /// finds the addresses of the other nodes.
+    fn prepare(&self, nodes: &[String]) {
+        if nodes.len() < 2 || self.is_prepared.swap(true, Relaxed) {
+            return;
+        }
+        for node in nodes.iter().filter(|node| normalize(node).is_ok()) {
+            if let Ok(uri) = url(node, "/").parse() {
+                tokio::spawn((self.resolve)(&uri));
+            }
+        }
+    }
+
     fn send(
         &self,
         node: String,
@@ -132,20 +160,30 @@ impl Env for Pools {
         if let Some(host) = name.and_then(|name| name.as_str().parse().ok()) {
             request.headers_mut().insert(HOST, host);
         }
-        let response = if is_https(&node) {
-            match self.https() {
-                Ok(pool) => pool.request(request.map(Full::new)),
-                Err(detail) => return Box::pin(async { Err(Failure::Tls { node, detail }) }),
-            }
-        } else {
-            self.http.request(request.map(Full::new))
-        };
         Box::pin(async move {
-            let source = match response.await {
-                Ok(response) => return Ok(response.map(BodyExt::boxed)),
+            let link = self.link(&node)?;
+            let mut waiting = Waiting {
+                pools: self,
+                node: &node,
+                link: &link,
+                began: Instant::now(),
+                answers_before: link.answers.load(Relaxed),
+                connection: capture_connection(&mut request),
+                unsent: request.extensions_mut().remove(),
+                has_ended: false,
+            };
+            let response = link.pool.request(request.map(Full::new)).await;
+            waiting.has_ended = true;
+            let source = match response {
+                Ok(response) => {
+                    link.answers.fetch_add(1, Relaxed);
+                    return Ok(response.map(BodyExt::boxed));
+                }
                 Err(source) => source,
             };
+            let node = node.clone();
             if !source.is_connect() {
+                waiting.retire_silent_link();
                 let source = source.into();
                 return Err(Failure::ConnectionLost { node, source });
             }
@@ -155,6 +193,47 @@ impl Env for Pools {
                 None => Failure::Connect { node, source },
             })
         })
+    }
+}
+
+impl Waiting<'_> {
+    /// A firewall that has forgotten one connection has probably forgotten the idle ones too, and
+    /// each would fail another request. So later requests get a new pool, unless the node has
+    /// answered meanwhile. Running requests and watches keep their connections.
+    fn retire_silent_link(&self) {
+        let mut links = lock(&self.pools.links);
+        let current = links.get(self.node);
+        if current.is_some_and(|link| Arc::ptr_eq(link, self.link))
+            && self.link.answers.load(Relaxed) == self.answers_before
+        {
+            links.remove(self.node);
+        }
+    }
+}
+
+impl Drop for Waiting<'_> {
+    /// The pool's future owns the request. It records a connection, new or reused, before it hands
+    /// the request to that connection's task, and it is never polled again. So without that record,
+    /// the request cannot leave, even if a dial succeeds later.
+    ///
+    /// The progress of the dial would prove nothing: the pool may use a connection that another
+    /// request frees meanwhile.
+    fn drop(&mut self) {
+        if self.has_ended {
+            return;
+        }
+        if self.connection.connection_metadata().is_some() {
+            if self.began.elapsed() >= self.pools.min_silence {
+                self.retire_silent_link();
+            }
+        } else if let Some(unsent) = &self.unsent {
+            let _ = unsent.set(if self.link.is_resolved.load(Relaxed) {
+                Stage::Connection
+            } else {
+                let node = self.node.to_owned();
+                Stage::Lookup { node }
+            });
+        }
     }
 }
 

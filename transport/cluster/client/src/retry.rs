@@ -3,6 +3,7 @@
 #[cfg(test)]
 mod tests;
 
+use std::mem;
 use std::time::Duration;
 
 use crate::api::ProblemKind;
@@ -36,6 +37,8 @@ pub struct Retries {
     repeat: Repeat,
     start: Duration,
     deadline: Duration,
+    /// Is added to the deadline once, when an attempt times out during a lookup.
+    lookup_grace: Duration,
     /// The start of the current attempt.
     sent: Duration,
     timeout: Duration,
@@ -63,6 +66,7 @@ impl Retries {
             repeat,
             start,
             deadline: start.saturating_add(patience),
+            lookup_grace: client.lookup_grace,
             sent: start,
             timeout: client.timeout,
             tried: Tried::default(),
@@ -140,8 +144,12 @@ impl Retries {
     fn count(&mut self, client: &Client, failure: Failure) {
         let tried = &mut self.tried;
         tried.attempts += 1;
+        if let Failure::Lookup { .. } = failure {
+            let grace = mem::take(&mut self.lookup_grace);
+            self.deadline = self.deadline.saturating_add(grace);
+        }
         match failure {
-            Failure::Timeout(_) => {
+            Failure::Timeout(_) | Failure::Lookup { .. } => {
                 tried.timeouts += 1;
                 if tried.timeouts.is_multiple_of(client.nodes()) {
                     self.timeout = self.timeout.saturating_mul(2);
@@ -183,7 +191,10 @@ impl Retries {
 /// How much a failure tells the user. An answer tells more than the silence of another node.
 fn clarity(failure: &Failure) -> u8 {
     match failure {
-        Failure::Connect { .. } | Failure::ConnectionLost { .. } | Failure::Timeout(_) => 0,
+        Failure::Connect { .. }
+        | Failure::ConnectionLost { .. }
+        | Failure::Timeout(_)
+        | Failure::Lookup { .. } => 0,
         Failure::Unavailable(_) => 2,
         _ => 1,
     }

@@ -18,7 +18,7 @@ use crate::api::{Problem, ProblemKind, header as names};
 use crate::{Client, Failure, Outcome, Route, WriteOptions};
 
 /// Serves a router on a free port. Returns its `host:port`.
-async fn serve(router: Router) -> String {
+pub(crate) async fn serve(router: Router) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     tokio::spawn(async move { axum::serve(listener, router).await });
@@ -160,7 +160,11 @@ async fn a_connection_that_is_lost_after_the_request_leaves_the_outcome_unknown(
 #[tokio::test]
 async fn timeouts_and_unreadable_answers_leave_the_outcome_unknown() {
     let silent = Router::new().fallback(any(std::future::pending::<Response>));
-    let mut client = Client::new([serve(silent).await], Duration::from_millis(50));
+    let silent = silent.route("/healthz", get("ok"));
+    let mut client = Client::new([serve(silent).await], PATIENCE);
+    // The write finds an open connection.
+    client.text("/healthz", 0).await.ok().unwrap();
+    client.timeout = Duration::from_millis(50);
     let outcome = client.put("a", "1", &WriteOptions::default()).await;
     assert!(
         matches!(outcome, Outcome::Unknown(Failure::Timeout(_))),
@@ -178,7 +182,7 @@ async fn timeouts_and_unreadable_answers_leave_the_outcome_unknown() {
 }
 
 /// Redirects everything to another node.
-fn redirecting(to: &str) -> Router {
+pub(crate) fn redirecting(to: &str) -> Router {
     let to = to.to_owned();
     Router::new().fallback(move |request: Request| {
         let path = request.uri().path_and_query().unwrap().to_string();
@@ -187,7 +191,7 @@ fn redirecting(to: &str) -> Router {
     })
 }
 
-fn leading() -> Router {
+pub(crate) fn leading() -> Router {
     Router::new().route(
         "/v1/kv/{key}",
         put(|body: String| async move {

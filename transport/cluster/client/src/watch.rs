@@ -26,6 +26,8 @@ const MAX_SILENCE: Duration = Duration::from_secs(40);
 /// [`revision`](Self::revision) as `since`. No change is lost or repeated, even on another node. A
 /// node that has lost contact with the leader ends the connection, and fails the next watch. Then
 /// the client asks the next node.
+///
+/// A dead link also ends the watch: through a TCP keepalive of 5 s, or else after 40 s of silence.
 #[derive(Debug)]
 pub struct Watch {
     node: String,
@@ -33,6 +35,8 @@ pub struct Watch {
     body: Body,
     received: BytesMut,
     revision: Option<u64>,
+    /// When the wait for the next bytes ends. It outlasts a call that the program cancels.
+    deadline: Option<Duration>,
 }
 
 impl Client {
@@ -57,6 +61,7 @@ impl Client {
                 body: answer.stream,
                 received: BytesMut::new(),
                 revision: since,
+                deadline: None,
             })
         };
         self.call(call, opened).await
@@ -89,7 +94,11 @@ impl Watch {
                 let event = self.received.split_to(end + 2);
                 return self.read(&event);
             }
-            let frame = self.env.timeout(MAX_SILENCE, self.body.frame()).await;
+            let now = self.env.now();
+            let deadline = *self.deadline.get_or_insert(now + MAX_SILENCE);
+            let left = deadline.saturating_sub(now);
+            let frame = self.env.timeout(left, self.body.frame()).await;
+            self.deadline = None;
             let source = match frame {
                 Some(Some(Ok(frame))) => {
                     // Trailers have no data.
