@@ -14,6 +14,9 @@ use crate::client::{Client, Failure, Outcome, WriteOptions};
 const STARTUP: Duration = Duration::from_secs(2);
 /// The first timeout of an attempt. Then the next node is asked.
 const FIRST_ATTEMPT: Duration = Duration::from_secs(3);
+/// The time for slow lookups. A resolver asks its second server after 5 s, and a redirect to the
+/// leader can need another lookup.
+const LOOKUPS: Duration = Duration::from_secs(10);
 
 impl ConnectArgs {
     pub(super) fn to_client(&self) -> Result<Client, CommandError> {
@@ -36,8 +39,7 @@ pub(super) fn connect(
             .map_err(|error| unusable("--token-file", path, error))?;
     }
     if let Some(path) = named(&args.ca_file) {
-        let pem = std::fs::read(path).map_err(|error| unusable("--ca-file", path, error))?;
-        let trusting = client.with_authorities(&pem);
+        let trusting = client.with_authorities_file(path);
         client = trusting.map_err(|error| unusable("--ca-file", path, error))?;
     }
     if let Some(id) = args.cluster_id.as_ref().filter(|id| !id.is_empty()) {
@@ -46,7 +48,11 @@ pub(super) fn connect(
     }
     // If one node hangs, there is time to ask two others.
     client.timeout = FIRST_ATTEMPT.min(patience / 3);
-    client.startup_patience = args.timeout.is_default.then_some(STARTUP);
+    client.lookup_patience = LOOKUPS.min(patience);
+    if args.timeout.is_default {
+        client.startup_patience = Some(STARTUP);
+        client.lookup_grace = LOOKUPS;
+    }
     Ok(client.with_retries(patience))
 }
 

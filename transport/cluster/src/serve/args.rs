@@ -123,8 +123,8 @@ pub struct MemberArgs {
     /// The private key of --http-cert, in PEM.
     #[arg(long, value_name = "FILE", requires = "http_cert")]
     pub http_key: Option<PathBuf>,
-    /// The certificate authorities that --join and --replaces-itself trust for HTTPS, in PEM,
-    /// beside those of the system.
+    /// The certificate authorities that this node trusts for HTTPS to other nodes, in PEM, beside
+    /// those of the system. A changed file applies without a restart.
     #[arg(long, value_name = "FILE")]
     pub http_ca: Option<PathBuf>,
     /// A file with the token that clients need for data, status and metrics, the same on all nodes.

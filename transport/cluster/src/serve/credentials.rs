@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use axum::http::HeaderMap;
-use quorate_tcp::Certificates;
-use quorate_tcp::loader::Loader;
+use quorate_tcp::loader::{Authorities, Loader};
+use quorate_tcp::{Certificates, TlsError};
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 
@@ -17,6 +17,8 @@ use super::{MemberOptions, ServeError};
 pub(super) struct Credentials {
     pub(super) tokens: Tokens,
     pub(super) https: Option<Arc<Loader<Https>>>,
+    /// For requests to other nodes. Empty until [`read_http_ca`](Self::read_http_ca).
+    pub(super) http_ca: Option<Arc<Authorities>>,
     /// For connections between nodes. Set when the transport runs.
     pub(super) tls: OnceLock<Certificates>,
     reloads: watch::Sender<()>,
@@ -30,8 +32,18 @@ impl Credentials {
         Ok(Self {
             tokens: Tokens::read(options)?,
             https: https.transpose()?,
+            http_ca: options.http_ca.clone().map(Authorities::unread),
             tls: OnceLock::new(),
             reloads: watch::Sender::default(),
+        })
+    }
+
+    /// This is no part of [`read`](Self::read), because only a node that joins must have the file.
+    pub(super) fn read_http_ca(&self) -> Result<(), ServeError> {
+        let read = self.http_ca.as_ref().map_or(Ok(()), |file| file.reload());
+        read.map_err(|error| match error {
+            TlsError::File { path, reason, .. } => ServeError::file("--http-ca", &path, reason),
+            source => ServeError::Tls { source },
         })
     }
 
@@ -52,6 +64,9 @@ impl Credentials {
             let reloaded = https.reload();
             let reloaded = reloaded.map_err(|error| ServeError::usage(error.to_string()));
             results.push(("certificates", "--http-cert", reloaded));
+        }
+        if self.http_ca.is_some() {
+            results.push(("certificates", "--http-ca", self.read_http_ca()));
         }
         for file in self.tokens.files() {
             results.push(("token", file.option, file.reload()));

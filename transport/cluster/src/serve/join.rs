@@ -1,7 +1,6 @@
 //! Joining a running cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -76,15 +75,13 @@ pub(super) async fn join(
 }
 
 /// A client without a token. It follows redirects only to the addresses of `--join`.
-pub(super) fn anonymous_client(settings: &Settings) -> Result<Client, ServeError> {
+pub(super) fn anonymous_client(settings: &Settings) -> Client {
     let timeout = settings.options.request_timeout;
     let client = Client::new(&settings.hints.joined_through, timeout.min(MAX_TIMEOUT));
-    let Some(path) = &settings.http_ca else {
-        return Ok(client);
-    };
-    let pem = fs::read(path).map_err(|error| ServeError::file("--http-ca", path, error))?;
-    let client = client.with_authorities(&pem);
-    client.map_err(|error| ServeError::file("--http-ca", path, error))
+    match &settings.credentials.http_ca {
+        Some(file) => client.with_loader(file.clone()),
+        None => client,
+    }
 }
 
 pub(super) fn with_token(settings: &Settings, client: Client, needs: Needs) -> Client {

@@ -141,8 +141,8 @@ pub struct MemberOptions {
     pub http_cert: Option<PathBuf>,
     /// The PEM file with the private key of [`http_cert`](Self::http_cert).
     pub http_key: Option<PathBuf>,
-    /// The PEM file with the certificate authorities (CAs) that this node trusts when it
-    /// [joins](Self::join) over HTTPS. The node also trusts those of the system.
+    /// The PEM file with the certificate authorities (CAs) that this node trusts for HTTPS to other
+    /// nodes, beside those of the system. A changed file applies without a restart.
     pub http_ca: Option<PathBuf>,
     /// The file with the bearer tokens for reading and writing, one on each line. Default: none, so
     /// the data is open to all clients.

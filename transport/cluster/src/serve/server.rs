@@ -26,7 +26,6 @@ use super::{
     AnyTransport, FaultSwitch, Faulty, Front, Links, Member, MemberOptions, Replica, ServeError,
     ServeOptions, Settings, cluster_in, decide,
 };
-use crate::client::Client;
 
 /// A running node.
 pub struct Server {
@@ -247,18 +246,15 @@ async fn start_member(
     connections: Arc<Semaphore>,
     stop: watch::Sender<bool>,
 ) -> Result<Member, ServeError> {
-    // This reads files, which must not happen once the node runs.
-    let client = anonymous_client(&settings).or_else(|error| {
+    if let Err(error) = settings.credentials.read_http_ca() {
         let options = &settings.options;
         if !settings.hints.joined_through.is_empty() && cluster_in(&options.data).is_none() {
             return Err(error);
         }
         tracing::warn!(%error, "cannot ask for new addresses of the members");
-        Ok(Client::new(
-            &settings.hints.joined_through,
-            options.request_timeout,
-        ))
-    })?;
+    }
+    let client = anonymous_client(&settings);
+    // This blocks, which must not happen once the node runs.
     client.load_authorities();
     let credentials = settings.credentials.clone();
     let faults = settings.options.allow_faults.then(FaultSwitch::default);

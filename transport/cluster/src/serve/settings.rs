@@ -1,7 +1,6 @@
 //! The options of a node, and the settings of its parts that follow from them.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -31,7 +30,6 @@ pub(crate) struct Settings {
     /// while the leader removes and adds that id.
     pub(super) is_read_replica: Arc<AtomicBool>,
     pub(super) hints: Hints,
-    pub(super) http_ca: Option<PathBuf>,
     pub(super) credentials: Arc<Credentials>,
     pub(super) wanted_limits: WantedLimits,
     pub(super) max_connections: Option<u32>,
@@ -76,7 +74,6 @@ impl Settings {
             options: member.serve,
             replaces_itself: member.replaces_itself,
             is_read_replica: Arc::new(member.read_replica.into()),
-            http_ca: member.http_ca,
             own,
         })
     }

@@ -148,6 +148,7 @@ async fn certificates_and_tokens_are_reloaded_and_never_logged() {
     secrets.write("data-token-file", "s3cret-of-today");
     secrets.write("admin-token-file", "\n");
     node.process.signal(Signal::HUP);
+    node.logs("reloaded the certificates of --http-ca").await;
     node.logs("cannot reload the token of --admin-token").await;
     secrets.gets(&node, "GET /v1/kv/a", DATA, " 401 ").await;
     let new = "s3cret-of-today";

@@ -1,6 +1,7 @@
 //! The commands of the guides for a terminal. Those for Kubernetes are in `pods` and `production`.
 
 mod machines;
+mod rotation;
 mod terminal;
 
 use std::os::unix::fs::symlink;

@@ -17,17 +17,28 @@ pub(crate) struct Machine {
 impl Machine {
     /// The machines 10.0.0.1 to 10.0.0.3, with the guide's certificates and tokens.
     pub(crate) fn three(cluster: &Cluster) -> [Self; 3] {
+        Self::several(cluster, [1, 2, 3])
+    }
+
+    /// Follows the guide to create a new CA, certificates and tokens, away from the machines.
+    pub(super) fn certify(cluster: &Cluster, ids: &[u64]) {
         let mut operator = Terminal::new(cluster.dir.path());
+        let ids = Vec::from_iter(ids.iter().map(u64::to_string)).join(" ");
+        operator.replace("in 1 2 3;", &format!("in {ids};"));
         operator.replace("IP:10.0.0.$id", "IP:127.0.0.1");
         operator.follow("operations.md", "-keyout ca.key");
-        [1, 2, 3].map(|id| {
+    }
+
+    pub(super) fn several<const N: usize>(cluster: &Cluster, ids: [u64; N]) -> [Self; N] {
+        Self::certify(cluster, &ids);
+        ids.map(|id| {
             let mut terminal = Terminal::new(&cluster.data(id));
             terminal.run("mkdir -p etc/quorate var/lib usr/local/bin");
             terminal.run(&format!("cp ../{{ca.pem,*.token,node-{id}.*}} etc/quorate"));
             for folder in ["/var/lib/", "/etc/", "/usr/local/bin/"] {
                 terminal.replace(folder, &format!("{}{folder}", cluster.data(id).display()));
             }
-            for other in 1..=3 {
+            for other in ids {
                 terminal.replace(&format!("10.0.0.{other}:7000"), &cluster.raft(other));
                 terminal.replace(&format!("10.0.0.{other}:7101"), &cluster.raft(other));
                 terminal.replace(&format!("10.0.0.{other}:8000"), &cluster.http(other));
