@@ -196,8 +196,12 @@ pub struct Settings {
     /// | `Admin` | also make every call of [`Admin`](crate::Admin), with backups and recoveries |
     /// | `Node` | also take part in Raft, under any id |
     ///
-    /// Clients need [the same kind of streams](crate::ClientSettings::connections). The command
-    /// `quorate` cannot make them, so let your program offer the calls of `Admin`.
+    /// Clients need [the same kind of streams](crate::ClientSettings::connections).
+    ///
+    /// For the command `quorate`, give each member an *admin port*: listen on loopback, and accept
+    /// the plain sockets as `Admin`. The member relays the command's calls to the other members and
+    /// to its seeds, so **whoever reaches one admin port administers the whole cluster.** A restore
+    /// or a recovery needs the admin port of the member that runs it.
     pub connections: Option<Connections>,
     /// Values of your program for its state. The default is none.
     pub handles: Handles,

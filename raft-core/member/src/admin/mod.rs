@@ -1,6 +1,7 @@
 //! Operating a cluster from another process, without the types of its application.
 
 mod download;
+mod relay;
 mod report;
 mod requests;
 #[cfg(test)]
@@ -18,12 +19,14 @@ use serde::de::DeserializeOwned;
 
 pub use self::download::Download;
 pub(crate) use self::download::State;
+pub(crate) use self::relay::RelayAsk;
+use self::relay::Routes;
 pub use self::report::{Report, Seat};
 use self::requests::{Ask, Envelope};
 pub(crate) use self::requests::{answer, answer_init, request_init};
 use crate::calls::{Link, Topic, is_too_new};
 use crate::init::initialize;
-use crate::recovery::{self, PATIENCE, Survey};
+use crate::recovery::{self, PATIENCE, Sighting, Survey};
 use crate::{Backup, ClientSettings, Error, Init, Initialized, RecoveryPlan, lock};
 
 /// How long a call may take in addition to the member's work.
@@ -60,6 +63,8 @@ const RECOVERY: Duration = Duration::from_secs(90);
 #[derive(Clone)]
 pub struct Admin {
     link: Link,
+    /// The calls of `link`, if a member may have to relay them.
+    routes: Option<Arc<Routes>>,
     settings: ClientSettings,
     /// The last report of the right cluster. It has the cluster's id, and further addresses.
     last: Arc<Mutex<Option<Report>>>,
@@ -69,7 +74,14 @@ impl Admin {
     /// Fails if an address or a certificate is unusable. The first call connects, and needs a tokio
     /// runtime with I/O and time.
     pub fn new(settings: ClientSettings) -> Result<Self, Error> {
-        Ok(Self::on(settings.link()?, settings))
+        let mut admin = Self::on(settings.link()?, settings);
+        if admin.settings.connections.is_none() {
+            let named = admin.settings.addresses.clone();
+            let routes = Arc::new(Routes::new(admin.link.clone(), named));
+            admin.link.calls = Arc::<Routes>::clone(&routes);
+            admin.routes = Some(routes);
+        }
+        Ok(admin)
     }
 
     /// On any connections, with the timeout of `link`.
@@ -77,6 +89,7 @@ impl Admin {
     pub fn on(link: Link, settings: ClientSettings) -> Self {
         Self {
             link,
+            routes: None,
             settings,
             last: Arc::default(),
         }
@@ -203,12 +216,18 @@ impl Admin {
     ) -> Result<RecoveryPlan, Error> {
         let (address, report) = self.retry_with_sender(Ask::Status).await?;
         let (mut survey, of_member) = self.surveys(&address, report).await;
+        let reached = survey.found.iter();
+        let reached = reached.filter(|(_, found)| matches!(found, Sighting::Member(_)));
+        let reached = Vec::from_iter(reached.map(|(address, _)| address.clone()));
         survey
             .found
             .extend(of_member.into_iter().flat_map(|it| it.found));
         let mut plan = survey.plan(lost);
         if plan.recover_on == Some(survey.own.id) {
             plan.address = Some(address);
+        } else if self.routes.as_ref().is_some_and(|it| it.relay().is_some()) {
+            // No member knows the admin port of another one.
+            plan.address = plan.address.filter(|address| reached.contains(address));
         }
         Ok(plan)
     }
@@ -244,8 +263,10 @@ impl Admin {
     /// The survey of this process, and that of the member at `address`. 0.1.1 makes none.
     async fn surveys(&self, address: &str, report: Report) -> (Survey, Option<Survey>) {
         let cluster = report.cluster_id.clone();
-        let of_member = self.call(address, cluster, Ask::Survey, 4 * PATIENCE);
-        let own = recovery::survey(&self.link, report.into(), self.addresses());
+        let of_member = self.call(address, cluster, Ask::Survey, 8 * PATIENCE);
+        // This survey looks for members that the other one misses, so it uses no relay.
+        let direct = self.routes.as_ref().map_or(&self.link, |it| &it.direct);
+        let own = recovery::survey(direct, report.into(), self.addresses());
         let (own, of_member) = tokio::join!(own, of_member);
         (own, of_member.ok())
     }

@@ -8,7 +8,7 @@ use quorate_raft_node::{NodeId, ReadLevel};
 use quorate_tcp::{CallError, Origin};
 use serde::{Deserialize, Serialize};
 
-use super::{MAX_RTT, Report, download};
+use super::{MAX_RTT, RelayAsk, Report, download};
 use crate::any_node::on_node;
 use crate::calls::{Link, Request, Topic, reply};
 use crate::format::Format;
@@ -132,6 +132,12 @@ pub(crate) fn answer_init(
 }
 
 pub(crate) async fn answer(local: &Arc<Local>, request: &Request) -> Result<Bytes, CallError> {
+    if let Some(relay) = RelayAsk::of(request) {
+        let (_, members) = local.members();
+        let mut known = local.settings.contacts();
+        known.extend(members.into_values());
+        return relay.answer(request.origin, &local.link, &known).await;
+    }
     let Envelope { cluster, wait, ask } = request.body()?;
     let rights = ask.check_rights(request.origin, &local.settings);
     rights.map_err(|why| CallError::Refused(why.to_owned()))?;

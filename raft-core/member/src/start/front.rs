@@ -8,6 +8,7 @@ use quorate_tcp::CallError;
 use super::machine::Phase;
 use super::{Desk, Directory};
 use crate::Settings;
+use crate::admin::RelayAsk;
 use crate::calls::{self, Answerer, Link, Request, Topic, reply};
 use crate::discovery::Card;
 use crate::serve::{Ask, Reply};
@@ -15,6 +16,8 @@ use crate::serve::{Ask, Reply};
 pub(super) struct Front {
     pub(super) desk: Arc<Desk>,
     settings: Settings,
+    /// For relaying `init`. Only a member on streams of the program does that.
+    link: Option<Link>,
     member: OnceLock<Answerer>,
 }
 
@@ -23,6 +26,11 @@ impl Front {
         Arc::new(Self {
             desk: Desk::new(directory.plan.clone(), Arc::clone(&link.env)),
             settings: directory.settings.clone(),
+            link: directory
+                .settings
+                .connections
+                .as_ref()
+                .map(|_| link.clone()),
             member: OnceLock::new(),
         })
     }
@@ -35,6 +43,12 @@ impl Front {
             }
             let front = Arc::clone(&front);
             Box::pin(calls::answer(origin, bytes, async move |request| {
+                if let Some(link) = &front.link
+                    && let Some(relay) = RelayAsk::of(&request)
+                {
+                    let seeds = front.settings.contacts();
+                    return relay.answer(request.origin, link, &seeds).await;
+                }
                 front.answer(&request)
             }))
         })

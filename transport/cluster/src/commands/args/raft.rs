@@ -8,6 +8,7 @@ use clap::Args;
 pub(crate) struct RaftArgs {
     /// Ask the port of a `Member` instead of --server. With several, separated by commas, the
     /// command works while one of them is down. Addresses are tried for the whole --timeout.
+    /// If the program makes its own connections, name its admin port.
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', global = true)]
     pub(crate) raft: Vec<String>,
     /// The name of the cluster. Default: QUORATE_CLUSTER, or else quorate-raft.

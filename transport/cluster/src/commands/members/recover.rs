@@ -46,7 +46,11 @@ pub(super) async fn print_plan(
         indented(&body)
     } else if let Some((id, command)) = plan.recover_on.zip(command) {
         let command = visible(&command);
-        format!("{plan}\nTo recover on {id}, run this with your other options:\n  {command}\n")
+        let mut step = format!("To recover on {id}, run this with your other options");
+        if plan.address.is_none() && embedded.is_some() {
+            step += &format!(", and with the admin port of {id} as ADDRESS");
+        }
+        format!("{plan}\n{step}:\n  {command}\n")
     } else {
         plan.to_string()
     };
