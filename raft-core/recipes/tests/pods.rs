@@ -48,7 +48,7 @@ impl Pods {
             let mut value = value
                 .replace(".$(NAMESPACE).svc", "")
                 .replace("$(POD)", &format!("bank-{pod}"))
-                .replace("0.0.0.0:7000", &addresses[pod])
+                .replace("[::]:7000", &addresses[pod])
                 .replace("/data", volume.to_str().unwrap());
             for (other, address) in addresses.iter().enumerate() {
                 value = value.replace(&format!("bank-{other}.bank:7000"), address);

@@ -13,6 +13,8 @@ RUN cargo build --release --locked --package quorate && mkdir /empty
 
 FROM ${BASE}
 COPY --from=builder /src/target/release/quorate /usr/local/bin/quorate
+# The base has no public CAs. Programs that extend this image need them for HTTPS.
+COPY --from=builder /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 # A new volume of Docker gets the owner of this directory.
 COPY --from=builder --chown=65532:65532 /empty /data
 USER 65532:65532

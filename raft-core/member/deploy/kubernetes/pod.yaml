@@ -14,13 +14,15 @@
   value: bank-ca
 - op: add
   path: /spec/template/spec/volumes/-
+  # User 65532 must be able to write there. By default, fsGroup skips a ReadWriteMany volume.
   value: {name: backups, persistentVolumeClaim: {claimName: bank-backups}}
 - op: add
   path: /spec/template/spec/containers/0/volumeMounts/-
   value: {name: backups, mountPath: /backups}
 
-- {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: HTTP_LISTEN, value: "0.0.0.0:8000"}}
-- {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_LISTEN, value: "0.0.0.0:7000"}}
+# [::] accepts IPv6 and IPv4. On a kernel without IPv6, use 0.0.0.0.
+- {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: HTTP_LISTEN, value: "[::]:8000"}}
+- {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_LISTEN, value: "[::]:7000"}}
 - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_ADVERTISE, value: "$(POD).bank.$(NAMESPACE).svc:7000"}}
 - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_JOIN, value: "bank.$(NAMESPACE).svc:7000"}}
 - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_TLS_DOMAIN, value: "bank.internal"}}

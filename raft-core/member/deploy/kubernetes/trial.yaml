@@ -15,7 +15,7 @@ spec:
         - {name: data, mountPath: /data}
         - {name: backups, mountPath: /backups, readOnly: true}
       env:
-        - {name: HTTP_LISTEN, value: "0.0.0.0:8000"}
+        - {name: HTTP_LISTEN, value: "[::]:8000"}
         - {name: QUORATE_DATA, value: "/data"}
         - {name: QUORATE_LISTEN, value: "127.0.0.1:7000"}
         - {name: QUORATE_RESTORE, value: "/backups/monday"}

@@ -27,8 +27,9 @@
   value: {name: tmp, mountPath: /tmp}
 
 - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_CLUSTER, value: "quorate.internal"}}
-- {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_LISTEN, value: "0.0.0.0:7101"}}
-- {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_HTTP, value: "0.0.0.0:8101"}}
+# [::] accepts IPv6 and IPv4. On a kernel without IPv6, use 0.0.0.0.
+- {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_LISTEN, value: "[::]:7101"}}
+- {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_HTTP, value: "[::]:8101"}}
 - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_ADVERTISE, value: "$(POD).quorate.$(NAMESPACE).svc:7101"}}
 - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_JOIN, value: "quorate.$(NAMESPACE).svc:8101"}}
 - {op: add, path: /spec/template/spec/containers/0/env/-, value: {name: QUORATE_HTTP_CERT, value: "/tls/tls.crt"}}

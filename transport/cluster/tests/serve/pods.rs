@@ -29,8 +29,8 @@ fn all_variables(cluster: &Cluster, id: u64, replicas: u64) -> Vec<(&'static str
         let value = match value {
             "$(POD)" => format!("quorate-{id}"),
             "/data" => cluster.data(id).display().to_string(),
-            "0.0.0.0:7101" | "$(POD).quorate.$(NAMESPACE).svc:7101" => cluster.raft(id),
-            "0.0.0.0:8101" => cluster.http(id),
+            "[::]:7101" | "$(POD).quorate.$(NAMESPACE).svc:7101" => cluster.raft(id),
+            "[::]:8101" => cluster.http(id),
             "https://$(POD).quorate.$(NAMESPACE).svc:8101" => {
                 format!("https://{}", cluster.http(id))
             }

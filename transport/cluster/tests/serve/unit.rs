@@ -52,6 +52,27 @@ fn systemd_accepts_the_unit_of_the_service_and_that_of_a_program() {
     }
 }
 
+/// Without its disk, a node would start on the empty directory below the mount.
+#[test]
+#[ignore = "slow"]
+fn the_unit_needs_the_disk_of_its_data() {
+    let dir = directory();
+    let unit = dir.path().join("quorate.service");
+    let program = env!("CARGO_BIN_EXE_quorate");
+    fs::write(&unit, UNIT.replace("/usr/local/bin/quorate", program)).unwrap();
+    let mount = "[Unit]\nRequires=absent-disk.service\n\
+                 [Mount]\nWhat=tmpfs\nType=tmpfs\nWhere=/var/lib/private/quorate\n";
+    fs::write(dir.path().join("var-lib-private-quorate.mount"), mount).unwrap();
+    let mut verify = Command::new("systemd-analyze");
+    match verify.arg("verify").arg(unit).output() {
+        Err(error) if error.kind() == ErrorKind::NotFound => not_tested("systemd is missing"),
+        output => {
+            let said = String::from_utf8(output.unwrap().stderr).unwrap();
+            assert!(said.contains("absent-disk.service"), "{said}");
+        }
+    }
+}
+
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_reload_during_the_start_does_not_end_the_node() {

@@ -4,7 +4,9 @@ metadata: {name: quorate}
 spec:
   serviceName: quorate
   replicas: 3
-  minReadySeconds: 60 # a rollout pauses, so that Prometheus sees all voters in between
+  # A rollout pauses, so that Prometheus sees all voters in between. With Parallel, Kubernetes
+  # before 1.34 ignores this, and waits only until the pod is ready.
+  minReadySeconds: 60
   podManagementPolicy: Parallel # no pod is ready before `quorate init`
   selector: {matchLabels: {app: quorate}}
   template:

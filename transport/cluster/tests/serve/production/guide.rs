@@ -33,7 +33,12 @@ async fn run<A: Stored>() -> Result<(), Box<dyn std::error::Error>> {
     let routes = Router::new()
         .route("/readyz", get(ready))
         .route("/metrics", get(metrics));
-    let listener = TcpListener::bind(std::env::var("HTTP_LISTEN")?).await?;
+    let address = std::env::var("HTTP_LISTEN")?;
+    let listener = match TcpListener::bind(&address).await {
+        Ok(listener) => listener,
+        // The kernel may lack IPv6.
+        Err(_) => TcpListener::bind(address.replace("[::]", "0.0.0.0")).await?,
+    };
     tokio::spawn(axum::serve(listener, routes).into_future());
 
     let settings = Settings::from_env()?;

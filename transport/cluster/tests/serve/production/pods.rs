@@ -98,8 +98,8 @@ impl Pods {
     fn local(&self, pod: usize, text: &str) -> String {
         let path = |name: &str| self.path(name).display().to_string();
         match text {
-            "0.0.0.0:7000" | "127.0.0.1:7000" => self.raft[pod].clone(),
-            "0.0.0.0:8000" => self.http[pod].clone(),
+            "[::]:7000" | "127.0.0.1:7000" => self.raft[pod].clone(),
+            "[::]:8000" => self.http[pod].clone(),
             // The headless Service, as it resolves at the start of the pod.
             "bank.$(NAMESPACE).svc:7000" => self.raft[..self.replicas].join(","),
             "/data" => path(&format!("data-bank-{pod}")),
