@@ -5,11 +5,13 @@ mod port;
 mod store;
 
 use std::env;
+use std::pin::pin;
 use std::time::Duration;
 
 use quorate_raft::{Admin, ClientSettings, Handles, Init, Member, NodeId, Origin, ReadLevel};
 use quorate_raft::{Settings, StoreError};
 use tokio::net::TcpListener;
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::api::{Api, metadata_server::MetadataServer};
 use crate::port::Port;
@@ -42,6 +44,7 @@ async fn main() -> Result<(), StoreError> {
 }
 
 async fn serve() -> Result<(), StoreError> {
+    let mut stop = pin!(stop_signal()?);
     let mut settings = Settings::from_env()?;
     settings.handles = Handles::default().with(CacheBytes(256 << 20));
     if let Ok(entries) = env::var("METADATA_SNAPSHOT_EVERY") {
@@ -53,14 +56,32 @@ async fn serve() -> Result<(), StoreError> {
     settings.connections = Some(raft.clone());
     let admin_token = variable("METADATA_ADMIN_TOKEN")?;
     let tokens = [(peer_token, Origin::Node), (admin_token, Origin::Admin)];
-    // The port must be open first: an empty member waits in `start` for `init`.
+    // The ports must be open first: an empty member waits in `start` for `init`.
+    if let Ok(admin_port) = variable("METADATA_ADMIN_PORT") {
+        port::serve_admin(admin_port.parse()?, raft.clone()).await?;
+    }
     let incoming = Port { raft, tokens }.serve(TcpListener::bind(&settings.listen).await?);
 
-    let member = Member::<Store>::start(settings).await?;
+    let member = tokio::select! {
+        member = Member::<Store>::start(settings) => member?,
+        () = &mut stop => return Ok(()),
+    };
     member.while_leading(|member, _| sweep(member));
     let api = MetadataServer::new(Api(member.clone()));
     tokio::spawn(tonic::transport::Server::builder().serve_with_incoming(api, incoming));
-    Ok(member.run_until(tokio::signal::ctrl_c()).await?)
+    Ok(member.run_until(stop).await?)
+}
+
+/// Catches SIGTERM and Ctrl-C from this call on, so that a leader hands over before it exits.
+fn stop_signal() -> std::io::Result<impl Future<Output = ()>> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    Ok(async move {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    })
 }
 
 /// The replicated time advances only with commands, so the leader writes one when a key is due.

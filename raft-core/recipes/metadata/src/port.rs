@@ -4,6 +4,7 @@
 //! certificate.
 
 use std::io;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,8 +22,7 @@ pub fn connections(token: &str) -> Connections {
     Connections::new(move |address| {
         let line = line.clone();
         async move {
-            let mut socket = TcpStream::connect(address).await?;
-            socket.set_nodelay(true)?;
+            let mut socket = Connections::open_socket(address).await?;
             socket.write_all(line.as_bytes()).await?;
             Ok(socket)
         }
@@ -31,6 +31,31 @@ pub fn connections(token: &str) -> Connections {
 
 fn first_line(token: &str) -> String {
     format!("RAFT {token}\n")
+}
+
+/// Opens a second port, for the command `quorate`. It asks for no token, so every process on this
+/// machine can administer the cluster.
+pub async fn serve_admin(port: u16, raft: Connections) -> io::Result<()> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
+    tokio::spawn(async move {
+        loop {
+            let socket = accept(&listener).await;
+            if Connections::prepare_socket(&socket).is_ok() {
+                raft.accept_as(socket, Origin::Admin);
+            }
+        }
+    });
+    Ok(())
+}
+
+/// Retries, because an error such as a lack of file descriptors can pass.
+async fn accept(listener: &TcpListener) -> TcpStream {
+    loop {
+        match listener.accept().await {
+            Ok((socket, _)) => return socket,
+            Err(_) => sleep(Duration::from_millis(100)).await,
+        }
+    }
 }
 
 pub struct Port {
@@ -45,10 +70,7 @@ impl Port {
         let port = Arc::new(self);
         tokio::spawn(async move {
             loop {
-                let Ok((socket, _)) = listener.accept().await else {
-                    sleep(Duration::from_millis(100)).await;
-                    continue;
-                };
+                let socket = accept(&listener).await;
                 let port = Arc::clone(&port);
                 let grpc = grpc.clone();
                 tokio::spawn(timeout(Duration::from_secs(5), async move {
@@ -63,13 +85,14 @@ impl Port {
 
     /// Returns the socket if it is for gRPC.
     async fn sort(&self, socket: TcpStream) -> io::Result<Option<TcpStream>> {
-        socket.set_nodelay(true)?;
         let mut first = [0];
         socket.peek(&mut first).await?;
         // HTTP/2 begins with "PRI".
         if first != *b"R" {
+            socket.set_nodelay(true)?;
             return Ok(Some(socket));
         }
+        Connections::prepare_socket(&socket)?;
         let mut stream = BufReader::new(socket);
         let mut line = Vec::new();
         (&mut stream).take(256).read_until(b'\n', &mut line).await?;

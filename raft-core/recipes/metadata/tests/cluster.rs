@@ -1,10 +1,13 @@
 //! Three voters and a read replica as processes, with clients on gRPC.
 
+#[path = "cluster/command.rs"]
+mod command;
 #[path = "../src/store.rs"]
 mod store;
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::net::SocketAddr;
 use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -14,7 +17,7 @@ use quorate_consistency::{
     Budget, Outcome, Recorder, Register, RegisterInput, RegisterOutput, check,
 };
 use quorate_raft::{Handles, Member, ReadLevel, Stored};
-use quorate_test_kit::{Process, eventually, nowhere, soon, until};
+use quorate_test_kit::{Process, eventually, free_address, nowhere, soon, until};
 use tonic::transport::Channel;
 
 tonic::include_proto!("metadata");
@@ -27,10 +30,20 @@ const ROLES: &str = "n1 voter\nn2 voter\nn3 voter\nn4 read replica\n";
 struct Cluster {
     directory: tempfile::TempDir,
     addresses: [String; 4],
+    admin_ports: [SocketAddr; 4],
     running: BTreeMap<usize, Process>,
 }
 
 impl Cluster {
+    fn new() -> Self {
+        Self {
+            directory: tempfile::tempdir().unwrap(),
+            addresses: [(); 4].map(|()| nowhere()),
+            admin_ports: [(); 4].map(|()| free_address()),
+            running: BTreeMap::new(),
+        }
+    }
+
     fn command(&self) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_metadata"));
         command.env_clear().envs([
@@ -45,12 +58,14 @@ impl Cluster {
     }
 
     fn start(&mut self, id: usize) {
+        let admin_port = self.admin_ports[id - 1].port();
         let mut command = self.command();
         command
             .env("QUORATE_ID", id.to_string())
             .env("QUORATE_LISTEN", &self.addresses[id - 1])
             .env("QUORATE_DATA", self.directory.path().join(id.to_string()))
             .env("QUORATE_READ_REPLICA", (id == REPLICA).to_string())
+            .env("METADATA_ADMIN_PORT", admin_port.to_string())
             .stderr(Stdio::null());
         self.running.insert(id, Process::start(&mut command));
     }
@@ -158,11 +173,7 @@ async fn go_on(cluster: &Cluster, history: &History) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_service_is_linearizable_through_kills_and_a_snapshot_transfer() {
-    let mut cluster = Cluster {
-        directory: tempfile::tempdir().unwrap(),
-        addresses: [(); 4].map(|()| nowhere()),
-        running: BTreeMap::new(),
-    };
+    let mut cluster = Cluster::new();
     (1..=4).for_each(|id| cluster.start(id));
     let mut stranger = cluster.command();
     stranger.env("METADATA_ADMIN_TOKEN", "a guess");
