@@ -51,7 +51,8 @@ pub trait Calls: Send + Sync {
         })
     }
 
-    /// One address for each IP address of a name. Just the name if it has one, or none.
+    /// One address for each IP address of a name. Just the name if it has one, and nothing if the
+    /// lookup fails.
     fn resolve<'a>(&'a self, address: &'a str) -> Boxed<'a, Vec<String>> {
         Box::pin(async move { vec![address.to_owned()] })
     }
@@ -107,12 +108,12 @@ impl Calls for TcpCalls {
 
     fn resolve<'a>(&'a self, address: &'a str) -> Boxed<'a, Vec<String>> {
         Box::pin(async move {
-            let found = quorate_tcp::net::resolve(address)
+            let found = quorate_tcp::net::resolve_current(address)
                 .await
                 .into_iter()
                 .flatten();
             let found = BTreeSet::from_iter(found);
-            if found.len() < 2 {
+            if found.len() == 1 {
                 return vec![address.to_owned()];
             }
             found.iter().map(ToString::to_string).collect()

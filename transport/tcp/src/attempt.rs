@@ -50,8 +50,12 @@ impl Attempt<'_> {
 
     /// Whether a new connection works. It greets as a caller, so it replaces no other connection.
     pub(crate) async fn is_answered(self) -> bool {
-        let hello = CallHello::new(self.cluster, Origin::Client).encode();
-        Box::pin(self.greet(&hello)).await.is_ok()
+        let hello = CallHello::new(self.cluster, Origin::Client);
+        let greeted = Box::pin(self.greet(&hello.encode())).await;
+        let answer = greeted
+            .ok()
+            .and_then(|(_, bytes)| CallHello::decode(&bytes));
+        answer.is_some_and(|answer| answer.has_room())
     }
 
     async fn open(self, mut addresses: Vec<SocketAddr>) -> Result<Stream, HandshakeError> {

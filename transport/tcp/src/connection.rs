@@ -90,7 +90,7 @@ impl Connection {
         let heard = Activity::default();
         let dead = async {
             if is_probed {
-                liveness::watch(&heard, attempt).await
+                liveness::watch(&heard, attempt, setup.write_timeout).await
             } else if is_watched_by_kernel {
                 pending().await
             } else {

@@ -24,14 +24,17 @@
 //! # Dead links
 //!
 //! Both sides of each connection send a sign of life every 500 ms, also while a call or the
-//! receiver is slow. A connection ends after a silence of [`TcpOptions::write_timeout`], or after
-//! about 2 s if a new connection gets through meanwhile. A runtime that is blocked for that timeout
-//! also loses its connections. The first failure to reach a peer logs one warning with its cause.
+//! receiver is slow. After a silent second, the dialing side tries whether a new connection gets
+//! through. If so, it replaces the silent one, about 2 s after the failure. Otherwise a connection
+//! ends after a silence of [`TcpOptions::write_timeout`], and open calls wait for another 30 s. A
+//! blocked runtime is silent too. The first failure to reach a peer logs one warning with its
+//! cause.
 //!
 //! Versions up to 0.1.2 send no signs of life. On Linux, the kernel watches the sockets to them.
 //! Elsewhere, and with [`Connections`], a node dials such a peer again if it keeps sending and gets
-//! no message for the write timeout. If calls get no answer for that time, they keep waiting, and
-//! further calls use a new connection.
+//! no message at all for the write timeout. That repairs only one direction, so until all nodes are
+//! upgraded, each needs the [socket options](Connections::prepare_socket). If calls get no answer
+//! for the write timeout, they keep waiting, and further calls use a new connection.
 //!
 //! # Addresses
 //!

@@ -162,9 +162,9 @@ pub(crate) enum Dead {
 
 /// For the dialing side. Returns when the connection that `attempt` has made is dead.
 ///
-/// A paused peer and a congested link get the whole write timeout. But if a new connection gets
+/// A paused peer and a congested link get the whole `limit`. But if a new connection gets
 /// through while this one stays silent, waiting does not help.
-pub(crate) async fn watch(heard: &Activity, attempt: Attempt<'_>) -> Dead {
+pub(crate) async fn watch(heard: &Activity, attempt: Attempt<'_>, limit: Duration) -> Dead {
     let mut silence = Silence::new(heard);
     // The first echo needs a round trip and a period.
     heard.note();
@@ -176,12 +176,13 @@ pub(crate) async fn watch(heard: &Activity, attempt: Attempt<'_>) -> Dead {
             while !attempt.is_answered().await {
                 sleep(PERIOD).await;
             }
-            // A peer that has just resumed needs up to a period for its next echo.
-            sleep(PERIOD + PERIOD / 2).await;
+            // A peer that has just resumed needs up to a period for its next echo. A program that
+            // has raised the timeout expects longer gaps.
+            sleep((PERIOD + PERIOD / 2).max(attempt.write_timeout / 7)).await;
         };
         let end = tokio::select! {
             biased;
-            end = silence.until_broken(attempt.write_timeout) => end,
+            end = silence.until_broken(limit) => end,
             () = overtaken => Err(Dead::Forgotten),
         };
         match end {

@@ -14,7 +14,7 @@ use crate::liveness::{Activity, Dead, Silence};
 use crate::outbox::Outbox;
 use crate::setup::Setup;
 
-/// An answer is expected once this many periods had messages to a silent peer.
+/// An answer is expected once this many recent periods had messages to a silent peer.
 const UNANSWERED_PERIODS: u32 = 3;
 
 /// A snapshot of the peers, for lookups without a lock.
@@ -95,14 +95,15 @@ impl Peer {
             return Dead::Silent(limit);
         }
         let mut silence = Silence::new(&self.caller.heard);
-        let mut unanswered = 0;
+        // One bit for each of the last 32 periods: whether it had a message that is unanswered.
+        let mut unanswered = 0_u32;
         loop {
             silence.tick().await;
             if silence.is_broken() {
                 unanswered = 0;
             }
-            unanswered += u32::from(self.sent.take());
-            if unanswered < UNANSWERED_PERIODS {
+            unanswered = unanswered << 1 | u32::from(self.sent.take());
+            if unanswered.count_ones() < UNANSWERED_PERIODS {
                 silence.restart();
             } else if let Err(dead) = silence.check(limit) {
                 self.is_unanswered.notify_waiters();

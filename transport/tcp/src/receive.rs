@@ -46,7 +46,10 @@ impl<M: Wire> Inbound<M> {
             let read = tokio::select! {
                 biased;
                 () = echoes.due() => {
-                    if echoes.check(self.setup.write_timeout).is_err() {
+                    // The runtime of a blocking sender rests between its messages. Only the kernel
+                    // can tell that from a dead link.
+                    let silent = echoes.check(self.setup.write_timeout);
+                    if silent.is_err() && !stream.is_watched_by_kernel() {
                         return Ok("the peer was silent for too long");
                     }
                     echoes.send(&mut stream).await;

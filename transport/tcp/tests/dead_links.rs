@@ -340,3 +340,23 @@ async fn a_panic_of_a_stream_is_logged_and_the_node_dials_again() {
     assert!(count("an outgoing connection has panicked") > 4);
     assert_eq!(count("an incoming connection has panicked"), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_open_call_outlasts_a_blocked_node_but_not_a_lasting_partition() {
+    let network = Network::default();
+    let (_one, _two, client) = network.start().await;
+    network.state().paused_until = Some(Instant::now() + 20 * SECOND);
+    let later = async {
+        sleep(7 * SECOND).await;
+        call(&client, 0).await
+    };
+    let (open, later) = tokio::join!(call(&client, 10), later);
+    open.unwrap();
+    assert!(matches!(later, Err(CallError::NotSent(_))), "{later:?}");
+
+    call(&client, 0).await.unwrap();
+    network.forget([true; 2]);
+    network.state().is_down = true;
+    let lost = call(&client, 0).await;
+    assert!(matches!(lost, Err(CallError::Unanswered(_))), "{lost:?}");
+}

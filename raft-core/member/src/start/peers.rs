@@ -18,7 +18,8 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The calls of a start, in the protocol of the service or of a `Member`.
 pub trait Peers: Send + Sync {
-    /// One address for each IP address of a name. Just the name if it has one, or none.
+    /// One address for each IP address of a name. Just the name if it has one, and nothing if the
+    /// lookup fails.
     fn resolve<'a>(&'a self, address: &'a str) -> Boxed<'a, Vec<String>>;
     /// Asks without a token. The error names the address.
     fn card<'a>(&'a self, address: &'a str) -> Boxed<'a, Result<Card, String>>;
@@ -41,12 +42,27 @@ pub(crate) async fn survey(
         let mut addresses = vec![seed.clone()];
         if resolves_names {
             let resolved = env.timeout(LOOKUP_TIMEOUT, peers.resolve(seed)).await;
-            addresses = resolved.unwrap_or(addresses);
+            addresses = resolved.unwrap_or_default();
+        }
+        if addresses.is_empty() {
+            return vec![unresolved(ask(env, peers, seed.clone()).await)];
         }
         let answers = addresses.into_iter().map(|it| ask(env, peers, it));
         without_unused_family(join_all(answers.collect()).await)
     });
     join_all(of_seeds.collect()).await.concat()
+}
+
+/// A call may still reach a last known address of the name. That answer must not count: members
+/// with data may have appeared behind the name, and a bootstrap beside them would be a split brain.
+fn unresolved(mut answer: Answer) -> Answer {
+    if answer.card.is_ok() {
+        answer.card = Err(format!(
+            "cannot resolve {}; check the name servers",
+            answer.address
+        ));
+    }
+    answer
 }
 
 pub(crate) async fn ask(env: &Arc<dyn Env>, peers: &dyn Peers, address: String) -> Answer {
@@ -84,4 +100,55 @@ pub(crate) async fn join_all<F: Future>(futures: Vec<F>) -> Vec<F::Output> {
     })
     .await;
     outputs.into_iter().flatten().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+
+    use quorate_raft_node::env::System;
+
+    use super::*;
+    use crate::start::machine::Phase;
+
+    /// The name servers are down or hang, but each call reaches a last known address.
+    struct LastKnown;
+
+    impl Peers for LastKnown {
+        fn resolve<'a>(&'a self, address: &'a str) -> Boxed<'a, Vec<String>> {
+            Box::pin(async move {
+                match address {
+                    "down:1" => Vec::new(),
+                    "hangs:1" => pending().await,
+                    _ => vec![address.to_owned()],
+                }
+            })
+        }
+
+        fn card<'a>(&'a self, _: &'a str) -> Boxed<'a, Result<Card, String>> {
+            Box::pin(async {
+                Ok(Card {
+                    id: None,
+                    process: None,
+                    phase: Phase::Loading,
+                })
+            })
+        }
+
+        fn init<'a>(
+            &'a self,
+            _: &'a str,
+            _: &'a InitRequest,
+        ) -> Boxed<'a, Result<InitAnswer, CallError>> {
+            unreachable!("a survey only asks for cards")
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_name_without_a_current_lookup_counts_as_silent() {
+        let seeds = ["down:1", "hangs:1", "sound:1"].map(String::from);
+        let answers = survey(&System::current().unwrap(), &LastKnown, &seeds, true).await;
+        let answered = Vec::from_iter(answers.iter().map(|answer| answer.card.is_ok()));
+        assert_eq!(answered, [false, false, true]);
+    }
 }

@@ -1,10 +1,12 @@
 //! Reaches each IP address of a name, as that name.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hyper::Uri;
 use hyper::http::uri::Authority;
+use quorate_tcp::net;
 
 use crate::address::url;
 
@@ -13,12 +15,17 @@ use crate::address::url;
 pub(crate) struct Names(Arc<Mutex<BTreeMap<String, Authority>>>);
 
 impl Names {
-    /// One address for each IP address of `node`, which has the normal form. `None` if there are
-    /// fewer than two.
+    /// One address for each IP address of `node`, which has the normal form. `None` if there is
+    /// exactly one, and an empty list if the lookup fails.
     pub(crate) async fn resolve(&self, node: &str) -> Option<Vec<String>> {
         let uri: Uri = url(node, "/").parse().ok()?;
         let name = uri.authority()?;
-        let found = BTreeSet::from_iter(tokio::net::lookup_host(name.as_str()).await.ok()?);
+        let found = match net::resolve_current(name.as_str()).await {
+            Ok(found) => BTreeSet::from_iter(found),
+            // The address has no port.
+            Err(error) if error.kind() == ErrorKind::InvalidInput => return None,
+            Err(_) => return Some(Vec::new()),
+        };
         let found = Vec::from_iter(found.iter().map(ToString::to_string));
         if found.len() < 2 {
             return None;

@@ -71,6 +71,11 @@ impl CallHello {
         hello
     }
 
+    /// A full node answers without its runtime for calls, which may be blocked.
+    pub(crate) fn has_room(&self) -> bool {
+        self.verdict != Verdict::Full
+    }
+
     /// Whether the sender knows probes.
     pub(super) const fn has_probes(&self) -> bool {
         self.max_version >= 2

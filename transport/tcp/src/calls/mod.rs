@@ -7,6 +7,7 @@ mod message;
 mod outgoing;
 #[cfg(test)]
 mod tests;
+mod watch;
 
 use std::fmt;
 use std::future::pending;

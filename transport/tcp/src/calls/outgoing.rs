@@ -18,9 +18,10 @@ use super::CallError;
 use super::hello::{CallHello, Verdict};
 use super::limits::{Budget, Charge, Limits, REQUEST_BYTES};
 use super::message::{self, End, Kind, Reader, Writer};
+use super::watch::{Watch, until_dead};
 use crate::attempt::Attempt;
 use crate::handshake::HandshakeError;
-use crate::liveness::{self, Activity, Periods, Silence};
+use crate::liveness::{Activity, Periods, Silence};
 use crate::panics::survive;
 use crate::security::Security;
 use crate::seldom::seldom;
@@ -192,8 +193,13 @@ impl Dialer {
             Ok((stream, is_probed)) => {
                 let heard = Activity::default();
                 let (reader, writer) = message::split(stream, limits.write_timeout, &heard);
+                let is_silent = AtomicBool::new(false);
+                let dead = seldom(until_dead(&heard, attempt, &is_silent, limits.idle));
                 let watch = if is_probed {
-                    Watch::Probes(Periods::new())
+                    Watch::Probes {
+                        periods: Periods::new(),
+                        is_silent: &is_silent,
+                    }
                 } else {
                     Watch::Answers(Silence::new(&heard))
                 };
@@ -203,7 +209,7 @@ impl Dialer {
                 let Err(end) = tokio::select! {
                     biased;
                     end = read_answers(reader, &sent, &address) => end,
-                    dead = seldom(liveness::watch(&heard, attempt)), if is_probed => Err(End::Dead(dead)),
+                    dead = dead, if is_probed => Err(End::Dead(dead)),
                     end = write_requests(writer, &sent, &mut queue, watch, limits) => end,
                 };
                 // Before any caller wakes up, so that its retry opens a new connection.
@@ -273,22 +279,6 @@ fn is_permanent(error: &HandshakeError) -> bool {
     }
 }
 
-/// How the writer helps to notice a dead link.
-enum Watch<'a> {
-    Probes(Periods),
-    /// The node accepts no probes, so a dead link looks like a slow call.
-    Answers(Silence<'a>),
-}
-
-impl Watch<'_> {
-    async fn tick(&mut self) {
-        match self {
-            Self::Probes(periods) => periods.tick().await,
-            Self::Answers(silence) => silence.tick().await,
-        }
-    }
-}
-
 async fn write_requests(
     mut writer: Writer,
     sent: &Sent,
@@ -297,33 +287,30 @@ async fn write_requests(
     limits: Limits,
 ) -> Result<Infallible, End> {
     let is_awaited = || lock(sent).values().any(|sent| !sent.answer.is_closed());
+    let mut is_drained = false;
     let mut call = 0;
     let mut last_request = Instant::now();
     loop {
         let mut next = tokio::select! {
             biased;
-            next = queue.recv() => next,
+            next = queue.recv(), if !is_drained => next,
             () = watch.tick() => {
-                if last_request.elapsed() >= limits.idle / 2 && !is_awaited() {
+                let is_unused = is_drained || last_request.elapsed() >= limits.idle / 2;
+                if is_unused && !is_awaited() {
                     return Err(End::Idle);
                 }
-                match &mut watch {
-                    Watch::Probes(_) => writer.probe().await?,
-                    Watch::Answers(silence) if lock(sent).is_empty() => silence.restart(),
-                    // The next call then opens another connection.
-                    Watch::Answers(silence) => {
-                        if silence.check(limits.write_timeout).is_err() {
-                            queue.close();
-                        }
-                    }
+                if watch.is_silent(!lock(sent).is_empty(), limits.write_timeout) {
+                    // The next call opens another connection. The open calls keep waiting.
+                    queue.close();
+                }
+                if let Watch::Probes { .. } = watch {
+                    writer.probe().await?;
                 }
                 continue;
             }
         };
-        if next.is_none() {
-            while is_awaited() {
-                watch.tick().await;
-            }
+        is_drained = next.is_none();
+        if is_drained && !is_awaited() {
             return Err(End::Idle);
         }
         last_request = Instant::now();

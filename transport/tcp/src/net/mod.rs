@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-pub use resolver::resolve;
+pub use resolver::{resolve, resolve_current};
 
 /// The time that one address has for itself (RFC 8305, section 5).
 const HEAD_START: Duration = Duration::from_millis(250);

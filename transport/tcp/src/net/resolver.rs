@@ -55,6 +55,19 @@ struct Known {
 ///
 /// A host has at most one lookup at a time, which goes on if this future is dropped.
 pub async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
+    resolve_with(address, current_or_last).await
+}
+
+/// Like [`resolve`], but waits for the lookup, and fails with it. For a decision that rests on
+/// having asked all nodes behind a name.
+pub async fn resolve_current(address: &str) -> io::Result<Vec<SocketAddr>> {
+    resolve_with(address, current).await
+}
+
+async fn resolve_with<'a, F: Future<Output = Answer>>(
+    address: &'a str,
+    addresses_of: impl FnOnce(&'a str) -> F,
+) -> io::Result<Vec<SocketAddr>> {
     if let Ok(literal) = address.parse() {
         return Ok(vec![literal]);
     }
@@ -69,7 +82,12 @@ pub async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
     Ok(found)
 }
 
-async fn addresses_of(host: &str) -> Answer {
+async fn current(host: &str) -> Answer {
+    let lookup = lock(&HOSTS).look_up(host)?;
+    lookup.answer().await
+}
+
+async fn current_or_last(host: &str) -> Answer {
     let (lookup, last) = {
         let mut hosts = lock(&HOSTS);
         let last = hosts.known.get(host).map(|known| known.addresses.clone());

@@ -75,6 +75,8 @@ async fn the_last_address_serves_until_a_lookup_finds_another() {
     let moved = async { while answered(Ok(at(2, 0))).await.unwrap() != at(2, 7) {} };
     soon("the new address", moved).await;
     assert_eq!(answered(Err("down".into())).await.unwrap(), at(2, 7));
+    drop(questions);
+    resolve_current("failing.test:7").await.unwrap_err();
 }
 
 #[test]
