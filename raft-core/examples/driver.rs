@@ -56,6 +56,7 @@ impl Disk {
         }
     }
 
+    /// The snapshot must be durable before its entries are deleted.
     fn save_snapshot(&mut self, snapshot: &Snapshot) {
         self.snapshot = Some(encoded(|out| wire::encode_snapshot(snapshot, out)));
         self.log = self.log.split_off(&snapshot.position.index.next());
@@ -134,7 +135,7 @@ impl Member {
     }
 
     /// Does everything that is due, and returns the messages to send.
-    fn step(&mut self, now: Instant) -> Result<Vec<Transmit<Message>>, WireError> {
+    fn step(&mut self, now: Instant) -> Result<Vec<Transmit<Message>>, Box<dyn Error>> {
         if self.raft.poll_timeout().is_some_and(|due| due <= now) {
             self.raft.handle_timeout(now);
         }
@@ -171,6 +172,9 @@ impl Member {
                     println!("{now}: {} restores a snapshot", self.raft.config().id);
                     self.state = snapshot.into();
                 }
+                Event::LogsDiverged { .. } | Event::LogRegressed { .. } => {
+                    return Err(format!("check the disks: {event:?}").into());
+                }
                 // This program needs no reads, lost proposals or role changes.
                 _ => {}
             }
@@ -184,12 +188,18 @@ impl Member {
     }
 
     /// Saves the state if that is due, and only then lets the core forget the entries in it.
+    ///
+    /// Under steady writes, also keep the entries after [`Raft::passed_by`], or a follower that
+    /// gets a snapshot may never catch up.
     fn take_snapshot(&mut self) {
         let position = self.state.applied;
         let is_due = position.index.0 >= self.state.saved.0 + SNAPSHOT_EVERY;
-        // The snapshot must not overtake a write that is on its way to the disk.
+        let is_restoring = self
+            .writing
+            .iter()
+            .any(|(_, write)| write.what.snapshot.is_some());
         if is_due
-            && self.writing.is_empty()
+            && !is_restoring
             && let Some(membership) = self.raft.membership_at(position.index)
         {
             self.disk.save_snapshot(&Snapshot {
@@ -235,6 +245,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         let leader = members.values_mut().find(leads).map(|it| &mut it.raft);
         match (millis, leader) {
             (2_000, Some(leader)) => drop(leader.propose("first ".into(), now)?),
+            (2_500, Some(leader)) => drop(leader.propose("second ".into(), now)?),
             (3_000, Some(leader)) => {
                 let id = leader.config().id;
                 println!("{now}: {id} leads, and crashes");
@@ -242,7 +253,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             }
             (5_000, Some(leader)) => {
                 println!("{now}: {} leads", leader.config().id);
-                leader.propose("second".into(), now)?;
+                leader.propose("third".into(), now)?;
             }
             (6_000, _) => {
                 let (id, disk) = crashed.take().ok_or("nobody led")?;
@@ -275,7 +286,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     for (id, member) in &members {
         let text = String::from_utf8_lossy(&member.state.text);
         println!("{id}: {text:?}, {}", member.raft.membership());
-        assert_eq!(text, "first second");
+        assert_eq!(text, "first second third");
         assert!(!member.disk.log.contains_key(&Index(1)));
         assert!(member.raft.membership().is_voter(fourth));
     }

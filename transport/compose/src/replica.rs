@@ -122,6 +122,7 @@ impl Replica {
                     let entries = wanted.iter().cloned().collect();
                     self.raft.provide_entries(from, entries, time.now);
                 }
+                Event::LogsDiverged { .. } => return Err(format!("{event:?}").into()),
                 // Clients retry after a timeout, so lost proposals need no handling.
                 _ => {}
             }

@@ -64,7 +64,8 @@ impl State {
     }
 
     pub(crate) fn apply(&mut self, command: &Command) -> Answer {
-        // The time comes from the log, never from this replica's clock.
+        // The time comes from the log, never from this replica's clock. One stamp far in the future
+        // would expire all keys. `KeyClock` and `LeaseClock` do not trust wall clocks that much.
         let now = Instant::from_millis(command.stamp.stamp.millis());
         self.run_once(now, &command.request).unwrap_or_else(refusal)
     }
