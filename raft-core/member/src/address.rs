@@ -1,6 +1,7 @@
 //! Addresses that a member tells the others, and the number of a cluster's name.
 
-use std::net::SocketAddr;
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use quorate_tcp::secrets::without_credentials;
 
@@ -38,6 +39,13 @@ pub fn within_limit(address: String) -> Result<String, String> {
     Ok(address)
 }
 
+/// Where to listen after `address` has failed: `0.0.0.0` for `[::]`, because the kernel may lack
+/// IPv6. That error has no `ErrorKind`.
+pub fn ipv4_fallback(address: SocketAddr, error: &io::Error) -> Option<SocketAddr> {
+    let applies = address.ip() == Ipv6Addr::UNSPECIFIED && error.kind() != io::ErrorKind::AddrInUse;
+    applies.then(|| (Ipv4Addr::UNSPECIFIED, address.port()).into())
+}
+
 /// The FNV-1a hash (128 bits) of a cluster's name. Processes compare it when they connect.
 pub fn cluster_number(name: &str) -> u128 {
     const OFFSET: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
@@ -50,6 +58,17 @@ pub fn cluster_number(name: &str) -> u128 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_free_port_on_all_ipv6_addresses_falls_back() {
+        let after = |address: &str, kind: io::ErrorKind| {
+            ipv4_fallback(address.parse().unwrap(), &kind.into())
+        };
+        let all_ipv4 = "0.0.0.0:7".parse().ok();
+        assert_eq!(after("[::]:7", io::ErrorKind::Other), all_ipv4);
+        assert_eq!(after("[::]:7", io::ErrorKind::AddrInUse), None);
+        assert_eq!(after("[::1]:7", io::ErrorKind::Other), None);
+    }
 
     #[test]
     fn a_cluster_number_is_the_published_hash() {

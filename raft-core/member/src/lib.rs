@@ -203,7 +203,7 @@ pub use settings::Settings;
 pub mod seam {
     pub use quorate_tcp::{CallError, Origin};
 
-    pub use crate::address::{cluster_number, host_and_port, within_limit};
+    pub use crate::address::{cluster_number, host_and_port, ipv4_fallback, within_limit};
     pub use crate::admin::Download;
     pub use crate::alone::Alone;
     pub use crate::backup::{BackupCheck, continue_after};

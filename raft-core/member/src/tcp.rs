@@ -12,7 +12,7 @@ use quorate_transport::Transport as _;
 use quorate_transport::Wire;
 use tokio::net::TcpListener;
 
-use crate::address::cluster_number;
+use crate::address::{cluster_number, ipv4_fallback};
 use crate::calls::{self, Link};
 use crate::raft_thread::RaftThread;
 use crate::{Error, Settings};
@@ -88,7 +88,13 @@ async fn open_port(
     }
     let listen = &settings.listen.clone();
     let failed = |error| Error::Start(format!("cannot listen on {listen}: {error}"));
-    let listener = listen_on(listen, env).await.map_err(failed)?;
+    let mut bound = listen_on(listen, env).await;
+    if let (Ok(address), Err(error)) = (listen.parse(), &bound)
+        && let Some(fallback) = ipv4_fallback(address, error)
+    {
+        bound = listen_on(&fallback.to_string(), env).await;
+    }
+    let listener = bound.map_err(failed)?;
     let local = listener.local_addr().map_err(failed)?;
     let own = settings.founders.get_mut(&settings.id);
     for address in [Some(&mut settings.listen), settings.advertise.as_mut(), own]

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use quorate_clocks::{Incarnation, NodeId};
 use quorate_raft::seam::start::blocking;
-use quorate_raft::seam::{Boxed, RaftThread, cluster_number};
+use quorate_raft::seam::{Boxed, RaftThread, cluster_number, ipv4_fallback};
 use quorate_raft_core::Message;
 use quorate_raft_node::Node;
 use quorate_raft_node::env::{Env, System};
@@ -45,11 +45,15 @@ impl Server {
         let options = options.into();
         let listen = options.serve.listen;
         let http = options.serve.http;
-        let raft = TcpListener::bind(listen).map_err(|source| ServeError::Listen {
+        let bind = |address: SocketAddr| {
+            TcpListener::bind(address)
+                .or_else(|error| TcpListener::bind(ipv4_fallback(address, &error).ok_or(error)?))
+        };
+        let raft = bind(listen).map_err(|source| ServeError::Listen {
             address: listen,
             source,
         })?;
-        let http = TcpListener::bind(http).map_err(|source| ServeError::Http {
+        let http = bind(http).map_err(|source| ServeError::Http {
             address: http,
             source,
         })?;
