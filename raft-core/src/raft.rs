@@ -335,6 +335,9 @@ impl Raft {
     }
 
     /// Runs every action that is due. You may call it early, late or twice.
+    ///
+    /// During a bootstrap with [`identify`](Self::identify), the delay of a late call does not
+    /// count as waiting for the other initial members. So advance a test's clock in small steps.
     pub fn handle_timeout(&mut self, now: Instant) {
         self.advance(now);
         self.close_proposals();

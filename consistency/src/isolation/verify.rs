@@ -30,7 +30,8 @@ pub enum AnomalyError {
 ///
 /// # Errors
 ///
-/// Fails at the first part of the anomaly that the history does not show.
+/// Fails at the first part of the anomaly that the history does not show. The writes of a set or a
+/// counter commute, so a proof that relies on their order fails too.
 ///
 /// ```
 /// use quorate_consistency::isolation::{Options, Promise, diagnose, verify_anomaly};

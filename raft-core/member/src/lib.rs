@@ -84,9 +84,10 @@
 //!
 //! The only member of a cluster has no peers to repair from, so it refuses to start. To go on with
 //! the commands before the damage, call `quorate_raft_log::Log::salvage` on its directory. That
-//! does not help if a state on disk has later commands. If the member has `replaces_itself` and
-//! lists other initial members, it moves all its files to `damaged-<number>`, and waits. Stop it,
-//! and put those files in place of the new ones before you salvage.
+//! does not help if a state on disk has later commands: such a member refuses to start. If the
+//! member has `replaces_itself` and lists other initial members, it moves all its files to
+//! `damaged-<number>`, and waits. Stop it, and put those files in place of the new ones before you
+//! salvage.
 //!
 //! # Formats
 //!

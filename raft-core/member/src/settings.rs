@@ -157,6 +157,8 @@ pub struct Settings {
     ///
     /// With a manual [`init`](Self::init), the seeds must lead to all members, and may include this
     /// one. A name then stands for all of its IP addresses, as that of a headless Service does.
+    ///
+    /// The only member of a cluster refuses to start while another cluster answers at a seed.
     pub join: Vec<String>,
     /// The lost member whose place this one takes. It may be its own id, after the loss of a disk.
     pub replaces: Option<NodeId>,

@@ -16,6 +16,10 @@
 //! `ignore_startup_parameters = extra_float_digits`, or use
 //! `PgConnectOptions::extra_float_digits(None)`.
 //!
+//! **A single row** can have its own column `fence`:
+//! `update … set …, fence = TOKEN where id = ID and fence <= TOKEN`. This compares only tokens, so
+//! it can admit two holders after the store has lost writes.
+//!
 //! **Pools.** A fenced transaction uses the pool of its `PgCells`, as do renewals of leases and
 //! keys.
 //!

@@ -8,6 +8,9 @@
 //! write within ten round trips, and deleted keys must vanish from all disks. Histories include the
 //! versions, and an operation of unknown outcome may have happened at any later time. A lock in a
 //! register must have the history of a mutex.
+//!
+//! A history that exceeds the checker's budget proves nothing. The checker must decide all default
+//! seeds; with more, up to 5 of 1,000 usually stay undecided.
 
 mod cluster;
 mod lock;

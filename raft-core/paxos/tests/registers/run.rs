@@ -67,7 +67,7 @@ impl Outcomes {
         assert!(counts.iter().all(|count| *count > 20), "{self:?}");
         assert!(!plan.changes_members || self.epochs > 20, "{self:?}");
         // An undecided run proves nothing about its history. None of the default seeds may be
-        // undecided. docs/evidence.md has the usual rate.
+        // undecided. `mod.rs` has the usual rate.
         let limit = match self.runs {
             ..=150 => 0,
             runs => runs / 100 + 3,

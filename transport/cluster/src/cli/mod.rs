@@ -9,6 +9,7 @@
 //! - `serve` exits with 2 for an unusable token file, and with 6 if it fails while it stops. After
 //!   4 or 7, a restart does not help.
 //! - `init` exits with 1 if a cluster exists, but has no leader.
+//! - `status` asks again after 2 s if only the leader reaches a voter.
 //! - If the answer cannot be printed, `status` exits with 1. `kv` and `lease` exit with 1 after a
 //!   read, and with 4 after a write.
 
