@@ -25,6 +25,8 @@ use crate::codec;
 const FORMAT: u8 = 1;
 /// The requests of this crate are flat.
 const MAX_DEPTH: usize = 16;
+/// How long the lookup of a name may take. A resolver asks its second server after 5 s.
+pub(crate) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// A future on the heap.
 pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -49,6 +51,11 @@ pub trait Calls: Send + Sync {
                 CallError::Unanswered(format!("{address} did not answer within {limit:.1?}"))
             })?
         })
+    }
+
+    /// Waits for at most `limit` until a call to `address` needs no lookup.
+    fn await_address<'a>(&'a self, _address: &'a str, _limit: Duration) -> Boxed<'a, ()> {
+        Box::pin(async {})
     }
 
     /// One address for each IP address of a name. Just the name if it has one, and nothing if the
@@ -106,6 +113,13 @@ impl Calls for TcpCalls {
         }))
     }
 
+    fn await_address<'a>(&'a self, address: &'a str, limit: Duration) -> Boxed<'a, ()> {
+        Box::pin(async move {
+            // The call reports a failure.
+            let _ = tokio::time::timeout(limit, quorate_tcp::net::resolve(address)).await;
+        })
+    }
+
     fn resolve<'a>(&'a self, address: &'a str) -> Boxed<'a, Vec<String>> {
         Box::pin(async move {
             let found = quorate_tcp::net::resolve_current(address)
@@ -150,6 +164,13 @@ impl Link {
         patience: Duration,
     ) -> Result<(NodeId, u64), CallError> {
         self.ask(address, Topic::Clock, &(), patience).await
+    }
+
+    /// Call it before a single call whose silence decides something, so that a slow name server
+    /// does not hide a running member.
+    pub(crate) async fn await_address(&self, address: &str) {
+        let limit = LOOKUP_TIMEOUT.min(self.timeout);
+        self.calls.await_address(address, limit).await;
     }
 
     pub(crate) fn tell_clock(&self, id: NodeId) -> Result<Bytes, CallError> {

@@ -267,7 +267,7 @@ impl Caller<'_> {
             let reads = self.init.from.as_ref().map(|_| ", and reads the backup");
             Error::Refused(format!(
                 "the node with the lowest id creates the cluster{}. Send the request to {}, at {}, \
-                 or to the name in QUORATE_JOIN",
+                 or to the name in QUORATE_JOIN. If that node has an admin port, use it",
                 reads.unwrap_or_default(),
                 lower.id,
                 lower.address

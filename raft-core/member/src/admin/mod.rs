@@ -134,6 +134,7 @@ impl Admin {
     /// Asks the member at `address` once, for at most 2 s. It may belong to another cluster with
     /// the same name.
     pub async fn status_of(&self, address: &str) -> Result<Report, Error> {
+        self.link.await_address(address).await;
         match self.call(address, None, Ask::Status, Duration::ZERO).await {
             Err(Error::Unknown(why)) => Err(Error::NotDone(why)),
             report => report,
@@ -400,6 +401,7 @@ pub(crate) async fn ask_status(link: &Link, address: &str) -> Result<Report, Cal
         wait: Duration::ZERO,
         ask: Ask::Status,
     };
+    link.await_address(address).await;
     link.ask(address, Topic::Admin, &envelope, PATIENCE).await
 }
 

@@ -39,12 +39,13 @@ impl RelayAsk {
         is_admin.then(|| request.body().ok())?
     }
 
-    /// `known` are the addresses of the members and the seeds. No call goes anywhere else.
+    /// No call goes anywhere but to the addresses of the `members` and the `seeds`.
     pub(crate) async fn answer(
         self,
         origin: Origin,
         link: &Link,
-        known: &[String],
+        members: &[String],
+        seeds: &[String],
     ) -> Result<Bytes, CallError> {
         let is_permitted = origin == Origin::Admin;
         match self {
@@ -52,12 +53,12 @@ impl RelayAsk {
             Self::Call { .. } if !is_permitted => Err(CallError::Refused(
                 "a member relays calls only for a stream of `Origin::Admin`".to_owned(),
             )),
-            Self::Call { to, .. } if !known.contains(&to) => Err(CallError::NotSent(format!(
-                "{to} is neither a member nor a seed"
-            ))),
+            Self::Call { to, .. } if !members.contains(&to) && !seeds.contains(&to) => Err(
+                CallError::NotSent(format!("{to} is neither a member nor a seed")),
+            ),
             Self::Call { to, wait, request } => {
                 let answer = calls::answer(origin, request.clone(), |decoded| async move {
-                    if !may_be_relayed(&decoded)? {
+                    if !may_be_relayed(&decoded, members.contains(&to))? {
                         let why = "this call is not relayed. Send it to that member's admin port";
                         return Err(CallError::Refused(why.to_owned()));
                     }
@@ -70,14 +71,16 @@ impl RelayAsk {
 }
 
 /// The other member grants a relayed call the permissions of a node, so only an operator's calls
-/// may pass. For a restore or a recovery, the operator must name the member.
-fn may_be_relayed(request: &Request) -> Result<bool, CallError> {
+/// may pass. For a restore or a recovery, the operator must name the member. A seed that is no
+/// member may belong to another cluster, so it gets only the calls of a bootstrap.
+fn may_be_relayed(request: &Request, is_to_member: bool) -> Result<bool, CallError> {
     Ok(match request.topic {
         _ if request.group.is_some() => false,
         Topic::Admin => match request.body::<Envelope>()?.ask {
             Ask::Init(init) => init.from.is_none(),
             Ask::Recover(_) => false,
-            _ => true,
+            Ask::Status => true,
+            _ => is_to_member,
         },
         Topic::Commands => matches!(request.body()?, serve::Ask::StartCard),
         Topic::Members | Topic::Groups | Topic::Clock => false,
@@ -161,6 +164,14 @@ impl Calls for Routes {
                 self.note_answer_of(address).await;
             }
             Ok(answer)
+        })
+    }
+
+    fn await_address<'a>(&'a self, address: &'a str, limit: Duration) -> Boxed<'a, ()> {
+        Box::pin(async move {
+            if self.relay().is_none() {
+                self.direct.calls.await_address(address, limit).await;
+            }
         })
     }
 

@@ -134,9 +134,11 @@ pub(crate) fn answer_init(
 pub(crate) async fn answer(local: &Arc<Local>, request: &Request) -> Result<Bytes, CallError> {
     if let Some(relay) = RelayAsk::of(request) {
         let (_, members) = local.members();
-        let mut known = local.settings.contacts();
-        known.extend(members.into_values());
-        return relay.answer(request.origin, &local.link, &known).await;
+        let members = Vec::from_iter(members.into_values());
+        let seeds = local.settings.contacts();
+        return relay
+            .answer(request.origin, &local.link, &members, &seeds)
+            .await;
     }
     let Envelope { cluster, wait, ask } = request.body()?;
     let rights = ask.check_rights(request.origin, &local.settings);

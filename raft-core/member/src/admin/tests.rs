@@ -79,8 +79,11 @@ async fn a_member_relays_only_the_calls_of_an_operator_to_known_addresses() {
         request,
     };
     let is_relayed = async |origin, to: &str, request| {
-        let known = ["member:1".to_owned()];
-        let _ = call(to, request).answer(origin, &link, &known).await;
+        let members = ["member:1".to_owned()];
+        let seeds = ["seed:1".to_owned()];
+        let _ = call(to, request)
+            .answer(origin, &link, &members, &seeds)
+            .await;
         lock(&called.0).pop().is_some()
     };
     let admin = |ask| {
@@ -90,6 +93,9 @@ async fn a_member_relays_only_the_calls_of_an_operator_to_known_addresses() {
     };
     assert!(is_relayed(Origin::Admin, "member:1", admin(Ask::Status)).await);
     assert!(!is_relayed(Origin::Admin, "stranger:1", admin(Ask::Status)).await);
+    assert!(is_relayed(Origin::Admin, "seed:1", admin(Ask::Status)).await);
+    assert!(is_relayed(Origin::Admin, "member:1", admin(Ask::Backup)).await);
+    assert!(!is_relayed(Origin::Admin, "seed:1", admin(Ask::Backup)).await);
     for origin in [Origin::Client, Origin::Node] {
         assert!(!is_relayed(origin, "member:1", admin(Ask::Status)).await);
     }
@@ -110,5 +116,45 @@ async fn a_member_relays_only_the_calls_of_an_operator_to_known_addresses() {
     ] {
         let has_passed = is_relayed(Origin::Admin, "member:1", request.clone()).await;
         assert!(!has_passed, "{request:?}");
+    }
+}
+
+/// The first lookup takes 5 s, and no call leaves before it.
+struct SlowLookup {
+    ends: tokio::time::Instant,
+    called: Called,
+}
+
+impl Calls for SlowLookup {
+    fn call<'a>(&'a self, address: &'a str, request: Bytes) -> Boxed<'a, Result<Bytes, CallError>> {
+        Box::pin(async {
+            tokio::time::sleep_until(self.ends).await;
+            self.called.call(address, request).await
+        })
+    }
+
+    fn await_address<'a>(&'a self, _: &'a str, limit: Duration) -> Boxed<'a, ()> {
+        Box::pin(tokio::time::sleep_until(
+            self.ends.min(tokio::time::Instant::now() + limit),
+        ))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_whose_lookup_is_slow_is_still_asked_for_its_status() {
+    for is_recovery in [false, true] {
+        let slow = Arc::new(SlowLookup {
+            ends: tokio::time::Instant::now() + Duration::from_secs(5),
+            called: Called::default(),
+        });
+        let settings = ClientSettings::new(["member:1"]);
+        let mut link = settings.link().unwrap();
+        link.calls = Arc::<SlowLookup>::clone(&slow);
+        if is_recovery {
+            let _ = ask_status(&link, "member:1").await;
+        } else {
+            let _ = Admin::on(link, settings).status_of("member:1").await;
+        }
+        assert_eq!(*lock(&slow.called.0), ["member:1"]);
     }
 }

@@ -47,7 +47,7 @@ impl Front {
                     && let Some(relay) = RelayAsk::of(&request)
                 {
                     let seeds = front.settings.contacts();
-                    return relay.answer(request.origin, link, &seeds).await;
+                    return relay.answer(request.origin, link, &[], &seeds).await;
                 }
                 front.answer(&request)
             }))

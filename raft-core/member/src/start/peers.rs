@@ -8,13 +8,11 @@ use std::time::Duration;
 use quorate_raft_node::env::Env;
 use quorate_tcp::CallError;
 
-use super::machine::{Answer, Card, InitAnswer, InitRequest};
-use crate::calls::Boxed;
+use super::machine::{Answer, Card, InitAnswer, InitRequest, Phase};
+use crate::calls::{Boxed, LOOKUP_TIMEOUT};
 
 /// How long a node has to send its card.
 pub(crate) const CARD_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the lookup of a name may take. A resolver asks its second server after 5 s.
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The calls of a start, in the protocol of the service or of a `Member`.
 pub trait Peers: Send + Sync {
@@ -53,10 +51,12 @@ pub(crate) async fn survey(
     join_all(of_seeds.collect()).await.concat()
 }
 
-/// A call may still reach a last known address of the name. That answer must not count: members
+/// A call may still reach a last known address of the name. Only a cluster counts there: members
 /// with data may have appeared behind the name, and a bootstrap beside them would be a split brain.
 fn unresolved(mut answer: Answer) -> Answer {
-    if answer.card.is_ok() {
+    if let Ok(card) = &answer.card
+        && !matches!(card.phase, Phase::Member(_))
+    {
         answer.card = Err(format!(
             "cannot resolve {}; check the name servers",
             answer.address
@@ -109,7 +109,6 @@ mod tests {
     use quorate_raft_node::env::System;
 
     use super::*;
-    use crate::start::machine::Phase;
 
     /// The name servers are down or hang, but each call reaches a last known address.
     struct LastKnown;
