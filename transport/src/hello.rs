@@ -62,7 +62,8 @@ const LAYOUT: u8 = 1;
 pub struct Hello {
     /// The message versions that the sender can read and write.
     pub versions: RangeInclusive<u8>,
-    /// The lanes that the connection carries.
+    /// The lanes that the connection carries. Only the dialer's value counts: `quorate-tcp`
+    /// answers with the other group to offer probes.
     pub group: LaneGroup,
     /// The sender's cluster.
     pub cluster: u128,

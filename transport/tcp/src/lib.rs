@@ -30,6 +30,9 @@
 //! blocked runtime is silent too. The first failure to reach a peer logs one warning with its
 //! cause.
 //!
+//! On Linux, a socket also ends if its receiver reads nothing for the write timeout. Behind a load
+//! balancer, another node can answer the new connection, so a pause of 2 s can fail open calls.
+//!
 //! Versions up to 0.1.2 send no signs of life. On Linux, the kernel watches the sockets to them.
 //! Elsewhere, and with [`Connections`], a node dials such a peer again if it keeps sending and gets
 //! no message at all for the write timeout. That repairs only one direction, so until all nodes are

@@ -154,8 +154,8 @@ pub(crate) enum Dead {
     #[error("the peer was silent for {0:?}; check the network, and whether the peer is overloaded")]
     Silent(Duration),
     #[error(
-        "the peer is silent on it, but answers a new connection; check whether a firewall or a \
-         proxy forgets connections"
+        "the peer is silent on it, but answers a new connection; unless its address has changed, \
+         check whether a firewall or a proxy forgets connections"
     )]
     Forgotten,
 }

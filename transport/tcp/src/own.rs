@@ -75,8 +75,8 @@ impl Connections {
     ///
     /// The future runs on the runtime of the transport, so it must not block. An error or a panic
     /// fails only that attempt. A future that is still pending after the handshake timeout, 3 s by
-    /// default, is followed by another call. After a failure, up to four such futures run side by
-    /// side, so a slow one has 12 s.
+    /// default, is followed by another call. On a later attempt, up to four such futures run side
+    /// by side, so a slow one has 12 s.
     pub fn new<S, F>(connect: impl Fn(String) -> F + Send + Sync + 'static) -> Self
     where
         S: AsyncRead + AsyncWrite + Send + 'static,

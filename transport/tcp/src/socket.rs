@@ -22,9 +22,15 @@ const KEEPALIVE_SECS_MAX: u64 = 32_767;
 /// this sets a limit for unacknowledged data (RFC 5482, only on Linux and Android) and enables
 /// keepalive for idle connections.
 pub(crate) fn prepare(stream: &TcpStream, limit: Duration) -> io::Result<()> {
-    stream.set_nodelay(true)?;
     #[cfg(any(target_os = "linux", target_os = "android"))]
     sockopt::set_tcp_user_timeout(stream, user_timeout_ms(limit))?;
+    keep_alive(stream, limit)
+}
+
+/// Lets the kernel end an idle connection after about `limit` without a sign of life. Also disables
+/// Nagle's algorithm.
+pub fn keep_alive(stream: &TcpStream, limit: Duration) -> io::Result<()> {
+    stream.set_nodelay(true)?;
     #[cfg(any(
         target_os = "linux",
         target_os = "android",

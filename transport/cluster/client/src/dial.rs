@@ -6,11 +6,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use hyper::Uri;
 use hyper_rustls::MaybeHttpsStream;
 use hyper_util::rt::TokioIo;
-use quorate_tcp::{Connections, net};
+use quorate_tcp::net;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
@@ -19,6 +20,9 @@ use tower_service::Service;
 use crate::env::Pending;
 use crate::names::Names;
 use crate::trust::Trust;
+
+/// Longer than between nodes, because a download or a long request cannot resume.
+const KEEPALIVE: Duration = Duration::from_secs(12);
 
 type Stream = MaybeHttpsStream<TokioIo<TcpStream>>;
 /// [`resolve`], unless a test replaces it.
@@ -85,9 +89,6 @@ pub(crate) fn resolve(uri: &Uri) -> Pending<'static, io::Result<Vec<SocketAddr>>
 pub(crate) async fn open(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
     let socket = net::connect(addresses).await?;
     // If the system refuses an option, the timeouts still notice a dead link.
-    let _ = Connections::prepare_socket(&socket);
-    // This limit would also end a large request that a busy node is slow to read.
-    #[cfg(any(target_os = "linux", target_os = "android"))]
-    let _ = rustix::net::sockopt::set_tcp_user_timeout(&socket, 0);
+    let _ = net::keep_alive(&socket, KEEPALIVE);
     Ok(socket)
 }

@@ -6,7 +6,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -41,6 +41,8 @@ pub(crate) struct Pools {
     /// [`MIN_SILENCE`], or less for a client with a short timeout.
     min_silence: Duration,
     links: Arc<Mutex<BTreeMap<String, Arc<Link>>>>,
+    /// The number of answers from all nodes.
+    answers: Arc<AtomicU64>,
     is_prepared: Arc<AtomicBool>,
     resolve: Resolve,
     names: Names,
@@ -52,7 +54,8 @@ pub(crate) struct Pools {
 struct Link {
     pool: Pool<Dialer, Full<Bytes>>,
     is_resolved: Arc<AtomicBool>,
-    answers: AtomicUsize,
+    /// The value of [`Pools::answers`] after the last answer of this node.
+    last_answer: AtomicU64,
 }
 
 /// A request that waits for the head of its answer. A timeout drops it.
@@ -61,7 +64,7 @@ struct Waiting<'a> {
     node: &'a str,
     link: &'a Arc<Link>,
     began: Instant,
-    answers_before: usize,
+    answers_before: u64,
     connection: CaptureConnection,
     unsent: Option<Unsent>,
     has_ended: bool,
@@ -74,6 +77,7 @@ impl Pools {
             created: Instant::now(),
             min_silence: MIN_SILENCE.min(timeout / 2),
             links: Arc::default(),
+            answers: Arc::default(),
             is_prepared: Arc::default(),
             resolve: dial::resolve,
             names: Names::default(),
@@ -110,7 +114,7 @@ impl Pools {
         let link = Arc::new(Link {
             is_resolved: Arc::clone(&dialer.is_resolved),
             pool: Pool::builder(TokioExecutor::new()).build(dialer),
-            answers: AtomicUsize::new(0),
+            last_answer: AtomicU64::new(0),
         });
         if links.len() >= MAX_LINKS {
             links.clear();
@@ -167,7 +171,7 @@ impl Env for Pools {
                 node: &node,
                 link: &link,
                 began: Instant::now(),
-                answers_before: link.answers.load(Relaxed),
+                answers_before: self.answers.load(Relaxed),
                 connection: capture_connection(&mut request),
                 unsent: request.extensions_mut().remove(),
                 has_ended: false,
@@ -176,7 +180,8 @@ impl Env for Pools {
             waiting.has_ended = true;
             let source = match response {
                 Ok(response) => {
-                    link.answers.fetch_add(1, Relaxed);
+                    let answers = self.answers.fetch_add(1, Relaxed) + 1;
+                    link.last_answer.fetch_max(answers, Relaxed);
                     return Ok(response.map(BodyExt::boxed));
                 }
                 Err(source) => source,
@@ -198,15 +203,14 @@ impl Env for Pools {
 
 impl Waiting<'_> {
     /// A firewall that has forgotten one connection has probably forgotten the idle ones too, and
-    /// each would fail another request. So later requests get a new pool, unless the node has
-    /// answered meanwhile. Running requests and watches keep their connections.
+    /// each would fail another request. So if this node has answered nothing meanwhile, each node
+    /// that was silent gets a new pool. Running requests and watches keep their connections.
     fn retire_silent_link(&self) {
         let mut links = lock(&self.pools.links);
+        let has_answered = |link: &Link| link.last_answer.load(Relaxed) > self.answers_before;
         let current = links.get(self.node);
-        if current.is_some_and(|link| Arc::ptr_eq(link, self.link))
-            && self.link.answers.load(Relaxed) == self.answers_before
-        {
-            links.remove(self.node);
+        if current.is_some_and(|link| Arc::ptr_eq(link, self.link)) && !has_answered(self.link) {
+            links.retain(|_, link| has_answered(link));
         }
     }
 }

@@ -27,7 +27,7 @@ const MAX_SILENCE: Duration = Duration::from_secs(40);
 /// node that has lost contact with the leader ends the connection, and fails the next watch. Then
 /// the client asks the next node.
 ///
-/// A dead link also ends the watch: through a TCP keepalive of 5 s, or else after 40 s of silence.
+/// A dead link also ends the watch: through a TCP keepalive of 12 s, or else after 40 s of silence.
 #[derive(Debug)]
 pub struct Watch {
     node: String,

@@ -314,6 +314,7 @@ async fn write_replies(
 ) -> Result<Infallible, End> {
     // A reply holds its memory until it is written.
     let mut charges = Vec::new();
+    let limit = limits.write_timeout.max(2 * limits.idle);
     let mut silence = Silence::new(heard);
     loop {
         let mut next = tokio::select! {
@@ -322,7 +323,7 @@ async fn write_replies(
             () = silence.tick(), if is_probed => {
                 // Only the caller can dial again, so this side is in no hurry. The runtime of a
                 // blocking client does not run between its calls.
-                silence.check(limits.idle.max(limits.write_timeout)).map_err(End::Dead)?;
+                silence.check(limit).map_err(End::Dead)?;
                 if !silence.is_suspect() {
                     writer.probe().await?;
                 }

@@ -14,6 +14,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+pub use crate::socket::keep_alive;
 pub use resolver::{resolve, resolve_current};
 
 /// The time that one address has for itself (RFC 8305, section 5).

@@ -135,8 +135,8 @@ impl Hosts {
                     warn!(
                         host = name,
                         cause,
-                        "cannot resolve a name in time, using its last known address; check the \
-                         name servers"
+                        "cannot resolve a name, using its last known address; check the name and \
+                         the name servers"
                     );
                 });
             }

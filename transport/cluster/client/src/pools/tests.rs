@@ -216,6 +216,20 @@ async fn forgotten_flows_cost_one_timeout() {
 }
 
 #[tokio::test]
+async fn one_timeout_also_replaces_the_idle_connections_to_other_nodes() {
+    let node: SocketAddr = serve(leading()).await.parse().unwrap();
+    let firewall = Proxy::start(node.port());
+    let first = client(&[&format!("first:{}", firewall.port())], LONG);
+    let mut second = client(&[&format!("second:{}", firewall.port())], LONG);
+    second.env = Arc::clone(&first.env);
+    succeeds(put(&first)).await;
+    succeeds(put(&second)).await;
+    firewall.silence();
+    assert!(!expire(put(&first)).await.is_definite());
+    succeeds(put(&second)).await;
+}
+
+#[tokio::test]
 async fn a_slow_request_costs_no_other_connection_while_the_node_answers() {
     let (listener, node) = listen("busy").await;
     let client = client(&[&node], LONG);
@@ -273,7 +287,7 @@ async fn the_kernel_probes_an_idle_connection_and_lets_a_node_read_slowly() {
     let (_listener, node) = listen("127.0.0.1").await;
     let socket = dial::open(vec![node.parse().unwrap()]).await.unwrap();
     assert!(socket.nodelay().unwrap() && sockopt::socket_keepalive(&socket).unwrap());
-    assert!(sockopt::tcp_keepidle(&socket).unwrap().as_secs() < 5);
+    assert_eq!(sockopt::tcp_keepidle(&socket).unwrap().as_secs(), 6);
     assert_eq!(sockopt::tcp_user_timeout(&socket).unwrap(), 0);
 }
 
