@@ -87,7 +87,7 @@ fn a_history_that_exceeds_the_memory_is_given_up() {
 fn an_allocation_that_fails_does_not_abort_the_command() {
     let (_directory, small) = file(TRANSACTIONS);
     // The program and the allocator's first 128 MiB must leave room for the stack.
-    let script = r#"ulimit -v 260000 && exec "$0" check --json /dev/stdin "$1""#;
+    let script = r#"ulimit -v 260000 && exec "$0" check --json --seconds 900 /dev/stdin "$1""#;
     let mut command = Command::new("sh");
     command.args(["-c", script, QUORATE]).arg(small);
     let output = feed_without_end(&mut command, ":f :txn, :value [[:w 1 ", "]]");
