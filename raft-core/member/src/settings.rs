@@ -202,7 +202,7 @@ pub struct Settings {
     ///
     /// For the command `quorate`, give each member an *admin port*: listen on loopback, and accept
     /// the plain sockets as `Admin`. The member relays the command's calls to the other members and
-    /// to its seeds, so **whoever reaches one admin port administers the whole cluster.** A restore
+    /// to its seeds, so **one admin port grants control of the whole cluster.** A restore
     /// or a recovery needs the admin port of the member that runs it.
     pub connections: Option<Connections>,
     /// Values of your program for its state. The default is none.

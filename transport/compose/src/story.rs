@@ -23,7 +23,7 @@ pub(crate) struct Story<T> {
     pub(crate) histories: Histories,
     cluster: Cluster<T>,
     sessions: [Session; 2],
-    /// Gives each request its idempotency key.
+    /// The number of requests so far. Each idempotency key contains it.
     requests: u32,
 }
 

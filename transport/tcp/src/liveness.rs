@@ -123,7 +123,7 @@ impl<'a> Silence<'a> {
     }
 
     /// Whether the last period had bytes.
-    pub(crate) const fn is_broken(&self) -> bool {
+    pub(crate) const fn has_heard(&self) -> bool {
         self.length.is_zero()
     }
 
@@ -139,8 +139,8 @@ impl<'a> Silence<'a> {
         Ok(())
     }
 
-    async fn until_broken(&mut self, limit: Duration) -> Result<(), Dead> {
-        while !self.is_broken() {
+    async fn until_heard(&mut self, limit: Duration) -> Result<(), Dead> {
+        while !self.has_heard() {
             self.check(limit)?;
             self.tick().await;
         }
@@ -182,7 +182,7 @@ pub(crate) async fn watch(heard: &Activity, attempt: Attempt<'_>, limit: Duratio
         };
         let end = tokio::select! {
             biased;
-            end = silence.until_broken(limit) => end,
+            end = silence.until_heard(limit) => end,
             () = overtaken => Err(Dead::Forgotten),
         };
         match end {

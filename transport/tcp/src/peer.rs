@@ -99,7 +99,7 @@ impl Peer {
         let mut unanswered = 0_u32;
         loop {
             silence.tick().await;
-            if silence.is_broken() {
+            if silence.has_heard() {
                 unanswered = 0;
             }
             unanswered = unanswered << 1 | u32::from(self.sent.take());

@@ -44,7 +44,7 @@ pub enum Route {
 ///
 /// The first request looks up the names of all nodes. While the name servers are slow or down, the
 /// client uses the last known addresses. If a node answers nothing at all while a request times
-/// out, further requests to that node use new connections.
+/// out, the client replaces its idle connections to each node that was silent meanwhile.
 #[derive(Clone, Debug)]
 pub struct Client {
     pub(crate) pools: Pools,
