@@ -56,7 +56,9 @@ pub struct Config {
     pub waits_for_seat: bool,
     /// Additional time that this member waits before it stands for election. Default: zero.
     ///
-    /// Set it to a few election timeouts for a member that should lead only if no other can.
+    /// Set it to a few election timeouts for a member that should lead only if no other can. The
+    /// core applies it to elections. The nodes of `quorate-raft-node` also tell it to their leader,
+    /// which avoids such a member when it chooses a successor.
     pub election_delay: Duration,
     /// Whether leaders get leases, which [`Raft::lease_read`](crate::Raft::lease_read) needs.
     /// Default: true.

@@ -67,6 +67,7 @@ mod replication;
 mod saved;
 mod snapshot;
 mod stall;
+mod successor;
 mod tagged;
 mod transfer;
 mod uncompared;
@@ -83,6 +84,9 @@ pub use {
     multi::MultiRaft,
     raft::Raft,
 };
+
+#[doc(hidden)]
+pub use successor::Handicap;
 
 #[doc(no_inline)]
 pub use {

@@ -13,7 +13,7 @@
 //! | log compaction and snapshots (§7) | `snapshot` |
 //! | linearizable reads (§8, thesis §6.4) | `reads`, `forward` |
 //! | proposals on members that do not lead | `relay` |
-//! | leadership transfer (thesis §3.10), also when the disk hangs | `transfer`, `stall` |
+//! | leadership transfer (thesis §3.10), also when the disk hangs | `transfer`, `successor`, `stall` |
 //! | who counts, and the recovery of a lost quorum | `admission` |
 
 use alloc::collections::{BTreeMap, VecDeque};
@@ -38,8 +38,8 @@ use crate::tagged::any;
 use crate::transfer::Transfer;
 use crate::uncompared::Uncompared;
 use crate::{
-    Cause, Config, Counters, Event, HardState, Index, Message, Persist, Position, Recovered, Role,
-    Snapshot, StartError, Term,
+    Cause, Config, Counters, Event, Handicap, HardState, Index, Message, Persist, Position,
+    Recovered, Role, Snapshot, StartError, Term,
 };
 
 /// One member of a Raft cluster, without I/O.
@@ -112,6 +112,8 @@ pub struct Raft {
     pub(crate) permits_until: Instant,
     pub(crate) transfer: Option<Transfer>,
     pub(crate) disk_watch: DiskWatch,
+    /// Set by the driver of a leader. Most members have none.
+    pub(crate) handicaps: Vec<(NodeId, Handicap)>,
     /// Reads for which this follower asks the leader.
     pub(crate) forwarded: Forwarded,
     pub(crate) proposals: Proposals,
@@ -154,7 +156,7 @@ crate::saved::saved!(struct Raft {
     leader, leader_heard, no_vote_until, election_at, votes, peers, term_start, heartbeat_at,
     quorum_check_at, reads, permits_until, transfer, disk_watch, forwarded, proposals, marks,
     incoming, restoring, lost, loading, load_wanted, load_again_at, events, reported, role_changed,
-    cause, admission, is_paused, counters, lent, next_peer
+    cause, admission, is_paused, counters, lent, next_peer, handicaps
 });
 
 /// The values that an [`Event::RoleChanged`] reports.
@@ -252,6 +254,7 @@ impl Raft {
             permits_until: Instant::ORIGIN,
             transfer: None,
             disk_watch: DiskWatch::default(),
+            handicaps: Vec::new(),
             forwarded: Forwarded::new(seed),
             proposals: Proposals::default(),
             marks: Marks::default(),

@@ -380,8 +380,7 @@ impl Raft {
         }
     }
 
-    /// Transfers the leadership of a removed leader to the voter with the longest log (thesis
-    /// §4.2.2, §3.10).
+    /// Transfers the leadership of a removed leader (thesis §4.2.2, §3.10).
     fn retire(&mut self) {
         self.broadcast_commit();
         if self.transferring().is_some() {

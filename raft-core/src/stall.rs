@@ -115,7 +115,7 @@ impl Raft {
         let long = timeout / SLOW_FRACTION;
         let now = self.now;
         let last = self.log.last().index;
-        let successor = self.successor();
+        let successor = self.fit_successor();
         let others_suffice = self.others_suffice();
         let is_far_behind = self.is_disk_far_behind();
         let watch = &mut self.disk_watch;
@@ -170,7 +170,7 @@ impl Raft {
         let Some(timeout) = self.stall_timeout() else {
             return;
         };
-        let Some(successor) = self.successor().filter(|_| self.others_suffice()) else {
+        let Some(successor) = self.fit_successor().filter(|_| self.others_suffice()) else {
             return;
         };
         // A load for a follower that no commit needs is no reason to hand over.

@@ -188,7 +188,7 @@ impl Raft {
             dropped_messages: self.counters().dropped_messages,
             cluster: self.durable_cluster(),
             previous_cluster: self.adopted().and_then(|lineage| lineage.previous),
-            lost: (self.log.last() < self.lost).then_some(self.lost),
+            lost: self.lacks_lost_entries().then_some(self.lost),
             remembered: self.remembered_members(),
             paused_by: self.is_paused.then(|| self.paused_by()).flatten(),
         }
@@ -240,6 +240,13 @@ impl Raft {
     /// The last entry of the log. It may be neither durable nor committed.
     pub fn last(&self) -> Position {
         self.log.last()
+    }
+
+    /// Whether [`Status::lost`] is set.
+    #[doc(hidden)]
+    #[inline]
+    pub fn lacks_lost_entries(&self) -> bool {
+        self.log.last() < self.lost
     }
 
     /// The position of the entry at `index`, or `None` if the log does not contain it.

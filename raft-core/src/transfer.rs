@@ -3,7 +3,6 @@
 use quorate_clocks::{Instant, NodeId};
 use quorate_transport::{Lane, Transmit};
 
-use crate::progress::{Mode, Progress};
 use crate::{Cause, Event, Message, Raft, Role, TimeoutNow, TransferError, TransferLoss};
 
 /// A leadership transfer in progress.
@@ -57,32 +56,6 @@ impl Raft {
         }
         self.begin_transfer(to);
         Ok(())
-    }
-
-    /// The voter that can take over the leadership soonest: the one with the longest log, of those
-    /// that have answered within an election timeout. `None` if there is none, or if this member
-    /// does not lead.
-    ///
-    /// ```
-    /// # use quorate_clocks::Instant;
-    /// # use quorate_raft_core::{Raft, TransferError};
-    /// fn hand_over(raft: &mut Raft, now: Instant) -> Result<(), TransferError> {
-    ///     match raft.successor() {
-    ///         Some(successor) => raft.transfer_leadership(successor, now),
-    ///         None => Ok(()),
-    ///     }
-    /// }
-    /// ```
-    pub fn successor(&self) -> Option<NodeId> {
-        let can_lead = |peer: &&Progress| {
-            self.membership().can_lead(peer.id) && peer.counts && self.is_active(peer)
-        };
-        // `max_by_key` returns the last maximum. Reversed, that is the member with the lowest id.
-        let voters = self.peers.iter().filter(can_lead).rev();
-        // Prefer a member in `Replicate`: it has not been unreachable lately.
-        let soonest =
-            voters.max_by_key(|peer| (matches!(peer.mode, Mode::Replicate { .. }), peer.matched));
-        soonest.map(|peer| peer.id)
     }
 
     /// The successor, while this leader transfers its leadership.

@@ -144,6 +144,7 @@ impl<S: Replicated> Apply<S> {
                 self.report_saved(what, begin);
             }
             ApplyJob::Copy => {
+                self.inbox.report(ApplyReport::CopyBegun);
                 let begin = self.now();
                 let what = self.state.copy(&self.folder);
                 self.report_saved(what, begin);

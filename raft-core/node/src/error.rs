@@ -269,6 +269,15 @@ pub enum TransferFailed {
     /// The node has stopped.
     #[error("this node has stopped; use another member")]
     Stopped,
+    /// The other member stalls, repairs its log, or has diverged. It would hand over again.
+    #[error("{to} cannot take over, because it {why}; choose another voter")]
+    #[non_exhaustive]
+    Unfit {
+        /// The other member.
+        to: NodeId,
+        /// What is wrong with it, for people.
+        why: String,
+    },
 }
 
 fn hint(leader: &Option<NodeId>) -> String {

@@ -34,8 +34,10 @@ impl<S: Replicated> Node<S> {
         self.request_handover(Some(to))
     }
 
-    /// Like [`transfer_leadership`](Self::transfer_leadership), but chooses the voter that can lead
-    /// soonest.
+    /// Like [`transfer_leadership`](Self::transfer_leadership), but chooses the successor. It
+    /// avoids a voter that [stalls](crate::Stall) or has diverged, then one that is not being sent
+    /// entries, then one with a slow disk, and then one with a longer
+    /// [`election_delay`](crate::Config::election_delay). Of the rest, it takes the longest log.
     ///
     /// [`shutdown`](Self::shutdown) does this, too. Call it before that if your program still has
     /// to finish other work, such as the requests of slow clients: then others can write meanwhile.

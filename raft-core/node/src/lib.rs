@@ -212,6 +212,8 @@ pub mod env;
 mod error;
 mod frozen;
 mod group_commit;
+#[doc(hidden)]
+pub mod health;
 mod histogram;
 mod host;
 mod inbox;

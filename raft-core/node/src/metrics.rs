@@ -3,7 +3,7 @@
 #[cfg(feature = "metrics")]
 pub(crate) mod facade;
 
-use quorate_raft_core::{Conflict, Role};
+use quorate_raft_core::Role;
 
 use crate::{Histogram, NodeStatus, Stall};
 
@@ -50,7 +50,7 @@ pub const GAUGES: [Metric<u64>; 13] = [
     (
         "quorate_other_cluster_nodes",
         "Nodes of a second cluster that have reached this node.",
-        other_cluster_nodes,
+        |node| node.other_cluster_nodes() as u64,
     ),
     (
         "quorate_paused",
@@ -112,18 +112,6 @@ fn silent_voters(node: &NodeStatus) -> u64 {
     let peers = node.raft.peers.iter().filter(|_| !node.stopped);
     let voters = peers.filter(|peer| node.raft.membership.is_voter(peer.id));
     voters.filter(|peer| !peer.active).count() as u64
-}
-
-fn other_cluster_nodes(node: &NodeStatus) -> u64 {
-    use Conflict::{OtherCluster, OtherFounders, Superseded};
-    let conflicts = node.raft.conflicts.iter();
-    let of_clusters = conflicts.filter(|it| {
-        matches!(
-            it,
-            OtherCluster { .. } | OtherFounders { .. } | Superseded { .. }
-        )
-    });
-    of_clusters.count() as u64
 }
 
 pub const COUNTERS: [Metric<u64>; 20] = [

@@ -256,6 +256,13 @@ impl<S: Replicated> Node<S> {
         self.handle.inbox.published.status()
     }
 
+    /// Whether clients may get answers from this member's state. The caller enforces it, because
+    /// its own reads and proposals must go on.
+    #[doc(hidden)]
+    pub fn may_answer(&self) -> bool {
+        self.handle.inbox.published.may_answer()
+    }
+
     /// The current status, from the node's task.
     pub fn fresh_status(
         &self,

@@ -5,11 +5,13 @@
 //! caller, and a channel exists only while somebody subscribes.
 
 use std::mem;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use quorate_raft_core::{Index, Raft};
 use tokio::sync::{Notify, watch};
 
+use crate::health::{Condition, Conditions};
 use crate::sync::{Mutex, lock};
 use crate::{Counters, Fault, NodeStatus, Stopped, Times};
 
@@ -18,6 +20,8 @@ pub(crate) struct Published {
     /// The entry in [`State::wanted`] is applied, or the node has ended.
     reached: Notify,
     ended: Notify,
+    /// Outside the lock, because each call of a client reads it.
+    may_answer: AtomicBool,
 }
 
 struct State {
@@ -47,6 +51,7 @@ impl Published {
             open_proposals: 0,
             open_reads: 0,
             diverged: Vec::new(),
+            known_conditions: Vec::new(),
             state_versions: Vec::new(),
             counters: Counters::default(),
             times: Times::default(),
@@ -68,6 +73,7 @@ impl Published {
             }),
             reached: Notify::new(),
             ended: Notify::new(),
+            may_answer: AtomicBool::new(true),
         }
     }
 }
@@ -83,6 +89,10 @@ impl Published {
         };
         drop(state);
         subscribers.borrow().clone()
+    }
+
+    pub(crate) fn may_answer(&self) -> bool {
+        self.may_answer.load(Ordering::Acquire)
     }
 
     pub(crate) fn subscribe(&self) -> watch::Receiver<NodeStatus> {
@@ -176,6 +186,11 @@ impl Published {
         let mut state = lock(&self.state);
         state.is_awaited = is_needed || state.subscribers.is_some() && !will_send;
         state.is_awaited && state.batches > 0
+    }
+
+    pub(crate) fn set_conditions(&self, own: Conditions) {
+        let may_answer = own.against(Condition::may_answer).is_none();
+        self.may_answer.store(may_answer, Ordering::Release);
     }
 
     pub(crate) fn record(&self, record: impl FnOnce(&mut Times)) {

@@ -29,6 +29,8 @@ pub(crate) enum ApplyReport<V> {
         what: SnapshotJob,
         took: Duration,
     },
+    /// The state machine has begun a copy for a follower. `Saved` follows.
+    CopyBegun,
     Digest {
         index: Index,
         digest: u64,

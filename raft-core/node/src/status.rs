@@ -4,6 +4,7 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::{DiskId, DiskState, Index, Status};
 
 use crate::Histogram;
+use crate::health::Conditions;
 
 /// The status of a node, from [`Node::status`](crate::Node::status).
 ///
@@ -70,6 +71,8 @@ pub struct NodeStatus {
     /// This member's disk, and whether it is admitted.
     #[doc(hidden)]
     pub disk: Option<(DiskId, DiskState)>,
+    /// What the health machine knows to be wrong with this member, and on a leader with others.
+    pub(crate) known_conditions: Vec<(NodeId, Conditions)>,
 }
 
 impl NodeStatus {
@@ -87,15 +90,18 @@ impl NodeStatus {
 /// of a host hands over after its own next write. On a host, the time of a read of the log includes
 /// the wait behind the reads of other groups.
 ///
-/// A leader whose state machine hangs hands over if another member has applied more. A leader whose
-/// state machine is only slow stays. A stalled member can be elected, and then hands over again.
+/// A leader whose state machine hangs hands over to a voter that has applied its log. A leader
+/// whose state machine is only slow stays. So does one that copies its state for a follower, for 40
+/// stall timeouts or twice as long as its longest copy took.
+///
+/// Hand-overs avoid a stalled member. It can still be elected, and then hands over again.
 /// With [`apply_on_runtime`](crate::NodeOptions::apply_on_runtime), the whole node can hang as if
 /// it were down.
 ///
 /// If saving or sending a snapshot hangs, commands continue, but the log grows or a follower stays
 /// behind. An unwritten snapshot causes a warning each minute. Only the lag in the status shows a
 /// hanging transfer.
-#[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Stall {
     /// The log does not finish a write or a read.

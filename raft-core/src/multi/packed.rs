@@ -214,6 +214,7 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
         permits_until,
         transfer: _,
         disk_watch: _,
+        handicaps,
         forwarded,
         proposals,
         marks,
@@ -280,6 +281,7 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
     cause.save(out);
     counters.save(out);
     admission.save(out);
+    handicaps.save(out);
     peers.len().save(out);
     for peer in peers {
         peer.id.save(out);
@@ -367,6 +369,7 @@ fn decode(bytes: &[u8], template: &Config) -> Raft {
     raft.cause = Cause::load(from).unwrap_or(Cause::Started);
     raft.counters = Uncompared(take(from));
     raft.admission = take(from);
+    raft.handicaps = take(from);
     let peers = (0..take(from)).map(|_: u64| {
         let id = take(from);
         let mode = unpacked_mode(take(from));

@@ -9,7 +9,9 @@ use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_transport::Receipt;
 
-use crate::{Entries, Founding, Index, Membership, MembershipChange, Message, Raft, Snapshot};
+use crate::{
+    Entries, Founding, Handicap, Index, Membership, MembershipChange, Message, Raft, Snapshot,
+};
 
 #[derive(Clone, Debug)]
 pub(super) enum Call {
@@ -44,6 +46,7 @@ pub(super) enum Call {
     SetFounding(Founding),
     PollUnsynced,
     ReleaseApplied(usize),
+    SetHandicaps(Vec<(NodeId, Handicap)>),
 }
 
 crate::saved::saved!(enum Call {
@@ -78,6 +81,7 @@ crate::saved::saved!(enum Call {
     28 => SetFounding(founding),
     29 => PollUnsynced,
     30 => ReleaseApplied(keep_bytes),
+    31 => SetHandicaps(handicaps),
 });
 
 impl Call {
@@ -128,6 +132,7 @@ impl Call {
             Self::Remembered(number) => raft.remembered(number, now),
             Self::Unsupported(peer) => raft.handle_unsupported(peer, now),
             Self::SetFounding(founding) => raft.set_founding(founding, now),
+            Self::SetHandicaps(handicaps) => raft.handicaps = handicaps,
             Self::Full(to) => raft.handle_full(to, now),
             Self::Recover(lost, command) => return some(raft.recover(lost, command, now)),
         }

@@ -227,6 +227,13 @@ impl RecordedRaft {
         self.raft.set_founding(founding, now);
     }
 
+    /// Replaces what the core knows against members as successors, and records that.
+    #[doc(hidden)]
+    pub fn set_handicaps(&mut self, handicaps: Vec<(NodeId, crate::Handicap)>) {
+        self.note(self.raft.now, || Call::SetHandicaps(handicaps.clone()));
+        self.raft.handicaps = handicaps;
+    }
+
     /// [`Raft::compact`], recorded.
     pub fn compact(&mut self, through: Index) {
         self.note(self.raft.now, || Call::Compact(through));

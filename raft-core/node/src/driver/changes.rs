@@ -7,6 +7,7 @@ use quorate_raft_core::{
 
 use super::Driver;
 use crate::command::{ChangeReply, HandoverReply, MembersRequest, RecoverReply};
+use crate::health::Condition;
 use crate::{ChangeFailed, Replicated, TransferFailed};
 
 /// How many election timeouts a handover waits for the next leader after this node has stepped
@@ -138,7 +139,7 @@ impl<S: Replicated> Driver<'_, S> {
         }
     }
 
-    /// Transfers the leadership to a member, or to the voter that can lead soonest.
+    /// Transfers the leadership to a member, or to the best successor.
     pub(super) fn hand_over_to(&mut self, to: Option<NodeId>, reply: HandoverReply) {
         match self.begin_handover(to) {
             Err(failed) => {
@@ -164,7 +165,13 @@ impl<S: Replicated> Driver<'_, S> {
         if to.is_none() && self.raft.role() != Role::Leader {
             return Err(TransferError::NotLeader { leader }.into());
         }
-        let to = to.or_else(|| self.successor());
+        if let Some(to) = to.filter(|to| *to != self.member.id)
+            && let Some(condition) = self.against(to, Condition::may_lead)
+        {
+            let why = condition.to_string();
+            return Err(TransferFailed::Unfit { to, why });
+        }
+        let to = to.or_else(|| self.raft.successor());
         let to = to.ok_or(TransferFailed::NoSuccessor)?;
         self.raft.transfer_leadership(to, self.now)?;
         Ok(to)

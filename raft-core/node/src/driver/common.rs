@@ -8,6 +8,7 @@ use quorate_clocks::Instant;
 use super::AnyMember;
 use crate::disk::{Disk, DiskJob, OpenLog, Slot};
 use crate::env::{Env, Limits};
+use crate::health::StallTimeout;
 use crate::mailbox::Mailbox;
 use crate::work::{Pools, Worker};
 use crate::{NodeOptions, Pace};
@@ -30,8 +31,7 @@ pub(crate) struct Common {
     pub(super) tend_at: Instant,
     /// Whether the disk has had a job since the log was last tended.
     pub(crate) is_untended: bool,
-    /// The stall timeout, in the form that costs each turn least.
-    pub(super) stall_nanos: u64,
+    pub(super) stall_timeout: StallTimeout,
 }
 
 impl Common {
@@ -40,11 +40,10 @@ impl Common {
         let sends = Pace::new_in(Arc::clone(&pools.env), SENT_BYTES_PER_SECOND);
         let mut disk = Disk::new(Arc::clone(&pools.env), sends, Arc::clone(&mailbox) as _);
         disk.is_shared = is_host;
-        let nanos = u64::try_from(options.raft.stall_timeout.as_nanos()).ok();
         Self {
             disk: Worker::start(disk, &pools.disk, Arc::clone(&mailbox) as _),
             tend_at: pools.env.now() + super::TEND_EVERY,
-            stall_nanos: nanos.filter(|nanos| *nanos > 0).unwrap_or(u64::MAX),
+            stall_timeout: StallTimeout::new(options.raft.stall_timeout),
             limits: *pools.env.limits(),
             pools,
             options,

@@ -42,7 +42,10 @@ impl<S: Replicated> Driver<'_, S> {
             }
         }
         if is_running {
-            self.watch_workers();
+            self.member
+                .health
+                .watch_workers(self.common.stall_timeout, self.now);
+            self.tend_files();
             self.take_commands(arrived.commands);
             if arrived.wants_shutdown {
                 self.leave();
@@ -58,7 +61,7 @@ impl<S: Replicated> Driver<'_, S> {
         self.settle_reads_ahead();
         self.compact_when_passed();
         self.serve_as_witness();
-        self.tend_digests();
+        self.drain_health();
         self.continue_transfers();
         self.time_commits();
     }
@@ -80,7 +83,7 @@ impl<S: Replicated> Driver<'_, S> {
             debug_assert!(applied <= self.raft.commit());
             self.member.apply.note_done(batches, applied);
             self.member.loads.applying = self.member.loads.applying.saturating_sub(batches);
-            self.member.stalls.apply_at = self.now;
+            self.member.health.handle_apply_progress(self.now);
             self.snapshot_when_due();
         }
     }
@@ -104,7 +107,9 @@ impl<S: Replicated> Driver<'_, S> {
             Message::Introduction(it) => self.take_greeting(from, it, message.clone()),
             _ if message.is_for_driver() => match self.raft.unseal(from, message) {
                 Some(Message::Transfer(message)) => self.handle_transfer(from, *message),
-                Some(Message::Digest(theirs)) => self.handle_digest(from, theirs),
+                Some(Message::Digest(theirs)) => {
+                    self.tell_health(|health, facts| health.handle_message(from, theirs, facts))
+                }
                 _ => {}
             },
             _ if kind == "heartbeat_reply" => self.take_heartbeat_reply(from, message),
@@ -119,6 +124,7 @@ impl<S: Replicated> Driver<'_, S> {
         let (is_member, answers) = self.raft.weigh_greeting(from, told.disk);
         if is_member {
             self.offer(from, Source::Peer, &told.address);
+            self.tell_health(|health, facts| health.handle_greeting(from, facts));
         }
         if answers {
             self.outlet.note(from, Clue::ReadReply, self.now);
@@ -166,7 +172,7 @@ impl<S: Replicated> Driver<'_, S> {
                     self.member.snapshots.is_wanted = true;
                     self.snapshot_when_due();
                 }
-                Command::Mark { found_at, reply } => self.set_mark(found_at, Some(reply)),
+                Command::Mark { found_at, reply } => self.set_mark(found_at, reply),
                 Command::SetFounding(founding) => self.raft.set_founding(founding, self.now),
                 Command::SuggestAddress(peer, address) => {
                     self.offer(peer, Source::Settings, &address)
@@ -186,7 +192,7 @@ impl<S: Replicated> Driver<'_, S> {
 
     fn take_disk_report(&mut self, report: DiskReport) {
         self.member.disk.note(&report);
-        self.member.stalls.disk_at = self.now;
+        self.member.health.handle_disk_progress(self.now);
         match report {
             DiskReport::Written {
                 receipt,
@@ -198,7 +204,9 @@ impl<S: Replicated> Driver<'_, S> {
                 self.member.counters.log_entries += entries;
                 self.member.counters.log_bytes += bytes;
                 self.record(|times| times.log_sync.record(took, 1));
-                self.note_sync(took);
+                self.member
+                    .health
+                    .handle_sync(took, self.common.stall_timeout, self.now);
                 self.common.pools.pace.note_log_sync(bytes);
                 self.raft.handle_written(receipt, self.now);
                 self.publish_role(Cause::Written);
@@ -236,7 +244,7 @@ impl<S: Replicated> Driver<'_, S> {
                 self.clean_behind(position.index);
                 self.compact_behind(position.index);
             }
-            DiskReport::Tended => self.member.stalls.is_tending = false,
+            DiskReport::Tended => self.member.upkeep.is_tending = false,
             DiskReport::Purged => self.purge_next(),
             DiskReport::Freed { has_more } => {
                 if has_more {
@@ -260,7 +268,7 @@ impl<S: Replicated> Driver<'_, S> {
             } => {
                 self.member.snapshots.state_bytes = state_bytes;
                 self.member.apply.note_done(1, position.index);
-                self.member.stalls.apply_at = self.now;
+                self.member.health.handle_apply_progress(self.now);
                 // The leader's snapshot is durable and unpacked, so all older files can go.
                 self.member.counters.snapshots_restored += 1;
                 self.transfers().clean(position.index, false);
@@ -273,13 +281,19 @@ impl<S: Replicated> Driver<'_, S> {
             } => {
                 self.record(|times| times.freeze.record(took, 1));
                 match what {
-                    SnapshotJob::Copy(_) => self.save_copy(position, what),
+                    SnapshotJob::Copy(_) => {
+                        self.member.health.handle_copy_done(self.now);
+                        self.save_copy(position, what);
+                    }
                     SnapshotJob::State(_) | SnapshotJob::MetadataOnly(_) => {
                         self.save_state(position, what)
                     }
                 }
             }
-            ApplyReport::Digest { index, digest } => self.tell_digest(index, digest),
+            ApplyReport::Digest { index, digest } => {
+                self.tell_health(|health, facts| health.handle_own_digest(index, digest, facts))
+            }
+            ApplyReport::CopyBegun => self.member.health.handle_copy_begun(self.now),
             ApplyReport::LeaseExpiredBefore(work) => {
                 self.member.counters.lease_fallbacks += 1;
                 self.confirm_and_run(work, ReadLevel::Linearizable);

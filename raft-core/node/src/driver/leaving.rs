@@ -56,7 +56,7 @@ impl<S: Replicated> Driver<'_, S> {
 
     /// Returns false if no voter can take over.
     fn hand_over(&mut self) -> bool {
-        let successor = self.successor();
+        let successor = self.raft.successor();
         successor.is_some_and(|to| self.raft.transfer_leadership(to, self.now).is_ok())
     }
 

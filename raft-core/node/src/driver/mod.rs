@@ -13,14 +13,13 @@ mod commits;
 mod common;
 mod compaction;
 mod copies;
-mod digests;
 mod due;
 mod end;
+mod health;
 mod holds;
 mod inputs;
 mod jobs;
 mod leaving;
-mod marks;
 mod outputs;
 mod proposals;
 mod publish;
@@ -30,9 +29,9 @@ mod removed;
 mod rounds;
 mod sizes;
 mod snapshots;
-mod stalls;
 mod transfers;
 mod uncommitted;
+mod upkeep;
 mod witness;
 
 use std::sync::Arc;
@@ -45,6 +44,7 @@ use quorate_transport::{Received, Refused, Transmit};
 use crate::addresses::Clue;
 use crate::apply::ApplyJob;
 use crate::disk::{DiskReport, Slot};
+use crate::health::{Facts, Health};
 use crate::inbox::{Inbox, OwnInbox};
 use crate::mailbox::Mailbox;
 use crate::snapshots::Folder;
@@ -55,7 +55,6 @@ pub(crate) use budget::Usage;
 use changes::Changes;
 use commits::Commits;
 pub(crate) use common::Common;
-use digests::Digests;
 use end::Stop;
 use holds::Holds;
 use jobs::{ApplyJobs, DiskJobs};
@@ -64,9 +63,9 @@ use publish::Publisher;
 use reads::Reads;
 use rounds::Rounds;
 use snapshots::{Snapshots, Step};
-use stalls::Stalls;
-pub(crate) use stalls::TEND_EVERY;
 use transfers::Transfers;
+pub(crate) use upkeep::TEND_EVERY;
+use upkeep::Upkeep;
 pub(crate) use witness::Standing;
 
 /// Where the messages of a member go.
@@ -124,12 +123,9 @@ pub(crate) trait AnyMember: Send {
 
     fn has_failed(&self) -> bool;
 
-    /// Whether the member needs a turn now and then: to notice a stall or its end, to give a spare
-    /// file back, or to act on its mark.
+    /// Whether the member needs a turn now and then: to notice a stall, to act on its health, or to
+    /// give a spare file back.
     fn needs_watching(&self) -> bool;
-
-    /// Whether this member is marked as diverged, or as the leader knows one that is.
-    fn knows_marks(&self) -> bool;
 
     /// The status after the last turn.
     #[cfg(feature = "metrics")]
@@ -159,12 +155,12 @@ pub(crate) struct MemberState<S: Replicated> {
     rounds: Rounds,
     holds: Holds,
     snapshots: Snapshots,
-    /// Most groups of a host never need these two.
+    /// Most groups of a host never need these.
     transfers: Option<Box<Transfers>>,
-    digests: Option<Box<Digests>>,
+    health: Health,
     counters: Counters,
     publisher: Publisher,
-    stalls: Stalls,
+    upkeep: Upkeep,
     stop: Stop,
 }
 
@@ -199,6 +195,12 @@ struct Driver<'a, S: Replicated> {
 impl<S: Replicated> MemberState<S> {
     pub(crate) fn new(parts: Parts<S>, raft: &Raft, options: &NodeOptions) -> Box<Self> {
         let now = parts.folder.env().now();
+        let facts = Facts {
+            raft,
+            options,
+            applied: parts.applied,
+            now,
+        };
         let mut member = Box::new(Self {
             id: raft.config().id,
             inbox: OwnInbox(parts.inbox),
@@ -215,17 +217,17 @@ impl<S: Replicated> MemberState<S> {
             snapshots: Snapshots::new(parts.folder, parts.snapshot, parts.seed, options)
                 .sized(parts.state_bytes),
             transfers: None,
-            digests: parts.mark.map(Digests::with_mark),
+            health: Health::new(parts.mark, facts),
             counters: Counters::default(),
             publisher: Publisher::new(raft, now),
-            stalls: Stalls::new(now),
+            upkeep: Upkeep::default(),
             stop: Stop::default(),
         });
         member.snapshots.has_repaired = parts.has_repaired;
-        // A backup may be asked for before the first turn.
-        member.inbox.0.published.update(|status| {
-            status.diverged.extend(parts.mark.map(|it| (member.id, it)));
-        });
+        // A client may come before the first turn.
+        let published = &member.inbox.0.published;
+        published.set_conditions(member.health.conditions(member.id, facts));
+        published.update(|status| member.health.describe(status, facts));
         // Before the first local read, which does not pass the driver.
         member.settle_standing(raft, false);
         member
@@ -281,11 +283,11 @@ impl<S: Replicated> AnyMember for MemberState<S> {
     }
 
     fn needs_watching(&self) -> bool {
-        self.waits_for_workers() || self.snapshots.spare.is_some() || self.needs_turns_for_mark()
-    }
-
-    fn knows_marks(&self) -> bool {
-        (self.digests.as_ref()).is_some_and(|digests| !digests.marks.is_empty())
+        let batches = self.apply.batches();
+        self.health.needs_turns()
+            || self.snapshots.spare.is_some()
+            || !self.disk.is_idle()
+            || batches > 0 && batches > self.inbox.0.published.batches()
     }
 
     #[cfg(feature = "metrics")]

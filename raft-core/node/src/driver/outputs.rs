@@ -13,6 +13,7 @@ use crate::addresses::{Clue, Source};
 use crate::apply::ApplyJob;
 use crate::disk::{DiskJob, Load};
 use crate::durable::is_ahead_of;
+use crate::health::Health;
 use crate::replicated::Running;
 use crate::{Fault, ProposeFailed, Replicated};
 
@@ -169,9 +170,11 @@ impl<S: Replicated> Driver<'_, S> {
                 let id = self.member.id.0;
                 tracing::info!(id, index = index.0, %membership, "the members changed");
                 self.connect_members(&membership);
+                self.tell_health(Health::handle_core_change);
                 self.publish();
             }
             Event::LogRegressed { held, last } => {
+                self.tell_health(Health::handle_core_change);
                 let halts = self.raft.config().log_regression == LogRegression::Halt;
                 let id = self.member.id.0;
                 tracing::error!(

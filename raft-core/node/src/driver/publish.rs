@@ -114,14 +114,11 @@ impl<S: Replicated> Driver<'_, S> {
             %cause,
             "the role, the term or the leader changed"
         );
-        if let Some(digests) = &mut self.member.digests {
-            digests.forget_followers();
-        }
         self.settle_handover();
         if was == Role::Leader && role != Role::Leader {
             self.settle_if_removed();
-            self.release_callers_if_stalled();
         }
+        self.tell_health(|health, facts| health.handle_new_role(was, facts));
         self.publish();
     }
 
@@ -144,8 +141,7 @@ impl<S: Replicated> Driver<'_, S> {
         let of_core = raft.counters();
         member.inbox.0.published.update(|status| {
             raft.update_status(&mut status.raft);
-            status.stall = member.stalls.found;
-            status.slow_sync = member.stalls.slow_sync;
+            member.health.describe(status, self.facts());
             status.has_repaired = member.snapshots.has_repaired;
             status.snapshot = member.snapshots.durable;
             status.open_proposals = member.proposals.len();
@@ -157,10 +153,6 @@ impl<S: Replicated> Driver<'_, S> {
                 resends: of_core.resends,
                 ..member.counters
             };
-            if let Some(digests) = &member.digests {
-                status.diverged = digests.diverged(raft);
-                status.state_versions = digests.versions();
-            }
             status.disk = raft.disk_record().map(|own| (own.disk, own.state));
         })
     }

@@ -264,9 +264,8 @@ impl<S: Replicated> Driver<'_, S> {
     fn forbidden_receiver(&self) -> Option<NodeId> {
         let mut receivers = self.member.transfers.as_ref()?.sending.keys().copied();
         let members = self.raft.membership();
-        receivers.find(|id| {
-            !members.contains(*id) || members.is_witness(*id) || self.is_marked(self.member.id)
-        })
+        receivers
+            .find(|id| !members.contains(*id) || members.is_witness(*id) || !self.may_send_state())
     }
 
     /// Hands a complete snapshot to the core, which may not accept it yet.
@@ -561,7 +560,7 @@ impl<S: Replicated> Driver<'_, S> {
                 transfers.bulk.handle_written(receipt, self.now);
             }
             TransferReport::CopiesRemoved => self.send_copy(None),
-            TransferReport::MarkNotSaved => self.note_unsaved_mark(),
+            TransferReport::MarkNotSaved => self.member.health.handle_unsaved_mark(self.now),
             TransferReport::NotWritten { from } => {
                 if transfers.receiving.as_ref().is_some_and(|it| it.is_ready) {
                     transfers.stop_receiving(from);

@@ -45,8 +45,8 @@ pub struct HostOptions {
     /// [`Node::transfer_leadership`](crate::Node::transfer_leadership) or
     /// [`Config::election_delay`]. The default is `true`.
     ///
-    /// A group also returns to a preferred member with a slow disk or a stalled state machine, once
-    /// its log has caught up. That member then hands over again.
+    /// A group does not move to a member that has reported a stall, or that has a slower disk or a
+    /// longer `election_delay` than its leader.
     pub spread_leaders: bool,
     /// Whether a host whose log is damaged moves all its files to a folder `damaged-<number>`, and
     /// opens without groups, as on a new disk. Then replace its member in each group. The default

@@ -69,7 +69,8 @@ impl Spread {
             *at = now + self.patience;
             // Reading does not wake the group. A refused transfer is tried again later.
             let _ = cores.with(group, now, |member| {
-                preferred(group, member).map(|to| member.transfer_leadership(to))
+                let successor = member.successor_above(|id| rank(group, id));
+                successor.map(|to| member.transfer_leadership(to))
             });
         }
     }
@@ -85,18 +86,6 @@ pub(super) fn hasten_first_election(group: GroupId, raft: &mut Raft, now: Instan
         // If it cannot lead, the timeouts elect another one.
         let _ = raft.campaign(now);
     }
-}
-
-/// The follower of the highest rank that can lead at once, if it ranks above the leader.
-fn preferred(group: GroupId, leader: &Raft) -> Option<NodeId> {
-    let status = leader.status();
-    let followers = status.peers.iter().filter(|peer| {
-        peer.active && peer.matched >= status.commit && status.membership.can_lead(peer.id)
-    });
-    let best = followers
-        .map(|peer| peer.id)
-        .max_by_key(|id| rank(group, *id));
-    best.filter(|id| rank(group, *id) > rank(group, status.id))
 }
 
 /// Hosts of all versions must agree on this.

@@ -388,8 +388,7 @@ impl Task {
         };
         drop(entered);
         let (due, leads) = match next {
-            // A group with a diverged member chooses its leader by itself.
-            Next::Runs { due, .. } => (due, leads && !group.member.knows_marks()),
+            Next::Runs { due, .. } => (due, leads),
             Next::Stops | Next::HasStopped => (None, false),
         };
         let place = matches!(next, Next::Runs { .. }).then_some(group.place);

@@ -1,0 +1,258 @@
+//! What can be wrong with a member, and what follows from it.
+//!
+//! No match here has a wildcard, so a new condition compiles only when each question is answered.
+
+use std::fmt;
+
+use quorate_clocks::NodeId;
+use quorate_raft_core::Conflict;
+
+use crate::{NodeStatus, Stall};
+
+/// Declares the enum together with its list, so that the list cannot miss a variant.
+macro_rules! conditions {
+    ($($(#[$doc:meta])* $name:ident = $bit:literal,)*) => {
+        /// One thing that is wrong with a member. Its text continues a sentence about the member.
+        ///
+        /// Followers send the numbers to their leader, so a number never changes its meaning.
+        #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+        #[non_exhaustive]
+        pub enum Condition {
+            $($(#[$doc])* $name = $bit,)*
+        }
+
+        const ALL: &[Condition] = &[$(Condition::$name,)*];
+    };
+}
+
+// In the order in which they explain a refusal.
+conditions! {
+    /// It is shutting down.
+    Stopping = 0,
+    /// It has bootstrapped a cluster, and takes no writes until a second voter has joined.
+    AwaitsSecondVoter = 1,
+    /// It leads, but refuses clients because of a split brain.
+    Paused = 2,
+    /// Its log does not finish a write or a read.
+    DiskStalls = 3,
+    /// Its state machine applies none of the waiting entries.
+    StateMachineStalls = 4,
+    /// Its disk has lost entries, which it has not received again.
+    Repairing = 5,
+    /// It is marked, because the other members agree on another state.
+    Diverged = 6,
+    /// It has not answered the leader within an election timeout.
+    Silent = 7,
+    /// It is a learner that should vote.
+    LacksVote = 8,
+    /// Its state differs from the leader's, and no quorum has decided which one is right.
+    Differs = 9,
+    /// A node of a second cluster has reached it.
+    SeesOtherCluster = 10,
+    /// All syncs of its log are slow.
+    SlowDisk = 11,
+}
+
+use Condition::{
+    AwaitsSecondVoter, Differs, DiskStalls, Diverged, LacksVote, Paused, Repairing,
+    SeesOtherCluster, Silent, SlowDisk, StateMachineStalls, Stopping,
+};
+
+impl Condition {
+    /// Whether a load balancer should send clients to the member.
+    pub const fn is_ready(self) -> bool {
+        match self {
+            Differs | SeesOtherCluster | SlowDisk => true,
+            Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
+            | Diverged | Silent | LacksVote => false,
+        }
+    }
+
+    /// Whether clients may get answers from the member's state. A late answer is still right.
+    pub const fn may_answer(self) -> bool {
+        match self {
+            Diverged => false,
+            Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
+            | Silent | LacksVote | Differs | SeesOtherCluster | SlowDisk => true,
+        }
+    }
+
+    /// Whether the member may take over or keep the leadership, although another one could lead.
+    pub const fn may_lead(self) -> bool {
+        match self {
+            // Another leader would be in the same situation.
+            AwaitsSecondVoter | Paused | Differs | SeesOtherCluster | SlowDisk => true,
+            Stopping | DiskStalls | StateMachineStalls | Repairing | Diverged | Silent
+            | LacksVote => false,
+        }
+    }
+
+    /// Whether the member may give out a snapshot or a backup.
+    pub const fn may_send_state(self) -> bool {
+        match self {
+            Diverged => false,
+            Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
+            | Silent | LacksVote | Differs | SeesOtherCluster | SlowDisk => true,
+        }
+    }
+
+    /// Whether an operator should look at the member.
+    pub const fn needs_attention(self) -> bool {
+        match self {
+            Stopping => false,
+            AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing | Diverged
+            | Silent | LacksVote | Differs | SeesOtherCluster | SlowDisk => true,
+        }
+    }
+
+    const fn bit(self) -> u32 {
+        1 << self as u32
+    }
+}
+
+impl From<Stall> for Condition {
+    fn from(stall: Stall) -> Self {
+        match stall {
+            Stall::Disk => DiskStalls,
+            Stall::StateMachine => StateMachineStalls,
+        }
+    }
+}
+
+impl fmt::Display for Condition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Stopping => "is shutting down",
+            AwaitsSecondVoter => "waits for a second voter",
+            Paused => "is paused, because a member belongs to another cluster",
+            DiskStalls => "stalls: its disk hangs or is too slow",
+            StateMachineStalls => "stalls: its state machine hangs or is too slow",
+            Repairing => "is repairing its log: it waits for the entries that its disk has lost",
+            Diverged => "has different data, and serves no client, snapshot or backup",
+            Silent => "is silent",
+            LacksVote => "does not vote yet",
+            Differs => "has other data than the leader",
+            SeesOtherCluster => "has met a node of another cluster",
+            SlowDisk => "has a slow disk",
+        })
+    }
+}
+
+/// All that is wrong with one member.
+#[derive(Clone, Copy, Default, Eq, Hash, PartialEq)]
+pub struct Conditions(pub(super) u32);
+
+impl Conditions {
+    /// Adds `condition` if it `holds`.
+    #[must_use]
+    pub const fn with(self, condition: Condition, holds: bool) -> Self {
+        if holds {
+            Self(self.0 | condition.bit())
+        } else {
+            self
+        }
+    }
+
+    /// Whether the member has this condition.
+    pub const fn contains(self, condition: Condition) -> bool {
+        self.0 & condition.bit() != 0
+    }
+
+    /// Whether nothing is wrong.
+    pub const fn is_empty(self) -> bool {
+        self.0 == 0
+    }
+
+    /// Skips the conditions that only a later version knows.
+    pub fn iter(self) -> impl Iterator<Item = Condition> {
+        ALL.iter().copied().filter(move |it| self.contains(*it))
+    }
+
+    /// The first condition that answers no to a question such as [`Condition::is_ready`].
+    pub fn against(self, question: fn(Condition) -> bool) -> Option<Condition> {
+        self.iter().find(|it| !question(*it))
+    }
+}
+
+impl FromIterator<Condition> for Conditions {
+    fn from_iter<I: IntoIterator<Item = Condition>>(conditions: I) -> Self {
+        (conditions.into_iter()).fold(Self::default(), |all, it| all.with(it, true))
+    }
+}
+
+impl fmt::Debug for Conditions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.iter()).finish()
+    }
+}
+
+impl NodeStatus {
+    /// What this node knows to be wrong with a member. Only a leader knows much about the others.
+    ///
+    /// The layers above the node add what only they know: that it awaits a second voter, or has
+    /// begun to stop.
+    #[doc(hidden)]
+    pub fn conditions(&self, id: NodeId) -> Conditions {
+        let raft = &self.raft;
+        let known = self.known_conditions.iter().find(|(of, _)| *of == id);
+        let known = known.map_or_else(Conditions::default, |(_, conditions)| *conditions);
+        let is_own = id == raft.id;
+        let lacks_vote = raft.membership.is_learner(id) && !raft.membership.is_read_replica(id);
+        known
+            .with(Stopping, is_own && self.stopped)
+            .with(Paused, is_own && raft.paused_by.is_some())
+            .with(SeesOtherCluster, is_own && self.other_cluster_nodes() > 0)
+            .with(
+                Silent,
+                raft.peers.iter().any(|it| it.id == id && !it.active),
+            )
+            .with(LacksVote, lacks_vote)
+    }
+
+    pub(crate) fn other_cluster_nodes(&self) -> usize {
+        use Conflict::{OtherCluster, OtherFounders, Superseded};
+        let of_clusters = self.raft.conflicts.iter().filter(|it| {
+            matches!(
+                it,
+                OtherCluster { .. } | OtherFounders { .. } | Superseded { .. }
+            )
+        });
+        of_clusters.count()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_condition_has_its_number_and_its_answers() {
+        let expected = "
+            0  Stopping            -      answers  -      sends  -
+            1  AwaitsSecondVoter   -      answers  leads  sends  attention
+            2  Paused              -      answers  leads  sends  attention
+            3  DiskStalls          -      answers  -      sends  attention
+            4  StateMachineStalls  -      answers  -      sends  attention
+            5  Repairing           -      answers  -      sends  attention
+            6  Diverged            -      -        -      -      attention
+            7  Silent              -      answers  -      sends  attention
+            8  LacksVote           -      answers  -      sends  attention
+            9  Differs             ready  answers  leads  sends  attention
+            10 SeesOtherCluster    ready  answers  leads  sends  attention
+            11 SlowDisk            ready  answers  leads  sends  attention";
+        let word = |yes, word| if yes { word } else { "-" };
+        let rows = ALL.iter().map(|&it| {
+            let answers = [
+                word(it.is_ready(), "ready"),
+                word(it.may_answer(), "answers"),
+                word(it.may_lead(), "leads"),
+                word(it.may_send_state(), "sends"),
+                word(it.needs_attention(), "attention"),
+            ];
+            format!("{} {it:?} {}", it as u32, answers.join(" "))
+        });
+        let words = |row: &str| Vec::from_iter(row.split_whitespace()).join(" ");
+        let expected = expected.trim().lines().map(words);
+        assert_eq!(Vec::from_iter(rows), Vec::from_iter(expected));
+    }
+}

@@ -1,0 +1,159 @@
+//! What a follower tells its leader, and what the leader remembers of it.
+//!
+//! A *report* is up to three [notes](super::note): the mark, the fitness, and the applied entry.
+//! A follower sends one to each new leader, after each change, on request, and once a second while
+//! it has turns. A healthy follower with the default settings has nothing to report.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_clocks::{Instant, NodeId};
+use quorate_raft_core::{Index, StateDigest};
+
+use super::note::{Fitness, Note};
+use super::{Conditions, Exchange, Facts, Seat};
+
+const REPORT_EVERY: Duration = Duration::from_secs(1);
+/// In this time, at least one report should arrive.
+pub(super) const NEWS_ARRIVES: Duration = Duration::from_secs(5);
+
+/// The last report of this follower to its present leader.
+#[derive(Clone, Debug, Default, Hash)]
+pub(super) struct Reported {
+    pub(super) at: Option<Instant>,
+    fitness: Fitness,
+    /// Whether the leader has asked for another one.
+    pub(super) is_asked: bool,
+}
+
+/// What this leader has learnt in its term.
+#[derive(Clone, Debug, Default, Hash)]
+pub(super) struct Followers {
+    versions: BTreeMap<NodeId, u32>,
+    fitness: BTreeMap<Seat, Told<Fitness>>,
+    marks: BTreeMap<Seat, Told<Index>>,
+    /// Those that this leader has found outvoted, until they report their mark.
+    pub(super) outvoted: BTreeMap<Seat, Index>,
+}
+
+#[derive(Clone, Debug, Hash)]
+struct Told<T> {
+    what: T,
+    at: Instant,
+}
+
+impl<T> Told<T> {
+    fn is_old(&self, now: Instant) -> bool {
+        now.since(self.at) >= NEWS_ARRIVES
+    }
+}
+
+impl Followers {
+    pub(super) fn versions(&self) -> impl Iterator<Item = (NodeId, u32)> {
+        self.versions.iter().map(|(id, version)| (*id, *version))
+    }
+
+    pub(super) fn fitness(&self, seat: Seat) -> Fitness {
+        let told = self.fitness.get(&seat);
+        told.map(|told| told.what).unwrap_or_default()
+    }
+
+    /// The mark that a follower has, or will have.
+    pub(super) fn mark(&self, seat: Seat) -> Option<Index> {
+        let told = self.marks.get(&seat).map(|told| told.what);
+        self.outvoted.get(&seat).copied().or(told)
+    }
+
+    pub(super) fn are_well(&self) -> bool {
+        self.marks.is_empty() && self.outvoted.is_empty() && !self.can_expire()
+    }
+
+    pub(super) fn can_expire(&self) -> bool {
+        (self.fitness.values()).any(|told| !told.what.conditions.is_empty())
+    }
+
+    /// A follower repeats its conditions while they last. Its mark and its delay outlast a silence.
+    pub(super) fn expire(&mut self, now: Instant) {
+        for told in self.fitness.values_mut().filter(|told| told.is_old(now)) {
+            told.what.conditions = Conditions::default();
+        }
+    }
+
+    /// What a follower's reports have not contained for a while has ended.
+    fn forget_unreported(&mut self, seat: Seat, now: Instant) {
+        (self.marks).retain(|of, told| *of != seat || !told.is_old(now));
+        (self.fitness).retain(|of, told| *of != seat || !told.is_old(now));
+    }
+}
+
+impl Exchange {
+    /// Returns when the next report is due.
+    pub(super) fn report_when_due(&mut self, own: Fitness, facts: Facts<'_>) -> Instant {
+        let Some(leader) = facts.raft.leader() else {
+            return Instant::MAX;
+        };
+        let is_news = self.reported.is_asked || self.reported.fitness != own;
+        let tells_fitness = is_news || own != Fitness::default();
+        // The leader assumes the version 0.
+        if !tells_fitness && !self.mark.is_reported() && facts.options.state_version == 0 {
+            return Instant::MAX;
+        }
+        let last = self.reported.at.filter(|_| !is_news);
+        let due = last.map_or(facts.now, |at| at + REPORT_EVERY);
+        if facts.now < due || !facts.raft.reaches(leader) {
+            return due;
+        }
+        if self.mark.is_reported() {
+            self.send(leader, Note::Mark(self.mark.found_at), facts);
+        }
+        if tells_fitness {
+            self.send(leader, Note::Fitness(own), facts);
+        }
+        self.send(leader, Note::Applied(facts.applied), facts);
+        self.reported = Reported {
+            at: Some(facts.now),
+            fitness: own,
+            is_asked: false,
+        };
+        facts.now + REPORT_EVERY
+    }
+
+    pub(super) fn ask_for_report(&mut self, follower: NodeId, facts: Facts<'_>) {
+        self.send(follower, Note::Applied(facts.applied), facts);
+    }
+
+    pub(super) fn take_from_follower(
+        &mut self,
+        from: NodeId,
+        theirs: StateDigest,
+        facts: Facts<'_>,
+    ) {
+        let seat = facts.seat(from);
+        let at = facts.now;
+        let followers = &mut self.followers;
+        followers.versions.insert(from, theirs.version);
+        match Note::decode(theirs) {
+            Note::Mark(Some(what)) => {
+                followers.outvoted.remove(&seat);
+                followers.marks.insert(seat, Told { what, at });
+            }
+            Note::Mark(None) => {
+                followers.outvoted.remove(&seat);
+                followers.marks.remove(&seat);
+                self.comparison.forget_member(seat);
+            }
+            Note::Fitness(what) => _ = followers.fitness.insert(seat, Told { what, at }),
+            Note::Applied(applied) => {
+                followers.forget_unreported(seat, at);
+                // The report had no mark, so the follower has not heard of it.
+                if let Some(&index) = followers.outvoted.get(&seat) {
+                    self.send(from, Note::Outvoted(index), facts);
+                }
+                self.succession.note_applied(seat, applied);
+            }
+            Note::State { .. } => self.compare_digest(from, theirs, facts),
+            // The follower has sent it as a leader.
+            Note::Outvoted(_) => {}
+        }
+    }
+}
