@@ -4,6 +4,7 @@ mod change;
 mod cluster;
 mod contact;
 pub(crate) mod quorum;
+mod tolerance;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

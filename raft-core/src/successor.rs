@@ -14,14 +14,16 @@ use crate::progress::{Mode, Progress};
 pub struct Handicap {
     /// It could not serve clients, and would hand over again.
     pub is_unfit: bool,
-    /// It would serve them slowly.
+    /// It was asked to show that it applies the log, and has not done so in time.
+    pub is_overdue: bool,
+    /// It would serve clients slowly.
     pub is_slow: bool,
     /// Its [`Config::election_delay`](crate::Config::election_delay).
     pub delay: Duration,
 }
 
 crate::saved::saved!(struct Handicap {
-    is_unfit, is_slow, delay
+    is_unfit, is_overdue, is_slow, delay
 });
 
 impl Raft {
@@ -50,15 +52,19 @@ impl Raft {
     }
 
     /// The successor for a leader that moves only to a higher `rank`, and only if that costs
-    /// nothing: the successor has caught up, and has no greater handicap.
+    /// nothing: the successor has caught up, and is in no respect worse than this leader.
     #[doc(hidden)]
     pub fn successor_above(&self, rank: impl Fn(NodeId) -> u64) -> Option<NodeId> {
-        let own = self.config.id;
-        let best = self.best_successor(|peer| {
-            Some(rank(peer.id)).filter(|theirs| *theirs > rank(own) && peer.matched >= self.commit)
-        })?;
-        let theirs = self.handicap(best);
-        (!theirs.is_unfit && theirs <= self.handicap(own)).then_some(best)
+        let own = self.handicap(self.config.id);
+        self.best_successor(|peer| {
+            let theirs = self.handicap(peer.id);
+            let is_worse = theirs.is_unfit
+                || theirs.is_overdue
+                || theirs.is_slow && !own.is_slow
+                || theirs.delay > own.delay
+                || peer.matched < self.commit;
+            Some(rank(peer.id)).filter(|theirs| !is_worse && *theirs > rank(self.config.id))
+        })
     }
 
     /// `merit` decides between equally good voters. `None` excludes one.
@@ -72,6 +78,7 @@ impl Raft {
             let is_behind = !matches!(peer.mode, Mode::Replicate { .. });
             let order = (
                 handicap.is_unfit,
+                handicap.is_overdue,
                 is_behind,
                 handicap,
                 Reverse(merit(peer)?),

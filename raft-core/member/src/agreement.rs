@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Error;
 use crate::any_node::{AnyNode, on_node};
+use crate::audience::Audience;
 use crate::entry::Entry;
 use crate::error::list;
 use crate::local::Local;
@@ -150,7 +151,7 @@ impl Local {
             };
             hash.clone().map_err(refused)
         });
-        let read = self.attempt_read(ReadLevel::Anywhere, view, patience);
+        let read = self.attempt_read(Audience::Maintenance, ReadLevel::Anywhere, view, patience);
         let hash = read.await??;
         if usual.is_some_and(|usual| usual != hash) {
             self.set_mark(at).await.map_err(Missed::NotDone)?;
@@ -165,28 +166,18 @@ impl Local {
         saved.map_err(|error| format!("cannot save whether {id} has diverged: {error}"))
     }
 
-    /// Fails if this member must give no backup.
-    pub(crate) fn check_unmarked(&self) -> Result<(), Error> {
-        match self.roster.status().mark() {
-            None => Ok(()),
-            Some(index) => Err(Error::NotDone(format!(
-                "the state of {} has differed from that of the others since entry {index} or \
-                 earlier. Take the backup from another member, or use `quorate backup --force`",
-                self.roster.id()
-            ))),
-        }
-    }
-
     /// Returns and marks the members outside the [usual](usual_hash) group of equal states.
     pub(crate) async fn verify(&self, timeout: Duration) -> Result<Vec<NodeId>, Error> {
         let deadline = self.link.env.now().saturating_add(timeout);
         let left = move || deadline.since(self.link.env.now());
         let attempt = |patience| async move {
             self.learn(ReadLevel::Anywhere, patience).await?;
-            let marks = self.ask_all(Ask::Hash(None, None), patience).await?;
+            let marks = self.announce_marker(patience).await?;
+            let ids = Vec::from_iter(marks.keys().copied());
             // A large state takes long, and a retry would hash it again.
             let at = Some(self.propose(&MARKER, None, left()).await?.position.index);
-            Ok((marks, at, self.ask_all(Ask::Hash(at, None), left()).await?))
+            let hashes = self.ask_each(&ids, Ask::Hash(at, None), left()).await?;
+            Ok((marks, at, hashes))
         };
         let (marks, at, hashes) = Retries::within(&self.link, timeout).repeat(attempt).await?;
         let is_marked = |id| marks.get(&id).is_some_and(|mark| *mark > 0);
@@ -206,7 +197,8 @@ impl Local {
             group,
             "these members have another state. Fix the cause, and replace them"
         );
-        let tell = |patience| self.ask_all(Ask::Hash(at, usual), patience);
+        let ids = Vec::from_iter(hashes.keys().copied());
+        let tell = |patience| self.ask_each(&ids, Ask::Hash(at, usual), patience);
         // The result stands even if a member misses it.
         if let Err(error) = Retries::within(&self.link, left() / 2).repeat(tell).await {
             tracing::error!(
@@ -217,6 +209,28 @@ impl Local {
             );
         }
         Ok(different)
+    }
+
+    /// Asks the members to hash their states at the next marker, and returns their marks. Leaves
+    /// out the read replicas that do not answer.
+    async fn announce_marker(&self, patience: Duration) -> Result<BTreeMap<NodeId, u64>, Missed> {
+        const ASK: Ask = Ask::Hash(None, None);
+        let members = self.roster.status().raft.membership;
+        let (replicas, others): (Vec<NodeId>, Vec<NodeId>) =
+            (members.members().iter()).partition(|id| members.is_read_replica(**id));
+        let mut marks = self.ask_each(&others, ASK, patience).await?;
+        for &id in &replicas {
+            // Replicas that hang must leave time for the comparison.
+            let share = patience / (2 * replicas.len() as u32);
+            match self.ask_each(&[id], ASK, share).await {
+                Ok(mark) => marks.extend(mark),
+                Err(Missed::NotDone(why)) => {
+                    tracing::warn!(replica = id.0, why, "the comparison skips a read replica");
+                }
+                Err(missed) => return Err(missed),
+            }
+        }
+        Ok(marks)
     }
 
     /// Runs [`Settings::verify_every`](crate::Settings::verify_every) on a leader.

@@ -13,12 +13,13 @@ use quorate_raft_node::{
 };
 
 use crate::app::Unknown;
+use crate::audience::Audience;
 use crate::codec::Encoding;
 use crate::control::ControlState;
 use crate::entry::{Command, Purpose};
 use crate::notes::NoteLog;
 use crate::snapshot::ReadBack;
-use crate::{Context, Handles, Member, Stored, codec};
+use crate::{Changes, Context, Handles, Member, Stored, codec};
 
 /// The time of a command is this many seconds after 1970, plus one for each entry.
 const FIRST_SECOND: u64 = 1_800_000_000;
@@ -88,6 +89,14 @@ impl<A: Stored> Alone<A> {
             (replica.control.version() >= A::VERSION).then(|| view(replica.app(), at.applied))
         });
         read.await == Ok(Some(()))
+    }
+
+    /// Like [`Member::changes`], but also while the member is marked as diverged.
+    pub async fn changes_of(member: &Member<A>) -> Option<Changes<A>> {
+        let subscribed = member
+            .local()
+            .subscribe(Audience::Maintenance, |_| (), member.timeout());
+        subscribed.await.ok().map(|((), changes)| changes)
     }
 
     /// The hash of a state in memory, as in [`Member::verify`].

@@ -5,15 +5,19 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_raft_node::Index;
+use quorate_raft_node::{Index, ReadLevel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use crate::answer::Outcome;
+use crate::audience::{Audience, Permission};
 use crate::client::Feed;
 use crate::entry::Command;
-use crate::{App, Error, codec};
+use crate::local::Local;
+use crate::writer::Missed;
+use crate::{App, Error, Stored, codec};
 
 const MAX_SUBSCRIBERS: usize = 1_024;
 /// The bytes that may wait for one subscriber.
@@ -25,6 +29,8 @@ const CHANGE_BYTES: usize = 256;
 /// [`Member::changes`](crate::Member::changes) or [`Client::changes`](crate::Client::changes).
 pub struct Changes<A> {
     source: Source,
+    /// That of the member in this process. The stream ends with it.
+    permission: Option<AssertUnwindSafe<Permission>>,
     app: PhantomData<fn() -> A>,
 }
 
@@ -56,6 +62,7 @@ impl<A: App> Changes<A> {
     pub(crate) const fn of(feed: Feed) -> Self {
         Self {
             source: Source::Client(AssertUnwindSafe(feed)),
+            permission: None,
             app: PhantomData,
         }
     }
@@ -63,16 +70,15 @@ impl<A: App> Changes<A> {
     /// Waits for the next command. The future can be dropped without a loss.
     ///
     /// Returns `None` for good as soon as a change would be missing: too many have waited, a
-    /// [migration](App::upgrade) has run, the member has caught up from a snapshot or has stopped,
-    /// or the client has reached no member until its timeout. Then call `changes` again, and
-    /// continue from the state that it shows.
+    /// [migration](App::upgrade) has run, the member has caught up from a snapshot, is
+    /// [marked](crate::Member::verify) or has stopped, or the client has reached no member until
+    /// its timeout. Then call `changes` again, and continue from the state that it shows.
     ///
     /// The stream also ends, with a warning in the log, at a command or a response that this
     /// program cannot read. If a newer program has written it, upgrade this one.
     pub async fn next(&mut self) -> Option<Change<A>> {
         let next = match &mut self.source {
-            Source::Member(waiting) => waiting
-                .recv()
+            Source::Member(waiting) => receive(waiting, self.permission.as_deref_mut())
                 .await
                 .map(|it| (it.index, it.command, it.outcome)),
             Source::Client(feed) => feed.next().await,
@@ -95,6 +101,49 @@ impl<A: App> Changes<A> {
             self.source = Source::Ended;
         }
         change
+    }
+}
+
+async fn receive(
+    waiting: &mut mpsc::UnboundedReceiver<Waiting>,
+    permission: Option<&mut Permission>,
+) -> Option<Waiting> {
+    let Some(permission) = permission else {
+        return waiting.recv().await;
+    };
+    tokio::select! {
+        biased;
+        next = waiting.recv() => next.filter(|_| permission.holds()),
+        () = permission.revoked() => None,
+    }
+}
+
+impl Local {
+    /// Runs `view` on the state, and follows all commands after that state.
+    pub(crate) async fn subscribe<A: Stored, R: Send + 'static>(
+        &self,
+        audience: Audience,
+        view: impl FnOnce(&A) -> R + Send + 'static,
+        timeout: Duration,
+    ) -> Result<(R, Changes<A>), Error> {
+        self.catch_up(audience, timeout).await?;
+        let permission = (audience == Audience::User).then(|| Permission::of(self));
+        let read = self.read_once(ReadLevel::Local, |replica, _| {
+            permission.as_ref().is_none_or(Permission::holds).then(|| {
+                let mut changes = replica.subscribers.add()?;
+                changes.permission = permission.map(AssertUnwindSafe);
+                Ok((view(replica.app()), changes))
+            })
+        });
+        let missed = match read.await {
+            Ok(Some(subscribed)) if self.may_answer(audience) => return subscribed,
+            Ok(_) => self.refusal().await,
+            Err(failed) => self.missed_read(failed).await,
+        };
+        Err(match missed {
+            Missed::Final(error) => error,
+            Missed::NotDone(why) | Missed::Unknown(why) => Error::NotDone(why),
+        })
     }
 }
 
@@ -152,6 +201,7 @@ impl Subscribers {
         subscribers.push(Subscriber { waiting, room });
         Ok(Changes {
             source: Source::Member(receiver),
+            permission: None,
             app: PhantomData,
         })
     }

@@ -10,6 +10,7 @@ use quorate_raft_node::{ReadAt, ReadLevel};
 
 use crate::Error;
 use crate::any_node::on_node;
+use crate::audience::Audience;
 use crate::codec::Encoding;
 use crate::entry::Entry;
 use crate::error::list;
@@ -39,7 +40,9 @@ impl Local {
 
     pub(crate) async fn learn(&self, level: ReadLevel, patience: Duration) -> Result<(), Missed> {
         let view = Arc::new(|replica: &Replica, _| replica.control.format());
-        let format = self.attempt_read(level, view, patience).await;
+        let format = self
+            .attempt_read(Audience::Maintenance, level, view, patience)
+            .await;
         self.note_format(format.map_err(Missed::without_effect)?);
         Ok(())
     }
@@ -111,7 +114,7 @@ impl Local {
     pub(crate) async fn snapshot(&self, patience: Duration) -> Result<u64, Missed> {
         let view = Arc::new(|replica: &Replica, at: ReadAt| (replica.control.format(), at.applied));
         let (format, applied) = self
-            .attempt_read(ReadLevel::Anywhere, view, patience)
+            .attempt_read(Audience::Maintenance, ReadLevel::Anywhere, view, patience)
             .await?;
         self.note_format(format);
         let failed = self.roster.status().counters.snapshots_failed;

@@ -12,6 +12,7 @@ use tokio::sync::watch;
 
 use crate::answer::Effect;
 use crate::any_node::on_node;
+use crate::audience::Permission;
 use crate::calls::Boxed;
 use crate::codec::Encoding;
 use crate::entry::{Entry, SessionLimits};
@@ -72,20 +73,42 @@ impl Leader<'_> {
             needed.fetch_max(self.reached().await, Ordering::Relaxed);
             self.local.link.env.sleep(PAUSE).await;
         }
-        // A recovery can lose the newest markers, so tokens also follow the wall clock.
-        let floor = self.local.link.micros();
-        // The marker follows all entries of earlier leaders. So the state is current when the
-        // marker has been applied.
-        if let Some(Effect::Number(token)) = self.commit(&Entry::Lead { floor, limits }).await {
-            // An entry encodes the lack of a token as 0.
-            debug_assert!(token >= floor.max(1));
-            self.local.token.send_replace(Some(token));
-        }
+        let token = self.new_token(limits).await;
+        // The other work goes on under a mark: joins need the versions, and no entry of it carries
+        // a value from the state.
         tokio::join!(
+            self.offer(token, limits),
             self.tick(limits.idle / TICKS),
             self.record_versions(self.local.announced_version()),
             self.local.verify_periodically()
         );
+    }
+
+    async fn new_token(&self, limits: SessionLimits) -> Option<u64> {
+        // A recovery can lose the newest markers, so tokens also follow the wall clock.
+        let floor = self.local.link.micros();
+        // The marker follows all entries of earlier leaders. So the state is current when the
+        // marker has been applied.
+        let Effect::Number(token) = self.commit(&Entry::Lead { floor, limits }).await? else {
+            return None;
+        };
+        // An entry encodes the lack of a token as 0.
+        debug_assert!(token >= floor.max(1));
+        Some(token)
+    }
+
+    /// Gives the program's tasks a token, except while this member is marked as diverged.
+    async fn offer(&self, mut token: Option<u64>, limits: SessionLimits) {
+        let mut permission = Permission::of(self.local);
+        loop {
+            if permission.holds() {
+                self.local.token.send_replace(token);
+                permission.revoked().await;
+                self.local.token.send_replace(None);
+            }
+            permission.granted().await;
+            token = Box::pin(self.new_token(limits)).await;
+        }
     }
 
     /// Switches a new cluster to format 2, and replicates this member's first state. Does nothing

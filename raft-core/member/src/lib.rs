@@ -137,6 +137,7 @@ mod alone;
 mod answer;
 mod any_node;
 mod app;
+mod audience;
 mod backup;
 mod calls;
 mod changes;
@@ -188,7 +189,7 @@ pub use member::Member;
 pub use quorate_raft_node::{
     ClusterId, Config, Fault, Founding, GroupId, Index, Membership, NodeId, NodeOptions,
     NodeStatus, Position, ReadAt, ReadLevel, Recovery, Rejection, Rest, Role, Stall, Status,
-    StoreError, Term,
+    StoreError, Term, Verdict,
 };
 #[doc(no_inline)]
 pub use quorate_raft_node::{Contact, Counters, FlightRecorder, Histogram, Pace, Times};
@@ -205,7 +206,7 @@ pub mod seam {
     pub use quorate_tcp::{CallError, Origin};
 
     pub use crate::address::{cluster_number, host_and_port, ipv4_fallback, within_limit};
-    pub use crate::admin::Download;
+    pub use crate::admin::{Download, HealthReport};
     pub use crate::alone::Alone;
     pub use crate::backup::{BackupCheck, continue_after};
     pub use crate::calls::{Answerer, Boxed, Calls, Link};
@@ -224,7 +225,7 @@ pub mod seam {
         pub use crate::roster::Gate;
         pub use crate::start::machine::*;
         pub use crate::start::peers::Peers;
-        pub use crate::start::{Desk, begin_bootstrap, end_bootstrap};
+        pub use crate::start::{Desk, begin_bootstrap, duplicate, end_bootstrap};
     }
     pub use crate::variables::{NO_SECRETS, Unsupported, Variables};
 

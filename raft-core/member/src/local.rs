@@ -15,6 +15,7 @@ use tokio::sync::watch;
 
 use crate::answer::{Effect, Failure, Outcome};
 use crate::any_node::{AnyNode, on_node};
+use crate::audience::{Audience, explain_mark};
 use crate::calls::{Boxed, Link};
 use crate::codec::Encoding;
 use crate::entry::{Command, Entry, MAX_HEAD_BYTES, Purpose};
@@ -164,32 +165,36 @@ impl Local {
     ) -> Result<R, Error> {
         let mut retries = Retries::local(&self.link, timeout);
         if level == ReadLevel::Local {
-            self.catch_up(timeout).await?;
+            self.catch_up(Audience::User, timeout).await?;
         }
         let view = Arc::new(view);
-        let attempt = |patience| self.attempt_read_on(thread, level, Arc::clone(&view), patience);
+        let attempt = |patience| {
+            self.attempt_read_on(thread, Audience::User, level, Arc::clone(&view), patience)
+        };
         retries.repeat(attempt).await
     }
 
     /// Fails until the first leader has settled the first state.
     pub(crate) fn attempt_read<R: Send + 'static>(
         &self,
+        audience: Audience,
         level: ReadLevel,
         view: Arc<impl Fn(&Replica, ReadAt) -> R + Send + Sync + 'static>,
         patience: Duration,
     ) -> impl Future<Output = Result<R, Missed>> + Send {
-        self.attempt_read_on(Thread::Apply, level, view, patience)
+        self.attempt_read_on(Thread::Apply, audience, level, view, patience)
     }
 
     async fn attempt_read_on<R: Send + 'static>(
         &self,
         thread: Thread,
+        audience: Audience,
         mut level: ReadLevel,
         view: Arc<impl Fn(&Replica, ReadAt) -> R + Send + Sync + 'static>,
         patience: Duration,
     ) -> Result<R, Missed> {
         let deadline = self.link.env.now().saturating_add(patience);
-        loop {
+        while self.may_answer(audience) {
             let view = Arc::clone(&view);
             let view = move |replica: &mut Replica, at| {
                 (replica.control.format() != Format::Unset).then(|| view(replica, at))
@@ -197,6 +202,7 @@ impl Local {
             let read =
                 async { on_node!(&self.node, |node| node.read_on(thread, level, view).await) };
             match self.link.env.timeout_at(deadline, read).await {
+                _ if !self.may_answer(audience) => break,
                 Ok(Ok(value)) => return value.ok_or_else(|| Missed::NotDone(self.no_leader())),
                 Ok(Err(ReadFailed::NotLeader { .. })) if level != ReadLevel::Anywhere => {
                     level = ReadLevel::Anywhere;
@@ -209,8 +215,10 @@ impl Local {
                 }
             }
         }
+        Err(self.refusal().await)
     }
 
+    /// For [`Audience::Maintenance`].
     pub(crate) async fn read_once<R: Send + 'static>(
         &self,
         level: ReadLevel,
@@ -229,7 +237,11 @@ impl Local {
 
     /// After a start, the state is that of the last snapshot or sync. Waits until it has been
     /// current once.
-    pub(crate) fn catch_up(&self, timeout: Duration) -> Boxed<'_, Result<(), Error>> {
+    pub(crate) fn catch_up(
+        &self,
+        audience: Audience,
+        timeout: Duration,
+    ) -> Boxed<'_, Result<(), Error>> {
         Box::pin(async move {
             if self.has_caught_up.load(Ordering::Relaxed) {
                 return Ok(());
@@ -239,7 +251,7 @@ impl Local {
             let deadline = retries.deadline();
             let attempt = |_| async move {
                 let left = || deadline.since(self.link.env.now());
-                let read = |level| self.attempt_read(level, Arc::clone(view), left());
+                let read = |level| self.attempt_read(audience, level, Arc::clone(view), left());
                 if read(ReadLevel::Local).await?.is_none() {
                     read(ReadLevel::Anywhere).await?;
                 }
@@ -350,6 +362,9 @@ impl Local {
 
 impl Route for Local {
     async fn attempt(&self, entry: &Entry, mut patience: Duration) -> Result<Effect, Missed> {
+        if !self.may_answer(Audience::User) {
+            return Err(self.refusal().await);
+        }
         let deadline = self.link.env.now().saturating_add(patience);
         let left = || deadline.since(self.link.env.now());
         // A session before the first leader's entries would leave a new cluster in format 1.
@@ -381,6 +396,10 @@ impl Route for Local {
             since = command.since;
         }
         let answer = self.propose(entry, stamp, patience).await?.response;
+        // Even if this state has refused the command, the other members may have run it.
+        if !self.may_answer(Audience::User) {
+            return Err(Missed::Unknown(explain_mark(self.roster.id())));
+        }
         if answer == Effect::Busy {
             Box::pin(self.learn(ReadLevel::Local, left())).await?;
         }

@@ -14,12 +14,13 @@ use tokio::sync::oneshot;
 use tracing::Instrument as _;
 
 use crate::any_node::{AnyNode, on_node};
+use crate::audience::Audience;
 use crate::calls::{self, Boxed, Link, Request, Topic};
 use crate::entry::{Command, Purpose, SessionLimits};
 use crate::local::{Local, Program};
 use crate::replica::Replica;
 use crate::start::First;
-use crate::writer::{Missed, read_response};
+use crate::writer::read_response;
 use crate::{Changes, Error, Roster, Settings, Stored, leading, serve};
 
 /// A running member of a cluster, through which your program writes and reads.
@@ -229,18 +230,9 @@ impl<A: Stored> Member<A> {
         &self,
         view: impl FnOnce(&A) -> R + Send + 'static,
     ) -> Result<(R, Changes<A>), Error> {
-        self.local.catch_up(self.timeout()).await?;
-        let read = self.local.read_once(ReadLevel::Local, |replica, _| {
-            let changes = replica.subscribers.add()?;
-            Ok((view(replica.app()), changes))
-        });
-        match read.await {
-            Ok(subscribed) => subscribed,
-            Err(failed) => Err(match self.local.missed_read(failed).await {
-                Missed::Final(error) => error,
-                Missed::NotDone(why) | Missed::Unknown(why) => Error::NotDone(why),
-            }),
-        }
+        (self.local)
+            .subscribe(Audience::User, view, self.timeout())
+            .await
     }
 
     /// Runs `task` each time this member becomes the leader, and drops it when the term ends.
@@ -248,7 +240,9 @@ impl<A: Stored> Member<A> {
     ///
     /// The task starts when the state has all commands of earlier leaders. It gets a handle and a
     /// fencing token, which is higher than that of every earlier leader. A task that returns starts
-    /// again in the next term. One that panics is logged, and starts again after 1 s.
+    /// again in the next term. One that panics is logged, and starts again after 1 s. A
+    /// [mark](Self::verify) drops the task, too. If the mark is cleared while the member leads, the
+    /// task starts with a new token.
     ///
     /// A leader that is paused or cut off learns late that its term has ended, so two tasks can run
     /// at once. Writes through the task's handle are safe: they fail with [`Error::Refused`] once a
@@ -295,6 +289,7 @@ impl<A: Stored> Member<A> {
     ///
     /// It needs a state in memory, an answer from every member, and no open upgrade of
     /// [`App::VERSION`](crate::App::VERSION). [`Settings::verify_every`] calls it periodically.
+    /// Only a read replica may be silent: it is skipped, with a warning in the log.
     ///
     /// Without any call, the leader compares the members' responses every 1,024 entries. It misses
     /// those during such an upgrade, those of a member that is away or far behind, and the first
@@ -306,8 +301,19 @@ impl<A: Stored> Member<A> {
     /// A member that this call returns, or whose responses differ from those of a quorum, is marked
     /// on its disk. It lists itself, and each leader lists it, until you replace it or call
     /// [`clear_diverged`](Self::clear_diverged). It hands over the leadership, unless no unmarked
-    /// voter can take it. It sends no snapshot and no backup, but still votes and serves clients.
-    /// Fix the cause, and then replace the member.
+    /// voter can take it. Fix the cause, and then replace the member.
+    ///
+    /// A marked member still votes and replicates, but gives no answer from its state:
+    ///
+    /// - It is not [ready](Roster::ready), and sends no snapshot and no backup.
+    /// - Reads, writes and `changes` fail with [`Error::NotDone`], without waiting for the timeout.
+    ///   A write that was already proposed fails with [`Error::Unknown`]. A
+    ///   [`Client`](crate::Client) continues on another member.
+    /// - Its streams of changes and its [leader's tasks](Self::while_leading) end.
+    ///
+    /// The status, this call, changes of the members and a recovery still work on it. So keep your
+    /// program running after those errors. If it exits, you can clear the mark only by deleting the
+    /// [file `diverged`](crate#formats) before the next start.
     ///
     /// # What it cannot see
     ///

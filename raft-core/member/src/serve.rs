@@ -8,13 +8,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_raft_node::{Index, NodeId, ReadAt, ReadLevel, Stall};
+use quorate_raft_node::health::Condition;
+use quorate_raft_node::{Index, NodeId, ReadAt, ReadLevel};
 use quorate_tcp::{CallError, Origin};
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
 use crate::answer::{Effect, Failure, Outcome};
 use crate::any_node::on_node;
+use crate::audience::Audience;
 use crate::calls::{Boxed, Request, Topic, reply};
 use crate::codec::Encoding;
 use crate::discovery::Card;
@@ -179,14 +181,16 @@ async fn handle(
         Ask::Open { .. } | Ask::Write { .. } | Ask::Read { .. } | Ask::Changes { .. }
     ) && let Some(stall) = local.roster.stall_of_follower()
     {
-        return Err(Missed::NotDone(format!("{stall} on {}", local.roster.id())));
+        return Err(Missed::NotDone(format!("{} {stall}", local.roster.id())));
     }
     Ok(match ask {
         Ask::Pinned(..) => Reply::Refused("the request has two pins".to_owned()),
         Ask::BeginWithin(..) => Reply::Refused("the request has a misplaced time limit".to_owned()),
         // A query may hang with the disk. A state machine also stalls while a slow query runs.
         Ask::Ping => match local.roster.stall_of_follower() {
-            Some(stall @ Stall::Disk) => return Err(Missed::NotDone(stall.to_string())),
+            Some(stall @ Condition::DiskStalls) => {
+                return Err(Missed::NotDone(format!("it {stall}")));
+            }
             _ => Reply::Pong,
         },
         Ask::StartCard => match local.roster.desk() {
@@ -229,19 +233,30 @@ async fn handle(
 }
 
 impl Local {
-    /// Asks one member after the other for a [`Reply::Number`], all within `patience`.
+    /// Like [`ask_each`](Self::ask_each), for all members.
     pub(crate) async fn ask_all(
         &self,
         ask: Ask,
         patience: Duration,
     ) -> Result<BTreeMap<NodeId, u64>, Missed> {
+        let (members, _) = self.members();
+        self.ask_each(members.members(), ask, patience).await
+    }
+
+    /// Asks one member after the other for a [`Reply::Number`], all within `patience`.
+    pub(crate) async fn ask_each(
+        &self,
+        ids: &[NodeId],
+        ask: Ask,
+        patience: Duration,
+    ) -> Result<BTreeMap<NodeId, u64>, Missed> {
         debug_assert!(matches!(ask, Ask::Hash(..) | Ask::Snapshot));
         let env = &self.link.env;
-        let (members, places) = self.members();
+        let (_, places) = self.members();
         let deadline = env.now().saturating_add(patience);
         let mut numbers = BTreeMap::new();
         let pinned = Ask::Pinned(self.roster.clusters()[0], Box::new(ask.clone()));
-        for &id in members.members() {
+        for &id in ids {
             let failed = |why: &str| Missed::NotDone(format!("cannot ask {id}: {why}"));
             let left = deadline.since(env.now());
             let reply = if id == self.roster.id() {
@@ -296,14 +311,16 @@ async fn read_for_client<R: Send + 'static>(
 ) -> Result<R, Missed> {
     let level = ReadLevel::Linearizable;
     let Some(limit) = begin_within else {
-        return local.attempt_read(level, view, local.link.timeout).await;
+        return local
+            .attempt_read(Audience::User, level, view, local.link.timeout)
+            .await;
     };
     // The apply thread and the timer race for the read. The first one to claim it decides.
     let is_claimed = Arc::new(AtomicBool::new(false));
     let claim = move || !is_claimed.swap(true, Ordering::Relaxed);
     let claim_to_run = claim.clone();
     let view = move |replica: &Replica, at| claim_to_run().then(|| view(replica, at));
-    let mut read = pin!(local.attempt_read(level, Arc::new(view), Duration::MAX));
+    let mut read = pin!(local.attempt_read(Audience::User, level, Arc::new(view), Duration::MAX));
     let value = match local.link.env.timeout(limit, &mut read).await {
         Ok(value) => value?,
         Err(_) if claim() => None,
@@ -339,7 +356,7 @@ async fn changes(
         && !wait.is_zero()
         && local.link.env.timeout(wait, changed).await.is_ok()
     {
-        let read = local.attempt_read(ReadLevel::Local, view, local.link.timeout);
+        let read = local.attempt_read(Audience::User, ReadLevel::Local, view, local.link.timeout);
         seen = read.await?;
     }
     let cluster = local.roster.clusters()[0];

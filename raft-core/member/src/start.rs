@@ -3,6 +3,7 @@
 mod desk;
 mod directory;
 mod disk;
+pub mod duplicate;
 mod first;
 mod front;
 pub(crate) mod machine;
@@ -20,7 +21,7 @@ use self::directory::Directory;
 pub use self::disk::{begin_bootstrap, end_bootstrap};
 pub(crate) use self::first::First;
 use self::front::Front;
-use self::machine::{Action, Event, Phase, Role};
+use self::machine::{Action, Event, Joined, Phase, Role};
 use self::peers::ask;
 use crate::any_node::{AnyNode, on_node};
 use crate::backup::blocking;
@@ -29,7 +30,7 @@ use crate::entry::SessionLimits;
 use crate::local::Local;
 use crate::member::answerer;
 use crate::replica::{Replica, State};
-use crate::roster::{Applicant, Gate};
+use crate::roster::{Applicant, Gate, is_empty};
 use crate::{Error, Handles, Member, Settings, Stored, tcp};
 
 /// A Raft node that has just started.
@@ -162,9 +163,9 @@ fn follow(local: Arc<Local>, desk: Arc<Desk>, gate: Gate) -> Boxed<'static, ()> 
                         replaces,
                         is_read_replica: settings.read_replica,
                     };
-                    let joined = roster.try_to_join(applicant, &gate).await;
+                    let joined = join_unless_duplicate(&local, applicant, &gate).await;
                     // By the next request for a vote, the replaced id may be a member again.
-                    if joined == machine::Joined::Done {
+                    if joined == Joined::Done {
                         replaces = itself;
                     }
                     desk.handle(Event::Joined(joined));
@@ -188,6 +189,23 @@ fn follow(local: Arc<Local>, desk: Arc<Desk>, gate: Gate) -> Boxed<'static, ()> 
             }
         }
     })
+}
+
+/// One round of a join.
+async fn join_unless_duplicate(local: &Local, applicant: Applicant<'_>, gate: &Gate) -> Joined {
+    let env = &local.link.env;
+    let data = &local.settings.data;
+    let id = local.settings.id;
+    if is_empty(&local.roster.status())
+        && let Err(why) = duplicate::check(env, data, id).await
+    {
+        return Joined::Refused(why);
+    }
+    let mut joined = local.roster.try_to_join(applicant, gate).await;
+    if let Joined::Refused(why) = &mut joined {
+        duplicate::remember(env, data, id, why).await;
+    }
+    joined
 }
 
 /// What the simulator replaces or makes small.

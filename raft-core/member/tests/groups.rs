@@ -3,6 +3,7 @@
 
 mod hosts;
 mod slips;
+mod verdicts;
 
 use std::fmt::Debug;
 use std::fs;

@@ -9,6 +9,7 @@ mod calls;
 mod certificates;
 mod clients;
 mod connections;
+mod duplicates;
 mod gauges;
 mod handles;
 mod init;

@@ -169,6 +169,7 @@
 //! |---|---|
 //! | gauges of the log, as indexes | `quorate_last_index`, `quorate_durable_index`, `quorate_commit_index`, `quorate_applied_index`, `quorate_snapshot_index` |
 //! | gauges of lag | `quorate_apply_lag_entries`: committed, but not applied. `quorate_peer_lag_entries`, with the label `peer`: not acknowledged to this leader, or 0 on a former leader |
+//! | gauges of the leader's [`Verdict`], 0 on other nodes | `quorate_failure_tolerance`, `quorate_needs_attention`, `quorate_voters`, `quorate_unpromoted_learners`. A host reports the worst of the groups that it leads, but the sum of the learners |
 //! | gauges for alerts | `quorate_silent_voters`, `quorate_disk_stalled`, `quorate_disk_slow`, `quorate_state_machine_stalled`, `quorate_healing`, `quorate_repaired`, `quorate_diverged_members`, `quorate_other_cluster_nodes`, `quorate_paused` |
 //! | other gauges | `quorate_term`, `quorate_is_leader`, `quorate_has_leader`, `quorate_open_proposals`, `quorate_open_reads` |
 //! | counters of commands | `quorate_proposals_total`, `quorate_proposals_refused_total`, `quorate_entries_applied_total`, `quorate_reads_confirmed_total`, `quorate_lease_fallbacks_total` |
@@ -248,6 +249,8 @@ pub use error::{
     Stopped, TransferFailed,
 };
 pub use frozen::Frozen;
+#[doc(inline)]
+pub use health::Verdict;
 pub use histogram::Histogram;
 pub use host::{Host, HostOptions};
 pub use machine::{RestoreError, StateMachine};

@@ -2,10 +2,14 @@
 
 #[cfg(feature = "metrics")]
 pub(crate) mod facade;
+mod verdict;
 
 use quorate_raft_core::Role;
 
 use crate::{Histogram, NodeStatus, Stall};
+#[cfg(feature = "metrics")]
+pub use facade::RecorderPanics;
+pub use verdict::VerdictGauges;
 
 /// The name of a metric, its description, and its value.
 pub type Metric<T> = (&'static str, &'static str, fn(&NodeStatus) -> T);

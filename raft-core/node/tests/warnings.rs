@@ -1,4 +1,4 @@
-//! A node warns of a torn end of its log, and of a snapshot that is damaged or hangs.
+//! A node warns of a torn end of its log, a snapshot that is damaged or hangs, and a missing peer.
 
 use std::fs;
 use std::io::{self, Write};
@@ -115,5 +115,18 @@ async fn a_snapshot_that_hangs_causes_a_warning() {
     soon("an answer", node.propose("a".into())).await.unwrap();
     until("the warning", || output().contains("still being written")).await;
     gate.is_held.store(false, Ordering::Relaxed);
+    soon("a shutdown", node.shutdown()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_peer_that_the_transport_keeps_lacking_causes_a_warning() {
+    let _listening = listen();
+    let directory = tempfile::tempdir().unwrap();
+    let id = NodeId(1);
+    let mut config = Config::new(id, [id, NodeId(2)]);
+    config.election_timeout = Duration::from_millis(100);
+    config.heartbeat_interval = Duration::from_millis(20);
+    let node = Node::open(directory.path(), config, alone(id), Ledger::default()).unwrap();
+    until("the warning", || output().contains("n2 is not a peer")).await;
     soon("a shutdown", node.shutdown()).await.unwrap();
 }

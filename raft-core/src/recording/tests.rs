@@ -40,3 +40,21 @@ fn a_change_without_a_call_is_located() {
             .contains("no leader")
     );
 }
+
+#[test]
+fn handicaps_are_replayed_from_the_first_state_and_from_calls() {
+    let unfit = crate::Handicap {
+        is_unfit: true,
+        ..Default::default()
+    };
+    let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
+    let mut raft = Raft::new(config, Recovered::default(), 0, Instant::ORIGIN).unwrap();
+    raft.handicaps.push((NodeId(2), unfit));
+    let mut recorded = RecordedRaft::new(raft, 1 << 10);
+    recorded.set_handicaps(std::vec![(NodeId(3), unfit)]);
+    let recording = Recording::decode(recorded.recording().unwrap()).unwrap();
+    assert_eq!(recording.start().handicaps, [(NodeId(2), unfit)]);
+    let replayed = recording.replay(|_| {});
+    assert_eq!(replayed.differs_at, None);
+    assert_eq!(replayed.raft.handicaps, [(NodeId(3), unfit)]);
+}

@@ -14,21 +14,155 @@ tests:
       - expr: &fired group by (alertname, job) (max_over_time(ALERTS{alertstate="firing"}[1h]))
         eval_time: 12m
         exp_samples: [{labels: '{alertname="QuorateMemberDown",job="quorate-bad"}', value: 1}]
-  - name: QuorateVoterSilent
-    interval: 1m
+  - name: A voter is killed every 40 s, and another one goes through three rollouts
+    interval: 20s
     input_series:
-      - {series: 'quorate_silent_voters{job="quorate-bad",instance="a"}', values: '1 1 0x10'}
-      - {series: 'quorate_silent_voters{job="quorate-bad",instance="b"}', values: '0 0 1x10'}
-      - {series: 'quorate_silent_voters{job="quorate-good",instance="a"}', values: '0 1 1 0x10'}
+      - {series: 'up{job="quorate-bad",instance="a"}', values: '1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1'}
+      - {series: 'up{job="quorate-good",instance="a"}', values: '1 0 1x5 0 1x5 0 1x25'}
     promql_expr_test:
       - expr: *fired
         eval_time: 12m
-        exp_samples: [{labels: '{alertname="QuorateVoterSilent",job="quorate-bad"}', value: 1}]
+        exp_samples:
+          - {labels: '{alertname="QuorateMemberFlaps",job="quorate-bad"}', value: 1}
+  - name: The replacement of a dead voter stays a learner, or gets its vote
+    interval: 1m
+    input_series:
+      - {series: 'quorate_failure_tolerance{job="quorate-bad",instance="a"}', values: '1 0x12'}
+      - {series: 'quorate_needs_attention{job="quorate-bad",instance="a"}', values: '0 1x12'}
+      - {series: 'quorate_voters{job="quorate-bad",instance="a"}', values: '3 3 3 2x10'}
+      - {series: 'quorate_unpromoted_learners{job="quorate-bad",instance="a"}', values: '0 0 0 1x10'}
+      - {series: 'quorate_failure_tolerance{job="quorate-good",instance="a"}', values: '1 0 0 0 1x9'}
+      - {series: 'quorate_needs_attention{job="quorate-good",instance="a"}', values: '0 1 1 1 0x9'}
+      - {series: 'quorate_voters{job="quorate-good",instance="a"}', values: '3 3 3 2 3x9'}
+      - {series: 'quorate_unpromoted_learners{job="quorate-good",instance="a"}', values: '0 0 0 1 0x9'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="QuorateNeedsAttention",job="quorate-bad"}', value: 1}
+          - {labels: '{alertname="QuorateNoFailureTolerance",job="quorate-bad"}', value: 1}
+  - name: One or two voters are healthy at 0, and five have one to spare
+    interval: 1m
+    input_series:
+      - {series: 'quorate_failure_tolerance{job="quorate-one",instance="a"}', values: '0x12'}
+      - {series: 'quorate_needs_attention{job="quorate-one",instance="a"}', values: '0x12'}
+      - {series: 'quorate_voters{job="quorate-one",instance="a"}', values: '1x12'}
+      - {series: 'quorate_unpromoted_learners{job="quorate-one",instance="a"}', values: '0x12'}
+      - {series: 'quorate_failure_tolerance{job="quorate-two",instance="a"}', values: '0x12'}
+      - {series: 'quorate_needs_attention{job="quorate-two",instance="a"}', values: '0x12'}
+      - {series: 'quorate_voters{job="quorate-two",instance="a"}', values: '2x12'}
+      - {series: 'quorate_unpromoted_learners{job="quorate-two",instance="a"}', values: '0x12'}
+      - {series: 'quorate_failure_tolerance{job="quorate-full",instance="a"}', values: '0x12'}
+      - {series: 'quorate_needs_attention{job="quorate-full",instance="a"}', values: '1x12'}
+      - {series: 'quorate_voters{job="quorate-full",instance="a"}', values: '1x12'}
+      - {series: 'quorate_unpromoted_learners{job="quorate-full",instance="a"}', values: '0x12'}
+      - {series: 'quorate_failure_tolerance{job="quorate-five",instance="a"}', values: '1x12'}
+      - {series: 'quorate_needs_attention{job="quorate-five",instance="a"}', values: '1x12'}
+      - {series: 'quorate_voters{job="quorate-five",instance="a"}', values: '5x12'}
+      - {series: 'quorate_unpromoted_learners{job="quorate-five",instance="a"}', values: '0x12'}
+      - {series: 'quorate_failure_tolerance{job="quorate-five",instance="b"}', values: '0x12'}
+      - {series: 'quorate_needs_attention{job="quorate-five",instance="b"}', values: '0x12'}
+      - {series: 'quorate_voters{job="quorate-five",instance="b"}', values: '0x12'}
+      - {series: 'quorate_unpromoted_learners{job="quorate-five",instance="b"}', values: '0x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="QuorateNeedsAttention",job="quorate-full"}', value: 1}
+          - {labels: '{alertname="QuorateNeedsAttention",job="quorate-five"}', value: 1}
+  - name: A rolling restart takes 90 s for each node, without a pause
+    interval: 30s
+    input_series:
+      - {series: 'quorate_failure_tolerance{job="quorate-good",instance="a"}', values: '1 0x8 1x15'}
+      - {series: 'quorate_needs_attention{job="quorate-good",instance="a"}', values: '0 1x8 0x15'}
+      - {series: 'quorate_voters{job="quorate-good",instance="a"}', values: '3x25'}
+      - {series: 'quorate_unpromoted_learners{job="quorate-good",instance="a"}', values: '0x25'}
+      - {series: 'up{job="quorate-good",instance="a"}', values: '1x6 0x2 1x15'}
+      - {series: 'up{job="quorate-good",instance="b"}', values: '1 0x2 1x21'}
+      - {series: 'up{job="quorate-good",instance="c"}', values: '1x3 0x2 1x18'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples: []
+  - name: The alerts keep firing through a change of the leader
+    interval: 30s
+    input_series:
+      - {series: 'quorate_failure_tolerance{job="quorate-bad",instance="a"}', values: '0x25'}
+      - {series: 'quorate_needs_attention{job="quorate-bad",instance="a"}', values: '1x17 0x7'}
+      - {series: 'quorate_voters{job="quorate-bad",instance="a"}', values: '3x17 0x7'}
+      - {series: 'quorate_unpromoted_learners{job="quorate-bad",instance="a"}', values: '0x25'}
+      - {series: 'quorate_failure_tolerance{job="quorate-bad",instance="b"}', values: '0x25'}
+      - {series: 'quorate_needs_attention{job="quorate-bad",instance="b"}', values: '0x18 1x6'}
+      - {series: 'quorate_voters{job="quorate-bad",instance="b"}', values: '0x18 3x6'}
+      - {series: 'quorate_unpromoted_learners{job="quorate-bad",instance="b"}', values: '0x25'}
+      - {series: 'quorate_peer_lag_entries{job="quorate-bad",instance="a"}', values: '20000x17 0x7'}
+      - {series: 'quorate_peer_lag_entries{job="quorate-bad",instance="b"}', values: '0x18 20000x6'}
+    promql_expr_test:
+      - expr: group by (alertname, job) (count_over_time(ALERTS{alertstate="firing"}[5m30s]) == 6)
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="QuorateNeedsAttention",job="quorate-bad"}', value: 1}
+          - {labels: '{alertname="QuorateNoFailureTolerance",job="quorate-bad"}', value: 1}
+          - {labels: '{alertname="QuorateMemberLags",job="quorate-bad"}', value: 1}
+  - name: Nodes of 0.1.2 export no verdict
+    interval: 1m
+    input_series:
+      - {series: 'quorate_silent_voters{job="quorate-silent",instance="a"}', values: '1 1 0x10'}
+      - {series: 'quorate_silent_voters{job="quorate-silent",instance="b"}', values: '0 0 1x10'}
+      - {series: 'quorate_healing{job="quorate-repair",instance="a"}', values: '1x12'}
+      - {series: 'quorate_disk_slow{job="quorate-slow",instance="a"}', values: '1x12'}
+      - {series: 'quorate_silent_voters{job="quorate-good",instance="a"}', values: '0 1 1 0x10'}
+      - {series: 'quorate_healing{job="quorate-good",instance="a"}', values: '1 1 0x12'}
+      - {series: 'quorate_disk_slow{job="quorate-good",instance="a"}', values: '0 1 1 0x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="QuorateNeedsAttention",job="quorate-silent"}', value: 1}
+          - {labels: '{alertname="QuorateNeedsAttention",job="quorate-repair"}', value: 1}
+          - {labels: '{alertname="QuorateNeedsAttention",job="quorate-slow"}', value: 1}
+  - name: QuorateMemberCutOff
+    interval: 1m
+    input_series:
+      - {series: 'quorate_has_leader{job="quorate-bad",instance="a"}', values: '1x12'}
+      - {series: 'quorate_has_leader{job="quorate-bad",instance="b"}', values: '1 0x12'}
+      - {series: 'quorate_has_leader{job="quorate-good",instance="a"}', values: '1x12'}
+      - {series: 'quorate_has_leader{job="quorate-good",instance="b"}', values: '1 0 0 1x10'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="QuorateMemberCutOff",job="quorate-bad"}', value: 1}
+  - name: QuorateTwoLeaders
+    interval: 1m
+    input_series:
+      - {series: 'quorate_is_leader{job="quorate-bad",instance="a"}', values: '1x12'}
+      - {series: 'quorate_is_leader{job="quorate-bad",instance="b"}', values: '1x12'}
+      - {series: 'quorate_is_leader{job="quorate-good",instance="a"}', values: '1 1 0x10'}
+      - {series: 'quorate_is_leader{job="quorate-good",instance="b"}', values: '0 1x12'}
+      - {series: 'quorate_is_leader{job="quorate-host",instance="a"}', values: '5x12'}
+      - {series: 'quorate_groups{job="quorate-host",instance="a"}', values: '9x12'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="QuorateTwoLeaders",job="quorate-bad"}', value: 1}
+  - name: A wrong token fails all scrapes, which says nothing about the leader
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate-bad",instance="a"}', values: '1 0x12'}
+      - {series: 'quorate_has_leader{job="quorate-bad",instance="a"}', values: '1 stale'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="QuorateClusterGone",job="quorate-bad"}', value: 1}
+          - {labels: '{alertname="QuorateMemberDown",job="quorate-bad"}', value: 1}
   - name: QuorateNoLeader
     interval: 1m
     input_series:
       - {series: 'quorate_has_leader{job="quorate-bad",instance="a"}', values: '0x12'}
-      - {series: 'quorate_has_leader{job="quorate-good",instance="a"}', values: '0x12'}
+      - {series: 'quorate_has_leader{job="quorate-good",instance="a"}', values: '0 0 1x10'}
       - {series: 'quorate_has_leader{job="quorate-good",instance="b"}', values: '1x12'}
     promql_expr_test:
       - expr: *fired
@@ -93,24 +227,6 @@ tests:
       - expr: *fired
         eval_time: 12m
         exp_samples: [{labels: '{alertname="QuorateMemberStalls",job="quorate-bad"}', value: 1}]
-  - name: QuorateDiskSlow
-    interval: 1m
-    input_series:
-      - {series: 'quorate_disk_slow{job="quorate-bad",instance="a"}', values: '1x12'}
-      - {series: 'quorate_disk_slow{job="quorate-good",instance="a"}', values: '0 1 1 0x12'}
-    promql_expr_test:
-      - expr: *fired
-        eval_time: 12m
-        exp_samples: [{labels: '{alertname="QuorateDiskSlow",job="quorate-bad"}', value: 1}]
-  - name: QuorateMemberHealing
-    interval: 1m
-    input_series:
-      - {series: 'quorate_healing{job="quorate-bad",instance="a"}', values: '1x12'}
-      - {series: 'quorate_healing{job="quorate-good",instance="a"}', values: '1 1 0x12'}
-    promql_expr_test:
-      - expr: *fired
-        eval_time: 12m
-        exp_samples: [{labels: '{alertname="QuorateMemberHealing",job="quorate-bad"}', value: 1}]
   - name: QuorateFilesRepaired
     interval: 1m
     input_series:

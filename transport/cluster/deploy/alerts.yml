@@ -2,6 +2,14 @@
 #
 # Give each cluster a scrape job whose name begins with `quorate`, or the same job in a namespace of
 # its own. The job must scrape every member, also one that is not ready.
+#
+# `count_over_time(…[7m:15s]) > 20` means "for more than five of the last seven minutes". Unlike
+# `for`, it goes on counting after an election. A rolling restart stays below it, unless members
+# are missing for that long.
+#
+# Releases up to 0.1.2 export no verdict. While such a node leads, QuorateNoFailureTolerance cannot
+# fire, and QuorateNeedsAttention sees only silent voters, repairs and slow disks. A learner that
+# knows the leader but gets no vote then fires no alert.
 groups:
   - name: quorate
     rules:
@@ -13,28 +21,52 @@ groups:
           summary: >-
             {{ $labels.instance }} does not answer. Start it, or replace it. An empty node also
             counts as down while it waits for a cluster.
-      - alert: QuorateVoterSilent
-        expr: max by (job, namespace) (quorate_silent_voters) > 0
+      - alert: QuorateMemberFlaps
+        expr: resets(up{job=~"quorate.*"}[15m]) > 4
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has gone down at least five times in 15 minutes. Check its log
+            and its memory limit.
+      - alert: QuorateNeedsAttention
+        expr: count_over_time((max by (job, namespace) (quorate_needs_attention > 0 or quorate_silent_voters > 0 or quorate_healing > 0 or quorate_disk_slow > 0))[7m:15s]) > 20
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            A member is unhealthy or lacks its vote, or a limit is reached. `quorate status` names
+            the cause.
+      # A cluster of one or two voters is healthy at 0. A replacement counts as the voter that it
+      # should be.
+      - alert: QuorateNoFailureTolerance
+        expr: count_over_time((max by (job, namespace) (quorate_failure_tolerance == 0 and quorate_needs_attention > 0 and quorate_voters + quorate_unpromoted_learners >= 3))[7m:15s]) > 20
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            The next failure of a voter can stop all writes. Stop no other node, and repair the
+            member that `quorate status` names.
+      - alert: QuorateMemberCutOff
+        expr: (quorate_has_leader{job=~"quorate.*"} == 0 unless quorate_groups) and on (job, namespace) max_over_time(quorate_has_leader[1m]) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: >-
-            The leader does not hear from a voter, so the cluster survives one failure less.
-            `quorate status` names it.
+            {{ $labels.instance }} knows no leader, although other members do. Check that they reach
+            its Raft port at the address that it advertises.
       - alert: QuorateNoLeader
-        expr: max by (job, namespace) (quorate_has_leader) == 0 or max by (job, namespace) (up{job=~"quorate.*"}) == 0
+        expr: max by (job, namespace) (quorate_has_leader) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: >-
             The cluster has no leader, so nothing can be written. Start a majority of the members.
       - alert: QuorateClusterGone
-        expr: count by (job, namespace) (last_over_time(up{job=~"quorate.*"}[1h])) unless count by (job, namespace) (up{job=~"quorate.*"})
-        for: 2m
+        expr: count by (job, namespace) (last_over_time(up{job=~"quorate.*"}[1h])) unless max by (job, namespace) (up{job=~"quorate.*"}) > 0
+        for: 1m
         labels: {severity: critical}
         annotations:
           summary: >-
-            Prometheus finds no member of this cluster any more. Check whether its pods exist.
+            Prometheus can scrape no member of this cluster. If the members run, check Prometheus's
+            CA and token. Its token file must have only one line.
       - alert: QuorateGroupWithoutLeader
         expr: quorate_groups_without_leader > 0
         for: 2m
@@ -49,6 +81,13 @@ groups:
         annotations:
           summary: >-
             The leader changes often. Check the network and the disks.
+      - alert: QuorateTwoLeaders
+        expr: count_over_time((sum by (job, namespace) (quorate_is_leader{job=~"quorate.*"} unless quorate_groups) > 1)[3m:15s]) > 8
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            The nodes of this job form more than one cluster (split brain). Run `quorate status`
+            with the addresses of all nodes, and stop the wrong cluster.
       - alert: QuorateSecondCluster
         expr: quorate_other_cluster_nodes > 0 or quorate_paused > 0
         for: 1m
@@ -71,22 +110,6 @@ groups:
         annotations:
           summary: >-
             The disk or the state machine of {{ $labels.instance }} hangs.
-      - alert: QuorateDiskSlow
-        expr: quorate_disk_slow > 0
-        for: 2m
-        labels: {severity: warning}
-        annotations:
-          summary: >-
-            Each fsync of {{ $labels.instance }} is slow. Check whether its volume is throttled or
-            failing.
-      - alert: QuorateMemberHealing
-        expr: quorate_healing > 0
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: >-
-            The log of {{ $labels.instance }} was damaged, and it still lacks entries. Start all
-            other members.
       - alert: QuorateFilesRepaired
         expr: quorate_repaired > 0 unless quorate_repaired offset 1h > 0
         labels: {severity: warning}
@@ -94,8 +117,7 @@ groups:
           summary: >-
             {{ $labels.instance }} has replaced damaged files. Check its disk.
       - alert: QuorateMemberLags
-        expr: quorate_peer_lag_entries > 10000 or quorate_apply_lag_entries > 10000
-        for: 5m
+        expr: count_over_time((max by (job, namespace) (quorate_peer_lag_entries > 10000 or quorate_apply_lag_entries > 10000))[7m:15s]) > 20
         labels: {severity: warning}
         annotations:
           summary: >-

@@ -8,6 +8,8 @@ scrape_configs:
     scheme: https
     # The certificate does not name the addresses of the pods.
     tls_config: {ca_file: /etc/quorate/ca.crt, server_name: quorate.default.svc}
+    # A file of its own, with one token. Prometheus would send both lines of the nodes' file during
+    # a rotation. The token also permits writes.
     authorization: {credentials_file: /etc/quorate/data}
     kubernetes_sd_configs: [{role: pod, namespaces: {names: [default]}}]
     relabel_configs:

@@ -7,6 +7,7 @@ use std::time::Duration;
 use std::{io, ptr};
 
 use parking_lot::Mutex;
+use quorate_clocks::internal::{catch_panic, panic_message};
 use quorate_session::session::Op;
 use sqlx::pool::PoolConnection;
 use sqlx::postgres::{PgStatement, PgTransactionManager};
@@ -186,14 +187,14 @@ impl Server {
 
     async fn revive(server: Weak<Self>, limit: Duration) {
         while let Some(server) = server.upgrade() {
-            // In a task of its own, because the pool's callbacks can panic.
-            let asked = Arc::clone(&server);
-            match tokio::spawn(async move { within(limit, asked.ask()).await }).await {
+            // The pool's callbacks can panic.
+            match catch_panic(within(limit, server.ask())).await {
                 Ok(Ok(_)) => return server.down.store(false, Relaxed),
-                Err(error) if error.is_panic() => {
+                Err(panic) => {
+                    let error = panic_message(&*panic);
                     tracing::error!(server = server.address, %error, "cannot check this server");
                 }
-                _ => {}
+                Ok(Err(_)) => {}
             }
             sleep(RETRY).await;
         }

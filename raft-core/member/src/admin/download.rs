@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 
 use super::{Admin, Ask, MAX_RTT, PAUSE};
+use crate::audience::Audience;
 use crate::backup::{Chunks, save};
 use crate::calls::Boxed;
 use crate::local::Local;
@@ -135,7 +136,11 @@ type Order = (u64, oneshot::Sender<Chunk>);
 pub(crate) struct State(Mutex<BTreeMap<u64, mpsc::Sender<Order>>>);
 
 /// Returns the key of a new backup. A task owns it, because a call ends with its connection.
-pub(super) fn begin(local: &Arc<Local>, is_current: bool) -> Result<u64, Error> {
+pub(super) fn begin(
+    local: &Arc<Local>,
+    audience: Audience,
+    is_current: bool,
+) -> Result<u64, Error> {
     let mut open = lock(&local.admin.0);
     open.retain(|_, orders| !orders.is_closed());
     if open.len() >= MAX_OPEN {
@@ -145,7 +150,12 @@ pub(super) fn begin(local: &Arc<Local>, is_current: bool) -> Result<u64, Error> 
     let key = local.link.env.files().random();
     let (orders, ordered) = mpsc::channel(1);
     open.insert(key, orders);
-    local.spawn(Box::pin(feed(Arc::clone(local), is_current, ordered)));
+    local.spawn(Box::pin(feed(
+        Arc::clone(local),
+        audience,
+        is_current,
+        ordered,
+    )));
     Ok(key)
 }
 
@@ -162,9 +172,16 @@ pub(super) async fn chunk(local: &Local, key: u64, number: u64) -> Chunk {
 }
 
 /// Ends after the last chunk, or when the caller is silent. That removes the copy of the state.
-async fn feed(local: Arc<Local>, is_current: bool, mut orders: mpsc::Receiver<Order>) {
+async fn feed(
+    local: Arc<Local>,
+    audience: Audience,
+    is_current: bool,
+    mut orders: mpsc::Receiver<Order>,
+) {
     let idle = local.link.timeout.max(MIN_IDLE);
-    let mut source = local.begin_backup(is_current, local.link.timeout).await;
+    let mut source = local
+        .begin_backup(audience, is_current, local.link.timeout)
+        .await;
     let mut newest = 0;
     let mut chunk = Chunk::NotYet;
     while let Ok(Some((number, reply))) = local.link.env.timeout(idle, orders.recv()).await {

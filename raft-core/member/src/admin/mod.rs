@@ -21,7 +21,7 @@ pub use self::download::Download;
 pub(crate) use self::download::State;
 pub(crate) use self::relay::RelayAsk;
 use self::relay::Routes;
-pub use self::report::{Report, Seat};
+pub use self::report::{HealthReport, Report, Seat};
 use self::requests::{Ask, Envelope};
 pub(crate) use self::requests::{answer, answer_init, request_init};
 use crate::calls::{Link, Topic, is_too_new};

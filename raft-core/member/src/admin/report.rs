@@ -2,7 +2,8 @@
 
 use std::fmt::Display;
 
-use quorate_raft_node::{Index, NodeId, NodeStatus, Position, Role, Stall, Term};
+use quorate_raft_node::health::{Condition, Evidence};
+use quorate_raft_node::{Index, NodeId, NodeStatus, Position, QuorumSet, Role, Stall, Term};
 use serde::{Deserialize, Serialize};
 
 use crate::recovery::Details;
@@ -57,6 +58,47 @@ pub struct Report {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub survivor: Option<Details>,
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<HealthReport>,
+}
+
+/// What `quorate status` needs for its verdict, beyond the other fields of a report.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct HealthReport {
+    /// The bits of the `Conditions` of each member that has any.
+    pub conditions: Vec<(NodeId, u32)>,
+    /// As in `Evidence`.
+    pub has_shrunk: bool,
+    /// The leader's number, if the quorum is more than a plain majority of the listed voters.
+    pub max_tolerance: Option<usize>,
+}
+
+impl HealthReport {
+    /// `None` if there is nothing to add.
+    pub fn of(evidence: &Evidence) -> Option<Self> {
+        let members = &evidence.membership;
+        let majority = QuorumSet::majority(members.voters().members());
+        let is_plain = majority.is_ok_and(|it| it == *members.voters())
+            && !members.is_joint()
+            && members.witnesses().is_empty();
+        let report = Self {
+            conditions: evidence
+                .conditions
+                .iter()
+                .map(|(id, it)| (*id, it.0))
+                .collect(),
+            has_shrunk: evidence.has_shrunk,
+            max_tolerance: if is_plain {
+                None
+            } else {
+                evidence.judge().failure_tolerance
+            },
+        };
+        (report != Self::default()).then_some(report)
+    }
 }
 
 /// A member in a [`Report`].
@@ -81,7 +123,7 @@ pub struct Seat {
 }
 
 impl Report {
-    /// The report of any node, without the explanation and the versions.
+    /// The report of any node, without the explanation, the versions and the health.
     #[doc(hidden)]
     pub fn of(node: &NodeStatus) -> Self {
         let raft = &node.raft;
@@ -122,6 +164,7 @@ impl Report {
             state_version: None,
             encoding: None,
             survivor: Details::of(node),
+            health: None,
         }
     }
 
@@ -134,7 +177,7 @@ impl Report {
         }
         for (member, index) in &node.diverged {
             let (from, otherwise) = if *member == node.raft.id {
-                ("that of the others", "")
+                ("that of the others", " once a sound voter leads")
             } else {
                 ("the leader's", ", or the leader if most members differ")
             };
@@ -143,6 +186,16 @@ impl Report {
                  {member}{otherwise}\n",
                 index.0
             );
+        }
+        let id = node.raft.id;
+        if node
+            .conditions(id)
+            .against(Condition::may_send_state)
+            .is_some()
+        {
+            for member in Evidence::of(node).members_with(Condition::NeedsSnapshot) {
+                text += &format!("{id} is marked, so it withholds the snapshot for {member}\n");
+            }
         }
         text
     }

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{MAX_RTT, RelayAsk, Report, download};
 use crate::any_node::on_node;
+use crate::audience::Audience;
 use crate::calls::{Link, Request, Topic, reply};
 use crate::format::Format;
 use crate::local::Local;
@@ -148,6 +149,15 @@ pub(crate) async fn answer(local: &Arc<Local>, request: &Request) -> Result<Byte
     if cluster.is_some() && cluster != raft.cluster.map(|id| id.to_string()) {
         return Err(CallError::NotSent("its cluster has changed".to_owned()));
     }
+    let audience = match ask {
+        Ask::ForcedBackup { .. } => Audience::Maintenance,
+        _ => Audience::User,
+    };
+    if matches!(ask, Ask::Backup | Ask::StaleBackup)
+        && let refused @ Err(_) = local.check_backup(audience)
+    {
+        return send(refused);
+    }
     match ask {
         Ask::Status => send(report(local).await),
         Ask::Recover(lost) => send(roster.recover_without(lost).await),
@@ -156,11 +166,8 @@ pub(crate) async fn answer(local: &Arc<Local>, request: &Request) -> Result<Byte
             Some(desk) => reply(&desk.request_init(init)),
             None => reply(&InitAnswer::Exists),
         },
-        Ask::Backup | Ask::StaleBackup if local.check_unmarked().is_err() => {
-            send(local.check_unmarked())
-        }
         Ask::StaleBackup | Ask::ForcedBackup { is_current: false } => {
-            send(download::begin(local, false))
+            send(download::begin(local, audience, false))
         }
         Ask::ClearDiverged(id) if id != raft.id => {
             Err(CallError::NotSent(format!("{} is not {id}", raft.id)))
@@ -180,9 +187,9 @@ pub(crate) async fn answer(local: &Arc<Local>, request: &Request) -> Result<Byte
         Ask::UpgradeEncoding => send(local.upgrade_encoding(wait).await),
         Ask::Backup | Ask::ForcedBackup { is_current: true } => send(
             roster
-                .ready()
+                .ready_for(audience)
                 .await
-                .and_then(|()| download::begin(local, true)),
+                .and_then(|()| download::begin(local, audience, true)),
         ),
     }
 }
@@ -218,6 +225,7 @@ async fn report(local: &Local) -> Result<Report, Error> {
     let mut report = Report::of(&node);
     report.explanation = Report::explain(&of_raft, &node);
     report.explanation.extend(local.roster.hindrance());
+    report.health = super::HealthReport::of(&local.roster.evidence(&node));
     report.program_version = local.program.version;
     report.hold_version = local.settings.hold_version;
     if let Ok(Ok((version, encoding, applied))) = state {

@@ -17,6 +17,7 @@ pub use self::files::blocking;
 pub use self::format::BackupCheck;
 pub use self::restore::continue_after;
 pub(crate) use self::save::{Chunks, save};
+use crate::audience::Audience;
 use crate::{Error, Member, Stored};
 
 /// Describes a backup.
@@ -50,8 +51,10 @@ impl<A: Stored> Member<A> {
     /// within the member's directory, which needs room for that. That copy can overlap with others.
     /// A state in memory needs the memory of a snapshot, and also that of the whole file.
     pub async fn backup(&self, path: impl AsRef<Path>) -> Result<Backup, Error> {
-        self.local().check_unmarked()?;
-        let source = self.local().begin_backup(true, self.timeout()).await?;
+        let source = self
+            .local()
+            .begin_backup(Audience::User, true, self.timeout())
+            .await?;
         save(&self.local().link.env, path.as_ref(), source).await
     }
 
@@ -61,8 +64,10 @@ impl<A: Stored> Member<A> {
     /// A member that has had no leader since its start has only the state of its last snapshot or
     /// sync: see [`Backup::unapplied`]. [`recover`](crate::Roster::recover) keeps its whole log.
     pub async fn backup_stale(&self, path: impl AsRef<Path>) -> Result<Backup, Error> {
-        self.local().check_unmarked()?;
-        let source = self.local().begin_backup(false, self.timeout()).await?;
+        let source = self
+            .local()
+            .begin_backup(Audience::User, false, self.timeout())
+            .await?;
         save(&self.local().link.env, path.as_ref(), source).await
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_raft_node::env::Env;
+use quorate_raft_node::health::Condition;
 use quorate_raft_node::{
     DurableStateMachine, Frozen, Index, Pace, ReadAt, ReadLevel, Rest, StateMachine, StoreError,
 };
@@ -16,9 +17,11 @@ use super::format::Head;
 use super::{Backup, Chunks, Scratch, blocking};
 use crate::Error;
 use crate::any_node::{AnyNode, on_node};
+use crate::audience::Audience;
 use crate::calls::Boxed;
 use crate::local::Local;
 use crate::replica::Replica;
+use crate::writer::Retries;
 
 type Stream = Box<dyn Iterator<Item = io::Result<Bytes>> + Send>;
 
@@ -47,19 +50,48 @@ impl Drop for StopOnDrop {
 
 impl Local {
     /// Returns when the state is copied. Without `is_current`, it needs no majority.
+    /// Fails if this member must give no backup.
+    pub(crate) fn check_backup(&self, audience: Audience) -> Result<(), Error> {
+        let id = self.roster.id();
+        let node = self.roster.status();
+        let obstacle = node.conditions(id).against(Condition::may_send_state);
+        let Some(condition) = obstacle.filter(|_| audience == Audience::User) else {
+            return Ok(());
+        };
+        let why = match node.mark() {
+            Some(index) => format!(
+                "the state of {id} has differed from that of the others since entry {index} or \
+                 earlier"
+            ),
+            None => format!("{id} {condition}"),
+        };
+        Err(Error::NotDone(format!(
+            "{why}. Take the backup from another member, or use `quorate backup --force`"
+        )))
+    }
+
     /// `timeout` limits only the wait for a majority.
     pub(crate) async fn begin_backup(
         &self,
+        audience: Audience,
         is_current: bool,
         timeout: Duration,
     ) -> Result<Source, Error> {
+        self.check_backup(audience)?;
         if is_current {
-            self.read(ReadLevel::Anywhere, |_, _| (), timeout).await?;
+            let confirm = |patience| {
+                let view = Arc::new(|_: &Replica, _| ());
+                self.attempt_read(audience, ReadLevel::Anywhere, view, patience)
+            };
+            Retries::local(&self.link, timeout).repeat(confirm).await?;
         }
         tokio::select! {
             biased;
             end = self.roster.end() => Err(end),
-            source = self.copy_state(is_current) => source.map_err(failed),
+            source = self.copy_state(is_current) => {
+                self.check_backup(audience)?;
+                source.map_err(failed)
+            }
         }
     }
 

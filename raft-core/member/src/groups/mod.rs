@@ -173,6 +173,20 @@ impl<A: Stored> Groups<A> {
         self.table.all().iter().map(|group| group.id).collect()
     }
 
+    /// The [verdict](crate::Roster::verdict) of each group that runs here, sorted by id. Only the
+    /// groups that this host leads have a full one, so ask every host before you stop one.
+    pub async fn verdicts(&self) -> Vec<(GroupId, crate::Verdict)> {
+        let mut verdicts = Vec::new();
+        for id in self.ids() {
+            if let Some(member) = self.get(id)
+                && let Ok(verdict) = member.verdict().await
+            {
+                verdicts.push((id, verdict));
+            }
+        }
+        verdicts
+    }
+
     /// Waits until a group starts or ends on this host, and returns its member or the cause of its
     /// end. `None` after a shutdown.
     ///

@@ -127,7 +127,9 @@ impl Roster {
     pub(crate) fn note_delay(&self, why: String) {
         let now = self.link.env.now();
         let mut delay = lock(&self.delay);
-        let mut warn_at = delay.as_ref().map_or(now, |delay| delay.warn_at);
+        // In a healthy join, the first attempts can fail too.
+        let first = now.saturating_add(TURN);
+        let mut warn_at = delay.as_ref().map_or(first, |delay| delay.warn_at);
         if now >= warn_at {
             tracing::warn!(id = self.id().0, why, "cannot join the cluster yet");
             warn_at = now.saturating_add(WARN_EVERY);

@@ -3,6 +3,7 @@
 mod ask;
 pub mod handle;
 mod join;
+mod readiness;
 mod recover;
 pub mod replicas;
 mod requests;
@@ -10,6 +11,7 @@ pub mod steps;
 #[cfg(test)]
 mod tests;
 mod transfer;
+mod verdict;
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -17,21 +19,22 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use quorate_raft_node::{
-    DiskState, Fault, Node, NodeId, NodeStatus, Rejection, Replicated, Stall, Status,
+    DiskState, Fault, Node, NodeId, NodeStatus, Rejection, Replicated, Status,
 };
 
 use self::handle::{Handle, catch_up, hand_over, is_removed, removed};
+use self::join::Delay;
 pub use self::join::Gate;
 pub(crate) use self::join::{Applicant, is_empty};
-use self::join::{Delay, has_role};
 use self::recover::TokenReader;
 use self::requests::MemberChange;
 use self::steps::Obstacle;
+use crate::Error;
 use crate::address::host_and_port;
+use crate::audience::Audience;
 use crate::calls::Link;
 use crate::groups::{await_state, invite};
 use crate::start::Desk;
-use crate::{Error, lock};
 
 /// The time between two attempts.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -116,54 +119,6 @@ impl Roster {
     /// ago.
     pub fn status(&self) -> NodeStatus {
         self.node.subscribe().borrow().clone()
-    }
-
-    /// Waits until this member has applied all that was committed before the call. Fails with
-    /// [`Error::NotDone`] at the timeout.
-    ///
-    /// A member that joins by itself is ready only when it votes, or is a read replica. One that
-    /// [stalls](NodeStatus::stall) is not ready.
-    pub async fn ready(&self) -> Result<(), Error> {
-        let env = &*self.link.env;
-        let timeout = self.link.timeout;
-        let deadline = env.now().saturating_add(timeout);
-        let attempts = async {
-            loop {
-                let limit = deadline.since(env.now()).max(PAUSE);
-                let why = match (catch_up(&*self.node, env, limit).await, self.status().stall) {
-                    (Ok(()), None) if self.lacks_vote() => "it does not vote yet".to_owned(),
-                    (Ok(()), None) => match self.check_second_voter() {
-                        Ok(()) => return Ok(()),
-                        Err(why) => why.to_owned(),
-                    },
-                    (Ok(()), Some(stall)) => stall.to_string(),
-                    (Err(why), _) => why.to_string(),
-                };
-                env.sleep(PAUSE).await;
-                if env.now() >= deadline {
-                    let why = self.hindrance().unwrap_or(why);
-                    let why = format!("the member is not ready after {timeout:.1?}: {why}");
-                    return Err(Error::NotDone(why));
-                }
-            }
-        };
-        tokio::select! {
-            biased;
-            end = self.end() => Err(end),
-            ready = attempts => ready,
-        }
-    }
-
-    /// A leader that stalls hands over, unless no member does better.
-    pub(crate) fn stall_of_follower(&self) -> Option<Stall> {
-        let statuses = self.node.subscribe();
-        let node = statuses.borrow();
-        node.stall
-            .filter(|_| node.raft.leader != Some(node.raft.id))
-    }
-
-    fn lacks_vote(&self) -> bool {
-        self.wants_vote.load(Ordering::Relaxed) && !has_role(&self.status().raft)
     }
 
     /// Adds, removes or replaces a member, and returns when the change is committed. Works on any
@@ -251,7 +206,7 @@ impl Roster {
         let mut recorded = address(self.status().raft);
         if recorded.is_none() {
             // This member may not have heard of it yet.
-            self.ready().await?;
+            self.ready_for(Audience::Maintenance).await?;
             recorded = self.current(self.link.timeout).await.and_then(address);
         }
         let address = recorded.ok_or_else(|| Error::Refused(Obstacle::NotAdded(id).to_string()))?;
@@ -309,39 +264,6 @@ impl Roster {
         let status = self.node.subscribe();
         let raft = &status.borrow().raft;
         [raft.cluster, raft.previous_cluster].map(|id| Some(id?.0))
-    }
-
-    /// Why this member serves no call, if it knows more than that no leader answers.
-    pub(crate) fn hindrance(&self) -> Option<String> {
-        let id = self.id();
-        let node = self.status();
-        if let Some(by) = node.raft.paused_by {
-            let advice = if node.raft.membership.contains(by) {
-                format!("Stop the wrong cluster, or remove {by}")
-            } else {
-                format!("If so, stop {id} and check its volume. Otherwise stop that cluster")
-            };
-            return Some(format!(
-                "the cluster is paused, because {by} belongs to another cluster, which may have \
-                 the real data. {advice}"
-            ));
-        }
-        if let Some(stall) = node.stall {
-            return Some(format!("{stall} on {id}"));
-        }
-        if let Some(lost) = node.raft.lost.filter(|_| node.raft.leader.is_none()) {
-            return Some(format!(
-                "the disk of {id} has lost entries up to {lost}. Start a member that has them, or \
-                 if none has, call `recover`"
-            ));
-        }
-        if let Some(why) = lost_identity(&node) {
-            return Some(why);
-        }
-        let delay = lock(&self.delay);
-        let is_new = matches!(node.disk, Some((_, DiskState::New)));
-        let why = &delay.as_ref().filter(|_| is_new)?.why;
-        Some(format!("{id} has not joined: {why}"))
     }
 
     /// The status after a current read. `None` if that fails, or if a change of the members is not

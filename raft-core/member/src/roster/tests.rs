@@ -17,6 +17,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair}
 
 use super::*;
 use crate::calls::{Boxed, Calls, Topic, answer, reply};
+use crate::lock;
 
 const CLUSTER: u128 = 7;
 

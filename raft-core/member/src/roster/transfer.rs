@@ -6,12 +6,14 @@ use super::Roster;
 use super::handle::NotReady;
 use super::requests::{MemberChange, Reply};
 use crate::Error;
+use crate::audience::Audience;
 
 impl Roster {
     /// Hands over the leadership to the voter `to`, or with `None` to the one that can lead
     /// soonest. Works on any member, and returns the member that leads afterwards.
     ///
-    /// Writes wait meanwhile, for at most an election timeout.
+    /// Writes wait meanwhile, for at most an election timeout. The call is refused if the leader
+    /// knows that `to` stalls, repairs its log or is [marked](crate::Member::verify).
     pub async fn transfer(&self, to: Option<NodeId>) -> Result<NodeId, Error> {
         self.transfer_from(self.leader().await?, to).await
     }
@@ -31,7 +33,7 @@ impl Roster {
 
     /// The leader, after a majority has confirmed one.
     pub(crate) async fn leader(&self) -> Result<NodeId, Error> {
-        self.ready().await?;
+        self.ready_for(Audience::Maintenance).await?;
         let node = self.node.fresh_status().await.ok();
         let leader = node.and_then(|node| node.raft.leader);
         leader.ok_or_else(|| Error::NotDone(NotReady::NoLeader.to_string()))
@@ -50,6 +52,7 @@ impl Roster {
             Err(
                 why @ (TransferFailed::Refused(TransferError::CanNotLead { .. })
                 | TransferFailed::NoSuccessor
+                | TransferFailed::Unfit { .. }
                 | TransferFailed::GivenUp { .. }),
             ) => Reply::Refused(why.to_string()),
             Err(TransferFailed::Refused(why)) => Reply::Later(why.to_string()),

@@ -13,7 +13,8 @@ use super::machine::{Action, Card, Event, InitAnswer, InitRequest, Plan, Standin
 use super::peers::{Peers, survey};
 use crate::lock;
 
-/// The least time between two log lines about what a node waits for.
+/// How long a new reason to wait must last before it is logged. During a healthy bootstrap, the
+/// cluster has no leader for a moment.
 const MIN_LOG_PAUSE: Duration = Duration::from_secs(1);
 /// After this time, an unchanged reason is logged again.
 const MAX_LOG_PAUSE: Duration = Duration::from_secs(60);
@@ -33,8 +34,35 @@ pub struct Desk {
 #[derive(Default)]
 struct Waiting {
     why: Option<String>,
+    /// When `why` last changed.
+    since: Instant,
     logged: String,
     logged_at: Option<Instant>,
+}
+
+impl Waiting {
+    /// Keeps the reason, and returns whether to log it.
+    fn note(&mut self, why: String, now: Instant) -> bool {
+        if self.why.as_ref() != Some(&why) {
+            self.why = Some(why.clone());
+            self.since = now;
+        }
+        let has_lasted = now.since(self.since) >= MIN_LOG_PAUSE;
+        let pause = if !has_lasted {
+            // A reason that keeps changing must appear, too.
+            MAX_LOG_PAUSE * 2
+        } else if why == self.logged {
+            MAX_LOG_PAUSE
+        } else {
+            Duration::ZERO
+        };
+        let is_due = self.logged_at.is_none_or(|at| now.since(at) >= pause);
+        if is_due {
+            self.logged = why;
+            self.logged_at = Some(now);
+        }
+        is_due
+    }
 }
 
 impl Desk {
@@ -90,17 +118,9 @@ impl Desk {
     pub fn wait(&self, why: String) {
         let now = self.env.now();
         let mut waiting = lock(&self.waiting);
-        let pause = if why == waiting.logged {
-            MAX_LOG_PAUSE
-        } else {
-            MIN_LOG_PAUSE
-        };
-        if waiting.logged_at.is_none_or(|at| now.since(at) >= pause) {
-            tracing::warn!(id = self.id.0, "{why}");
-            waiting.logged.clone_from(&why);
-            waiting.logged_at = Some(now);
+        if waiting.note(why, now) {
+            tracing::warn!(id = self.id.0, "{}", waiting.logged);
         }
-        waiting.why = Some(why);
     }
 
     /// Why a node without a Raft node serves no request.
@@ -137,3 +157,26 @@ impl Desk {
 
 pub(crate) const AWAITS_SECOND_VOTER: &str = "the new cluster takes no writes until a second \
     member votes. Check that the other nodes run and reach this one";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reason_that_passes_at_once_is_not_logged() {
+        let mut waiting = Waiting::default();
+        for (millis, why, is_logged) in [
+            (0, "no cluster", true),
+            (5_000, "no leader", false),
+            (5_250, "no leader", false),
+            (6_000, "no leader", true),
+            (9_000, "no leader", false),
+            (66_000, "no leader", true),
+            (185_000, "one error", false),
+            (186_000, "another error", true),
+        ] {
+            let now = Instant::from_millis(millis);
+            assert_eq!(waiting.note(why.to_owned(), now), is_logged, "{millis}");
+        }
+    }
+}

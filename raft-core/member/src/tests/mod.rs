@@ -4,6 +4,7 @@ mod changes;
 mod control;
 mod format_2;
 mod formats;
+mod marked;
 mod notes;
 mod older;
 mod retries;

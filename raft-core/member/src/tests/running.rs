@@ -18,7 +18,7 @@ use crate::calls::Topic;
 use crate::serve::{Ask, Reply};
 use crate::{Index, Member, NodeId, ReadLevel, Role, Settings, Stored, Term};
 
-fn founders<const N: usize>(directory: &TempDir) -> [Settings; N] {
+pub(super) fn founders<const N: usize>(directory: &TempDir) -> [Settings; N] {
     let seats: [_; N] = std::array::from_fn(|at| (NodeId(at as u64 + 1), free_address()));
     seats.map(|(id, address)| {
         let data = directory.path().join(id.to_string());

@@ -77,7 +77,7 @@ async fn a_member_that_differs_is_found_by_its_state_and_by_one_response_until_i
     assert_eq!(compare(&even).await, []);
 
     eventually("an alarm that outlasts equal responses", async || {
-        odd.write(Do::ShowBonus).await.unwrap();
+        even[0].write(Do::ShowBonus).await.unwrap();
         (compare(&even).await == [odd.id()]).then_some(())
     })
     .await;
@@ -261,7 +261,11 @@ async fn compare_at(odd: &Odd) -> Vec<NodeId> {
     eventually("a mark", async || {
         let write = |_| {
             let member = odd.clone();
-            async move { member.write(Do::ShowBonus).await.unwrap() }
+            async move {
+                if let Err(error) = member.write(Do::ShowBonus).await {
+                    assert!(error.to_string().contains("has different data"), "{error}");
+                }
+            }
         };
         JoinSet::from_iter((0..200).map(write)).join_all().await;
         let listed = Vec::from_iter(odd.status().diverged.iter().map(|(id, _)| *id));
@@ -292,7 +296,7 @@ async fn a_marked_member_leads_if_no_other_can_but_sends_no_snapshot() {
     stop(&behind).await;
     let last = behind.status().raft.last.index;
     eventually("a log that has lost its start", async || {
-        odd.write(Do::Add(1)).await.unwrap();
+        sound.write(Do::Add(1)).await.unwrap();
         (odd.status().raft.start.index.0 > last.0 + 10).then_some(())
     })
     .await;
@@ -325,7 +329,12 @@ async fn the_leader_compares_the_states_periodically_also_in_a_group_and_marks_a
     let ids = [1, 2, 3].map(NodeId);
     let member = even[0].create(group, &ids, Names::default()).await.unwrap();
     member.write(Do::SetBonus).await.unwrap();
-    lists(&eventually("a copy", async || odd.get(group)).await, &[3]).await;
+    let copy = eventually("a copy", async || odd.get(group)).await;
+    lists(&copy, &[3]).await;
+    let read = copy.read(ReadLevel::Local, |_, _| ()).await;
+    for refused in [read, copy.write(Do::ShowBonus).await.map(drop)] {
+        assert!(matches!(refused, Err(Error::NotDone(_))), "{refused:?}");
+    }
 
     tokio::join!(even[0].shutdown(), even[1].shutdown(), odd.shutdown());
     let open = async |id| {

@@ -1,9 +1,10 @@
 //! The threads, the disk worker and the mailbox that all members of one task share.
 
+use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 
-use quorate_clocks::Instant;
+use quorate_clocks::{Instant, NodeId};
 
 use super::AnyMember;
 use crate::disk::{Disk, DiskJob, OpenLog, Slot};
@@ -28,6 +29,8 @@ pub(crate) struct Common {
     pub(super) disk_jobs: Vec<(Slot, DiskJob)>,
     /// The time of the last warning about a message that the transport always refuses.
     pub(super) warned_at: Option<Instant>,
+    /// When the transport began to refuse a peer as unknown.
+    pub(super) unknown_since: BTreeMap<NodeId, Instant>,
     pub(super) tend_at: Instant,
     /// Whether the disk has had a job since the log was last tended.
     pub(crate) is_untended: bool,
@@ -51,6 +54,7 @@ impl Common {
             mailbox,
             disk_jobs: Vec::new(),
             warned_at: None,
+            unknown_since: BTreeMap::new(),
             is_untended: false,
         }
     }

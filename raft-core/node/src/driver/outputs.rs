@@ -19,6 +19,8 @@ use crate::{Fault, ProposeFailed, Replicated};
 
 /// The shortest time between two warnings about messages that the transport always refuses.
 const WARN_EVERY: Duration = Duration::from_secs(10);
+/// With this many peers that the transport does not know, the warning comes at once.
+const MAX_UNKNOWN_PEERS: usize = 64;
 
 impl<S: Replicated> Driver<'_, S> {
     /// Takes all outputs for which there is room. Repeats, because each kind can cause others.
@@ -97,6 +99,13 @@ impl<S: Replicated> Driver<'_, S> {
             }
             Refused::Full(_) => {}
             Refused::Unsupported(transmit) => self.raft.handle_unsupported(transmit.to, self.now),
+            Refused::UnknownPeer(transmit) if self.may_learn_address(transmit.to) => {
+                tracing::debug!(
+                    id = self.member.id.0,
+                    peer = transmit.to.0,
+                    "no address yet"
+                );
+            }
             _ => {
                 let quiet_until = self.common.warned_at.map(|at| at + WARN_EVERY);
                 if quiet_until.is_none_or(|until| self.now >= until) {
@@ -107,6 +116,18 @@ impl<S: Replicated> Driver<'_, S> {
             }
         }
         self.refuse_unsent(refused.into_transmit());
+    }
+
+    /// Whether the transport has lacked this peer only briefly. During a join, the first message to
+    /// a peer can precede its address.
+    fn may_learn_address(&mut self, peer: NodeId) -> bool {
+        let now = self.now;
+        let patience = self.raft.config().election_timeout.saturating_mul(2);
+        let memory = WARN_EVERY.max(patience.saturating_mul(4));
+        let unknown = &mut self.common.unknown_since;
+        unknown.retain(|_, since| now.since(*since) < memory);
+        unknown.len() < MAX_UNKNOWN_PEERS
+            && now.since(*unknown.entry(peer).or_insert(now)) < patience
     }
 
     fn drain_events(&mut self) -> bool {

@@ -51,11 +51,15 @@ conditions! {
     SeesOtherCluster = 10,
     /// All syncs of its log are slow.
     SlowDisk = 11,
+    /// No leader has recorded its disk yet, so its votes do not count.
+    OpenSeat = 12,
+    /// It lacks entries that the leader's log no longer has.
+    NeedsSnapshot = 13,
 }
 
 use Condition::{
-    AwaitsSecondVoter, Differs, DiskStalls, Diverged, LacksVote, Paused, Repairing,
-    SeesOtherCluster, Silent, SlowDisk, StateMachineStalls, Stopping,
+    AwaitsSecondVoter, Differs, DiskStalls, Diverged, LacksVote, NeedsSnapshot, OpenSeat, Paused,
+    Repairing, SeesOtherCluster, Silent, SlowDisk, StateMachineStalls, Stopping,
 };
 
 impl Condition {
@@ -64,7 +68,7 @@ impl Condition {
         match self {
             Differs | SeesOtherCluster | SlowDisk => true,
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
-            | Diverged | Silent | LacksVote => false,
+            | Diverged | Silent | LacksVote | OpenSeat | NeedsSnapshot => false,
         }
     }
 
@@ -73,7 +77,8 @@ impl Condition {
         match self {
             Diverged => false,
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
-            | Silent | LacksVote | Differs | SeesOtherCluster | SlowDisk => true,
+            | Silent | LacksVote | Differs | SeesOtherCluster | SlowDisk | OpenSeat
+            | NeedsSnapshot => true,
         }
     }
 
@@ -83,7 +88,7 @@ impl Condition {
             // Another leader would be in the same situation.
             AwaitsSecondVoter | Paused | Differs | SeesOtherCluster | SlowDisk => true,
             Stopping | DiskStalls | StateMachineStalls | Repairing | Diverged | Silent
-            | LacksVote => false,
+            | LacksVote | OpenSeat | NeedsSnapshot => false,
         }
     }
 
@@ -92,7 +97,19 @@ impl Condition {
         match self {
             Diverged => false,
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
-            | Silent | LacksVote | Differs | SeesOtherCluster | SlowDisk => true,
+            | Silent | LacksVote | Differs | SeesOtherCluster | SlowDisk | OpenSeat
+            | NeedsSnapshot => true,
+        }
+    }
+
+    /// Whether the cluster can rely on the member's votes and acknowledgements.
+    pub const fn counts_in_quorum(self) -> bool {
+        match self {
+            AwaitsSecondVoter | Paused | Diverged | Differs | SeesOtherCluster | SlowDisk => true,
+            // Without its state machine, a member acknowledges only until its log is full. Under
+            // repair, it refuses its vote to some candidates.
+            Stopping | DiskStalls | StateMachineStalls | Repairing | Silent | LacksVote
+            | OpenSeat | NeedsSnapshot => false,
         }
     }
 
@@ -101,7 +118,8 @@ impl Condition {
         match self {
             Stopping => false,
             AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing | Diverged
-            | Silent | LacksVote | Differs | SeesOtherCluster | SlowDisk => true,
+            | Silent | LacksVote | Differs | SeesOtherCluster | SlowDisk | OpenSeat
+            | NeedsSnapshot => true,
         }
     }
 
@@ -127,20 +145,22 @@ impl fmt::Display for Condition {
             Paused => "is paused, because a member belongs to another cluster",
             DiskStalls => "stalls: its disk hangs or is too slow",
             StateMachineStalls => "stalls: its state machine hangs or is too slow",
-            Repairing => "is repairing its log: it waits for the entries that its disk has lost",
+            Repairing => "is healing: its log was damaged, and it waits for the lost entries",
             Diverged => "has different data, and serves no client, snapshot or backup",
             Silent => "is silent",
             LacksVote => "does not vote yet",
             Differs => "has other data than the leader",
             SeesOtherCluster => "has met a node of another cluster",
             SlowDisk => "has a slow disk",
+            OpenSeat => "has never taken part",
+            NeedsSnapshot => "needs a snapshot",
         })
     }
 }
 
-/// All that is wrong with one member.
+/// All that is wrong with one member, with one bit for each condition.
 #[derive(Clone, Copy, Default, Eq, Hash, PartialEq)]
-pub struct Conditions(pub(super) u32);
+pub struct Conditions(pub u32);
 
 impl Conditions {
     /// Adds `condition` if it `holds`.
@@ -198,14 +218,26 @@ impl NodeStatus {
         let known = known.map_or_else(Conditions::default, |(_, conditions)| *conditions);
         let is_own = id == raft.id;
         let lacks_vote = raft.membership.is_learner(id) && !raft.membership.is_read_replica(id);
+        let peer = raft.peers.iter().find(|it| it.id == id);
+        let is_ignored = raft.conflicts.iter().any(|it| {
+            it.peer() == id
+                && matches!(it, Conflict::OtherDisk { .. } | Conflict::OldVersion { .. })
+        });
+        let is_silent = peer.is_some_and(|it| !it.active || is_ignored);
+        let is_behind_log = peer.is_some_and(|it| it.next <= raft.start.index);
+        // The log records no disks before a cluster has its id.
+        let is_open = raft.membership.cluster().is_some()
+            && raft
+                .membership
+                .contact(id)
+                .is_none_or(|it| it.disk.is_none());
         known
             .with(Stopping, is_own && self.stopped)
             .with(Paused, is_own && raft.paused_by.is_some())
             .with(SeesOtherCluster, is_own && self.other_cluster_nodes() > 0)
-            .with(
-                Silent,
-                raft.peers.iter().any(|it| it.id == id && !it.active),
-            )
+            .with(Silent, is_silent)
+            .with(OpenSeat, peer.is_some() && is_open)
+            .with(NeedsSnapshot, is_behind_log && !is_silent)
             .with(LacksVote, lacks_vote)
     }
 
@@ -228,18 +260,20 @@ mod tests {
     #[test]
     fn each_condition_has_its_number_and_its_answers() {
         let expected = "
-            0  Stopping            -      answers  -      sends  -
-            1  AwaitsSecondVoter   -      answers  leads  sends  attention
-            2  Paused              -      answers  leads  sends  attention
-            3  DiskStalls          -      answers  -      sends  attention
-            4  StateMachineStalls  -      answers  -      sends  attention
-            5  Repairing           -      answers  -      sends  attention
-            6  Diverged            -      -        -      -      attention
-            7  Silent              -      answers  -      sends  attention
-            8  LacksVote           -      answers  -      sends  attention
-            9  Differs             ready  answers  leads  sends  attention
-            10 SeesOtherCluster    ready  answers  leads  sends  attention
-            11 SlowDisk            ready  answers  leads  sends  attention";
+            0  Stopping            -      answers  -      sends  -       -
+            1  AwaitsSecondVoter   -      answers  leads  sends  counts  attention
+            2  Paused              -      answers  leads  sends  counts  attention
+            3  DiskStalls          -      answers  -      sends  -       attention
+            4  StateMachineStalls  -      answers  -      sends  -       attention
+            5  Repairing           -      answers  -      sends  -       attention
+            6  Diverged            -      -        -      -      counts  attention
+            7  Silent              -      answers  -      sends  -       attention
+            8  LacksVote           -      answers  -      sends  -       attention
+            9  Differs             ready  answers  leads  sends  counts  attention
+            10 SeesOtherCluster    ready  answers  leads  sends  counts  attention
+            11 SlowDisk            ready  answers  leads  sends  counts  attention
+            12 OpenSeat            -      answers  -      sends  -       attention
+            13 NeedsSnapshot       -      answers  -      sends  -       attention";
         let word = |yes, word| if yes { word } else { "-" };
         let rows = ALL.iter().map(|&it| {
             let answers = [
@@ -247,6 +281,7 @@ mod tests {
                 word(it.may_answer(), "answers"),
                 word(it.may_lead(), "leads"),
                 word(it.may_send_state(), "sends"),
+                word(it.counts_in_quorum(), "counts"),
                 word(it.needs_attention(), "attention"),
             ];
             format!("{} {it:?} {}", it as u32, answers.join(" "))

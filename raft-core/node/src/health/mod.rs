@@ -11,13 +11,17 @@
 //! | whose state differs, and who is marked for it | `comparison`, `marks` |
 //! | what followers tell their leader | `reports`, `note` |
 //! | when a leader hands over, and whom it avoids | `succession` |
+//! | how many voters may fail, and what needs attention | `verdict` |
 
 mod comparison;
 mod condition;
 mod marks;
 mod note;
 mod reports;
+#[cfg(all(test, not(loom)))]
+mod search;
 mod succession;
+mod verdict;
 mod workers;
 
 use std::collections::VecDeque;
@@ -33,6 +37,7 @@ use marks::OwnMark;
 use note::{Fitness, Note};
 use reports::{Followers, Reported};
 use succession::Succession;
+pub use verdict::{Evidence, Verdict};
 pub(crate) use workers::StallTimeout;
 use workers::{Copying, Workers};
 
@@ -180,7 +185,12 @@ impl Health {
     /// The members have changed, or the core has found that its disk has lost entries.
     pub(crate) fn handle_core_change(&mut self, facts: Facts<'_>) {
         if self.exchange.is_some() || facts.raft.lacks_lost_entries() {
-            self.wake();
+            let has_handicap = self.fitness(facts) != Fitness::default();
+            let exchange = self.wake();
+            // The change may bind this member to its disk, which voids its earlier reports.
+            if has_handicap || exchange.mark.is_reported() {
+                exchange.reported.at = None;
+            }
         }
     }
 }
@@ -242,7 +252,7 @@ impl Exchange {
     fn decide(&mut self, own: Fitness, facts: Facts<'_>) {
         self.tend_mark(facts);
         let next_report = if facts.leads() {
-            self.followers.expire(facts.now);
+            self.review_followers(facts);
             self.plan_succession(own, facts);
             Instant::MAX
         } else {
@@ -253,7 +263,7 @@ impl Exchange {
     }
 
     fn needs_turns(&self) -> bool {
-        self.mark.needs_turns() || self.followers.can_expire()
+        self.mark.needs_turns() || !self.followers.are_well()
     }
 
     fn send(&mut self, to: NodeId, note: Note, facts: Facts<'_>) {

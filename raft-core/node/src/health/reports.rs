@@ -34,6 +34,8 @@ pub(super) struct Followers {
     marks: BTreeMap<Seat, Told<Index>>,
     /// Those that this leader has found outvoted, until they report their mark.
     pub(super) outvoted: BTreeMap<Seat, Index>,
+    /// When to ask again those whose mark is in doubt.
+    ask_at: Instant,
 }
 
 #[derive(Clone, Debug, Hash)]
@@ -65,15 +67,13 @@ impl Followers {
     }
 
     pub(super) fn are_well(&self) -> bool {
-        self.marks.is_empty() && self.outvoted.is_empty() && !self.can_expire()
-    }
-
-    pub(super) fn can_expire(&self) -> bool {
-        (self.fitness.values()).any(|told| !told.what.conditions.is_empty())
+        self.marks.is_empty()
+            && self.outvoted.is_empty()
+            && (self.fitness.values()).all(|told| told.what.conditions.is_empty())
     }
 
     /// A follower repeats its conditions while they last. Its mark and its delay outlast a silence.
-    pub(super) fn expire(&mut self, now: Instant) {
+    fn expire(&mut self, now: Instant) {
         for told in self.fitness.values_mut().filter(|told| told.is_old(now)) {
             told.what.conditions = Conditions::default();
         }
@@ -116,6 +116,26 @@ impl Exchange {
             is_asked: false,
         };
         facts.now + REPORT_EVERY
+    }
+
+    /// Asks each follower that has not confirmed its mark lately. The mark may be cleared, or the
+    /// follower has not heard of it. In both cases, an idle follower sends nothing by itself.
+    pub(super) fn review_followers(&mut self, facts: Facts<'_>) {
+        let followers = &mut self.followers;
+        followers.expire(facts.now);
+        if followers.are_well() || facts.now < followers.ask_at {
+            return;
+        }
+        followers.ask_at = facts.now + REPORT_EVERY;
+        let members = facts.raft.membership();
+        let is_current = |seat: &Seat| members.contains(seat.0) && *seat == facts.seat(seat.0);
+        followers.marks.retain(|seat, _| is_current(seat));
+        followers.outvoted.retain(|seat, _| is_current(seat));
+        let old = (followers.marks.iter()).filter(|(_, told)| told.is_old(facts.now));
+        let in_doubt = old.map(|(seat, _)| seat).chain(followers.outvoted.keys());
+        for id in Vec::from_iter(in_doubt.map(|seat| seat.0)) {
+            self.ask_for_report(id, facts);
+        }
     }
 
     pub(super) fn ask_for_report(&mut self, follower: NodeId, facts: Facts<'_>) {

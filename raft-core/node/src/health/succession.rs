@@ -30,7 +30,7 @@ struct Search {
     /// The last entry when the search began.
     goal: Index,
     have_applied: BTreeSet<Seat>,
-    /// From this time, the other followers count as unfit.
+    /// From this time, these followers come before otherwise better ones.
     deadline: Instant,
     ask_at: Instant,
 }
@@ -85,8 +85,8 @@ impl Exchange {
         let handicaps = members.filter_map(|&id| {
             let fitness = self.fitness_of(id, own, facts);
             let mut handicap = Handicap::default();
-            handicap.is_unfit = fitness.conditions.against(Condition::may_lead).is_some()
-                || self.succession.is_overdue(facts.seat(id), facts.now);
+            handicap.is_unfit = fitness.conditions.against(Condition::may_lead).is_some();
+            handicap.is_overdue = self.succession.is_overdue(facts.seat(id), facts.now);
             handicap.is_slow = fitness.conditions.contains(Condition::SlowDisk);
             handicap.delay = fitness.delay();
             (handicap != Handicap::default()).then_some((id, handicap))

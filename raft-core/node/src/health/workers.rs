@@ -83,6 +83,11 @@ impl Health {
             copying.longest = copying.longest.max(now.since(since));
         }
         self.handle_apply_progress(now);
+        // A poll may come before the next watch, and nothing would explain the stall then.
+        if self.workers.stall == Some(Stall::StateMachine) {
+            self.workers.stall = None;
+            self.announce(Notice::Stall(None));
+        }
     }
 
     /// A disk is slow if all its syncs have been slow for a stall timeout.

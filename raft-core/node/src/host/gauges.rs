@@ -8,8 +8,8 @@ use metrics::{counter, gauge, labels};
 use quorate_clocks::NodeId;
 
 use crate::NodeStatus;
-use crate::metrics::facade::RecorderPanics;
-use crate::metrics::{COUNTERS, GAUGES};
+use crate::health::Evidence;
+use crate::metrics::{COUNTERS, GAUGES, RecorderPanics, VerdictGauges};
 
 /// The groups in one step, so that a sweep delays no heartbeat.
 const AT_ONCE: usize = 512;
@@ -28,6 +28,7 @@ pub(super) struct Sweep {
 struct Sums {
     groups: u64,
     without_leader: u64,
+    verdict: VerdictGauges,
     gauges: [u64; GAUGES.len()],
     counters: [u64; COUNTERS.len()],
 }
@@ -42,6 +43,7 @@ impl Sweep {
     pub(super) fn add(&mut self, group: &NodeStatus) {
         let sums = &mut self.sums;
         sums.groups += 1;
+        sums.verdict.add(group, Evidence::of);
         sums.without_leader += u64::from(group.raft.leader.is_none());
         for (sum, (_, _, value)) in sums.gauges.iter_mut().zip(GAUGES) {
             *sum += value(group);
@@ -83,6 +85,9 @@ impl Sums {
         );
         for ((name, help, _), sum) in GAUGES.into_iter().zip(self.gauges) {
             set(name, help, sum);
+        }
+        for (name, help, value) in self.verdict.samples() {
+            set(name, help, value);
         }
         for (at, (name, help, _)) in COUNTERS.into_iter().enumerate() {
             // A sum shrinks when a group stops.

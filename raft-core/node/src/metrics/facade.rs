@@ -6,8 +6,9 @@ use metrics::{Unit, counter, gauge, histogram, labels};
 use quorate_clocks::internal::panic_message;
 use tokio::sync::watch;
 
-use super::{COUNTERS, GAUGES, GAUGES_OF_ONE_GROUP, HISTOGRAMS};
+use super::{COUNTERS, GAUGES, GAUGES_OF_ONE_GROUP, HISTOGRAMS, VerdictGauges};
 use crate::NodeStatus;
+use crate::health::Evidence;
 
 /// Reports each status until the node has stopped. Call it before the node runs.
 ///
@@ -35,6 +36,11 @@ fn report_node(before: &NodeStatus, now: &NodeStatus) {
     for (name, help, value) in GAUGES.into_iter().chain(GAUGES_OF_ONE_GROUP) {
         gauge!(description: help, name, &labels).set(value(now) as f64);
     }
+    let mut verdict = VerdictGauges::default();
+    verdict.add(now, Evidence::of);
+    for (name, help, value) in verdict.samples() {
+        gauge!(description: help, name, &labels).set(value as f64);
+    }
     for (name, help, value) in COUNTERS {
         let new = value(now).saturating_sub(value(before));
         counter!(description: help, name, &labels).increment(new);
@@ -61,14 +67,14 @@ fn report_peers(before: &NodeStatus, now: &NodeStatus) {
 }
 
 /// Limits a panic of the program's recorder to one report.
-#[derive(Default)]
-pub(crate) struct RecorderPanics {
+#[derive(Debug, Default)]
+pub struct RecorderPanics {
     has_logged: bool,
 }
 
 impl RecorderPanics {
     /// Runs `report`, and logs the first panic after a success.
-    pub(crate) fn catch(&mut self, report: impl FnOnce()) {
+    pub fn catch(&mut self, report: impl FnOnce()) {
         let reported = catch_unwind(AssertUnwindSafe(report));
         if let Err(panic) = &reported
             && !self.has_logged

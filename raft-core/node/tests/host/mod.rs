@@ -7,6 +7,7 @@ mod kills;
 mod moves;
 mod refusals;
 mod spares;
+mod successors;
 
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex};

@@ -261,3 +261,18 @@ fn a_member_with_work_in_progress_does_not_sleep() {
     following.read_anywhere(now).unwrap();
     assert!(!following.is_idle());
 }
+
+#[test]
+fn a_leader_keeps_the_handicaps_of_its_followers() {
+    let mut raft = leader(&[2, 3], 1);
+    assert_eq!(raft.successor(), Some(NodeId(2)));
+    let handicap = crate::Handicap {
+        is_slow: true,
+        delay: core::time::Duration::from_secs(2),
+        ..Default::default()
+    };
+    raft.handicaps.push((NodeId(2), handicap));
+    let (unpacked, ..) = packed_and_unpacked(&raft);
+    assert_eq!(unpacked.handicaps, raft.handicaps);
+    assert_eq!(unpacked.successor(), Some(NodeId(3)));
+}

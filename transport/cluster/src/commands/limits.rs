@@ -1,47 +1,8 @@
 //! The limits that a node has reached, or nearly, from its metrics.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
-use serde::Serialize;
-
-use crate::numbers::grouped;
-
-/// The limits that hold for the whole cluster, with the option of `quorate serve` that sets each.
-/// The others hold for one node.
-const OF_CLUSTER: [(&str, &str); 3] = [
-    ("state_bytes", "--max-data"),
-    ("leases", "--max-leases"),
-    ("idempotency_keys", "--max-idempotency-keys"),
-];
-
-#[derive(Serialize)]
-pub(super) struct Limit {
-    name: String,
-    used: u64,
-    max: u64,
-}
-
-impl Limit {
-    /// The option that raises the limit, if it holds for the whole cluster.
-    pub(super) fn cluster_option(&self) -> Option<&'static str> {
-        let found = OF_CLUSTER.iter().find(|(name, _)| *name == self.name);
-        found.map(|(_, option)| *option)
-    }
-}
-
-impl fmt::Display for Limit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let nearly = if self.used < self.max { "nearly " } else { "" };
-        let name = self.name.replace('_', " ");
-        let [used, max] = [self.used, self.max].map(grouped);
-        write!(f, "the limit of {name} is {nearly}reached: {used} of {max}")?;
-        match self.cluster_option() {
-            Some(option) => write!(f, ". Restart the nodes with a larger {option}"),
-            None => Ok(()),
-        }
-    }
-}
+use crate::serve::verdict::Limit;
 
 /// The limits of which nine tenths are used. A limit of bytes refuses writes before its last byte
 /// is used.

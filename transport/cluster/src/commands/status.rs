@@ -1,22 +1,24 @@
 //! `quorate status`.
 
+mod evidence;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_raft::Error;
+use quorate_raft::{Error, Verdict};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::args::StatusArgs;
 use super::connect::answer;
-use super::limits::{self, Limit};
-use super::{CommandError, Embedded, indented};
+use super::{CommandError, Embedded, indented, limits};
 use crate::api::{Member, MemberRole, Members};
 use crate::client::seam::normalize;
 use crate::client::{Client, Outcome, Route};
 use crate::numbers::grouped;
+use crate::serve::verdict::{Limit, VerdictBody};
 use crate::terminal::{Table, print, visible};
 
 /// The exit code if the cluster works, but needs attention.
@@ -73,53 +75,19 @@ pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
         sleep(PATIENCE).await;
         found = survey(&args).await?;
     }
+    let verdict = found.verdict();
     print(if args.connect.json {
-        as_json(&found)
+        as_json(&found, &verdict)
     } else {
-        as_text(&found)
+        as_text(&found, &verdict)
     })?;
-    let serves = found.members.leader.is_some() && found.members.paused_by.is_none();
-    if serves && found.needs_attention() {
-        return Ok(ExitCode::from(AILING));
-    }
-    Ok(ExitCode::from(u8::from(!serves)))
-}
-
-impl Survey {
-    fn voters(&self) -> impl Iterator<Item = &Asked> {
-        (self.asked.iter()).filter(|it| it.member.role == MemberRole::Voter)
-    }
-
-    /// Whether the leader hears from a member. `None` if the leader has not answered.
-    fn is_heard_by_leader(&self, id: u64) -> Option<bool> {
-        let seats = &answer_of(self.members.leader, &self.asked)?.view.members;
-        Some(seats.iter().find(|seat| seat.id == id)?.progress?.active)
-    }
-
-    /// The leader decides, because this command may have no way to a member that works.
-    fn silent_voters(&self) -> Vec<u64> {
-        let silent = self.voters().filter(|it| {
-            let is_heard = self.is_heard_by_leader(it.member.id);
-            !is_heard.unwrap_or_else(|| it.answer.status.is_ok())
-        });
-        silent.map(|it| it.member.id).collect()
-    }
-
-    /// Whether this command and the leader disagree about a voter.
-    fn is_in_doubt(&self) -> bool {
-        let is_disputed =
-            |it: &Asked| self.is_heard_by_leader(it.member.id) != Some(it.answer.status.is_ok());
-        self.members.leader.is_some() && self.voters().any(is_disputed)
-    }
-
-    fn needs_attention(&self) -> bool {
-        let mut views = self.asked.iter().map(|it| &it.answer.view);
-        let mut seats = views.clone().flat_map(|view| &view.members);
-        seats.any(|seat| seat.progress.is_some_and(|it| it.diverged_at.is_some()))
-            || views.any(|view| view.ailment().is_some())
-            || !self.strangers.is_empty()
-            || !self.silent_voters().is_empty()
-    }
+    Ok(if !found.evidence().is_led() {
+        ExitCode::FAILURE
+    } else if verdict.needs_attention() {
+        ExitCode::from(AILING)
+    } else {
+        ExitCode::SUCCESS
+    })
 }
 
 async fn survey(args: &StatusArgs) -> Result<Survey, CommandError> {
@@ -259,7 +227,7 @@ async fn ask_embedded(cluster: &Embedded, address: &str) -> Answer {
     }
 }
 
-fn as_text(survey: &Survey) -> String {
+fn as_text(survey: &Survey, verdict: &Verdict) -> String {
     let Survey {
         members,
         strangers,
@@ -269,7 +237,8 @@ fn as_text(survey: &Survey) -> String {
     let is_raft = *is_raft;
     let cluster = visible(&members.cluster);
     let ours = members.cluster_id.as_deref().unwrap_or_default();
-    let mut text = String::new();
+    let tolerance = verdict.failure_tolerance.unwrap_or(0);
+    let mut text = format!("Failure tolerance: {tolerance} (how many more voters may fail)\n");
     for (address, theirs) in strangers {
         text += &visible_line(&format!(
             "There are two clusters: {address} belongs to {theirs}. This is the status of {ours}; \
@@ -291,8 +260,6 @@ fn as_text(survey: &Survey) -> String {
     for Asked { member, answer } in asked {
         if let Err(error) = &answer.status {
             text += &format!("n{}: {}\n", member.id, visible(error));
-        } else if let Some(ailment) = answer.view.ailment() {
-            text += &visible_line(&format!("Warning: node {} {ailment}.", member.id));
         }
         if answer.status.is_ok() && answer.view.repaired {
             let id = member.id;
@@ -301,17 +268,8 @@ fn as_text(survey: &Survey) -> String {
             );
         }
     }
-    for id in survey.silent_voters() {
-        text += &format!(
-            "Warning: node {id} is silent, so the cluster survives one failure less. Start it, or \
-             replace it.\n"
-        );
-    }
-    for id in &members.open_seats {
-        text += &format!(
-            "Warning: node {id} has never taken part, so it cannot stand in for a node that \
-             fails. Start it, or remove it.\n"
-        );
+    for finding in &verdict.findings {
+        text += &visible_line(&format!("Warning: {finding}."));
     }
     if let Some(answer) = answer_of(members.leader, asked) {
         // The first line says who leads. The leader also knows what the others lack.
@@ -332,14 +290,14 @@ fn as_text(survey: &Survey) -> String {
     if let Some(id) = &members.cluster_id {
         text += &visible_line(&format!("cluster id: {id}"));
     }
-    text + &limit_lines(asked)
+    text + &limit_lines(survey)
 }
 
-/// Names a limit of the cluster once, and a limit of a node with its id.
-fn limit_lines(asked: &[Asked]) -> String {
-    let mut named = BTreeSet::new();
+/// The limits that the verdict omits. Names one of the cluster once, and one of a node with its id.
+fn limit_lines(survey: &Survey) -> String {
+    let mut named = BTreeSet::from_iter(survey.reached_limits().filter_map(Limit::cluster_option));
     let mut text = String::new();
-    for Asked { member, answer } in asked {
+    for Asked { member, answer } in &survey.asked {
         for limit in &answer.limits {
             match limit.cluster_option() {
                 Some(option) if named.insert(option) => text += &visible_line(&limit.to_string()),
@@ -360,6 +318,9 @@ fn row(Asked { member, answer }: &Asked, is_raft: bool) -> [String; 6] {
         Ok(status) if member.read_replica => {
             (status.positions.map(|it| it.to_string()), "read replica")
         }
+        Ok(status) if member.role == MemberRole::Learner => {
+            (status.positions.map(|it| it.to_string()), "learner")
+        }
         Ok(status) => (status.positions.map(|it| it.to_string()), &status.role[..]),
         Err(_) if answer.view.cluster_id.is_some() => {
             (["-"; 3].map(str::to_owned), "other cluster")
@@ -379,7 +340,7 @@ fn row(Asked { member, answer }: &Asked, is_raft: bool) -> [String; 6] {
     ]
 }
 
-fn as_json(survey: &Survey) -> String {
+fn as_json(survey: &Survey, verdict: &Verdict) -> String {
     let view = &survey.members;
     let members: Vec<_> = (survey.asked)
         .iter()
@@ -399,6 +360,7 @@ fn as_json(survey: &Survey) -> String {
         })
         .collect();
     indented(&json!({
+        "verdict": VerdictBody::of(verdict),
         "cluster": view.cluster,
         "cluster_id": view.cluster_id,
         "leader": view.leader,

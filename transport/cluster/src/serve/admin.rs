@@ -9,18 +9,18 @@ use quorate_clocks::NodeId;
 use quorate_raft::Report;
 use quorate_raft::seam::handle::{NotReady, catch_up};
 use quorate_raft_node::NodeStatus;
+use quorate_raft_node::health::Condition;
 
 use super::answer::{Answered, json, typed};
 use super::app::{App, Usage};
-use super::members::members;
-use super::{Failure, cards, front, request};
+use super::{Failure, cards, front, gate, request};
 use crate::api::{Faults, MAX_FAULT_DELAY_MS, PeerProgress, ProblemKind, Status};
 use crate::service::Sizes;
 use crate::sync::lock;
 
 pub(super) async fn status(State(app): State<Arc<App>>) -> Answered {
-    let (node, Usage { sizes, .. }) = inspect(&app).await?;
-    Ok(json(&status_of(&app, &node, &sizes)))
+    let (node, usage) = inspect(&app).await?;
+    Ok(json(&app.judged_status(&node, &usage)))
 }
 
 /// Fails if the Raft node has stopped. If the state machine does not answer, the usage is old.
@@ -100,21 +100,35 @@ pub(super) async fn init(State(app): State<Arc<App>>, body: Body) -> Answered {
 
 /// Asks the leader how far the log is committed, and waits until this node has applied all of it.
 pub(super) async fn ready(State(app): State<Arc<App>>) -> Answered {
-    if app.is_stopping.load(Ordering::Acquire) {
-        return Err(not_ready("this node is shutting down"));
-    }
-    app.desk.check_second_voter().map_err(not_ready)?;
-    if let Some(pause) = app.pause() {
-        return Err(pause);
-    }
-    if let Some(ailment) = members(&app, &app.node.status()).hindrance() {
-        return Err(not_ready(format!("this node {ailment}")));
-    }
+    check_conditions(&app)?;
     match catch_up(&app.node, &*app.env, 2 * app.election_timeout).await {
         Ok(()) => Ok(typed("text/plain; charset=utf-8", "ok\n")),
         Err(NotReady::Read(failed)) => Err(Failure::from_read(&failed)),
         Err(why) => Err(not_ready(why.to_string())),
     }
+}
+
+fn check_conditions(app: &App) -> Result<(), Failure> {
+    let second_voter = app.desk.check_second_voter();
+    let known = app.statuses.borrow().conditions(app.id);
+    let obstacle = known
+        .with(Condition::Stopping, app.is_stopping.load(Ordering::Acquire))
+        .with(Condition::AwaitsSecondVoter, second_voter.is_err())
+        .iter()
+        // A learner serves like a follower. Its vote can depend on the other nodes, whose rollout
+        // or start waits until this one is ready.
+        .filter(|it| *it != Condition::LacksVote)
+        .find(|it| !it.is_ready());
+    let Some(condition) = obstacle else {
+        return Ok(());
+    };
+    let with_advice = match condition {
+        Condition::AwaitsSecondVoter => second_voter.err().map(not_ready),
+        Condition::Paused => app.pause(),
+        Condition::Diverged => Some(gate::marked(app)),
+        _ => None,
+    };
+    Err(with_advice.unwrap_or_else(|| not_ready(format!("this node {condition}"))))
 }
 
 fn not_ready(why: impl Into<String>) -> Failure {

@@ -9,6 +9,7 @@ use axum::http::{HeaderMap, Uri};
 use futures_util::stream;
 use quorate_consistency::Level;
 use quorate_raft_node::ReadLevel;
+use quorate_raft_node::health::Condition;
 
 use super::Failure;
 use super::access::Needs;
@@ -33,12 +34,20 @@ pub(super) async fn get_backup(
         )
     })?;
     let BackupRequest { level, is_forced } = head.backup()?;
-    if !is_forced {
-        check_unmarked(&app, level, &head.uri)?;
-    }
+    let uri = head.uri.clone();
+    let check = || {
+        if is_forced {
+            Ok(())
+        } else {
+            check_conditions(&app, level, &uri)
+        }
+    };
+    check()?;
     let is_confirmed = level == Level::Linearizable && catch_up_as_follower(&app).await;
     let level = if is_confirmed { Level::Eventual } else { level };
     let (contents, mut freshness) = read(&app, head, level, Service::contents).await?;
+    // The mark can come during the read.
+    check()?;
     if is_confirmed {
         freshness.served = Level::Linearizable;
         freshness.staleness = Some(Duration::ZERO);
@@ -60,20 +69,25 @@ pub(super) async fn get_backup(
 }
 
 /// A node that has diverged sends the client to the leader, unless that wants this node's state.
-fn check_unmarked(app: &App, level: Level, uri: &Uri) -> Result<(), Failure> {
+fn check_conditions(app: &App, level: Level, uri: &Uri) -> Result<(), Failure> {
     let node = app.node.status();
-    let Some(index) = node.mark() else {
+    let Some(condition) = node.conditions(app.id).against(Condition::may_send_state) else {
         return Ok(());
     };
     let leader = node.raft.leader.filter(|leader| *leader != app.id);
     if leader.is_some() && level == Level::Linearizable {
         return Err(app.redirect(leader, uri));
     }
-    let detail = format!(
-        "the state of node {} has differed from that of the others since index {index} or earlier. \
-         Take the backup from another node, or use `quorate backup --force`",
-        app.id.0
-    );
+    let id = app.id.0;
+    let why = match node.mark() {
+        Some(index) => format!(
+            "the state of node {id} has differed from that of the others since index {index} or \
+             earlier"
+        ),
+        None => format!("node {id} {condition}"),
+    };
+    let detail =
+        format!("{why}. Take the backup from another node, or use `quorate backup --force`");
     Err(Failure::new(ProblemKind::NotReady, detail))
 }
 

@@ -1,10 +1,13 @@
 //! Joining a running cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_clocks::NodeId;
+use quorate_raft::seam::start::duplicate;
+use quorate_raft_node::env::Env;
 
 use super::access::Needs;
 use super::direct::find_leader;
@@ -25,6 +28,7 @@ const FIRST_ATTEMPT: Duration = Duration::from_secs(3);
 ///
 /// `anonymous` has no token. The request goes to the addresses in `through`.
 pub(super) async fn join(
+    env: &Arc<dyn Env>,
     anonymous: &Client,
     settings: &Settings,
     through: &[String],
@@ -34,6 +38,9 @@ pub(super) async fn join(
     let mut client = with_token(settings, anonymous.clone(), Needs::Admin);
     client.timeout = FIRST_ATTEMPT;
     let server = through.join(",");
+    if let Err(what) = duplicate::check(env, &settings.options.data, settings.options.id).await {
+        return Err(ServeError::Join { server, what });
+    }
     let cluster = &settings.options.cluster;
     let mut retries = Retries::new(&client, patience, Repeat::Harmless);
     let mut logged = BTreeSet::new();
@@ -72,6 +79,13 @@ pub(super) async fn join(
     Ok(others
         .filter_map(|member| Some((NodeId(member.id), member.address?)))
         .collect())
+}
+
+/// Keeps this node from asking again if the leader has refused it as a duplicate.
+pub(super) async fn note_refusal(env: &Arc<dyn Env>, settings: &Settings, error: &mut ServeError) {
+    if let ServeError::Join { what, .. } = error {
+        duplicate::remember(env, &settings.options.data, settings.options.id, what).await;
+    }
 }
 
 /// A client without a token. It follows redirects only to the addresses of `--join`.

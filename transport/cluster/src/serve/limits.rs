@@ -36,7 +36,10 @@ impl App {
         if limits == current {
             return;
         }
-        if !all_read(3, node) {
+        // A leader does not know the version of a member that is down. The state remembers that
+        // all members were new enough.
+        let has_seen_v4 = self.read_local(|service, _| service.has_seen_v4());
+        if !all_read(3, node) && !has_seen_v4.await.unwrap_or(false) {
             self.limits_wait.call_once(|| {
                 tracing::info!(
                     ?limits,

@@ -27,7 +27,9 @@ type IdInPath = Result<Path<u64>, PathRejection>;
 
 pub(super) async fn list(State(app): State<Arc<App>>) -> Answered {
     let node = app.fresh_status().await?;
-    Ok(json(&members(&app, &node)))
+    let mut view = members(&app, &node);
+    view.health = app.health_report(&node);
+    Ok(json(&view))
 }
 
 /// The members, as this node knows them.
@@ -86,7 +88,7 @@ pub(super) async fn add(State(app): State<Arc<App>>, uri: Uri, body: Body) -> An
         allow_replica(&app, &uri, Some(NodeId(id))).await?;
     }
     if replaces_itself {
-        change(app.clone(), &uri, |raft| evict(raft, NodeId(id))).await?;
+        free_id(&app, &uri, NodeId(id)).await?;
     }
     let add = if read_replica {
         replicas::add
@@ -129,9 +131,40 @@ pub(super) async fn allow_voter(app: &App, id: NodeId) -> Result<(), Obstacle> {
     releases.allow_voter(&raft, id).await
 }
 
+/// Removes the member that has the id of a node without data. If that member runs, the refusal is
+/// final: a node that waited would replace the member at its next restart.
+async fn free_id(app: &App, uri: &Uri, id: NodeId) -> Result<(), Failure> {
+    let deadline = app.env.now().saturating_add(app.request_timeout);
+    let before = app.fresh_status().await?.raft;
+    // A member also counts as active for a while after its crash. Only its acknowledgement of an
+    // entry that is newer than this request shows that it runs.
+    if is_taken(&before, id) && steps::answers(&before, id) {
+        let plan = |raft: &Status| Ok(Next::Change(steps::roll_call(raft)));
+        let called = steps::change(&app.node, &*app.env, deadline, plan).await;
+        called.map_err(|obstacle| failure(app, uri, obstacle))?;
+    }
+    let plan = |raft: &Status| {
+        let has_acknowledged = raft.term == before.term
+            && (raft.peers.iter()).any(|peer| peer.id == id && peer.matched > before.last.index);
+        if is_taken(raft, id) && (id == raft.id || has_acknowledged) {
+            return Err(Obstacle::Taken(id));
+        }
+        evict(raft, id)
+    };
+    let freed = steps::change(&app.node, &*app.env, deadline, plan).await;
+    freed.map_err(|obstacle| match obstacle {
+        Obstacle::Taken(id) => conflict(Obstacle::Answers(id).to_string()),
+        other => failure(app, uri, other),
+    })
+}
+
+fn is_taken(raft: &Status, id: NodeId) -> bool {
+    raft.membership.is_voter(id) || has_disk(&raft.membership, id)
+}
+
 /// The plan that frees an id for a node without data, unless the member still answers.
 fn evict(raft: &Status, id: NodeId) -> Result<Next, Obstacle> {
-    if !raft.membership.is_voter(id) && !has_disk(&raft.membership, id) {
+    if !is_taken(raft, id) {
         Ok(Next::Done)
     } else if steps::answers(raft, id) {
         Ok(Next::Wait(Obstacle::Answers(id)))
@@ -194,6 +227,7 @@ pub(super) async fn transfer(State(app): State<Arc<App>>, uri: Uri, body: Body) 
         Err(
             why @ (TransferFailed::Refused(TransferError::CanNotLead { .. })
             | TransferFailed::NoSuccessor
+            | TransferFailed::Unfit { .. }
             | TransferFailed::GivenUp { .. }),
         ) => Err(conflict(why.to_string())),
         Err(why) => Err(retry(why.to_string())),

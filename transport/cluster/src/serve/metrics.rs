@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use axum::extract::State;
-use quorate_raft_node::metrics::{COUNTERS, GAUGES, GAUGES_OF_ONE_GROUP, HISTOGRAMS};
+use quorate_raft_node::metrics::{
+    COUNTERS, GAUGES, GAUGES_OF_ONE_GROUP, HISTOGRAMS, VerdictGauges,
+};
 use quorate_tcp::TcpStats;
 
 use super::admin::{inspect, status_of};
@@ -29,6 +31,11 @@ pub(super) async fn metrics(State(app): State<Arc<App>>) -> Answered {
     text.sample(name, &format!("version=\"{version}\",build=\"{build}\""), 1);
     for (name, help, value) in GAUGES.into_iter().chain(GAUGES_OF_ONE_GROUP) {
         text.single(name, "gauge", help, value(&node));
+    }
+    let mut verdict = VerdictGauges::default();
+    verdict.add(&node, |node| app.evidence(node, &usage));
+    for (name, help, value) in verdict.samples() {
+        text.single(name, "gauge", help, value);
     }
     for (name, help, value) in COUNTERS {
         text.single(name, "counter", help, value(&node));

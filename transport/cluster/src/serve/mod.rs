@@ -237,6 +237,7 @@ mod faults;
 mod first_state;
 mod founder;
 mod front;
+mod gate;
 mod https;
 mod identity;
 mod join;
@@ -268,6 +269,7 @@ mod socket;
 mod start;
 pub(crate) mod survey;
 mod unsent;
+pub(crate) mod verdict;
 mod watch;
 mod write;
 

@@ -36,6 +36,7 @@ pub(crate) fn members_of(cluster: &str, report: &Report) -> Members {
     body.diverged = report.has_diverged;
     let survivor = report.survivor.as_ref();
     body.survivor = survivor.and_then(|details| serde_json::to_value(details).ok());
+    body.health = report.health.as_ref().map(|it| serde_json::json!(it));
     body
 }
 

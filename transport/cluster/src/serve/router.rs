@@ -15,6 +15,7 @@ use super::access::Needs;
 use super::answer::Answered;
 use super::app::App;
 use super::connections::Routes;
+use super::gate::Gate;
 use super::leftover::Leftover;
 use super::request::{Head, Name, header_lines};
 use super::{
@@ -23,49 +24,51 @@ use super::{
 };
 use crate::api::{ProblemKind, header as names};
 
-/// Every route says who may use it, and whether it has a query. See `docs/http-api.md`.
+/// Every route says who may use it, whether it has a query, and how it uses the state. See
+/// `docs/http-api.md`.
 #[rustfmt::skip]
 fn routes() -> Vec<Route> {
+    use Gate::{Open, Read, Watch, Write};
     use Needs::{Admin, Data, Nothing};
     use Query::{Ignored, Parsed, Refused};
     vec![
-        route(Method::GET,    "/v1/kv",               Data,    Parsed,  list::list_keys),
-        route(Method::GET,    "/v1/kv/{*key}",        Data,    Parsed,  read::get_value),
-        route(Method::PUT,    "/v1/kv/{*key}",        Data,    Refused, write::put_value),
-        route(Method::DELETE, "/v1/kv/{*key}",        Data,    Refused, write::delete_value),
-        route(Method::GET,    "/v1/watch/kv",         Data,    Parsed,  watch::watch_keys),
-        route(Method::GET,    "/v1/counters",         Data,    Parsed,  list::list_counters),
-        route(Method::GET,    "/v1/counters/{*name}", Data,    Parsed,  read::get_counter),
-        route(Method::POST,   "/v1/counters/{*name}", Data,    Refused, write::add),
-        route(Method::GET,    "/v1/leases",           Data,    Parsed,  list::list_leases),
-        route(Method::GET,    "/v1/leases/{*name}",   Data,    Parsed,  read::get_lease),
-        route(Method::POST,   "/v1/leases/{*name}",   Data,    Parsed,  write::acquire),
-        route(Method::PUT,    "/v1/leases/{*name}",   Data,    Refused, write::renew),
-        route(Method::DELETE, "/v1/leases/{*name}",   Data,    Parsed,  write::release),
-        route(Method::GET,    "/v1/status",           Data,    Ignored, admin::status),
-        route(Method::GET,    "/v1/explain",          Data,    Ignored, admin::explain),
-        route(Method::GET,    "/v1/live",             Data,    Ignored, page::live),
-        route(Method::GET,    "/metrics",             Data,    Ignored, metrics::metrics),
-        route(Method::GET,    "/v1/members",          Data,    Ignored, members::list),
-        route(Method::POST,   "/v1/members",          Admin,   Refused, members::add),
-        route(Method::POST,   "/v1/members/{id}",     Admin,   Refused, members::promote),
-        route(Method::DELETE, "/v1/members/{id}",     Admin,   Refused, members::remove),
-        route(Method::DELETE, "/v1/voters/{id}",      Admin,   Refused, members::demote),
-        route(Method::POST,   "/v1/leader",           Admin,   Refused, members::transfer),
-        route(Method::DELETE, "/v1/diverged/{id}",    Admin,   Refused, members::clear_diverged),
-        route(Method::GET,    "/v1/direct",           Admin,   Ignored, direct::candidates),
-        route(Method::GET,    "/v1/backup",           Admin,   Parsed,  backup::get_backup),
-        route(Method::POST,   "/v1/init",             Admin,   Refused, admin::init),
-        route(Method::GET,    "/v1/recover",          Admin,   Ignored, recover::list_answers),
-        route(Method::POST,   "/v1/recover",          Admin,   Refused, recover::recover),
-        route(Method::GET,    "/v1/faults",           Admin,   Ignored, admin::get_faults),
-        route(Method::PUT,    "/v1/faults",           Admin,   Refused, admin::put_faults),
-        route(Method::PUT,    "/v1/faults/freeze",    Admin,   Refused, page::freeze),
-        route(Method::GET,    "/healthz",             Nothing, Ignored, admin::health),
-        route(Method::GET,    "/readyz",              Nothing, Ignored, admin::ready),
-        route(Method::GET,    "/",                    Nothing, Ignored, |headers| page::page(headers, listing)),
-        route(Method::GET,    "/page.css",            Nothing, Ignored, page::style),
-        route(Method::GET,    "/page.js",             Nothing, Ignored, page::script),
+        route(Method::GET,    "/v1/kv",               Data,    Parsed,  Read,  list::list_keys),
+        route(Method::GET,    "/v1/kv/{*key}",        Data,    Parsed,  Read,  read::get_value),
+        route(Method::PUT,    "/v1/kv/{*key}",        Data,    Refused, Write, write::put_value),
+        route(Method::DELETE, "/v1/kv/{*key}",        Data,    Refused, Write, write::delete_value),
+        route(Method::GET,    "/v1/watch/kv",         Data,    Parsed,  Watch, watch::watch_keys),
+        route(Method::GET,    "/v1/counters",         Data,    Parsed,  Read,  list::list_counters),
+        route(Method::GET,    "/v1/counters/{*name}", Data,    Parsed,  Read,  read::get_counter),
+        route(Method::POST,   "/v1/counters/{*name}", Data,    Refused, Write, write::add),
+        route(Method::GET,    "/v1/leases",           Data,    Parsed,  Read,  list::list_leases),
+        route(Method::GET,    "/v1/leases/{*name}",   Data,    Parsed,  Read,  read::get_lease),
+        route(Method::POST,   "/v1/leases/{*name}",   Data,    Parsed,  Write, write::acquire),
+        route(Method::PUT,    "/v1/leases/{*name}",   Data,    Refused, Write, write::renew),
+        route(Method::DELETE, "/v1/leases/{*name}",   Data,    Parsed,  Write, write::release),
+        route(Method::GET,    "/v1/status",           Data,    Ignored, Open,  admin::status),
+        route(Method::GET,    "/v1/explain",          Data,    Ignored, Open,  admin::explain),
+        route(Method::GET,    "/v1/live",             Data,    Ignored, Open,  page::live),
+        route(Method::GET,    "/metrics",             Data,    Ignored, Open,  metrics::metrics),
+        route(Method::GET,    "/v1/members",          Data,    Ignored, Open,  members::list),
+        route(Method::POST,   "/v1/members",          Admin,   Refused, Open,  members::add),
+        route(Method::POST,   "/v1/members/{id}",     Admin,   Refused, Open,  members::promote),
+        route(Method::DELETE, "/v1/members/{id}",     Admin,   Refused, Open,  members::remove),
+        route(Method::DELETE, "/v1/voters/{id}",      Admin,   Refused, Open,  members::demote),
+        route(Method::POST,   "/v1/leader",           Admin,   Refused, Open,  members::transfer),
+        route(Method::DELETE, "/v1/diverged/{id}",    Admin,   Refused, Open,  members::clear_diverged),
+        route(Method::GET,    "/v1/direct",           Admin,   Ignored, Open,  direct::candidates),
+        route(Method::GET,    "/v1/backup",           Admin,   Parsed,  Open,  backup::get_backup),
+        route(Method::POST,   "/v1/init",             Admin,   Refused, Open,  admin::init),
+        route(Method::GET,    "/v1/recover",          Admin,   Ignored, Open,  recover::list_answers),
+        route(Method::POST,   "/v1/recover",          Admin,   Refused, Open,  recover::recover),
+        route(Method::GET,    "/v1/faults",           Admin,   Ignored, Open,  admin::get_faults),
+        route(Method::PUT,    "/v1/faults",           Admin,   Refused, Open,  admin::put_faults),
+        route(Method::PUT,    "/v1/faults/freeze",    Admin,   Refused, Open,  page::freeze),
+        route(Method::GET,    "/healthz",             Nothing, Ignored, Open,  admin::health),
+        route(Method::GET,    "/readyz",              Nothing, Ignored, Open,  admin::ready),
+        route(Method::GET,    "/",                    Nothing, Ignored, Open,  |headers| page::page(headers, listing)),
+        route(Method::GET,    "/page.css",            Nothing, Ignored, Open,  page::style),
+        route(Method::GET,    "/page.js",             Nothing, Ignored, Open,  page::script),
     ]
 }
 
@@ -97,9 +100,13 @@ fn key_to_put(request: &Request) -> Option<Name> {
 /// Does the same as that route. The way through the [`Router`] costs more than the write in Raft.
 async fn put(app: &Arc<App>, key: Name, request: Request) -> Answered {
     check(app, &request, Needs::Data, Query::Refused)?;
+    if let Some(refusal) = Gate::Write.refusal(app, &request) {
+        return Ok(refusal);
+    }
     let (parts, body) = request.into_parts();
     let head = Head::new(parts.uri, parts.headers)?;
-    write::put_value(State(app.clone()), key, head, body).await
+    let answered = write::put_value(State(app.clone()), key, head, body).await;
+    Ok(Gate::Write.release(app, answered.into_response()))
 }
 
 /// A line with the method and the path of each route.
@@ -130,13 +137,18 @@ fn route<T: 'static>(
     path: &'static str,
     needs: Needs,
     query: Query,
+    gate: Gate,
     handler: impl Handler<T, Arc<App>>,
 ) -> Route {
     let guarded = move |State(app): State<Arc<App>>, request: Request| async move {
-        match check(&app, &request, needs, query) {
-            Ok(()) => handler.call(request, app).await,
-            Err(failure) => failure.into_response(),
+        if let Err(failure) = check(&app, &request, needs, query) {
+            return failure.into_response();
         }
+        if let Some(refusal) = gate.refusal(&app, &request) {
+            return refusal;
+        }
+        let response = handler.call(request, app.clone()).await;
+        gate.release(&app, response)
     };
     let filter = MethodFilter::try_from(method.clone()).expect("routes have standard methods");
     Route {

@@ -15,7 +15,7 @@ use quorate_raft_node::env::Env;
 use super::access::Needs;
 use super::directory::{Directory, Prepared};
 use super::identity::Identity;
-use super::join::{explain, join, with_token};
+use super::join::{explain, join, note_refusal, with_token};
 use super::{Front, HttpPeers, LOG_DIRECTORY, Replica, ServeError, Settings};
 use crate::client::{Client, Route};
 
@@ -73,7 +73,11 @@ pub(crate) async fn decide(
             }
             Action::Wait(why) => desk.wait(why),
             Action::Join { through, patience } => {
-                joined = join(&peers.anonymous, &directory.settings, &through, patience).await;
+                let settings = &directory.settings;
+                joined = join(&env, &peers.anonymous, settings, &through, patience).await;
+                if let Err(error) = &mut joined {
+                    note_refusal(&env, settings, error).await;
+                }
                 desk.handle(Event::Joined(outcome(&joined)));
             }
             Action::FindCopy { address } => {
@@ -118,7 +122,14 @@ impl Follower {
             match action {
                 Action::Join { through, patience } => {
                     let client = &self.peers.anonymous;
-                    let joined = join(client, &self.settings, &through, patience).await;
+                    let mut joined =
+                        join(&self.env, client, &self.settings, &through, patience).await;
+                    // A node that has got entries meanwhile is itself the member that answers.
+                    if let Err(error) = &mut joined
+                        && (node.fresh_status().await).is_ok_and(|it| it.raft.last.index.0 == 0)
+                    {
+                        note_refusal(&self.env, &self.settings, error).await;
+                    }
                     for (id, address) in joined.iter().flatten() {
                         node.suggest_address(*id, address.clone());
                     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
-use axum::response::IntoResponse;
+use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use quorate_clocks::Instant;
@@ -40,8 +40,7 @@ pub(super) async fn watch_keys(
     headers: HeaderMap,
     head: Head,
 ) -> Answered {
-    let accepted = headers.get(header::ACCEPT);
-    let is_event_source = accepted.is_some_and(|accepted| accepted == EVENTS);
+    let is_event_source = is_event_source(&headers);
     let failure = match open(app, &head, headers).await {
         Err(failure) if is_event_source => failure,
         answered => return answered,
@@ -51,9 +50,17 @@ pub(super) async fn watch_keys(
     if response.status() != StatusCode::SERVICE_UNAVAILABLE {
         return Ok(response);
     }
-    // After another status than 200, an `EventSource` never connects again. It does after an empty
-    // stream, and ignores the comment.
-    Ok(typed(EVENTS, format!("retry: 1000\n: {problem}\n\n")))
+    Ok(reconnect_later(&problem))
+}
+
+pub(super) fn is_event_source(headers: &HeaderMap) -> bool {
+    headers.get(header::ACCEPT).is_some_and(|it| it == EVENTS)
+}
+
+/// After another status than 200, an `EventSource` never connects again. It does after an empty
+/// stream, and ignores the comment.
+pub(super) fn reconnect_later(problem: &str) -> Response {
+    typed(EVENTS, format!("retry: 1000\n: {problem}\n\n"))
 }
 
 async fn open(app: Arc<App>, head: &Head, headers: HeaderMap) -> Answered {
@@ -89,6 +96,8 @@ async fn open(app: Arc<App>, head: &Head, headers: HeaderMap) -> Answered {
     let events = stream::unfold(Some(watcher), async |watcher| {
         let mut watcher = watcher?;
         match watcher.next().await {
+            // The client continues at another node, after the last id that it has got.
+            _ if !watcher.app.node.may_answer() => None,
             Ok(events) => Some((Ok::<_, Infallible>(events?), Some(watcher))),
             Err(failure) => Some((Ok(last_event(&failure)), None)),
         }
@@ -176,12 +185,15 @@ async fn current_position(app: &App) -> Result<Position, ReadFailed> {
 }
 
 /// Reads how far this node is, once for all watchers. Ends their streams if the node may lack
-/// changes for too long. Runs forever.
+/// changes for too long, or is marked as diverged. Runs forever.
 pub(super) async fn check_age(app: &App) {
     loop {
         let mut left = max_age(app);
         if !app.checked.is_closed() {
             left = left.saturating_sub(check(app).await);
+        }
+        if !app.node.may_answer() {
+            left = Duration::ZERO;
         }
         if left.is_zero() {
             app.checked.send_modify(|_| {});

@@ -202,6 +202,10 @@ async fn write(app: &App, head: Head, operation: Operation) -> Answered {
             )
         })?),
     };
+    // The mark can come while the body arrives, and the stamp must not be from a wrong state.
+    if !app.node.may_answer() {
+        return Err(super::gate::marked(app));
+    }
     let is_lease = operation.is_of_lease();
     let proposal = app.propose(term, operation, idempotency_key.clone(), encode);
     // From here on, the command may be in the log. So a timeout must be answered as an unknown
@@ -303,7 +307,7 @@ fn not_applied(app: &App, head: &Head, failed: ProposeFailed) -> Failure {
     }
 }
 
-fn unknown_outcome(why: &str) -> Failure {
+pub(super) fn unknown_outcome(why: &str) -> Failure {
     Failure::new(
         ProblemKind::UnknownOutcome,
         format!(
@@ -321,7 +325,8 @@ pub(super) async fn tick(app: &App) {
         app.env.sleep_until(due).await;
         due = app.env.now() + LogClock::TICK;
         let node = app.node.status();
-        if node.raft.role != Role::Leader {
+        // The limits and the stamp come from this state. A wrong stamp would end leases everywhere.
+        if node.raft.role != Role::Leader || !app.node.may_answer() {
             continue;
         }
         app.set_limits(&node).await;

@@ -76,7 +76,8 @@ struct Prometheus {
 
 impl Prometheus {
     async fn watching(cluster: &Cluster) -> Self {
-        let mut rules = RULES.to_owned();
+        let mut rules = RULES.replace("[7m:15s]", &format!("[{}s:{}s]", 7 * MINUTE, MINUTE / 4));
+        rules = rules.replace("[1m]", &format!("[{MINUTE}s]"));
         for duration in values_of("for: ") {
             let minutes: u32 = duration.strip_suffix('m').unwrap().parse().unwrap();
             let short = format!("for: {}s", minutes * MINUTE);
@@ -146,7 +147,7 @@ impl Prometheus {
 }
 
 #[tokio::test]
-#[ignore = "needs Prometheus, and takes two minutes"]
+#[ignore = "needs Prometheus, and takes three minutes"]
 async fn prometheus_raises_the_right_alert_for_each_trouble() {
     let cluster = Cluster::steady();
     let slow = cluster.dir.path().join("slow");
@@ -169,7 +170,11 @@ async fn prometheus_raises_the_right_alert_for_each_trouble() {
     prometheus.assert_quiet().await;
 
     nodes.pop();
-    let dead = ["QuorateMemberDown", "QuorateVoterSilent"];
+    let dead = [
+        "QuorateMemberDown",
+        "QuorateNeedsAttention",
+        "QuorateNoFailureTolerance",
+    ];
     prometheus.fires(&dead).await;
     nodes.pop();
     let lost = ["QuorateMemberDown", "QuorateNoLeader"];
@@ -184,7 +189,7 @@ async fn prometheus_raises_the_right_alert_for_each_trouble() {
         }
     };
     tokio::select! {
-        () = prometheus.fires(&["QuorateDiskSlow"]) => {}
+        () = prometheus.fires(&["QuorateNeedsAttention"]) => {}
         () = write => {}
     }
     fs::remove_file(&slow).unwrap();
@@ -201,5 +206,9 @@ async fn prometheus_raises_the_right_alert_for_each_trouble() {
     for _ in 0..128 {
         join_all((0..64).map(|_| leader.put("/v1/kv/a", "cyan"))).await;
     }
-    prometheus.fires(&["QuorateMemberDiverged"]).await;
+    eventually("the alert about different data", async || {
+        let alert = "ALERTS{alertname='QuorateMemberDiverged',alertstate='firing'}";
+        prometheus.query(alert).await.pop()
+    })
+    .await;
 }

@@ -225,7 +225,7 @@ async fn a_cluster_without_one_node_is_shown_and_written() {
     assert!(metrics.text().contains("\nquorate_silent_voters 1\n"));
     let leader = nodes[0].http.status().await.leader.unwrap();
     assert!(
-        status.starts_with(&format!("Node {leader} leads")),
+        status.contains(&format!("\nNode {leader} leads")),
         "{status}"
     );
     let row = status.lines().find(|line| line.contains(&address)).unwrap();
@@ -259,12 +259,14 @@ async fn the_status_names_a_limit_that_is_reached() {
     let node = single_with(limited).await;
     done(&node, &["lease", "acquire", "a", "--ttl", "600"]).await;
     eventually("the limit in the status", async || {
-        let status = done(&node, &["status"]).await;
-        status
-            .contains("the limit of leases is reached: 1 of 1")
-            .then_some(())
+        let status = run(&node, &["status"]).await;
+        let said = String::from_utf8_lossy(&status.stdout);
+        let is_named = said.contains("the limit of leases is reached: 1 of 1");
+        (is_named && status.status.code() == Some(4)).then_some(())
     })
     .await;
+    let metrics = node.http.get("/metrics").await;
+    assert!(metrics.text().contains("\nquorate_needs_attention 1\n"));
 }
 
 #[tokio::test]

@@ -105,8 +105,14 @@ async fn an_operator_changes_the_members_and_finds_a_difference() {
     .await;
     shows(run("members verify --raft @"), 0, "the same state").await;
 
+    shows(run("status --raft @"), 0, "Failure tolerance: 1").await;
+    for (member, tolerance) in members.iter().zip([None, Some(1), None]) {
+        assert_eq!(member.verdict().await.unwrap().failure_tolerance, tolerance);
+    }
+
     members[2].shutdown().await.unwrap();
     shows(run("members --raft @"), 0, "does not answer").await;
+    shows(run("status --raft @"), 4, "Failure tolerance: 0").await;
     shows(run("status --raft @"), 4, "node 3 is silent").await;
     shows(
         run("members replace 3 4 --raft @"),

@@ -152,3 +152,12 @@ async fn a_node_whose_first_start_lacked_join_does_not_go_on_alone() {
         "{error}"
     );
 }
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_healthy_join_logs_no_advice_about_the_transport() {
+    let cluster = Cluster::steady();
+    for node in cluster.grow_to_three(&[]).await {
+        assert!(!node.log().contains("transport's peers"));
+    }
+}

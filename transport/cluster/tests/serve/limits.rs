@@ -5,10 +5,11 @@ use std::path::Path;
 use axum::http::{Method, StatusCode};
 use quorate::api::ProblemKind;
 use quorate::serve::MemberOptions;
-use quorate::service::Limits;
+use quorate::service::{Limits, RETENTION};
 use quorate_raft_node::ReadLevel;
 use quorate_test_kit::eventually;
 
+use super::processes::{Cluster, put};
 use super::support::{Answer, Http, Running, directory, fresh_key, options, single_with};
 
 /// Waits until the node has these limits.
@@ -107,4 +108,33 @@ async fn a_refusal_names_the_limit_and_its_option() {
     )
     .await;
     acquire(&node.http, "c").await.ok();
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_limit_changes_while_a_read_replica_is_down() {
+    let cluster = Cluster::new();
+    let mut voter = cluster.start(1, &[]);
+    let replica = cluster.start(2, &["--join", &cluster.http(1), "--read-replica"]);
+    // The second write follows the replica's answers, and so has the newest version.
+    for value in ["first", "second"] {
+        put(&[&voter], value).await;
+        replica.has_applied(value).await;
+    }
+    drop(replica);
+    voter.stop();
+    let mut voter = cluster.start(1, &["--max-data", "9"]);
+    voter.logs("set the limits").await;
+}
+
+#[test]
+fn the_guide_names_the_write_rates_that_the_idempotency_keys_allow() {
+    let pod = include_str!("../../deploy/kubernetes/pod.yaml");
+    let (_, value) = pod.split_once("MAX_IDEMPOTENCY_KEYS, value: ").unwrap();
+    let in_pods = value.split('"').nth(1).unwrap().parse().unwrap();
+    let guide = std::fs::read_to_string("../../docs/operations.md").unwrap();
+    let [by_default, in_pods] = [Limits::default().idempotency_keys, in_pods]
+        .map(|keys| u64::from(keys) / RETENTION.as_secs());
+    let rates = format!("{by_default} by default and {in_pods} with the manifests");
+    assert!(guide.replace(',', "").contains(&rates), "{rates}");
 }

@@ -124,7 +124,7 @@ async fn follow<New: Stored, A: Stored, R: Stored + Borrow<A>>(
         });
     }
     loop {
-        if let Ok(((), mut changes)) = member.changes(|_| ()).await {
+        if let Some(mut changes) = Alone::changes_of(&member).await {
             while let Some(news) = changes.next().await.map(|change| {
                 let response = Alone::<New>::receive::<R>(&change.response);
                 match response.and_then(|response| Alone::<New>::response_bytes(&response)) {

@@ -49,28 +49,10 @@ pub struct Members {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub survivor: Option<serde_json::Value>,
-}
-
-impl Members {
-    /// What is wrong with the answering node, as the rest of a sentence about it.
+    /// What the node adds for the verdict of `quorate status`.
     #[doc(hidden)]
-    pub fn ailment(&self) -> Option<String> {
-        let slow = "has a slow disk: check whether its volume is throttled or failing";
-        let diverged = "has different data, and sends no snapshot or backup: replace it";
-        self.hindrance()
-            .or_else(|| self.diverged.then(|| diverged.to_owned()))
-            .or_else(|| self.slow_disk.then(|| slow.to_owned()))
-    }
-
-    /// The [`ailment`](Self::ailment), if the node should get no requests because of it.
-    #[doc(hidden)]
-    pub fn hindrance(&self) -> Option<String> {
-        let healing = "is healing: its log was damaged, and it waits for the lost entries";
-        match &self.stall {
-            Some(part) => Some(format!("stalls: its {part} hangs or is too slow")),
-            None => self.healing.then(|| healing.to_owned()),
-        }
-    }
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<serde_json::Value>,
 }
 
 /// What a recovery has given up.
@@ -216,19 +198,4 @@ pub struct RecoverWithout {
     pub accept_data_loss: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost: Option<Vec<u64>>,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_slow_disk_is_an_ailment_that_keeps_no_request_away() {
-        let members = Members {
-            slow_disk: true,
-            ..Members::default()
-        };
-        assert!(members.ailment().unwrap().contains("slow disk"));
-        assert_eq!(members.hindrance(), None);
-    }
 }

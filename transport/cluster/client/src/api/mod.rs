@@ -101,8 +101,11 @@
 //!
 //! {"id":1,"incarnation":1,"cluster":"quorate","role":"leader","term":2,"leader":1,"leader_http":"127.0.0.1:8101",
 //!  "last":9,"commit":9,"applied":9,"durable":9,"peers":[],"keys":1,"counters":1,"leases":0,"idempotency_keys":1,
-//!  "log_time_ms":1500,"allow_faults":true}
+//!  "log_time_ms":1500,"allow_faults":true,"verdict":{"failure_tolerance":0,"needs_attention":false,"findings":[]}}
 //! ```
+//!
+//! `failure_tolerance` is how many more voters may fail, and `findings` are texts for people. Ask
+//! the leader: a follower answers `null` for the number, and knows little about the other nodes.
 //!
 //! The text of `/v1/explain` is for people, and the body of `/v1/live` is for the node's web page.
 //! Both may change between versions.
@@ -125,8 +128,8 @@
 //! ```
 //!
 //! `/healthz` answers `ok` while the process works, even while the node loads its data or waits for
-//! a cluster. `/readyz` answers `ok` if the node has a leader, has caught up, and is neither
-//! stalled nor repairing its log. Otherwise they answer 503 with the reason.
+//! a cluster. `/readyz` answers `ok` if the node has a leader, has caught up, and is not stalled,
+//! repairing its log or marked as diverged. Otherwise they answer 503 with the reason.
 //!
 //! ```http
 //! GET /readyz
@@ -164,6 +167,7 @@
 //! | `"healing":true` | it lacks entries of its damaged log. It also lists the members that only those entries named |
 //! | `"repaired":true` | it has replaced damaged files since it started |
 //! | `"diverged":true` | it is marked because its data differs |
+//! | `health` | it has details for `quorate status`. The content is internal |
 //! | `survivor` | it has no leader. The content is internal |
 //!
 //! ## Add and remove members

@@ -61,7 +61,7 @@ pub enum ProblemKind {
     FaultsNotAllowed,
     /// The node is shutting down, or its disk has failed. A write may have happened.
     Stopped,
-    /// The node has no leader, has not caught up, is paused, or is shutting down.
+    /// The node has no leader, has not caught up, is paused, has diverged, or is shutting down.
     NotReady,
     /// The change of the members would stop the cluster, or contradicts its members.
     MembershipConflict,

@@ -7,11 +7,12 @@ use axum::extract::State;
 use quorate_clocks::Instant;
 use serde::Serialize;
 
-use crate::api::{Faults, LeaseState, Members, Status};
+use crate::api::{Faults, LeaseState, Members};
 use crate::serve::answer::{Answered, typed};
 use crate::serve::app::{App, CachedPage};
 use crate::serve::latencies::Durations;
 use crate::serve::read::{lease_state, log_time_now};
+use crate::serve::verdict::JudgedStatus;
 use crate::serve::{Failure, FaultSwitch, admin, members};
 
 /// All pages that are open share an answer for this time, so that they cost a node no more than one
@@ -24,8 +25,7 @@ const SHOWN_LEASES: usize = 50;
 #[derive(Serialize)]
 struct Live {
     version: &'static str,
-    status: Status,
-    ailment: Option<String>,
+    status: JudgedStatus,
     members: Members,
     /// What the next commit waits for, in a line for each fact.
     explanation: Vec<String>,
@@ -58,8 +58,7 @@ async fn gather(app: &App, faults: Option<Faults>) -> Result<Live, Failure> {
     let members = members::members(app, &node);
     Ok(Live {
         version: env!("CARGO_PKG_VERSION"),
-        status: admin::status_of(app, &node, &usage.sizes),
-        ailment: members.ailment(),
+        status: app.judged_status(&node, &usage),
         members,
         explanation: explanation.lines().map(str::to_owned).collect(),
         leases: leases(app).await.unwrap_or_default(),
@@ -77,5 +76,10 @@ async fn leases(app: &App) -> Result<Vec<LeaseState>, Failure> {
             .map(|(name, found)| lease_state(name.to_owned(), found, now))
             .collect()
     });
-    read.await
+    let leases = read.await?;
+    Ok(if app.node.may_answer() {
+        leases
+    } else {
+        Vec::new()
+    })
 }

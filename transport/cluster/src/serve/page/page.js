@@ -65,13 +65,12 @@ async function pollAlways() {
   }
 }
 
-function show({ status, ailment, members, explanation, leases, faults, requests, version }) {
+function show({ status, members, explanation, leases, faults, requests, version }) {
   document.title = `${nodeName(status.id)}: ${status.role}`;
   at("name").textContent = `Node ${status.id} of ${status.cluster}`;
   at("role").textContent = role(status);
-  const alarm = ailment ? `Node ${status.id} ${ailment}.` : "";
-  if (at("alarm").textContent !== alarm) at("alarm").textContent = alarm;
-  at("alarm").hidden = !ailment;
+  at("alarm").hidden = true;
+  showVerdict(status);
   at("state").hidden = false;
   at("state").classList.remove("old");
 
@@ -95,6 +94,20 @@ function show({ status, ailment, members, explanation, leases, faults, requests,
     : status.leases > leases.length ? `and ${count(status.leases - leases.length)} more` : "";
   at("about").textContent = `quorate ${version}, keys: ${count(status.keys)}, counters: ${count(status.counters)}`;
   plots();
+}
+
+function showVerdict({ verdict: { failure_tolerance: tolerance, findings }, leader }) {
+  at("tolerance").textContent = `Failure tolerance: ${tolerance ?? "unknown here"}`;
+  at("tolerance-means").textContent =
+    tolerance == null ? `The page of the leader, node ${leader}, shows how many voters may fail.`
+    : tolerance === 0 ? "The cluster cannot afford the failure of a voter."
+    : tolerance === 1 ? "Any one voter may fail." : `Any ${tolerance} voters may fail.`;
+  at("attention").hidden = findings.length === 0;
+  list(at("findings"), findings, () => [], (row, finding) => {
+    const text = `${finding[0].toUpperCase()}${finding.slice(1)}.`;
+    // Each change is read aloud.
+    if (row.textContent !== text) row.textContent = text;
+  });
 }
 
 /// Turns "n1 n3" into "node 1, node 3".

@@ -97,6 +97,13 @@ async fn a_diverged_node_keeps_its_mark() {
         let why = backup.problem(ProblemKind::NotReady).detail;
         assert!(why.contains("4096") && why.contains("--force"), "{why}");
         let colour = node.http.get("/v1/kv/colour?consistency=eventual").await;
-        assert_eq!(colour.text(), "blue");
+        colour.problem(ProblemKind::NotReady);
+        let forced = node
+            .http
+            .get("/v1/backup?consistency=eventual&force=true")
+            .await
+            .ok();
+        let colour = forced.text().lines().find(|line| line.contains("colour"));
+        assert!(colour.unwrap().contains(r#""blue""#), "{forced:?}");
     }
 }

@@ -313,6 +313,14 @@ impl Script<'_, '_> {
             };
             self.wait_for(&|| marked().ok_or_else(|| format!("{flawed} has lost its mark")))?;
             self.hands.count("a mark outlasts a restart");
+            let own = member(flawed);
+            let calls = async move {
+                let read = own.read(ReadLevel::Linearizable, |app, _| app.count());
+                [read.await, own.write(Command::Count).await]
+            };
+            for result in self.hands.call(flawed, calls)?.unwrap() {
+                assert!(matches!(result, Err(Error::NotDone(_))), "{result:?}");
+            }
         }
         let own = admin();
         if life.has_right_calendars() && self.hands.pick(&[true, false]) {

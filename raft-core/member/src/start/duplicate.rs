@@ -1,0 +1,61 @@
+//! The empty file `duplicate-ID` in the directory of a node that has asked for the place of a
+//! running member. Earlier releases ignore it.
+//!
+//! A supervisor such as Kubernetes restarts a refused node forever. Without the file, that node
+//! would replace the real member as soon as the member stops for a moment.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use quorate_raft_node::NodeId;
+use quorate_raft_node::env::Env;
+
+use crate::backup::blocking;
+use crate::roster::steps::Obstacle;
+
+/// Fails if an earlier start in the directory `data` was refused as a duplicate of `id`.
+pub async fn check(env: &Arc<dyn Env>, data: &Path, id: NodeId) -> Result<(), String> {
+    let files = Arc::clone(env.files());
+    let path = data.join(name(id));
+    // A disk that fails here also keeps the node from opening its log.
+    if blocking(env, move || matches!(files.kind(&path), Ok(Some(_)))).await {
+        return Err(format!(
+            "at an earlier start, another node was running with the id {}. Use another id. {}",
+            id.0,
+            advice(data, id)
+        ));
+    }
+    Ok(())
+}
+
+/// Writes the file if the leader's `refusal` says that `id` runs, and adds advice to the refusal.
+pub async fn remember(env: &Arc<dyn Env>, data: &Path, id: NodeId, refusal: &mut String) {
+    // A refusal travels as text, which is the same in all releases.
+    if !refusal.contains(&Obstacle::Answers(id).to_string()) {
+        return;
+    }
+    let files = Arc::clone(env.files());
+    let directory = data.to_owned();
+    let write = move || {
+        // The service asks for its place before it creates its directory.
+        files.establish(&directory)?;
+        files.replace(&directory, "duplicate.new", &name(id), &[])
+    };
+    let advice = match blocking(env, write).await {
+        Ok(()) => advice(data, id),
+        Err(error) => format!("Do not restart this node: it cannot save the refusal ({error})"),
+    };
+    *refusal = format!("{refusal}. {advice}");
+}
+
+fn name(id: NodeId) -> String {
+    format!("duplicate-{}", id.0)
+}
+
+fn advice(data: &Path, id: NodeId) -> String {
+    let file = data.join(name(id));
+    format!(
+        "To replace that node after it has stopped, delete {}",
+        file.display()
+    )
+}

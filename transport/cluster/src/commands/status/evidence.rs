@@ -1,0 +1,158 @@
+//! Translates the answers of the members into the evidence for a verdict.
+
+use quorate_raft::seam::HealthReport;
+use quorate_raft::{Membership, NodeId, Verdict};
+use quorate_raft_node::health::{Condition, Conditions, Evidence};
+
+use super::{Answer, Survey, answer_of};
+use crate::api::{Member, MemberRole};
+use crate::serve::verdict::Limit;
+
+impl Survey {
+    pub(super) fn verdict(&self) -> Verdict {
+        let mut verdict = self.evidence().judge();
+        if let Some(max) = self.leader().and_then(|it| it.health().max_tolerance) {
+            verdict.failure_tolerance = verdict.failure_tolerance.min(Some(max));
+        }
+        verdict
+    }
+
+    pub(super) fn evidence(&self) -> Evidence {
+        let mut evidence = Evidence::default();
+        evidence.membership =
+            Membership::of_voters(self.voters().map(|it| NodeId(it.id))).unwrap_or_default();
+        evidence.leader = self.members.leader.map(NodeId);
+        evidence.has_shrunk = self.leader().is_some_and(|it| it.health().has_shrunk);
+        for member in self.seats() {
+            let id = NodeId(member.id);
+            evidence.add(id, self.conditions_of(member));
+            if let Some(own) = answer_of(Some(member.id), &self.asked) {
+                evidence.add(id, own.own_conditions());
+                // A follower may not have heard of its promotion yet.
+                let told = own.conditions_of(id).iter();
+                evidence.add(id, told.filter(|it| *it != Condition::LacksVote).collect());
+            }
+            if let Some(leader) = self.leader() {
+                evidence.add(id, leader.conditions_of(id));
+            }
+        }
+        let strangers = self.strangers.keys().map(|address| {
+            format!("the node at {address} belongs to another cluster. Stop the wrong one")
+        });
+        let limits = self.reached_limits().map(Limit::to_string);
+        evidence.troubles = strangers.chain(limits).collect();
+        evidence
+    }
+
+    pub(super) fn reached_limits(&self) -> impl Iterator<Item = &Limit> {
+        let limits = self.leader().into_iter().flat_map(|it| &it.limits);
+        limits.filter(|it| it.needs_attention())
+    }
+
+    pub(super) fn silent_voters(&self) -> Vec<u64> {
+        self.voters()
+            .filter(|it| self.is_silent(it))
+            .map(|it| it.id)
+            .collect()
+    }
+
+    /// Whether this command and the leader disagree about a voter.
+    pub(super) fn is_in_doubt(&self) -> bool {
+        let is_disputed = |it| self.is_heard_by_leader(it) != Some(self.has_answered(it));
+        self.members.leader.is_some() && self.voters().any(is_disputed)
+    }
+
+    fn leader(&self) -> Option<&Answer> {
+        answer_of(self.members.leader, &self.asked).filter(|it| !it.view.members.is_empty())
+    }
+
+    /// The leader's list of members, because the first answer may have had an old one.
+    fn seats(&self) -> &[Member] {
+        &self.leader().map_or(&self.members, |it| &it.view).members
+    }
+
+    fn voters(&self) -> impl Iterator<Item = &Member> {
+        self.seats()
+            .iter()
+            .filter(|it| it.role == MemberRole::Voter)
+    }
+
+    fn has_answered(&self, member: &Member) -> bool {
+        answer_of(Some(member.id), &self.asked).is_some()
+    }
+
+    /// `None` if the leader has not answered.
+    fn is_heard_by_leader(&self, member: &Member) -> Option<bool> {
+        self.leader().and(member.progress).map(|it| it.active)
+    }
+
+    /// The leader decides, because this command may have no way to a member that works.
+    fn is_silent(&self, member: &Member) -> bool {
+        !self
+            .is_heard_by_leader(member)
+            .unwrap_or_else(|| self.has_answered(member))
+    }
+
+    /// What the list of members shows.
+    fn conditions_of(&self, member: &Member) -> Conditions {
+        let view = &self.members;
+        let is_paused = view.leader == Some(member.id) && view.paused_by.is_some();
+        let lacks_vote = member.role == MemberRole::Learner && !member.read_replica;
+        let differs = member.progress.is_some_and(|it| it.diverged_at.is_some());
+        Conditions::default()
+            .with(Condition::Paused, is_paused)
+            .with(Condition::Silent, self.is_silent(member))
+            .with(Condition::LacksVote, lacks_vote)
+            .with(Condition::Differs, differs)
+            .with(Condition::OpenSeat, view.open_seats.contains(&member.id))
+    }
+}
+
+// Nodes of 0.1.2 send no `HealthReport`. They tell of snapshots and of other clusters only in the
+// text of their explanation.
+impl Answer {
+    fn health(&self) -> HealthReport {
+        let health = self.view.health.clone().unwrap_or_default();
+        serde_json::from_value(health).unwrap_or_default()
+    }
+
+    fn own_conditions(&self) -> Conditions {
+        let stall = self.view.stall.as_deref().map(|part| match part {
+            "disk" => Condition::DiskStalls,
+            _ => Condition::StateMachineStalls,
+        });
+        let conflicts = [
+            "They ignore each other",
+            "has recovered the cluster without",
+        ];
+        let sees_other = conflicts.iter().any(|it| self.explanation.contains(it));
+        Conditions::from_iter(stall)
+            .with(Condition::SlowDisk, self.view.slow_disk)
+            .with(Condition::Repairing, self.view.healing)
+            .with(Condition::Diverged, self.view.diverged)
+            .with(Condition::SeesOtherCluster, sees_other)
+    }
+
+    fn conditions_of(&self, id: NodeId) -> Conditions {
+        let told = self
+            .health()
+            .conditions
+            .into_iter()
+            .find(|(of, _)| *of == id);
+        let subject = format!("{id} ");
+        let phrases = [
+            "needs a snapshot",
+            "bytes of a snapshot",
+            "refuses its snapshot",
+        ];
+        let says = |phrase: &str| {
+            let mut lines = self.explanation.lines();
+            lines.any(|line| line.starts_with(&subject) && line.contains(phrase))
+        };
+        // A marked leader of 0.1.2 shows a withheld snapshot only by probing without end.
+        let is_withheld =
+            self.view.diverged && self.view.health.is_none() && says("is asked where its log");
+        let needs_snapshot = is_withheld || phrases.into_iter().any(says);
+        Conditions(told.map_or(0, |(_, bits)| bits)).with(Condition::NeedsSnapshot, needs_snapshot)
+    }
+}
