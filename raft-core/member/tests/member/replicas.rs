@@ -187,3 +187,14 @@ async fn a_read_replica_takes_no_place_of_a_voter_and_groups_have_none() {
     let member = host.create(GroupId(1), &[NodeId(1)], Counter(0)).await;
     assert_refused(member.unwrap().demote(NodeId(1)).await, "no read replicas");
 }
+
+#[tokio::test]
+async fn a_comparison_skips_a_silent_read_replica_but_no_voter() {
+    let cluster = Cluster::of(3);
+    let voters = cluster.found::<Counter>().await;
+    stop(&cluster.start_replica(4).await).await;
+    assert_eq!(voters[0].verify().await.unwrap(), []);
+    stop(&voters[2]).await;
+    let hasty = voters[0].with_timeout(ELECTION_TIMEOUT * 2);
+    hasty.verify().await.unwrap_err();
+}

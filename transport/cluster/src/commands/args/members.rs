@@ -126,7 +126,8 @@ pub enum MembersCommand {
     },
     /// Compare the states of all members. Needs --raft.
     ///
-    /// The exit code is 1 if they differ, and 3 if they cannot be compared.
+    /// The exit code is 1 if they differ, and 3 if they cannot be compared. A read replica that
+    /// does not answer is skipped.
     #[command(after_help = "EXAMPLE:\n  quorate members verify --raft 127.0.0.1:7001")]
     Verify,
     /// Switch a cluster that quorate-raft 0.1.0 has bootstrapped to the newest encoding. Needs
