@@ -16,6 +16,7 @@
 //! | leadership transfer (thesis §3.10), also when the disk hangs | `transfer`, `successor`, `stall` |
 //! | who counts, and the recovery of a lost quorum | `admission` |
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
@@ -110,7 +111,8 @@ pub struct Raft {
     pub(crate) reads: Reads,
     /// The latest end of any [`LeasePermit`](crate::LeasePermit) that this member gave.
     pub(crate) permits_until: Instant,
-    pub(crate) transfer: Option<Transfer>,
+    /// Boxed, because it is rare.
+    pub(crate) transfer: Option<Box<Transfer>>,
     pub(crate) disk_watch: DiskWatch,
     /// Set by the driver of a leader. Most members have none.
     pub(crate) handicaps: Vec<(NodeId, Handicap)>,

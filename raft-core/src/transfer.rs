@@ -1,5 +1,7 @@
 //! Leadership transfer (thesis §3.10).
 
+use alloc::boxed::Box;
+
 use quorate_clocks::{Instant, NodeId};
 use quorate_transport::{Lane, Transmit};
 
@@ -60,16 +62,16 @@ impl Raft {
 
     /// The successor, while this leader transfers its leadership.
     pub fn transferring(&self) -> Option<NodeId> {
-        self.transfer.map(|transfer| transfer.to)
+        self.transfer.as_ref().map(|transfer| transfer.to)
     }
 
     pub(crate) fn begin_transfer(&mut self, to: NodeId) {
         debug_assert!(self.role == Role::Leader && self.transfer.is_none());
-        self.transfer = Some(Transfer {
+        self.transfer = Some(Box::new(Transfer {
             to,
             until: self.now.max(self.permits_until) + self.config.election_timeout,
             told: None,
-        });
+        }));
         self.counters.0.transfers += 1;
         // The answer brings a new mark, which `TimeoutNow` needs.
         self.reads.want_round();
@@ -77,7 +79,7 @@ impl Raft {
     }
 
     pub(crate) fn abort_transfer(&mut self, cause: TransferLoss) {
-        if let Some(Transfer { to, .. }) = self.transfer.take() {
+        if let Some(to) = self.transfer.take().map(|transfer| transfer.to) {
             self.push_event(Event::TransferFailed { to, cause });
         }
     }
@@ -92,7 +94,7 @@ impl Raft {
     /// deadline.
     #[inline]
     pub(crate) fn advance_transfer(&mut self) {
-        if let Some(transfer) = self.transfer {
+        if let Some(&transfer) = self.transfer.as_deref() {
             self.continue_transfer(transfer);
         }
     }
@@ -124,10 +126,10 @@ impl Raft {
             // The message may arrive late, and members vote for the successor even while this
             // leader holds a lease.
             self.reads.end_leases();
-            self.transfer = Some(Transfer {
+            self.transfer = Some(Box::new(Transfer {
                 told: Some(self.now),
                 ..transfer
-            });
+            }));
             if self.is_retiring() {
                 self.step_down_removed();
             }
@@ -136,7 +138,7 @@ impl Raft {
 
     /// The next deadline of a transfer.
     pub(crate) fn transfer_due(&self) -> Option<Instant> {
-        let transfer = self.transfer?;
+        let transfer = self.transfer.as_ref()?;
         let waits_for_permits = transfer.told.is_none() && self.now < self.permits_until;
         Some(if waits_for_permits {
             self.permits_until.min(transfer.until)

@@ -281,7 +281,6 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
     cause.save(out);
     counters.save(out);
     admission.save(out);
-    handicaps.save(out);
     peers.len().save(out);
     for peer in peers {
         peer.id.save(out);
@@ -290,6 +289,10 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
         difference(last, peer.sent_commit.0).save(out);
         since_now(peer.answered).save(out);
         difference(reads.round, peer.round).save(out);
+    }
+    // Last, so that the usual member needs no byte for them.
+    if !handicaps.is_empty() {
+        handicaps.save(out);
     }
     packed.0
 }
@@ -369,7 +372,6 @@ fn decode(bytes: &[u8], template: &Config) -> Raft {
     raft.cause = Cause::load(from).unwrap_or(Cause::Started);
     raft.counters = Uncompared(take(from));
     raft.admission = take(from);
-    raft.handicaps = take(from);
     let peers = (0..take(from)).map(|_: u64| {
         let id = take(from);
         let mode = unpacked_mode(take(from));
@@ -386,6 +388,9 @@ fn decode(bytes: &[u8], template: &Config) -> Raft {
         }
     });
     raft.peers = peers.collect();
+    if !from.rest().is_empty() {
+        raft.handicaps = take(from);
+    }
     raft
 }
 
