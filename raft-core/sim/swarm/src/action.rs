@@ -1,0 +1,50 @@
+//! The one list of faults and actions.
+
+macro_rules! actions {
+    ($($(#[$doc:meta])* $name:ident,)*) => {
+        #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+        pub enum Action {
+            $($(#[$doc])* $name,)*
+        }
+
+        impl Action {
+            pub const ALL: &[Self] = &[$(Self::$name,)*];
+        }
+    };
+}
+
+actions! {
+    /// Runs `init`, whether a cluster exists or not.
+    Init,
+    /// Empties all machines, and restores the last backup.
+    Restore,
+    Grow,
+    Shrink,
+    AddReplica,
+    Promote,
+    Demote,
+    Transfer,
+    Backup,
+    /// Asks for the plan of a recovery, and runs its command, even if machines are only stopped.
+    Recover,
+    /// Starts a new machine with the id of a lost one.
+    ReuseId,
+    /// Starts some machines on empty volumes.
+    Wipe,
+    Damage,
+    /// A disk or a state machine hangs.
+    Hang,
+    Diverge,
+    /// Stops or starts some machines.
+    Stop,
+    /// Some machines go away with their data, out of the operator's reach.
+    Lose,
+    BootLost,
+    /// Copies a volume, or starts its machine on that copy.
+    OlderCopy,
+    ChangeAddress,
+    /// Cuts some machines off from the others and from the operator, or ends that.
+    Partition,
+    /// Blocks the Raft messages to one machine. Calls still reach it.
+    Firewall,
+}

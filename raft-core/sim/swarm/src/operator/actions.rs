@@ -1,0 +1,254 @@
+//! The steps of a run: the operator's actions and mistakes, and the faults of machines.
+
+use std::path::Path;
+
+use quorate_raft::{Index, NodeId};
+
+use super::calls::Recovery;
+use super::{OlderCopy, Operator, Step};
+use crate::limits::Limit;
+use crate::{Action, Change, Product};
+
+const MAX_MACHINES: usize = 6;
+
+impl<P: Product> Operator<'_, P> {
+    /// Returns whether the action had its effect.
+    pub(super) fn take(&mut self, action: Action) -> Step<bool> {
+        let fleet = self.fleet();
+        let machine = self.pick(&fleet);
+        let setup = self.site.setup(machine);
+        let has_room = fleet.len() < MAX_MACHINES;
+        let is_spare = setup.is_read_replica && fleet.len() > 1 || self.voters().len() > 2;
+        match action {
+            Action::Init if self.is_manual => _ = self.init(false)?,
+            Action::Restore if self.backup.is_some() => _ = self.start_over()?,
+            Action::Grow if has_room => self.add(None, false)?,
+            Action::AddReplica if has_room => self.add(None, true)?,
+            Action::ReuseId if self.lost_id().is_some() => {
+                while let Some(id) = self.lost_id() {
+                    self.add(Some(id), false)?;
+                }
+            }
+            Action::Shrink if is_spare => {
+                if !self.change(self.hosts(), Change::Remove(setup.id))? {
+                    return Ok(false);
+                }
+                self.sell(machine);
+            }
+            Action::Promote if setup.is_read_replica => return self.set_role(machine, false),
+            Action::Demote if is_spare && !setup.is_read_replica => {
+                return self.set_role(machine, true);
+            }
+            Action::Transfer => {
+                let to = self.pick(&[None, Some(setup.id)]);
+                return self.change(self.hosts(), Change::Transfer(to));
+            }
+            Action::Backup => return self.take_backup(machine),
+            Action::Recover => return Ok(matches!(self.recover(machine)?, Recovery::Done)),
+            Action::Wipe => self
+                .some_of(&fleet)
+                .into_iter()
+                .for_each(|it| self.wipe(it)),
+            Action::Damage => return Ok(self.damage(machine)),
+            Action::Hang => {
+                let pools = self.pick(&["disk", "apply"]);
+                self.tell_of(&format!("{pools} hangs on"), machine);
+                self.hang(machine, Some(pools));
+            }
+            Action::Diverge => return Ok(self.corrupt(machine)),
+            Action::Stop => self.stop_or_start(&fleet),
+            Action::Lose if fleet.len() > 1 => {
+                let others = Vec::from_iter(fleet.into_iter().filter(|it| *it != machine));
+                for lost in self.some_of(&others) {
+                    self.tell_of("loses", lost);
+                    self.stop(lost);
+                    self.site.state().machine(lost).is_lost = true;
+                }
+            }
+            Action::BootLost => return self.boot_lost(),
+            Action::OlderCopy => return Ok(self.copy_or_go_back(machine)),
+            Action::ChangeAddress => {
+                let moved = self.some_of(&fleet);
+                for &machine in &moved {
+                    self.site.state().machine(machine).setup.host = self.new_host();
+                    self.tell_of("moves", machine);
+                }
+                moved.into_iter().for_each(|it| self.boot(it));
+            }
+            Action::Partition => {
+                let is_whole = self.site.state().island.is_empty();
+                let mut island = self.some_of(&self.machines(|_| true));
+                island.retain(|_| is_whole);
+                self.site.tell(format_args!(
+                    "cut off: {:?}",
+                    Vec::from_iter(island.iter().map(|it| it.0))
+                ));
+                self.site.state().island = island.into_iter().collect();
+            }
+            Action::Firewall => {
+                self.tell_of("a firewall blocks", machine);
+                self.site.state().machine(machine).is_firewalled = true;
+            }
+            Action::Init
+            | Action::Restore
+            | Action::Grow
+            | Action::AddReplica
+            | Action::ReuseId
+            | Action::Shrink
+            | Action::Promote
+            | Action::Demote
+            | Action::Lose => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    /// Often one, and sometimes all.
+    fn some_of(&mut self, machines: &[NodeId]) -> Vec<NodeId> {
+        let first = self.pick(machines);
+        let share = self.pick(&[0, 0, 2, 3]);
+        let chosen = machines
+            .iter()
+            .filter(|it| self.random.below(4) < share || **it == first);
+        chosen.copied().collect()
+    }
+
+    /// The id of a lost machine that no other machine has.
+    pub(super) fn lost_id(&self) -> Option<NodeId> {
+        let mut ids = self
+            .machines(|it| it.is_lost)
+            .into_iter()
+            .map(|it| self.site.setup(it).id);
+        ids.find(|id| {
+            self.machines(|it| !it.is_lost && it.setup.id == *id)
+                .is_empty()
+        })
+    }
+
+    fn set_role(&mut self, machine: NodeId, is_read_replica: bool) -> Step<bool> {
+        let id = self.site.setup(machine).id;
+        let change = if is_read_replica {
+            Change::Demote(id)
+        } else {
+            Change::Promote(id)
+        };
+        let is_done = self.change(self.hosts(), change)?;
+        if is_done {
+            self.site.state().machine(machine).setup.is_read_replica = is_read_replica;
+        }
+        Ok(is_done)
+    }
+
+    fn stop_or_start(&mut self, fleet: &[NodeId]) {
+        let stopped = self.machines(|it| !it.is_lost && !it.is_on);
+        for &machine in &stopped {
+            self.tell_of("starts", machine);
+            self.boot(machine);
+        }
+        if stopped.is_empty() {
+            for machine in self.some_of(fleet) {
+                self.tell_of("stops", machine);
+                self.stop(machine);
+            }
+        }
+    }
+
+    fn boot_lost(&mut self) -> Step<bool> {
+        let lost = self.machines(|it| it.is_lost && !it.is_on);
+        for &machine in &lost {
+            self.tell_of("boots the lost", machine);
+            self.boot(machine);
+        }
+        if !lost.is_empty() && self.random.below(2) == 0 {
+            self.pass(9_000)?;
+        }
+        Ok(!lost.is_empty())
+    }
+
+    /// Damage can pass for a torn write if the power or a sync has failed since the last start. So
+    /// it hits only a running node.
+    fn damage(&mut self, machine: NodeId) -> bool {
+        let is_sound = self.machines(|it| {
+            it.status().is_some() && it.running().is_some_and(|it| !it.computer.has_failed_io())
+        });
+        if !is_sound.contains(&machine) {
+            return false;
+        }
+        self.observe();
+        self.lab.kill(machine);
+        let only_log = self.random.below(2) == 0;
+        let may_hit = |path: &Path| {
+            let has = |word| path.to_string_lossy().contains(word);
+            // The engine of a state on disk must notice its own damage.
+            has("/data") && !has("damaged-") && !has("commands") && (has("segment") || !only_log)
+        };
+        let path = self.lab.damage(machine, may_hit);
+        self.tell_of(&format!("damages {path:?} on"), machine);
+        let mut state = self.site.state();
+        let volume = &mut state.machine(machine).volume;
+        volume.committed = Index::ZERO;
+        volume.was_damaged = true;
+        drop(state);
+        self.lab.switch_on(machine);
+        path.is_some()
+    }
+
+    fn corrupt(&self, machine: NodeId) -> bool {
+        let probe = self
+            .site
+            .state()
+            .machine(machine)
+            .running()
+            .and_then(|it| it.probe.clone());
+        if let Some(probe) = &probe {
+            self.tell_of("corrupts the state of", machine);
+            probe.corrupt();
+        }
+        probe.is_some()
+    }
+
+    fn copy_or_go_back(&mut self, machine: NodeId) -> bool {
+        if let Some(copy) = self.copies.remove(&machine) {
+            self.tell_of(
+                &format!(
+                    "an older copy (recognisable: {}) returns on",
+                    copy.is_recognisable
+                ),
+                machine,
+            );
+            if !copy.is_recognisable {
+                self.site
+                    .state()
+                    .history
+                    .void_by
+                    .get_or_insert(Limit::UnseenCopy);
+            }
+            self.mount(machine, copy.volume);
+            self.boot(machine);
+            return true;
+        }
+        let precedes_start = self.random.below(8) > 0;
+        self.tell_of(
+            if precedes_start {
+                "stops, copies and starts"
+            } else {
+                "takes a snapshot of"
+            },
+            machine,
+        );
+        let mut volume = self.site.state().machine(machine).volume.clone();
+        volume.disk = volume.disk.fork(self.random.next_u64());
+        if precedes_start {
+            self.boot(machine);
+        }
+        let is_recognisable = false;
+        self.copies.insert(
+            machine,
+            OlderCopy {
+                volume,
+                precedes_start,
+                is_recognisable,
+            },
+        );
+        false
+    }
+}

@@ -1,0 +1,179 @@
+//! The commands of the operator.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::mpsc::{self, Receiver};
+
+use quorate_raft::NodeId;
+use quorate_raft_log::files::Fate;
+
+use super::{Backup, Operator, Step};
+use crate::history::Origin;
+use crate::{Action, Change, Host, Product, Status};
+
+const BACKUP: &str = "/backup";
+
+pub(super) enum Recovery {
+    Done,
+    /// The plan advises a restore.
+    NothingLeft,
+    NotDone,
+}
+
+impl<P: Product> Operator<'_, P> {
+    pub(super) fn begin<R: Send + 'static>(
+        &self,
+        call: impl Future<Output = R> + Send + 'static,
+    ) -> Receiver<R> {
+        let (sender, result) = mpsc::channel();
+        self.site
+            .outside()
+            .spawn(async move { drop(sender.send(call.await)) });
+        result
+    }
+
+    pub(super) fn wait<R>(&mut self, call: &Receiver<R>) -> Step<R> {
+        for _ in 0..6_000 {
+            if let Ok(result) = call.try_recv() {
+                return Ok(result);
+            }
+            self.pass(20)?;
+        }
+        Err(self
+            .lab
+            .failure("hangs: a call of the operator takes two minutes"))
+    }
+
+    fn call<R: Send + 'static>(
+        &mut self,
+        call: impl Future<Output = R> + Send + 'static,
+    ) -> Step<R> {
+        self.wait(&self.begin(call))
+    }
+
+    /// The answers of the operator's machines.
+    pub(super) fn statuses(&mut self) -> Step<BTreeMap<NodeId, Status>> {
+        let ask = |host| self.begin(self.product.clone().status(host));
+        let calls = Vec::from_iter(self.hosts().into_iter().map(ask));
+        let mut statuses = BTreeMap::new();
+        for (machine, call) in self.fleet().into_iter().zip(calls) {
+            statuses.extend(self.wait(&call)?.map(|status| (machine, status)));
+        }
+        Ok(statuses)
+    }
+
+    /// Returns whether the change was confirmed.
+    pub(super) fn change(&mut self, through: Vec<Host>, change: Change) -> Step<bool> {
+        let result = self.call(self.product.clone().change(through, change))?;
+        self.site.tell(format_args!("{change:?}: {result:?}"));
+        Ok(result.is_ok())
+    }
+
+    fn first_voter(&self) -> Option<NodeId> {
+        self.voters()
+            .into_iter()
+            .min_by_key(|it| self.site.setup(*it).id)
+    }
+
+    pub(super) fn init(&mut self, restores: bool) -> Step<bool> {
+        let Some(first) = self.first_voter() else {
+            return Ok(false);
+        };
+        self.observe();
+        let origin = match self.backup.as_ref().filter(|_| restores) {
+            Some(backup) => Origin::Restore(backup.promised.clone()),
+            None => Origin::Init {
+                intact: self.site.state().intact_machine(),
+            },
+        };
+        self.site.state().history.announce(origin);
+        let host = self.site.setup(first).host;
+        let from = restores.then_some(BACKUP);
+        let result = self.call(self.product.clone().init(host, self.voters().len(), from))?;
+        self.site
+            .tell(format_args!("init from {from:?}: {result:?}"));
+        if result.is_ok() {
+            self.adopt_cluster_at(host)?;
+        }
+        Ok(result.is_ok())
+    }
+
+    fn adopt_cluster_at(&mut self, host: Host) -> Step {
+        let status = self.call(self.product.clone().status(host))?;
+        self.cluster = status.ok().and_then(|it| it.cluster);
+        Ok(())
+    }
+
+    /// Follows the guide: empties all machines, and creates a cluster from the backup, if one exists.
+    pub(super) fn start_over(&mut self) -> Step<bool> {
+        self.cluster = None;
+        self.fleet().into_iter().for_each(|it| self.empty(it));
+        if let Some((backup, first)) = self.backup.as_ref().zip(self.first_voter()) {
+            let disk = self.site.state().machine(first).volume.disk.clone();
+            let files = disk.start(|_, _| Fate::Succeeds);
+            let saved = files.replace(Path::new("/"), "new", &BACKUP[1..], &backup.bytes);
+            saved.expect("the volume is empty");
+            disk.write_back();
+        }
+        self.is_manual |= P::supports(Action::Init);
+        for machine in self.fleet() {
+            self.site.state().machine(machine).setup.is_manual = self.is_manual;
+            self.boot(machine);
+        }
+        self.init(self.backup.is_some())
+    }
+
+    pub(super) fn take_backup(&mut self, machine: NodeId) -> Step<bool> {
+        let cluster = self.site.state().machine(machine).volume.cluster;
+        let promised = self.site.state().history.seen(cluster);
+        let result = self.call(self.product.clone().backup(self.site.setup(machine).host))?;
+        self.tell_of(
+            &format!("backup: {:?} at", result.as_ref().map(Vec::len)),
+            machine,
+        );
+        let Ok(bytes) = result else {
+            return Ok(false);
+        };
+        self.backup = Some(Backup { bytes, promised });
+        Ok(true)
+    }
+
+    /// Asks a machine for the plan, and runs the command that it prints.
+    pub(super) fn recover(&mut self, machine: NodeId) -> Step<Recovery> {
+        let host = self.site.setup(machine).host;
+        let Ok(plan) = self.call(self.product.clone().plan_recovery(host))? else {
+            return Ok(Recovery::NotDone);
+        };
+        self.site.tell(format_args!(
+            "plan of m{}: {}",
+            machine.0,
+            plan.to_string().trim().replace('\n', " | ")
+        ));
+        if let Some(refusal) = &plan.refusal {
+            let is_hopeless = refusal.contains("restore a backup");
+            return Ok(if is_hopeless {
+                Recovery::NothingLeft
+            } else {
+                Recovery::NotDone
+            });
+        }
+        self.observe();
+        let origin = self.site.state().check_plan(&plan);
+        let origin = origin.map_err(|what| self.lab.failure(what))?;
+        self.site.state().history.announce(origin);
+        let result = self.call(self.product.clone().recover(plan.clone()))?;
+        self.site.tell(format_args!("recover: {result:?}"));
+        let Ok(result) = result else {
+            return Ok(Recovery::NotDone);
+        };
+        self.site.outside().count("a cluster is recovered");
+        // Under random faults, the recovery may not reach a node that the plan has reached.
+        if self.is_calm() {
+            let checked = self.site.state().check_result(&plan, &result);
+            checked.map_err(|what| self.lab.failure(what))?;
+        }
+        self.adopt_cluster_at(plan.address.as_deref().and_then(Host::of).unwrap_or(host))?;
+        self.note(Action::Recover);
+        Ok(Recovery::Done)
+    }
+}

@@ -1,0 +1,171 @@
+//! What the operator does to machines and volumes.
+
+use std::collections::BTreeMap;
+
+use quorate_clocks::Instant;
+use quorate_raft::NodeId;
+use quorate_raft_sim::real::Ailment;
+
+use super::{Operator, Step};
+use crate::site::{Machine, Volume};
+use crate::{Host, NAME, Product, Setup};
+
+impl<P: Product> Operator<'_, P> {
+    pub(super) fn machines(&self, is_meant: impl Fn(&Machine) -> bool) -> Vec<NodeId> {
+        let state = self.site.state();
+        let meant = state.machines.iter().filter(|(_, it)| is_meant(it));
+        meant.map(|(number, _)| *number).collect()
+    }
+
+    /// The machines that the operator has.
+    pub(super) fn fleet(&self) -> Vec<NodeId> {
+        self.machines(|it| !it.is_lost)
+    }
+
+    /// Those that should vote.
+    pub(super) fn voters(&self) -> Vec<NodeId> {
+        self.machines(|it| !it.is_lost && !it.setup.is_read_replica)
+    }
+
+    pub(super) fn hosts(&self) -> Vec<Host> {
+        Vec::from_iter(self.fleet().iter().map(|it| self.site.setup(*it).host))
+    }
+
+    pub(super) fn tell_of(&self, what: &str, machine: NodeId) {
+        let Setup { id, host, .. } = self.site.setup(machine);
+        self.site
+            .tell(format_args!("{what} m{} ({id} at {host})", machine.0));
+    }
+
+    pub(super) fn install(&mut self) -> Step {
+        for _ in 0..self.size {
+            self.buy(None, false)?;
+        }
+        self.fleet().into_iter().for_each(|it| self.boot(it));
+        if self.is_manual {
+            self.init(false)?;
+        }
+        self.pass(1_500)
+    }
+
+    pub(super) fn new_host(&mut self) -> Host {
+        self.last_host += 1;
+        Host(self.last_host)
+    }
+
+    /// Adds a machine that is off. Without `id`, it gets an unused one.
+    fn buy(&mut self, id: Option<NodeId>, is_read_replica: bool) -> Step<NodeId> {
+        self.last_machine += 1;
+        self.last_id += u64::from(id.is_none());
+        let number = NodeId(self.last_machine);
+        let machine = Machine {
+            setup: Setup {
+                id: id.unwrap_or(NodeId(self.last_id)),
+                host: self.new_host(),
+                is_read_replica,
+                is_manual: self.is_manual,
+                founders: BTreeMap::new(),
+                seeds: Vec::new(),
+            },
+            volume: Volume::empty(self.random.next_u64()),
+            is_on: false,
+            is_lost: false,
+            is_firewalled: false,
+            hangs: None,
+            process: None,
+            exit: None,
+            served_at: Instant::ORIGIN,
+        };
+        self.site.state().machines.insert(number, machine);
+        self.site.outside().add(number);
+        // The lab adds the computer after its next step.
+        while !self.lab.ids().contains(&number) {
+            self.pass(10)?;
+        }
+        Ok(number)
+    }
+
+    pub(super) fn add(&mut self, id: Option<NodeId>, is_read_replica: bool) -> Step {
+        let machine = self.buy(id, is_read_replica)?;
+        self.tell_of(
+            if is_read_replica {
+                "adds the read replica"
+            } else {
+                "adds"
+            },
+            machine,
+        );
+        self.boot(machine);
+        Ok(())
+    }
+
+    /// Starts or restarts a machine. Unless it is lost, its settings get the present addresses.
+    pub(super) fn boot(&mut self, machine: NodeId) {
+        let seeds = if self.has_name {
+            vec![NAME.to_owned()]
+        } else {
+            self.hosts().iter().map(Host::to_string).collect()
+        };
+        let mut state = self.site.state();
+        // For an id that was used twice, the newer machine wins. A sold one has an unused address.
+        let mut founders =
+            BTreeMap::from_iter((1..=self.size).map(|id| (NodeId(id), Host(id as u8))));
+        founders.extend(
+            state
+                .machines
+                .values()
+                .map(|it| (it.setup.id, it.setup.host)),
+        );
+        let own = state.machine(machine);
+        let is_founder =
+            !self.is_manual && own.setup.id.0 <= self.size && !own.setup.is_read_replica;
+        founders.retain(|id, _| is_founder && id.0 <= self.size);
+        if !own.is_lost {
+            own.setup.seeds = seeds;
+            own.setup.founders = founders;
+        }
+        own.is_on = true;
+        drop(state);
+        self.lab.switch_off(machine);
+        self.lab.switch_on(machine);
+    }
+
+    pub(super) fn stop(&mut self, machine: NodeId) {
+        self.observe();
+        self.site.state().machine(machine).is_on = false;
+        self.lab.switch_off(machine);
+    }
+
+    /// Stops a machine, and gives it another volume.
+    pub(super) fn mount(&mut self, machine: NodeId, volume: Volume) {
+        self.stop(machine);
+        let mut state = self.site.state();
+        state.machine(machine).volume = volume;
+        state.machine(machine).exit = None;
+    }
+
+    pub(super) fn empty(&mut self, machine: NodeId) {
+        self.tell_of("empties", machine);
+        let volume = Volume::empty(self.random.next_u64());
+        self.mount(machine, volume);
+    }
+
+    pub(super) fn wipe(&mut self, machine: NodeId) {
+        self.empty(machine);
+        self.boot(machine);
+    }
+
+    /// Removes a machine for good.
+    pub(super) fn sell(&mut self, machine: NodeId) {
+        self.tell_of("deletes", machine);
+        self.stop(machine);
+        self.site.outside().retire(machine);
+        self.site.state().machines.remove(&machine);
+    }
+
+    pub(super) fn hang(&mut self, machine: NodeId, pools: Option<&'static str>) {
+        self.site.state().machine(machine).hangs = pools;
+        self.lab
+            .afflict(machine, pools.map(|pools| Ailment { pools, hangs: true }));
+    }
+}

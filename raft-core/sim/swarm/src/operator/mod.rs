@@ -1,0 +1,180 @@
+//! The random operator: `actions` has its steps and the faults, `repair` follows the printed
+//! advice, `calls` has its commands, and `machines` what it does to hardware.
+
+mod actions;
+mod calls;
+mod machines;
+mod repair;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use quorate_clocks::SplitMix64;
+use quorate_raft::NodeId;
+use quorate_raft_sim::real::Lab;
+use quorate_sim::Failure;
+
+use crate::site::{Supervisor, Volume};
+use crate::{Action, Applied, Product, Site, clients};
+
+const STEPS: u64 = 12;
+/// How often the checks look at all nodes.
+const LOOK_EVERY_MS: u64 = 200;
+
+type Step<T = ()> = Result<T, Failure>;
+
+pub(crate) struct Operator<'a, P: Product> {
+    lab: &'a mut Lab<Supervisor<P>>,
+    site: Site,
+    product: P,
+    random: SplitMix64,
+    enabled: Vec<Action>,
+    /// The actions since the last repair.
+    open: BTreeSet<Action>,
+    pub(crate) pairs: BTreeSet<(Action, Action)>,
+    /// The number of voters that the operator installs.
+    size: u64,
+    is_manual: bool,
+    has_name: bool,
+    /// The last machine, node id and host that were given out.
+    last_machine: u64,
+    last_id: u64,
+    last_host: u8,
+    /// The id of the cluster that the operator has last created.
+    cluster: Option<String>,
+    backup: Option<Backup>,
+    copies: BTreeMap<NodeId, OlderCopy>,
+}
+
+struct Backup {
+    bytes: Vec<u8>,
+    /// Only for the checks.
+    promised: Vec<Applied>,
+}
+
+struct OlderCopy {
+    volume: Volume,
+    /// Only for the checks: whether the node has started since, and whether all peers saw that.
+    precedes_start: bool,
+    is_recognisable: bool,
+}
+
+impl<'a, P: Product> Operator<'a, P> {
+    pub(crate) fn new(lab: &'a mut Lab<Supervisor<P>>, size: u64) -> Self {
+        let site = lab.program().site.clone();
+        let mut random = SplitMix64::new(!site.seed);
+        let is_manual = P::supports(Action::Init) && random.below(6) > 0;
+        let share = 1 + random.below(3);
+        let mut enabled = Action::ALL.to_vec();
+        enabled.retain(|action| random.below(4) < share && P::supports(*action));
+        site.state().history.bootstraps_itself = !is_manual;
+        Self {
+            product: lab.program().product.clone(),
+            has_name: is_manual && random.below(3) > 0,
+            lab,
+            site,
+            random,
+            enabled,
+            size,
+            is_manual,
+            open: BTreeSet::new(),
+            pairs: BTreeSet::new(),
+            last_machine: 0,
+            last_id: 0,
+            last_host: 0,
+            cluster: None,
+            backup: None,
+            copies: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) fn run(&mut self) -> Step {
+        self.site.tell(format_args!(
+            "{} nodes, manual init: {}, one name as the seed: {}",
+            self.size, self.is_manual, self.has_name
+        ));
+        let calm_at = self.pick(&[0, 0, STEPS / 2, STEPS]);
+        if calm_at == 0 {
+            self.calm();
+        }
+        self.site
+            .outside()
+            .spawn(clients::run(self.site.clone(), self.product.clone()));
+        self.install()?;
+        for step in 0..STEPS {
+            if step == calm_at {
+                self.calm();
+            }
+            self.act()?;
+            let longest = self.pick(&[50, 1_000, 3_000]);
+            let pause = 1 + self.random.below(longest);
+            self.pass(pause)?;
+            match self.random.below(8) {
+                0 | 1 if self.is_calm() => self.inspect()?,
+                2 if self.is_calm() => self.repair()?,
+                _ => {}
+            }
+        }
+        self.calm();
+        self.repair()
+    }
+
+    /// Takes one of the enabled actions that are possible.
+    fn act(&mut self) -> Step {
+        let mut untried = self.enabled.clone();
+        while !untried.is_empty() {
+            let action = untried.swap_remove(self.random.index(untried.len()));
+            if self.take(action)? {
+                self.note(action);
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Two actions have met if both had their effect without a repair between them.
+    fn note(&mut self, action: Action) {
+        self.open.insert(action);
+        let pairs = self
+            .open
+            .iter()
+            .map(|other| (action.min(*other), action.max(*other)));
+        self.pairs.extend(pairs);
+    }
+
+    /// Ends the random crashes, delays and losses of the lab.
+    fn calm(&mut self) {
+        if !self.is_calm() {
+            self.site.tell("the random faults end");
+            self.lab.calm();
+        }
+    }
+
+    fn is_calm(&self) -> bool {
+        self.site.outside().is_calm()
+    }
+
+    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+        choices[self.random.index(choices.len())]
+    }
+
+    fn pass(&mut self, millis: u64) -> Step {
+        let now = self.site.outside().true_now().as_millis();
+        let end = now + millis;
+        let mut at = now;
+        while at < end {
+            let next = (at + 1).next_multiple_of(LOOK_EVERY_MS).min(end);
+            self.lab.pass(Duration::from_millis(next - at))?;
+            if next.is_multiple_of(LOOK_EVERY_MS) {
+                self.observe();
+            }
+            at = next;
+        }
+        Ok(())
+    }
+
+    fn observe(&self) {
+        let now = self.site.outside().true_now();
+        self.site.state().observe_all(now, self.is_calm());
+    }
+}

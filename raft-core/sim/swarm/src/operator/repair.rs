@@ -1,0 +1,228 @@
+//! The faults end, and the operator follows the printed advice until the cluster is healthy.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_clocks::Instant;
+use quorate_raft::NodeId;
+
+use super::calls::Recovery;
+use super::{Operator, Step};
+use crate::{Action, Change, Exit, Product, Role, Status, clients};
+
+const ROUNDS: u32 = 80;
+const ROUND_MS: u64 = 500;
+/// The rounds without a leader before the operator asks for the plan of a recovery.
+const LEADERLESS_ROUNDS: u32 = 8;
+/// The time in which a verdict must follow the truth.
+const VERDICT_ROUNDS: u32 = 30;
+
+type Statuses = BTreeMap<NodeId, Status>;
+
+impl<P: Product> Operator<'_, P> {
+    /// Waits until the verdict of the leader, if there is one, agrees with the truth.
+    pub(super) fn inspect(&mut self) -> Step {
+        let mut checked = Ok(());
+        for _ in 0..VERDICT_ROUNDS {
+            let statuses = self.statuses()?;
+            let Some((
+                leader,
+                Status {
+                    verdict: Some(verdict),
+                    ..
+                },
+            )) = self.leader(&statuses)
+            else {
+                return Ok(());
+            };
+            let host = self.site.setup(leader).host;
+            checked = self.site.state().check_verdict(host, verdict);
+            if checked.is_ok() {
+                self.site.outside().count("a verdict is checked");
+                break;
+            }
+            self.pass(ROUND_MS)?;
+        }
+        checked.map_err(|what| self.lab.failure(what))
+    }
+
+    pub(super) fn repair(&mut self) -> Step {
+        self.site.tell("repairs");
+        self.end_faults()?;
+        let mut recoveries = 0;
+        let mut leaderless = 0;
+        for _ in 0..ROUNDS {
+            let statuses = self.statuses()?;
+            if let Some((machine, leader)) = self.leader(&statuses) {
+                leaderless = 0;
+                self.cluster.clone_from(&leader.cluster);
+                if self.is_healthy(leader, &statuses) && self.all_serve()? {
+                    return self.end_repair();
+                }
+                self.tend_members(machine, &statuses)?;
+            } else {
+                leaderless += 1;
+                if leaderless % LEADERLESS_ROUNDS == 0 {
+                    recoveries += u32::from(self.revive(&statuses)?);
+                }
+            }
+            if recoveries > 1 {
+                return Err(self
+                    .lab
+                    .failure("second recovery: the first one has not sufficed"));
+            }
+            self.pass(ROUND_MS)?;
+        }
+        let statuses = self.statuses()?;
+        let lines = statuses
+            .iter()
+            .map(|(machine, it)| format!("\n  m{}: {it:?}", machine.0));
+        Err(self.lab.failure(format!(
+            "stuck: of {} machines{}",
+            self.fleet().len(),
+            String::from_iter(lines)
+        )))
+    }
+
+    /// Also replaces the lost machines.
+    fn end_faults(&mut self) -> Step {
+        self.site.state().island.clear();
+        for machine in self.machines(|_| true) {
+            self.site.state().machine(machine).is_firewalled = false;
+            self.hang(machine, None);
+        }
+        while (self.voters().len() as u64) < self.size {
+            let id = self
+                .lost_id()
+                .filter(|_| self.enabled.contains(&Action::ReuseId));
+            self.add(id, false)?;
+        }
+        for machine in self.machines(|it| !it.is_lost && !it.is_on) {
+            self.boot(machine);
+        }
+        Ok(())
+    }
+
+    fn end_repair(&mut self) -> Step {
+        self.site.tell("the cluster is healthy");
+        self.open.clear();
+        for copy in self.copies.values_mut() {
+            copy.is_recognisable = copy.precedes_start;
+        }
+        self.inspect()
+    }
+
+    /// Prefers the cluster that the operator has last created, while a machine has its data.
+    fn leader<'a>(&self, statuses: &'a Statuses) -> Option<(NodeId, &'a Status)> {
+        let mut leaders = statuses.iter().filter(|(_, it)| it.leader == Some(it.id));
+        let own = leaders.clone().find(|(_, it)| it.cluster == self.cluster);
+        own.or_else(|| leaders.next())
+            .map(|(machine, status)| (*machine, status))
+    }
+
+    fn is_healthy(&self, leader: &Status, statuses: &Statuses) -> bool {
+        let follows = |it: &Status| it.cluster == leader.cluster && it.leader == Some(leader.id);
+        leader
+            .verdict
+            .as_ref()
+            .is_some_and(|it| !it.needs_attention)
+            && statuses.values().filter(|it| follows(it)).count() == self.fleet().len()
+            && leader.members.len() == statuses.len()
+    }
+
+    fn all_serve(&mut self) -> Step<bool> {
+        let now = self.now();
+        let read = |machine| {
+            self.begin(clients::read(
+                self.site.clone(),
+                self.product.clone(),
+                machine,
+            ))
+        };
+        for call in Vec::from_iter(self.fleet().into_iter().map(read)) {
+            self.wait(&call)?;
+        }
+        Ok(self
+            .machines(|it| !it.is_lost && it.served_at < now)
+            .is_empty())
+    }
+
+    fn now(&self) -> Instant {
+        self.site.outside().true_now()
+    }
+
+    /// The machines that keep exiting with the advice to empty them.
+    fn refusing(&self) -> Vec<NodeId> {
+        let is_recent = |at: Instant| self.now().since(at) < Duration::from_secs(3);
+        self.machines(|it| {
+            !it.is_lost && matches!(it.exit, Some((at, Exit::NeedsEmptyVolume(_))) if is_recent(at))
+        })
+    }
+
+    /// Takes one step beside a leader.
+    fn tend_members(&mut self, at: NodeId, statuses: &Statuses) -> Step {
+        let leader = &statuses[&at];
+        let through = vec![self.site.setup(at).host];
+        let advice = leader.verdict.as_ref().map_or("", |it| &it.text);
+        let is_stranger = |it: &Status| {
+            it.cluster.is_some() && it.cluster != leader.cluster && it.leader != Some(leader.id)
+        };
+        let strangers = statuses
+            .iter()
+            .filter(|(_, it)| is_stranger(it))
+            .map(|(machine, _)| *machine);
+        if let Some(machine) = self.refusing().into_iter().chain(strangers).next() {
+            self.wipe(machine);
+            return Ok(());
+        }
+        self.stop_lost_machines();
+        for seat in &leader.members {
+            let machine = self
+                .machines(|it| !it.is_lost && it.setup.id == seat.id)
+                .pop();
+            let Some(machine) = machine else {
+                self.change(through.clone(), Change::Remove(seat.id))?;
+                continue;
+            };
+            if seat.differs && !leader.is_marked {
+                if self.change(through.clone(), Change::Remove(seat.id))? {
+                    self.wipe(machine);
+                }
+            } else if seat.role == Role::ReadReplica && !self.site.setup(machine).is_read_replica {
+                self.change(through.clone(), Change::Promote(seat.id))?;
+            }
+        }
+        if leader.is_marked && advice.contains("clear-diverged") {
+            self.change(through, Change::ClearDiverged(leader.id))?;
+        }
+        Ok(())
+    }
+
+    /// The guide demands this for lost machines that have come back.
+    fn stop_lost_machines(&mut self) {
+        for machine in self.machines(|it| it.is_lost && it.is_on) {
+            self.tell_of("stops the lost", machine);
+            self.stop(machine);
+        }
+    }
+
+    /// Acts on a cluster without a leader. Returns whether that was a recovery.
+    fn revive(&mut self, statuses: &Statuses) -> Step<bool> {
+        if !self.machines(|it| it.is_lost && it.is_on).is_empty() {
+            self.stop_lost_machines();
+            return Ok(false);
+        }
+        let with_data = statuses.iter().filter(|(_, it)| it.cluster.is_some());
+        let with_data = Vec::from_iter(with_data.map(|(machine, _)| *machine));
+        if !with_data.is_empty() {
+            let machine = self.pick(&with_data);
+            match self.recover(machine)? {
+                Recovery::Done => return Ok(true),
+                Recovery::NotDone => return Ok(false),
+                Recovery::NothingLeft => {}
+            }
+        }
+        self.start_over()?;
+        Ok(false)
+    }
+}

@@ -1,0 +1,149 @@
+//! What the simulation needs from the service, `Member` or `Groups`.
+
+use std::fmt::Debug;
+use std::hash::Hash;
+
+use quorate_raft::{Index, NodeId, NodeStatus, RecoveryPlan};
+use quorate_raft_sim::real::{Computer, Network};
+use quorate_transport::Wire;
+
+use crate::{Action, Host, Site, Witness};
+
+/// A call that ends with an answer, or with the text of an error.
+pub trait Call<T>: Future<Output = Result<T, String>> + Send + 'static {}
+
+impl<T, F: Future<Output = Result<T, String>> + Send + 'static> Call<T> for F {}
+
+/// The calls of clients and of the operator run on [`Site::outside`]. They use only the product's
+/// own interfaces, and each ends by itself.
+pub trait Product: Clone + Send + 'static {
+    type Message: Wire + Clone + Debug + Hash + PartialEq + Send + 'static;
+
+    fn new(site: Site) -> Self;
+
+    fn supports(action: Action) -> bool;
+
+    /// Runs a process with the [`Site::setup`] of its machine, and calls [`Site::attach`] once its
+    /// Raft node runs. All its files are below `/data`.
+    fn main(
+        self,
+        computer: Computer,
+        network: Network<Self::Message>,
+    ) -> impl Future<Output = Exit> + Send + 'static;
+
+    /// Adds a unique command to the state. Retries must not run it twice.
+    fn write(self, machine: NodeId, command: u64)
+    -> impl Future<Output = Written> + Send + 'static;
+
+    /// A linearizable read of all commands.
+    fn read(self, machine: NodeId) -> impl Call<(Listing, Witness)>;
+
+    fn status(self, at: Host) -> impl Call<Status>;
+
+    /// `at` is the voter with the lowest id. It has the file `backup`.
+    fn init(self, at: Host, voters: usize, backup: Option<&'static str>) -> impl Call<()>;
+
+    fn change(self, through: Vec<Host>, change: Change) -> impl Call<()>;
+
+    fn backup(self, at: Host) -> impl Call<Vec<u8>>;
+
+    fn plan_recovery(self, at: Host) -> impl Call<RecoveryPlan>;
+
+    /// Runs the command that the plan prints.
+    fn recover(self, plan: RecoveryPlan) -> impl Call<Recovered>;
+}
+
+/// The inside of a running node, for faults and checks.
+pub trait Probe: Send + Sync {
+    fn status(&self) -> NodeStatus;
+
+    /// Changes the state without a command, so that its digests differ and its listings are wrong.
+    fn corrupt(&self);
+}
+
+/// The end of a process.
+#[derive(Clone, Debug)]
+pub enum Exit {
+    /// Only an injected fault of the disk may cause this.
+    Failed(String),
+    /// It cannot go on with this volume, and its text advises an empty one.
+    NeedsEmptyVolume(String),
+    /// It has given up waiting for others, or they have refused it for the time being.
+    TriesAgain(String),
+}
+
+/// A command, and the index of the entry that has run it.
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub struct Applied {
+    pub index: Index,
+    pub command: u64,
+}
+
+pub enum Written {
+    At(Index, Witness),
+    /// The command has not run, and never will.
+    NotDone,
+    Unknown,
+}
+
+pub struct Listing {
+    /// Ascending.
+    pub commands: Vec<Applied>,
+    /// Whether the state was [corrupted](Probe::corrupt), or stems from such a state.
+    pub is_wrong: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Change {
+    Remove(NodeId),
+    Promote(NodeId),
+    Demote(NodeId),
+    Transfer(Option<NodeId>),
+    ClearDiverged(NodeId),
+}
+
+/// What one node tells the operator.
+#[derive(Clone, Debug)]
+pub struct Status {
+    pub id: NodeId,
+    pub cluster: Option<String>,
+    pub leader: Option<NodeId>,
+    pub members: Vec<Seat>,
+    pub is_marked: bool,
+    /// Only from a leader.
+    pub verdict: Option<Verdict>,
+    /// For people.
+    pub explanation: String,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Seat {
+    pub id: NodeId,
+    pub role: Role,
+    /// Whether the leader reports that its state differs.
+    pub differs: bool,
+}
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum Role {
+    Voter,
+    Learner,
+    ReadReplica,
+}
+
+#[derive(Clone, Debug)]
+pub struct Verdict {
+    pub failure_tolerance: usize,
+    pub needs_attention: bool,
+    /// The findings with their advice.
+    pub text: String,
+}
+
+/// What the result of a recovery tells the operator.
+#[derive(Clone, Debug)]
+pub struct Recovered {
+    /// The nodes that are no members any more.
+    pub given_up: Vec<NodeId>,
+    /// The nodes whose entries were dropped.
+    pub dropped: Vec<NodeId>,
+}

@@ -1,0 +1,293 @@
+//! The machines of a run. A machine is a computer of the lab, and runs a node with any id.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::time::Duration;
+
+use quorate_clocks::{Instant, SplitMix64};
+use quorate_raft::{ClusterId, Index, NodeId, NodeOptions, NodeStatus};
+use quorate_raft_log::files::Simulated;
+use quorate_raft_sim::real::{Computer, Network, Program, lock};
+
+use crate::history::History;
+use crate::wire::Port;
+use crate::{Exit, Probe, Product};
+
+/// Resolves to the machines of the operator, like the name of a headless Service.
+pub const NAME: &str = "cluster";
+
+/// How long a supervisor waits before it restarts a process that has refused to run.
+const BACK_OFF: Duration = Duration::from_secs(2);
+
+/// An IP address. No socket has it.
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub struct Host(pub(crate) u8);
+
+impl Host {
+    /// The host of a `host:port`.
+    pub fn of(address: &str) -> Option<Self> {
+        let (number, _port) = address.strip_prefix("127.0.1.")?.split_once(':')?;
+        number.parse().ok().map(Self)
+    }
+}
+
+impl fmt::Display for Host {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "127.0.1.{}", self.0)
+    }
+}
+
+/// The settings of a machine. Every node replaces itself.
+#[derive(Clone, Debug)]
+pub struct Setup {
+    pub id: NodeId,
+    pub host: Host,
+    pub is_read_replica: bool,
+    /// Whether only `init` creates a cluster, as in production.
+    pub is_manual: bool,
+    /// The initial members, if this is one of them, and `is_manual` is false.
+    pub founders: BTreeMap<NodeId, Host>,
+    /// Without ports: [`NAME`], or the machines when the operator last started this one.
+    pub seeds: Vec<String>,
+}
+
+/// Who has given an answer.
+#[derive(Clone, Copy, Debug)]
+pub struct Witness {
+    pub(crate) machine: NodeId,
+    pub(crate) cluster: Option<ClusterId>,
+    pub(crate) marked_since: Option<Instant>,
+    pub(crate) must_know_successor: bool,
+}
+
+pub(crate) struct Machine {
+    pub(crate) setup: Setup,
+    pub(crate) volume: Volume,
+    pub(crate) is_on: bool,
+    /// The operator cannot touch it, and [`NAME`] does not lead to it.
+    pub(crate) is_lost: bool,
+    pub(crate) is_firewalled: bool,
+    /// The pool of threads that hangs.
+    pub(crate) hangs: Option<&'static str>,
+    pub(crate) process: Option<Process>,
+    /// The last end of a process on this volume, which the operator reads in the log.
+    pub(crate) exit: Option<(Instant, Exit)>,
+    /// When it last answered a client.
+    pub(crate) served_at: Instant,
+}
+
+pub(crate) struct Process {
+    pub(crate) computer: Computer,
+    pub(crate) probe: Option<Arc<dyn Probe>>,
+    pub(crate) port: Port,
+    pub(crate) marked_since: Option<Instant>,
+    /// Since when it could have asked a successor of its cluster.
+    pub(crate) reaches_successor_since: Option<Instant>,
+}
+
+/// A disk, and what the checks know of its content.
+#[derive(Clone)]
+pub(crate) struct Volume {
+    pub(crate) disk: Simulated,
+    pub(crate) cluster: Option<ClusterId>,
+    /// It has the committed entries up to here.
+    pub(crate) committed: Index,
+    pub(crate) was_damaged: bool,
+    pub(crate) must_know_successor: bool,
+}
+
+impl Volume {
+    pub(crate) fn empty(seed: u64) -> Self {
+        Self {
+            disk: Simulated::new(seed),
+            cluster: None,
+            committed: Index::ZERO,
+            was_damaged: false,
+            must_know_successor: false,
+        }
+    }
+}
+
+impl Machine {
+    pub(crate) fn running(&self) -> Option<&Process> {
+        self.process.as_ref().filter(|it| !it.computer.is_dead())
+    }
+
+    pub(crate) fn status(&self) -> Option<NodeStatus> {
+        let status = self.running()?.probe.as_ref()?.status();
+        (!status.stopped).then_some(status)
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct State {
+    pub(crate) machines: BTreeMap<NodeId, Machine>,
+    /// These machines reach only each other.
+    pub(crate) island: BTreeSet<NodeId>,
+    pub(crate) history: History,
+    pub(crate) story: Vec<String>,
+    /// Counts transports and lookups.
+    pub(crate) serial: u64,
+}
+
+impl State {
+    pub(crate) fn machine(&mut self, machine: NodeId) -> &mut Machine {
+        self.machines.get_mut(&machine).expect("the machine exists")
+    }
+
+    pub(crate) fn are_linked(&self, one: NodeId, other: NodeId) -> bool {
+        self.island.contains(&one) == self.island.contains(&other)
+    }
+
+    pub(crate) fn at(&self, host: Host) -> Option<(NodeId, &Machine)> {
+        let found = self.machines.iter().find(|(_, it)| it.setup.host == host);
+        found.map(|(number, machine)| (*number, machine))
+    }
+}
+
+/// Clones are the same.
+#[derive(Clone)]
+pub struct Site {
+    pub seed: u64,
+    pub(crate) outside: Arc<OnceLock<Computer>>,
+    state: Arc<Mutex<State>>,
+}
+
+impl Site {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self {
+            seed,
+            outside: Arc::default(),
+            state: Arc::default(),
+        }
+    }
+
+    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
+        lock(&self.state)
+    }
+
+    /// The computer of the operator and the clients.
+    pub fn outside(&self) -> &Computer {
+        self.outside.get().expect("the lab exists")
+    }
+
+    pub fn setup(&self, machine: NodeId) -> Setup {
+        self.state().machine(machine).setup.clone()
+    }
+
+    /// Short timeouts and frequent digests. Half of the seeds take snapshots.
+    pub fn tune(&self) -> impl Fn(&mut NodeOptions) + Send + Sync + use<> {
+        let takes_snapshots = SplitMix64::new(self.seed.rotate_left(8)).below(2) == 0;
+        move |options| {
+            options.raft.election_timeout = Duration::from_millis(400);
+            options.raft.heartbeat_interval = Duration::from_millis(130);
+            options.raft.stall_timeout = Duration::from_millis(600);
+            options.digest_every = 4;
+            if takes_snapshots {
+                options.snapshot_every = 16;
+                options.keep_entries = 2;
+            }
+        }
+    }
+
+    pub fn attach(&self, computer: &Computer, probe: Arc<dyn Probe>) {
+        if !computer.is_dead()
+            && let Some(process) = &mut self.state().machine(computer.id()).process
+        {
+            process.probe = Some(probe);
+        }
+    }
+
+    /// Call it at the moment at which a process answers a client. `None` if that has died.
+    pub fn witness(&self, computer: &Computer) -> Option<Witness> {
+        (!computer.is_dead()).then(|| self.state().observe(computer.id(), computer.true_now()))
+    }
+
+    /// The addresses for a `host:port`, in an order that rotates.
+    pub fn resolve(&self, address: &str) -> Vec<String> {
+        let Some(port) = address.strip_prefix(NAME) else {
+            return vec![address.to_owned()];
+        };
+        let mut state = self.state();
+        state.serial += 1;
+        let listed = state.machines.values().filter(|it| !it.is_lost);
+        let mut found = Vec::from_iter(listed.map(|it| format!("{}{port}", it.setup.host)));
+        let first = state.serial as usize % found.len().max(1);
+        found.rotate_left(first);
+        found
+    }
+
+    /// The running machine that a call from the computer `from` reaches at an address.
+    pub fn route(&self, from: NodeId, address: &str) -> Option<NodeId> {
+        self.resolve(address).iter().find_map(|address| {
+            let state = self.state();
+            let (to, machine) = state.at(Host::of(address)?)?;
+            (machine.running().is_some() && state.are_linked(from, to)).then_some(to)
+        })
+    }
+
+    /// Adds a line to the story of the run.
+    pub(crate) fn tell(&self, what: impl fmt::Display) {
+        let seconds = self.outside().true_now().as_millis() as f64 / 1e3;
+        self.outside().note(|| what.to_string());
+        self.state().story.push(format!("{seconds:6.1} s  {what}"));
+    }
+}
+
+/// Starts the product on each machine that is on, and restarts it after each exit.
+pub(crate) struct Supervisor<P> {
+    pub(crate) site: Site,
+    pub(crate) product: P,
+}
+
+impl<P: Product> Program for Supervisor<P> {
+    type Message = P::Message;
+
+    fn mount(&mut self, id: NodeId, disk: &mut Simulated) {
+        if let Some(machine) = self.site.state().machines.get(&id) {
+            // The lab would free only the volume that is mounted later.
+            disk.set_capacity(1 << 40);
+            disk.clone_from(&machine.volume.disk);
+        }
+    }
+
+    fn start(&mut self, computer: Computer, network: Network<P::Message>) {
+        let mut state = self.site.state();
+        let Some(machine) = state.machines.get_mut(&computer.id()).filter(|it| it.is_on) else {
+            return;
+        };
+        machine.process = Some(Process {
+            computer: computer.clone(),
+            probe: None,
+            port: Port::default(),
+            marked_since: None,
+            reaches_successor_since: None,
+        });
+        drop(state);
+        let main = self.product.clone().main(computer.clone(), network);
+        computer.spawn(supervise(self.site.clone(), computer.clone(), main));
+    }
+}
+
+async fn supervise(site: Site, computer: Computer, main: impl Future<Output = Exit>) {
+    let exit = main.await;
+    if computer.is_dead() {
+        return;
+    }
+    let id = computer.id();
+    if let Exit::Failed(why) = &exit {
+        if !computer.has_failed_io() && !computer.was_full() {
+            computer.fail(format!("ends: m{}: {why}", id.0));
+        }
+        return computer.exit();
+    }
+    site.state().machine(id).process = None;
+    let logged = (computer.true_now(), exit.clone());
+    let is_first = site.state().machine(id).exit.replace(logged).is_none();
+    if is_first {
+        site.tell(format_args!("m{} exits: {exit:?}", id.0));
+    }
+    computer.sleep(BACK_OFF).await;
+    computer.exit();
+}

@@ -1,0 +1,230 @@
+//! What the simulator knows, and the checks of verdicts and plans against it. The operator decides
+//! nothing by this.
+
+use std::time::Duration;
+
+use quorate_clocks::Instant;
+use quorate_raft::{Index, NodeId, NodeStatus, RecoveryPlan, Role};
+
+use crate::history::Origin;
+use crate::site::{Machine, State};
+use crate::{Host, NAME, Recovered, Verdict, Witness};
+
+/// A node that can ask the leader of a successor for this time must have learnt of it.
+const LEARNS_WITHIN: Duration = Duration::from_secs(6);
+
+impl State {
+    /// Notes what the node on a machine shows.
+    pub(crate) fn observe(&mut self, number: NodeId, now: Instant) -> Witness {
+        let machine = self.machines.get_mut(&number).expect("it runs");
+        let mut marked_since = None;
+        if let (Some(status), Some(process)) = (machine.status(), &mut machine.process) {
+            marked_since = status.mark().map(|_| process.marked_since.unwrap_or(now));
+            process.marked_since = marked_since;
+            let volume = &mut machine.volume;
+            if let Some(id) = status.raft.membership.cluster() {
+                self.history.notice(id, &status.raft);
+                volume.must_know_successor &= volume.cluster.replace(id) == Some(id);
+            }
+            volume.committed = volume
+                .committed
+                .max(status.raft.commit.min(status.raft.durable));
+        }
+        Witness {
+            machine: number,
+            cluster: machine.volume.cluster,
+            marked_since,
+            must_know_successor: machine.volume.must_know_successor,
+        }
+    }
+
+    pub(crate) fn observe_all(&mut self, now: Instant, is_calm: bool) {
+        let statuses = self
+            .machines
+            .iter()
+            .filter_map(|(number, it)| Some((*number, it.status()?)));
+        let statuses = Vec::from_iter(statuses);
+        for (number, own) in &statuses {
+            self.observe(*number, now);
+            let asks = |(other, theirs): &(NodeId, NodeStatus)| {
+                supersedes(theirs, own) && self.can_ask(*number, *other)
+            };
+            let reaches = is_calm && statuses.iter().any(asks);
+            let machine = self.machine(*number);
+            if let Some(process) = &mut machine.process {
+                let since = &mut process.reaches_successor_since;
+                *since = (reaches && machine.hangs.is_none()).then(|| since.unwrap_or(now));
+                machine.volume.must_know_successor |=
+                    since.is_some_and(|at| now.since(at) > LEARNS_WITHIN);
+            }
+        }
+    }
+
+    fn can_ask(&self, from: NodeId, to: NodeId) -> bool {
+        let other = &self.machines[&to];
+        let leads_there =
+            |seed: &String| *seed == other.setup.host.to_string() || seed == NAME && !other.is_lost;
+        self.are_linked(from, to) && self.machines[&from].setup.seeds.iter().any(leads_there)
+    }
+
+    /// A machine of the operator whose volume has commands that clients have seen.
+    pub(crate) fn intact_machine(&self) -> Option<NodeId> {
+        let has_data = |it: &Machine| {
+            let seen = self.history.seen(it.volume.cluster);
+            !it.is_lost
+                && seen
+                    .iter()
+                    .any(|applied| applied.index <= it.volume.committed)
+        };
+        self.machines
+            .iter()
+            .find(|(_, it)| has_data(it))
+            .map(|(number, _)| *number)
+    }
+
+    /// Compares the verdict of the leader at `host` with the state of its members' machines.
+    pub(crate) fn check_verdict(&self, host: Host, verdict: &Verdict) -> Result<(), String> {
+        let Some((leader, own)) = self.at(host).and_then(|(at, it)| Some((at, it.status()?)))
+        else {
+            return Ok(());
+        };
+        let members = &own.raft.membership;
+        let running = |id: &NodeId| {
+            self.machines.iter().find_map(|(number, machine)| {
+                let status = machine.status()?;
+                let is_seated = status.disk.map(|(disk, _)| disk) == members.contact(*id)?.disk;
+                let is_reached = self.are_linked(leader, *number) && !machine.is_firewalled;
+                (is_seated && is_reached).then_some((machine, status))
+            })
+        };
+        let voters = Vec::from_iter(members.members().iter().filter(|id| members.is_voter(**id)));
+        let reached = Vec::from_iter(voters.iter().copied().filter_map(running));
+        let working = reached
+            .iter()
+            .filter(|(it, _)| it.hangs != Some("disk"))
+            .count();
+        let sound = reached
+            .iter()
+            .filter(|(it, status)| it.hangs.is_none() && status.mark().is_none())
+            .count();
+        let quorum = voters.len() / 2 + 1;
+        let tolerance = working.saturating_sub(quorum);
+        let lacks_vote = members
+            .learners()
+            .iter()
+            .any(|id| !members.is_read_replica(*id));
+        let is_wrong = verdict.failure_tolerance > tolerance
+            || sound == voters.len() && verdict.failure_tolerance < tolerance
+            || (sound < voters.len() || lacks_vote) && !verdict.needs_attention;
+        if is_wrong {
+            return Err(format!(
+                "wrong verdict: {working} work and {sound} are sound in {members}, but: {verdict:?}"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Checks the choice of a plan, and returns what it promises.
+    pub(crate) fn check_plan(&self, plan: &RecoveryPlan) -> Result<Origin, String> {
+        let printed = Printed::of(plan);
+        let chosen = plan
+            .address
+            .as_deref()
+            .and_then(Host::of)
+            .and_then(|host| self.at(host));
+        let chosen = chosen.map(|(_, machine)| machine);
+        let of = chosen.and_then(|it| it.volume.cluster);
+        let survivors = self.machines.values().filter(|it| {
+            let is_listed =
+                printed.survivors.contains(&it.setup.id) && !plan.lost.contains(&it.setup.id);
+            is_listed && it.is_on && it.volume.cluster == of
+        });
+        if let Some(marked) = chosen
+            .and_then(Machine::status)
+            .filter(|it| it.mark().is_some())
+        {
+            let mut sound = survivors
+                .clone()
+                .filter_map(Machine::status)
+                .filter(|it| it.mark().is_none());
+            if let Some(other) = sound.find(|it| it.raft.last >= marked.raft.last) {
+                return Err(format!(
+                    "wrong plan: it prefers a marked node to {}",
+                    other.raft.id
+                ));
+            }
+        }
+        let kept = survivors.filter(|it| !printed.dropped.contains(&it.setup.id));
+        let kept = kept
+            .map(|it| it.volume.committed)
+            .max()
+            .unwrap_or(Index::ZERO);
+        Ok(Origin::Recovery { of, kept })
+    }
+
+    /// The result of a recovery must tell each loss that its plan has seen.
+    pub(crate) fn check_result(
+        &self,
+        plan: &RecoveryPlan,
+        result: &Recovered,
+    ) -> Result<(), String> {
+        let printed = Printed::of(plan);
+        if let Some(id) = printed
+            .dropped
+            .iter()
+            .find(|id| !result.dropped.contains(id))
+        {
+            return Err(format!(
+                "hidden loss: {result:?} lacks the dropped entries of {id}"
+            ));
+        }
+        let chosen = plan
+            .address
+            .as_deref()
+            .and_then(Host::of)
+            .and_then(|host| self.at(host));
+        let Some(status) = chosen.and_then(|(_, machine)| machine.status()) else {
+            return Ok(());
+        };
+        let is_left_out =
+            |id: &&NodeId| !status.raft.membership.contains(**id) && !result.given_up.contains(id);
+        match printed.survivors.iter().find(is_left_out) {
+            Some(id) => Err(format!(
+                "hidden loss: {result:?} does not say that {id} is left out"
+            )),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Whether `leader` leads a cluster that a recovery has made without the disk of `node`.
+fn supersedes(leader: &NodeStatus, node: &NodeStatus) -> bool {
+    let seat = leader
+        .raft
+        .membership
+        .contact(node.raft.id)
+        .and_then(|it| it.disk);
+    leader.raft.role == Role::Leader
+        && node.raft.cluster.is_some()
+        && leader.raft.previous_cluster == node.raft.cluster
+        && seat != node.disk.map(|(disk, _)| disk)
+}
+
+/// The parts of a plan that only its JSON and its text show.
+struct Printed {
+    survivors: Vec<NodeId>,
+    dropped: Vec<NodeId>,
+}
+
+impl Printed {
+    fn of(plan: &RecoveryPlan) -> Self {
+        let json = serde_json::json!(plan);
+        let list = |name: &str| json[name].as_array().expect("a plan has this list").iter();
+        let id = |value: &serde_json::Value| NodeId(value.as_u64().expect("an id"));
+        let survivors = list("members").filter(|it| it["state"] == "survivor");
+        Self {
+            survivors: survivors.map(|it| id(&it["id"])).collect(),
+            dropped: list("dropped").map(|it| id(&it["member"])).collect(),
+        }
+    }
+}

@@ -1,0 +1,319 @@
+//! A program with one `Member`, which the operator reaches through `Admin`.
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use quorate_raft::seam::{Boxed, CallError, Calls, Link, SessionLimits, World};
+use quorate_raft::{
+    Admin, ClientSettings, Error, Fault, Handles, Init, InitMode, Member, NodeId, NodeStatus,
+    ReadLevel, RecoveryPlan, Report, Settings,
+};
+use quorate_raft_node::{Bytes, LogOptions, Message};
+use quorate_raft_sim::real::{Computer, Network, Ports, lock};
+use quorate_swarm::{
+    Action, Change, Exit, Host, Listing, Probe, Product, Recovered, Role, Seat, Site, Status,
+    Verdict, Wire, Witness, Written,
+};
+use tokio::sync::oneshot;
+
+use crate::state::{Command, List};
+
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(crate) struct Members<A: List> {
+    site: Site,
+    ports: Ports,
+    /// By machine.
+    running: Arc<Mutex<BTreeMap<NodeId, Weak<Running<A>>>>>,
+}
+
+struct Running<A: List> {
+    computer: Computer,
+    member: Member<A>,
+}
+
+impl<A: List> Clone for Members<A> {
+    fn clone(&self) -> Self {
+        Self {
+            site: self.site.clone(),
+            ports: self.ports.clone(),
+            running: Arc::clone(&self.running),
+        }
+    }
+}
+
+impl<A: List> Probe for Running<A> {
+    fn status(&self) -> NodeStatus {
+        self.member.status()
+    }
+
+    fn corrupt(&self) {
+        let member = self.member.clone();
+        let flaw = self.computer.id().0;
+        let corrupt = move |state: &A, _| state.list().flaw.set(flaw);
+        self.computer
+            .spawn(async move { drop(member.read(ReadLevel::Local, corrupt).await) });
+    }
+}
+
+/// The calls of one computer.
+struct Caller {
+    site: Site,
+    ports: Ports,
+    from: NodeId,
+}
+
+impl Calls for Caller {
+    fn call<'a>(&'a self, address: &'a str, request: Bytes) -> Boxed<'a, Result<Bytes, CallError>> {
+        Box::pin(async move {
+            let to = self.site.route(self.from, address);
+            let to =
+                to.ok_or_else(|| CallError::NotSent(format!("cannot connect to {address}")))?;
+            self.ports.call(&Ports::address(to), request).await
+        })
+    }
+
+    fn resolve<'a>(&'a self, address: &'a str) -> Boxed<'a, Vec<String>> {
+        Box::pin(async move { self.site.resolve(address) })
+    }
+}
+
+fn address(host: impl std::fmt::Display) -> String {
+    format!("{host}:7000")
+}
+
+fn text(error: Error) -> String {
+    error.to_string()
+}
+
+impl<A: List> Members<A> {
+    fn calls(&self, from: &Computer) -> Arc<dyn Calls> {
+        Arc::new(Caller {
+            site: self.site.clone(),
+            ports: self.ports.clone(),
+            from: from.id(),
+        })
+    }
+
+    /// Each call has a new `Admin`, as each run of a command has.
+    fn admin(&self, addresses: impl IntoIterator<Item = String>) -> Admin {
+        let outside = self.site.outside();
+        let link = Link {
+            calls: self.calls(outside),
+            ..self.ports.link(outside, TIMEOUT)
+        };
+        Admin::on(link, ClientSettings::new(addresses))
+    }
+
+    async fn serve(self, computer: Computer, network: Network<Message>) -> Result<(), Error> {
+        let setup = self.site.setup(computer.id());
+        let mut settings = Settings::new(setup.id, "/data", address(setup.host));
+        if setup.is_manual {
+            settings.init = InitMode::Manual;
+        }
+        settings.founders = setup
+            .founders
+            .iter()
+            .map(|(id, at)| (*id, address(at)))
+            .collect();
+        settings.join = setup.seeds.iter().map(address).collect();
+        settings.replaces_itself = true;
+        settings.read_replica = setup.is_read_replica;
+        settings.insecure_admin = true;
+        settings.timeout = TIMEOUT;
+        settings.handles = Handles::default().with(computer.clone());
+        settings.tune(self.site.tune());
+        let world = World {
+            env: computer.env(),
+            calls: self.calls(&computer),
+            log: LogOptions {
+                segment_bytes: 4 << 10,
+                ..LogOptions::default()
+            },
+            sessions: SessionLimits::default(),
+            sync_every_bytes: 0,
+        };
+        let wire = Wire::open(&self.site, &computer, &network);
+        let port = Ports::address(computer.id());
+        let serve = |answerer| self.ports.serve_at(port, computer.clone(), answerer);
+        let member = world
+            .start_serving::<A>(settings, wire, None, serve)
+            .await?;
+        let running = Arc::new(Running { computer, member });
+        lock(&self.running).insert(running.computer.id(), Arc::downgrade(&running));
+        self.site.attach(&running.computer, running.clone());
+        running.member.run_until(pending::<()>()).await
+    }
+
+    /// Makes a call in the process on a machine. `None` if that dies, or has no member yet.
+    async fn inside<R: Send + 'static, F: Future<Output = R> + Send + 'static>(
+        self,
+        machine: NodeId,
+        call: impl FnOnce(Member<A>) -> F,
+    ) -> Option<(R, Witness)> {
+        let running = lock(&self.running).get(&machine)?.upgrade();
+        let running = running.filter(|it| !it.computer.is_dead())?;
+        let (sender, answer) = oneshot::channel();
+        let call = call(running.member.clone());
+        running.computer.clone().spawn(async move {
+            let result = call.await;
+            drop(sender.send(Some(result).zip(self.site.witness(&running.computer))));
+        });
+        answer.await.ok()?
+    }
+}
+
+impl<A: List> Product for Members<A> {
+    type Message = Message;
+
+    fn new(site: Site) -> Self {
+        Self {
+            site,
+            ports: Ports::default(),
+            running: Arc::default(),
+        }
+    }
+
+    fn supports(_: Action) -> bool {
+        true
+    }
+
+    async fn main(self, computer: Computer, network: Network<Message>) -> Exit {
+        let end = self.serve(computer, network).await;
+        exit_of(end.expect_err("nobody shuts it down"))
+    }
+
+    async fn write(self, machine: NodeId, number: u64) -> Written {
+        let command = Command {
+            number,
+            padding: "x".repeat(200),
+        };
+        match self
+            .inside(machine, |it| async move { it.write(command).await })
+            .await
+        {
+            Some((Ok(response), by)) => Written::At(response.index, by),
+            None | Some((Err(Error::Unknown(_) | Error::ResponseLost(_)), _)) => Written::Unknown,
+            Some((Err(_), _)) => Written::NotDone,
+        }
+    }
+
+    async fn read(self, machine: NodeId) -> Result<(Listing, Witness), String> {
+        let view = |state: &A, _| state.list().listing();
+        let read = |it: Member<A>| async move { it.read(ReadLevel::Linearizable, view).await };
+        let (listing, by) = self.inside(machine, read).await.ok_or("it does not run")?;
+        Ok((listing.map_err(text)?, by))
+    }
+
+    async fn status(self, at: Host) -> Result<Status, String> {
+        let report = self.admin([address(at)]).status_of(&address(at)).await;
+        let report = report.map_err(text)?;
+        // The program shows the verdict on a page of its own.
+        let machine = self
+            .site
+            .route(NodeId(0), &address(at))
+            .ok_or("it has stopped")?;
+        let verdict = self
+            .inside(machine, |it| async move { it.status().verdict() })
+            .await;
+        Ok(status_of(report, verdict.ok_or("it has stopped")?.0))
+    }
+
+    async fn init(
+        self,
+        at: Host,
+        voters: usize,
+        backup: Option<&'static str>,
+    ) -> Result<(), String> {
+        let init = backup
+            .into_iter()
+            .fold(Init::nodes(voters as u32), Init::from);
+        self.admin([address(at)])
+            .init(init)
+            .await
+            .map(drop)
+            .map_err(text)
+    }
+
+    async fn change(self, through: Vec<Host>, change: Change) -> Result<(), String> {
+        let admin = self.admin(through.into_iter().map(address));
+        let result = match change {
+            Change::Remove(id) => admin.change(None, Some(id)).await,
+            Change::Promote(id) => admin.promote(id).await,
+            Change::Demote(id) => admin.demote(id).await,
+            Change::Transfer(to) => admin.transfer(to).await.map(drop),
+            Change::ClearDiverged(id) => admin.clear_diverged(id).await,
+        };
+        result.map_err(text)
+    }
+
+    async fn backup(self, at: Host) -> Result<Vec<u8>, String> {
+        let admin = self.admin([address(at)]);
+        let mut download = admin.download().await.map_err(text)?;
+        let mut bytes = Vec::new();
+        while let Some(chunk) = download.chunk().await.map_err(text)? {
+            bytes.extend(chunk);
+        }
+        Ok(bytes)
+    }
+
+    async fn plan_recovery(self, at: Host) -> Result<RecoveryPlan, String> {
+        self.admin([address(at)])
+            .plan_recovery()
+            .await
+            .map_err(text)
+    }
+
+    async fn recover(self, plan: RecoveryPlan) -> Result<Recovered, String> {
+        let recovery = self
+            .admin(plan.address)
+            .recover(Some(&plan.lost))
+            .await
+            .map_err(text)?;
+        Ok(Recovered {
+            given_up: recovery.lost,
+            dropped: recovery.dropped.iter().map(|(id, _)| *id).collect(),
+        })
+    }
+}
+
+fn exit_of(error: Error) -> Exit {
+    let why = error.to_string();
+    if ["empty", "Empty", "Replace"]
+        .iter()
+        .any(|word| why.contains(word))
+    {
+        Exit::NeedsEmptyVolume(why)
+    } else if matches!(error, Error::Fault(Fault::Rejected(_))) {
+        Exit::TriesAgain(why)
+    } else {
+        Exit::Failed(why)
+    }
+}
+
+fn status_of(report: Report, verdict: quorate_raft_node::Verdict) -> Status {
+    let seats = report.members.iter().map(|seat| Seat {
+        id: seat.id,
+        role: match (seat.is_learner, seat.is_read_replica) {
+            (_, true) => Role::ReadReplica,
+            (true, false) => Role::Learner,
+            (false, false) => Role::Voter,
+        },
+        differs: seat.diverged_at.is_some(),
+    });
+    Status {
+        id: report.id,
+        members: seats.collect(),
+        verdict: verdict.failure_tolerance.map(|failure_tolerance| Verdict {
+            failure_tolerance,
+            needs_attention: verdict.needs_attention(),
+            text: verdict.findings.join("; "),
+        }),
+        cluster: report.cluster_id,
+        leader: report.leader,
+        is_marked: report.has_diverged,
+        explanation: report.explanation,
+    }
+}
