@@ -25,6 +25,7 @@ mod product;
 mod site;
 mod sweep;
 mod truth;
+mod wall_clock;
 mod wire;
 
 pub use action::Action;

@@ -8,9 +8,11 @@ use std::time::Duration;
 use quorate_clocks::{Instant, SplitMix64};
 use quorate_raft::{ClusterId, Index, NodeId, NodeOptions, NodeStatus};
 use quorate_raft_log::files::Simulated;
+use quorate_raft_node::env::Env;
 use quorate_raft_sim::real::{Computer, Network, Program, lock};
 
 use crate::history::History;
+use crate::wall_clock::Ahead;
 use crate::wire::Port;
 use crate::{Exit, Probe, Product};
 
@@ -93,7 +95,6 @@ pub(crate) struct Volume {
     pub(crate) cluster: Option<ClusterId>,
     /// It has the committed entries up to here.
     pub(crate) committed: Index,
-    pub(crate) was_damaged: bool,
     pub(crate) must_know_successor: bool,
 }
 
@@ -103,7 +104,6 @@ impl Volume {
             disk: Simulated::new(seed),
             cluster: None,
             committed: Index::ZERO,
-            was_damaged: false,
             must_know_successor: false,
         }
     }
@@ -152,6 +152,8 @@ pub struct Site {
     pub seed: u64,
     pub(crate) outside: Arc<OnceLock<Computer>>,
     state: Arc<Mutex<State>>,
+    /// How far the operator has set all wall clocks forward.
+    pub(crate) clock_lead: Arc<Mutex<Duration>>,
 }
 
 impl Site {
@@ -160,6 +162,7 @@ impl Site {
             seed,
             outside: Arc::default(),
             state: Arc::default(),
+            clock_lead: Arc::default(),
         }
     }
 
@@ -170,6 +173,14 @@ impl Site {
     /// The computer of the operator and the clients.
     pub fn outside(&self) -> &Computer {
         self.outside.get().expect("the lab exists")
+    }
+
+    /// The world of a product. Use it in place of `Computer::env`.
+    pub fn env(&self, computer: &Computer) -> Arc<dyn Env> {
+        Arc::new(Ahead {
+            env: computer.env(),
+            lead: Arc::clone(&self.clock_lead),
+        })
     }
 
     pub fn setup(&self, machine: NodeId) -> Setup {

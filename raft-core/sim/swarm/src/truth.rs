@@ -67,6 +67,23 @@ impl State {
         self.are_linked(from, to) && self.machines[&from].setup.seeds.iter().any(leads_there)
     }
 
+    /// Whether the operator's machines are all the members of one working cluster with several voters.
+    pub(crate) fn is_whole(&self) -> bool {
+        let fleet = Vec::from_iter(self.machines.values().filter(|it| !it.is_lost));
+        let works = |machine: &&Machine| {
+            let is_well = machine.hangs.is_none() && !machine.is_firewalled;
+            is_well
+                && machine.status().is_some_and(|NodeStatus { raft, .. }| {
+                    raft.leader.is_some()
+                        && raft.cluster.is_some()
+                        && raft.lost.is_none()
+                        && raft.membership.members().len() == fleet.len()
+                        && raft.membership.voters().members().len() > 1
+                })
+        };
+        self.island.is_empty() && fleet.iter().all(works)
+    }
+
     /// A machine of the operator whose volume has commands that clients have seen.
     pub(crate) fn intact_machine(&self) -> Option<NodeId> {
         let has_data = |it: &Machine| {
@@ -93,7 +110,8 @@ impl State {
             self.machines.iter().find_map(|(number, machine)| {
                 let status = machine.status()?;
                 let is_seated = status.disk.map(|(disk, _)| disk) == members.contact(*id)?.disk;
-                let is_reached = self.are_linked(leader, *number) && !machine.is_firewalled;
+                let is_reached =
+                    *number == leader || self.are_linked(leader, *number) && !machine.is_firewalled;
                 (is_seated && is_reached).then_some((machine, status))
             })
         };

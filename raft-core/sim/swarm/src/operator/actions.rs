@@ -5,8 +5,7 @@ use std::path::Path;
 use quorate_raft::{Index, NodeId};
 
 use super::calls::Recovery;
-use super::{OlderCopy, Operator, Step};
-use crate::limits::Limit;
+use super::{Operator, Step};
 use crate::{Action, Change, Product};
 
 const MAX_MACHINES: usize = 6;
@@ -66,7 +65,7 @@ impl<P: Product> Operator<'_, P> {
                 }
             }
             Action::BootLost => return self.boot_lost(),
-            Action::OlderCopy => return Ok(self.copy_or_go_back(machine)),
+            Action::OlderCopy => return self.copy_or_go_back(machine),
             Action::ChangeAddress => {
                 let moved = self.some_of(&fleet);
                 for &machine in &moved {
@@ -183,11 +182,8 @@ impl<P: Product> Operator<'_, P> {
         };
         let path = self.lab.damage(machine, may_hit);
         self.tell_of(&format!("damages {path:?} on"), machine);
-        let mut state = self.site.state();
-        let volume = &mut state.machine(machine).volume;
-        volume.committed = Index::ZERO;
-        volume.was_damaged = true;
-        drop(state);
+        self.site.state().machine(machine).volume.committed = Index::ZERO;
+        self.lose_witness();
         self.lab.switch_on(machine);
         path.is_some()
     }
@@ -204,51 +200,5 @@ impl<P: Product> Operator<'_, P> {
             probe.corrupt();
         }
         probe.is_some()
-    }
-
-    fn copy_or_go_back(&mut self, machine: NodeId) -> bool {
-        if let Some(copy) = self.copies.remove(&machine) {
-            self.tell_of(
-                &format!(
-                    "an older copy (recognisable: {}) returns on",
-                    copy.is_recognisable
-                ),
-                machine,
-            );
-            if !copy.is_recognisable {
-                self.site
-                    .state()
-                    .history
-                    .void_by
-                    .get_or_insert(Limit::UnseenCopy);
-            }
-            self.mount(machine, copy.volume);
-            self.boot(machine);
-            return true;
-        }
-        let precedes_start = self.random.below(8) > 0;
-        self.tell_of(
-            if precedes_start {
-                "stops, copies and starts"
-            } else {
-                "takes a snapshot of"
-            },
-            machine,
-        );
-        let mut volume = self.site.state().machine(machine).volume.clone();
-        volume.disk = volume.disk.fork(self.random.next_u64());
-        if precedes_start {
-            self.boot(machine);
-        }
-        let is_recognisable = false;
-        self.copies.insert(
-            machine,
-            OlderCopy {
-                volume,
-                precedes_start,
-                is_recognisable,
-            },
-        );
-        false
     }
 }

@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::mpsc::{self, Receiver};
+use std::time::Duration;
 
 use quorate_raft::NodeId;
 use quorate_raft_log::files::Fate;
+use quorate_raft_sim::real::lock;
 
 use super::{Backup, Operator, Step};
 use crate::history::Origin;
-use crate::{Action, Change, Host, Product, Status};
+use crate::{Action, Call, Change, Host, Product, Status};
 
 const BACKUP: &str = "/backup";
 
@@ -44,11 +46,27 @@ impl<P: Product> Operator<'_, P> {
             .failure("hangs: a call of the operator takes two minutes"))
     }
 
-    fn call<R: Send + 'static>(
-        &mut self,
-        call: impl Future<Output = R> + Send + 'static,
-    ) -> Step<R> {
-        self.wait(&self.begin(call))
+    /// The operator interrupts a command that may wait for a hanging machine. It also sets the clocks
+    /// if an error asks for that.
+    fn call<T: Send + 'static>(&mut self, call: impl Call<T>) -> Step<Result<T, String>> {
+        let may_hang = !self.machines(|it| it.hangs.is_some()).is_empty();
+        let limit = Duration::from_secs(if may_hang { 8 } else { 1_000 });
+        let outside = self.site.outside().clone();
+        let result = self.wait(&self.begin(async move { outside.timeout(limit, call).await }))?;
+        let result = result.unwrap_or_else(|| Err("interrupted".to_owned()));
+        if let Err(why) = &result {
+            self.heed_clock_advice(why);
+        }
+        Ok(result)
+    }
+
+    fn heed_clock_advice(&self, text: &str) -> bool {
+        let is_advised = text.contains("Correct") && text.contains("clock");
+        if is_advised {
+            self.site.tell("sets the clocks forward");
+            *lock(&self.site.clock_lead) += Duration::from_secs(3_600);
+        }
+        is_advised
     }
 
     /// The answers of the operator's machines.
@@ -64,6 +82,9 @@ impl<P: Product> Operator<'_, P> {
 
     /// Returns whether the change was confirmed.
     pub(super) fn change(&mut self, through: Vec<Host>, change: Change) -> Step<bool> {
+        if !matches!(change, Change::Transfer(_)) {
+            self.doubt_copies();
+        }
         let result = self.call(self.product.clone().change(through, change))?;
         self.site.tell(format_args!("{change:?}: {result:?}"));
         Ok(result.is_ok())
@@ -150,7 +171,8 @@ impl<P: Product> Operator<'_, P> {
             plan.to_string().trim().replace('\n', " | ")
         ));
         if let Some(refusal) = &plan.refusal {
-            let is_hopeless = refusal.contains("restore a backup");
+            let is_hopeless =
+                !self.heed_clock_advice(refusal) && refusal.contains("restore a backup");
             return Ok(if is_hopeless {
                 Recovery::NothingLeft
             } else {
@@ -161,6 +183,7 @@ impl<P: Product> Operator<'_, P> {
         let origin = self.site.state().check_plan(&plan);
         let origin = origin.map_err(|what| self.lab.failure(what))?;
         self.site.state().history.announce(origin);
+        self.lose_witness();
         let result = self.call(self.product.clone().recover(plan.clone()))?;
         self.site.tell(format_args!("recover: {result:?}"));
         let Ok(result) = result else {

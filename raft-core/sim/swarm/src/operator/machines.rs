@@ -55,6 +55,7 @@ impl<P: Product> Operator<'_, P> {
 
     /// Adds a machine that is off. Without `id`, it gets an unused one.
     fn buy(&mut self, id: Option<NodeId>, is_read_replica: bool) -> Step<NodeId> {
+        self.doubt_copies();
         self.last_machine += 1;
         self.last_id += u64::from(id.is_none());
         let number = NodeId(self.last_machine);
@@ -99,13 +100,17 @@ impl<P: Product> Operator<'_, P> {
         Ok(())
     }
 
-    /// Starts or restarts a machine. Unless it is lost, its settings get the present addresses.
-    pub(super) fn boot(&mut self, machine: NodeId) {
-        let seeds = if self.has_name {
+    pub(super) fn seeds(&self) -> Vec<String> {
+        if self.has_name {
             vec![NAME.to_owned()]
         } else {
             self.hosts().iter().map(Host::to_string).collect()
-        };
+        }
+    }
+
+    /// Starts or restarts a machine. Unless it is lost, its settings get the present addresses.
+    pub(super) fn boot(&mut self, machine: NodeId) {
+        let seeds = self.seeds();
         let mut state = self.site.state();
         // For an id that was used twice, the newer machine wins. A sold one has an unused address.
         let mut founders =
@@ -138,6 +143,7 @@ impl<P: Product> Operator<'_, P> {
 
     /// Stops a machine, and gives it another volume.
     pub(super) fn mount(&mut self, machine: NodeId, volume: Volume) {
+        self.lose_witness();
         self.stop(machine);
         let mut state = self.site.state();
         state.machine(machine).volume = volume;

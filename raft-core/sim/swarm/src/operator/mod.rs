@@ -3,6 +3,7 @@
 
 mod actions;
 mod calls;
+mod copies;
 mod machines;
 mod repair;
 
@@ -14,7 +15,8 @@ use quorate_raft::NodeId;
 use quorate_raft_sim::real::Lab;
 use quorate_sim::Failure;
 
-use crate::site::{Supervisor, Volume};
+use self::copies::OlderCopy;
+use crate::site::Supervisor;
 use crate::{Action, Applied, Product, Site, clients};
 
 const STEPS: u64 = 12;
@@ -42,6 +44,8 @@ pub(crate) struct Operator<'a, P: Product> {
     last_host: u8,
     /// The id of the cluster that the operator has last created.
     cluster: Option<String>,
+    /// The machines that this repair has replaced because their state differed.
+    replaced: BTreeSet<NodeId>,
     backup: Option<Backup>,
     copies: BTreeMap<NodeId, OlderCopy>,
 }
@@ -50,13 +54,6 @@ struct Backup {
     bytes: Vec<u8>,
     /// Only for the checks.
     promised: Vec<Applied>,
-}
-
-struct OlderCopy {
-    volume: Volume,
-    /// Only for the checks: whether the node has started since, and whether all peers saw that.
-    precedes_start: bool,
-    is_recognisable: bool,
 }
 
 impl<'a, P: Product> Operator<'a, P> {
@@ -83,6 +80,7 @@ impl<'a, P: Product> Operator<'a, P> {
             last_id: 0,
             last_host: 0,
             cluster: None,
+            replaced: BTreeSet::new(),
             backup: None,
             copies: BTreeMap::new(),
         }
@@ -106,7 +104,7 @@ impl<'a, P: Product> Operator<'a, P> {
                 self.calm();
             }
             self.act()?;
-            let longest = self.pick(&[50, 1_000, 3_000]);
+            let longest = self.pick(&[50, 1_000, 2_500]);
             let pause = 1 + self.random.below(longest);
             self.pass(pause)?;
             match self.random.below(8) {

@@ -8,12 +8,15 @@ use quorate_raft::NodeId;
 
 use super::calls::Recovery;
 use super::{Operator, Step};
+use crate::limits::Limit;
 use crate::{Action, Change, Exit, Product, Role, Status, clients};
 
 const ROUNDS: u32 = 80;
 const ROUND_MS: u64 = 500;
 /// The rounds without a leader before the operator asks for the plan of a recovery.
 const LEADERLESS_ROUNDS: u32 = 8;
+/// The rounds after which the operator checks that the seeds lead to all machines.
+const SEED_ROUNDS: u32 = 25;
 /// The time in which a verdict must follow the truth.
 const VERDICT_ROUNDS: u32 = 30;
 
@@ -51,7 +54,10 @@ impl<P: Product> Operator<'_, P> {
         self.end_faults()?;
         let mut recoveries = 0;
         let mut leaderless = 0;
-        for _ in 0..ROUNDS {
+        for round in 1..=ROUNDS {
+            if round % SEED_ROUNDS == 0 {
+                self.update_seeds();
+            }
             let statuses = self.statuses()?;
             if let Some((machine, leader)) = self.leader(&statuses) {
                 leaderless = 0;
@@ -103,12 +109,18 @@ impl<P: Product> Operator<'_, P> {
         Ok(())
     }
 
+    fn update_seeds(&mut self) {
+        let seeds = self.seeds();
+        for machine in self.machines(|it| !it.is_lost && it.setup.seeds != seeds) {
+            self.tell_of("updates the seeds of", machine);
+            self.boot(machine);
+        }
+    }
+
     fn end_repair(&mut self) -> Step {
         self.site.tell("the cluster is healthy");
         self.open.clear();
-        for copy in self.copies.values_mut() {
-            copy.is_recognisable = copy.precedes_start;
-        }
+        self.replaced.clear();
         self.inspect()
     }
 
@@ -164,18 +176,21 @@ impl<P: Product> Operator<'_, P> {
         let leader = &statuses[&at];
         let through = vec![self.site.setup(at).host];
         let advice = leader.verdict.as_ref().map_or("", |it| &it.text);
+        self.stop_lost_machines();
         let is_stranger = |it: &Status| {
             it.cluster.is_some() && it.cluster != leader.cluster && it.leader != Some(leader.id)
         };
         let strangers = statuses
             .iter()
-            .filter(|(_, it)| is_stranger(it))
+            .filter(|(_, it)| is_stranger(it) || it.explanation.contains("empty it"))
             .map(|(machine, _)| *machine);
         if let Some(machine) = self.refusing().into_iter().chain(strangers).next() {
             self.wipe(machine);
             return Ok(());
         }
-        self.stop_lost_machines();
+        if advice.contains("Add voters") && self.voters().len() == 1 {
+            self.add(None, false)?;
+        }
         for seat in &leader.members {
             let machine = self
                 .machines(|it| !it.is_lost && it.setup.id == seat.id)
@@ -185,15 +200,32 @@ impl<P: Product> Operator<'_, P> {
                 continue;
             };
             if seat.differs && !leader.is_marked {
-                if self.change(through.clone(), Change::Remove(seat.id))? {
-                    self.wipe(machine);
-                }
+                return self.replace_differing(machine, at);
             } else if seat.role == Role::ReadReplica && !self.site.setup(machine).is_read_replica {
                 self.change(through.clone(), Change::Promote(seat.id))?;
             }
         }
         if leader.is_marked && advice.contains("clear-diverged") {
             self.change(through, Change::ClearDiverged(leader.id))?;
+        }
+        Ok(())
+    }
+
+    /// If a node differs again after its replacement, the others are wrong. Only a restore helps then.
+    fn replace_differing(&mut self, machine: NodeId, leader: NodeId) -> Step {
+        let through = vec![self.site.setup(leader).host];
+        if self.replaced.contains(&machine) && P::supports(Action::Restore) {
+            if self.take_backup(leader)? {
+                self.site
+                    .state()
+                    .history
+                    .limits
+                    .insert(Limit::UnmarkedDivergence);
+                self.start_over()?;
+            }
+        } else if self.change(through, Change::Remove(self.site.setup(machine).id))? {
+            self.replaced.insert(machine);
+            self.wipe(machine);
         }
         Ok(())
     }
@@ -212,7 +244,9 @@ impl<P: Product> Operator<'_, P> {
             self.stop_lost_machines();
             return Ok(false);
         }
-        let with_data = statuses.iter().filter(|(_, it)| it.cluster.is_some());
+        let with_data = statuses
+            .iter()
+            .filter(|(_, it)| it.cluster.is_some() || !it.members.is_empty());
         let with_data = Vec::from_iter(with_data.map(|(machine, _)| *machine));
         if !with_data.is_empty() {
             let machine = self.pick(&with_data);
@@ -221,6 +255,13 @@ impl<P: Product> Operator<'_, P> {
                 Recovery::NotDone => return Ok(false),
                 Recovery::NothingLeft => {}
             }
+        }
+        let intact = self.site.state().intact_machine();
+        if let Some(machine) = intact.filter(|it| statuses.contains_key(it)) {
+            return Err(self.lab.failure(format!(
+                "bad advice: it gives up the data of m{}",
+                machine.0
+            )));
         }
         self.start_over()?;
         Ok(false)

@@ -126,7 +126,7 @@ impl<A: List> Members<A> {
         settings.handles = Handles::default().with(computer.clone());
         settings.tune(self.site.tune());
         let world = World {
-            env: computer.env(),
+            env: self.site.env(&computer),
             calls: self.calls(&computer),
             log: LogOptions {
                 segment_bytes: 4 << 10,
@@ -281,7 +281,7 @@ impl<A: List> Product for Members<A> {
 
 fn exit_of(error: Error) -> Exit {
     let why = error.to_string();
-    if ["empty", "Empty", "Replace"]
+    if ["empty", "Empty", "Replace", "duplicate-"]
         .iter()
         .any(|word| why.contains(word))
     {
