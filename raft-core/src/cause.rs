@@ -56,6 +56,8 @@ pub enum Cause {
     /// This leader could not load the entries that its followers need within
     /// [`Config::stall_timeout`](crate::Config::stall_timeout).
     DiskStalled,
+    /// This member has learnt that it runs on an older copy of its disk.
+    OlderCopy,
 }
 
 crate::saved::saved!(enum Cause {
@@ -75,6 +77,7 @@ crate::saved::saved!(enum Cause {
     13 => Recovered,
     14 => Superseded { by },
     15 => DiskStalled,
+    16 => OlderCopy,
 });
 
 impl fmt::Display for Cause {
@@ -98,6 +101,7 @@ impl fmt::Display for Cause {
                 write!(f, "{by} has recovered the cluster without this node")
             }
             Self::DiskStalled => f.write_str("the disk did not return entries for the followers"),
+            Self::OlderCopy => f.write_str("this node runs on an older copy of its disk"),
         }
     }
 }

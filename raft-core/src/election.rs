@@ -122,6 +122,7 @@ impl Raft {
             // A witness lacks the commands, also without an identity.
             && !self.log.members().has_witness(me)
             && self.log.last() >= self.lost
+            && !self.is_older_copy()
             && self.is_admitted()
             && self.has_reached_admission()
     }
@@ -342,9 +343,10 @@ impl Raft {
         self.reply_after_term(from, Message::VoteReply(reply));
     }
 
-    /// Whether a candidate's log contains every entry that may be committed (§5.4.1).
+    /// Whether a candidate's log contains every entry that may be committed (§5.4.1). An older copy
+    /// of a disk cannot tell.
     fn is_up_to_date(&self, last: Position) -> bool {
-        last >= self.last_to_vote_by()
+        !self.is_older_copy() && last >= self.last_to_vote_by()
     }
 
     /// Whether this node must not vote, because a leader may still be alive or hold a lease (thesis

@@ -349,7 +349,8 @@ pub enum RecoverError {
     /// Only a driver with a state on disk returns this.
     #[error(
         "the state on this member's disk has entries that its log has lost. Start a member that \
-         has them. If none has, take a stale backup of this one, and restore that"
+         has them. If none has, take a stale backup of this one, and restore that. To give them \
+         up, stop this member, and recover on another one"
     )]
     StateIsAhead,
     /// Damage has left no survivor with a log that the cluster could continue.

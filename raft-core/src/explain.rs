@@ -99,6 +99,9 @@ pub enum Leadership {
     Superseded { by: NodeId },
     /// See [`Status::paused_by`](crate::Status::paused_by).
     Paused { by: NodeId },
+    /// No leader is known, and this member runs on an [older copy](crate::admission#older-copies)
+    /// of its disk.
+    OlderCopy,
 }
 
 /// What the next commit waits for. `commit` is the last committed entry, `last` the last entry of
@@ -214,6 +217,7 @@ impl Raft {
                 leader,
                 heard_ago: self.leader_heard.map(|heard| now.since(heard)),
             },
+            _ if self.is_older_copy() => Leadership::OlderCopy,
             _ if self.log.last() < self.lost => lacks,
             _ if !self.is_promotable() => Leadership::CanNotLead,
             (Role::Follower, None) => Leadership::Waiting {

@@ -53,7 +53,7 @@ pub struct Status {
     pub unaware_founders: Vec<NodeId>,
     /// Why the other members do not let this one take part.
     pub rejected: Option<Rejection>,
-    /// The nodes that this member ignores: of another cluster, or on a new disk.
+    /// The nodes that this member ignores: of another cluster, on a new disk, or on an older copy.
     pub conflicts: Vec<Conflict>,
     /// Messages dropped because they were stale, unknown or malformed, or because a queue was full.
     pub dropped_messages: u64,

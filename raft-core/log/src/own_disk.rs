@@ -2,8 +2,8 @@
 //! was lost.
 //!
 //! It contains a [`DiskRecord`]. **Leave it out of backups**: an old copy of a directory has
-//! forgotten votes and acknowledged entries, but nobody can tell it from the real one. Without this
-//! file, it counts as a lost disk.
+//! forgotten votes and acknowledged entries, and the members recognise only some copies. Without
+//! this file, it counts as a lost disk.
 //!
 //! Version 2 has the id of the cluster. A record without one is written as version 1, so that older
 //! programs can open the directory until all members are upgraded. Version 3 has the position of a

@@ -60,12 +60,10 @@ pub(crate) fn begin(
     spare: Option<&str>,
 ) -> io::Result<(Segment, Active)> {
     let name = segment_name(opening.number);
-    let spare = spare.and_then(|spare| match disk.open(spare) {
-        // Spare files can be deleted at any time, to free disk space.
-        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        opened => Some(opened.map(|file| (file, spare.to_owned()))),
-    });
-    let spare = spare.transpose()?;
+    let spare = match spare {
+        Some(spare) => open_spare(disk, spare)?.map(|file| (file, spare.to_owned())),
+        None => None,
+    };
     // The salt tells the records of this segment from earlier ones in the same file.
     let salt = disk.random();
     let header = SegmentHeader {
@@ -105,4 +103,19 @@ pub(crate) fn begin(
     };
     let path = disk.path(&name);
     Ok((segment, Active { file, path, room }))
+}
+
+/// `None` if the file cannot be reused. It is gone then.
+fn open_spare(disk: &LockedDirectory, name: &str) -> io::Result<Option<Box<dyn OpenFile>>> {
+    let opened = disk.open(name).and_then(|file| {
+        if file.has_other_link()? {
+            return disk.remove(name).map(|()| None);
+        }
+        Ok(Some(file))
+    });
+    match opened {
+        // Spare files can be deleted at any time, to free disk space.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        opened => opened,
+    }
 }

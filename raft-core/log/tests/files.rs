@@ -171,3 +171,38 @@ fn unfinished_files_are_removed_and_foreign_ones_left_alone() {
     open(directory.path()).unwrap();
     assert!(!unfinished.exists() && foreign.exists());
 }
+
+#[test]
+#[cfg(unix)]
+fn a_segment_with_a_second_link_is_not_reused() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("log");
+    let options = LogOptions {
+        segment_bytes: 4096,
+        ..LogOptions::default()
+    };
+    let (mut log, _) = Log::open(&path, options).unwrap();
+    let fill = |log: &mut Log| {
+        for _ in 0..4 {
+            let next = log.last().index.0 + 1;
+            log.write(&entries(next..=next + 4)).unwrap();
+            log.sync().unwrap();
+        }
+    };
+    fill(&mut log);
+    let copy = directory.path().join("copy");
+    fs::hard_link(path.join(format!("segment-{:020}.log", 2)), &copy).unwrap();
+    let before = fs::read(&copy).unwrap();
+    let snapshot = Snapshot {
+        position: log.last(),
+        membership: Membership::default(),
+        data: Bytes::new(),
+    };
+    log.save_snapshot(&snapshot).unwrap();
+    log.purge(snapshot.position.index).unwrap();
+    let spare = path.join(format!("spare-{:020}.log", 2));
+    assert!(spare.exists());
+    fill(&mut log);
+    assert!(!spare.exists());
+    assert!(fs::read(&copy).unwrap() == before);
+}

@@ -80,6 +80,7 @@ impl Card {
         machine::Card {
             id: self.id,
             process: None,
+            seats: None,
             phase: if self.is_empty {
                 Phase::Empty { first_state }
             } else {

@@ -78,9 +78,9 @@
 //! can move to the folder `set-aside`. Delete that folder, unless the cluster was recovered.
 //!
 //! A state on disk can have commands that all logs have lost. [`recover`](Roster::recover) refuses
-//! on such a member. Save that state with `quorate backup --allow-stale`, and restore it. If you
-//! recover on another member instead, this one exits. Or it receives a snapshot, and moves its
-//! state to `set-aside`, which nothing deletes.
+//! while such a member runs. Save that state with `quorate backup --allow-stale`, and restore it.
+//! To give up those commands, stop the member, and recover without it. A member of 0.1.2 does not
+//! report such a state. After a recovery it exits, or moves its state to `set-aside`.
 //!
 //! The only member of a cluster has no peers to repair from, so it refuses to start. To go on with
 //! the commands before the damage, call `quorate_raft_log::Log::salvage` on its directory. That
@@ -101,6 +101,10 @@
 //! is `nodes=` and their number. A member or group that is [marked](Member::verify) has a file
 //! `diverged`, whose line is `index=` and an index. The membership in the log records the read
 //! replicas. 0.1.1 ignores that record and both files.
+//!
+//! A member that a [recovery](Roster::recover) has given up has the empty file `superseded`. It
+//! does not start until `quorate members undo-recovery DIR` removes the file, which 0.1.2 ignores.
+//! A host of groups has a file `superseded-ID` for each such copy, and the command removes all.
 //!
 //! The directory of [`Groups`] is that of a `Host`, with version 2 of the shared log. It also has a
 //! record of each group, in format 1. The file of a backup has format 1.
@@ -225,14 +229,14 @@ pub mod seam {
         pub use crate::roster::Gate;
         pub use crate::start::machine::*;
         pub use crate::start::peers::Peers;
-        pub use crate::start::{Desk, begin_bootstrap, duplicate, end_bootstrap};
+        pub use crate::start::{Desk, begin_bootstrap, duplicate, end_bootstrap, superseded};
     }
     pub use crate::variables::{NO_SECRETS, Unsupported, Variables};
 
     /// The plan of a recovery, and its guards.
     pub mod recovery {
         pub use crate::recovery::{
-            Answer, Details, Failed, Listed, PATIENCE, Refusal, Sighting, Survey, run,
+            Answer, Details, Failed, Listed, PATIENCE, Refusal, Sighting, Survey, check_clock, run,
         };
     }
 }

@@ -8,13 +8,14 @@ mod first;
 mod front;
 pub(crate) mod machine;
 pub(crate) mod peers;
+pub mod superseded;
 #[cfg(test)]
 mod tests;
 
 use std::sync::Arc;
 
 use quorate_raft_node::env::Env;
-use quorate_raft_node::{Durable, LogOptions, Message, StoreError, Transport};
+use quorate_raft_node::{Durable, LogOptions, Membership, Message, StoreError, Transport};
 
 pub use self::desk::Desk;
 use self::directory::Directory;
@@ -70,6 +71,7 @@ impl<A: Stored> Member<A> {
         local.suggest_addresses(&local.settings.founders);
         front.hand_over(Arc::new(answerer(&member)));
         let desk = Arc::clone(&front.desk);
+        local.spawn_supervised(stop_if_superseded(Arc::clone(local), Arc::clone(&desk)));
         local.spawn_supervised(follow(Arc::clone(local), desk, started.gate));
         member
     }
@@ -188,6 +190,17 @@ fn follow(local: Arc<Local>, desk: Arc<Desk>, gate: Gate) -> Boxed<'static, ()> 
                 other => unreachable!("{other:?} precedes the start of the node"),
             }
         }
+    })
+}
+
+fn stop_if_superseded(local: Arc<Local>, desk: Arc<Desk>) -> Boxed<'static, ()> {
+    Box::pin(async move {
+        let data = &local.settings.data;
+        let addresses_of = |members: &Membership, id| {
+            Vec::from_iter(members.contact(id).map(|it| it.address.clone()))
+        };
+        desk.await_successor(&local.link, data, &addresses_of).await;
+        local.roster.refuse(superseded::advice(data)).await;
     })
 }
 

@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, reason = "the tests use files")]
 
 mod hosts;
+mod lost;
 mod slips;
 mod verdicts;
 

@@ -15,6 +15,7 @@ mod handles;
 mod init;
 mod joins;
 mod leading;
+mod lost;
 mod migrations;
 mod recovery;
 mod replicas;

@@ -118,6 +118,7 @@ pub(crate) fn assemble<S: Replicated>(
     identity.address.clone_from(&options.address);
     identity.client_address.clone_from(&options.client_address);
     raft.identify(identity, env.now());
+    raft.set_state_ahead(ahead);
     if let Err(error) = folder.clean_at_start(newest) {
         tracing::warn!(id = id.0, %error, "cannot remove old snapshots");
     }
@@ -146,7 +147,6 @@ pub(crate) fn assemble<S: Replicated>(
         snapshot: newest.index,
         state_bytes: state_bytes.unwrap_or(0),
         applied: applied.index,
-        ahead,
         standing,
         mark: mark.flatten(),
         has_repaired: has_repaired || lost.is_some(),

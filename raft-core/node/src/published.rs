@@ -59,6 +59,7 @@ impl Published {
             slow_sync: None,
             has_repaired: false,
             stopped: false,
+            state_ahead: raft.state_ahead(),
             disk: raft.disk_record().map(|own| (own.disk, own.state)),
         };
         Self {

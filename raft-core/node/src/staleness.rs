@@ -21,8 +21,15 @@ impl Proof {
     /// The newest proof that a core has.
     pub(crate) fn of(raft: &Raft) -> Option<Self> {
         let (at, commit) = raft.current_as_of()?;
-        Some(Self { at, commit })
+        confirms_state(raft).then_some(Self { at, commit })
     }
+}
+
+/// Whether the log has committed all entries of the state. Until then, a state on disk can have
+/// entries that the cluster has dropped, and its index does not show that it is current.
+pub(crate) fn confirms_state(raft: &Raft) -> bool {
+    let ahead = raft.state_ahead();
+    ahead.is_none_or(|it| it.index <= raft.commit() && raft.position_at(it.index) == Some(it))
 }
 
 /// The proofs for a state while entries are applied.

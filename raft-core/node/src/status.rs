@@ -71,6 +71,9 @@ pub struct NodeStatus {
     /// This member's disk, and whether it is admitted.
     #[doc(hidden)]
     pub disk: Option<(DiskId, DiskState)>,
+    /// The last entry of a state on disk that waits for its repaired log.
+    #[doc(hidden)]
+    pub state_ahead: Option<crate::Position>,
     /// What the health machine knows to be wrong with this member, and on a leader with others.
     pub(crate) known_conditions: Vec<(NodeId, Conditions)>,
 }

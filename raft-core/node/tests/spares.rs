@@ -43,3 +43,32 @@ async fn the_third_snapshot_has_the_file_of_the_first() {
     cluster.start_node(0);
     assert_eq!(cluster.ledger(0, index).await.len(), 6);
 }
+
+#[tokio::test]
+async fn a_snapshot_with_a_second_link_is_not_overwritten() {
+    let mut cluster = Cluster::calm(1, |options| options.raft.leases = false).await;
+    for _ in 0..3 {
+        cluster.propose(vec![7; 500_000]).await;
+    }
+    let spare = format!("snapshots/unfinished-{0:020}-{0:020}/state", 0);
+    let spare = cluster.log_dir(0).join(spare);
+    let copy = cluster.log_dir(0).join("copy");
+    let mut before = Vec::new();
+    for round in 0..3 {
+        let last = cluster.propose("a").await.position.index;
+        cluster
+            .wait_status(0, "the command", |it| it.applied >= last)
+            .await;
+        cluster.node(0).request_snapshot();
+        cluster
+            .wait_status(0, "a snapshot", |it| it.snapshot >= last)
+            .await;
+        if round == 1 {
+            until("a spare", || spare.exists()).await;
+            fs::hard_link(&spare, &copy).unwrap();
+            before = fs::read(&copy).unwrap();
+        }
+    }
+    assert!(fs::read(&copy).unwrap() == before);
+    cluster.stop_node(0).await;
+}

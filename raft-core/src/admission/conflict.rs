@@ -77,8 +77,13 @@ pub enum Conflict {
          Upgrade it"
     )]
     OldVersion { peer: NodeId },
-    /// Never reported: a member cannot tell an older copy of a disk from that disk.
-    #[error("{peer} runs on an older copy of its disk, and may have forgotten votes and entries")]
+    /// The [copy](crate::admission#older-copies) still gets entries. It reports this event too,
+    /// with its own id.
+    #[error(
+        "{peer} runs on an older copy of its disk, and may have forgotten votes and entries. It \
+         does not count until a leader has repaired it. Start the other members. If they cannot \
+         elect a leader, recover the cluster"
+    )]
     OlderCopy { peer: NodeId },
 }
 
@@ -120,7 +125,7 @@ impl Raft {
 
     /// Whether another disk counts for this node's id.
     pub(super) fn is_unseated(&self, peer: &Peer) -> bool {
-        self.known_disk(peer.id).is_some() && !self.counts(peer.id)
+        self.known_disk(peer.id).is_some() && !self.counts_in(self.membership(), peer.id)
     }
 
     pub(super) fn conflict(&self, peer: &Peer) -> Option<Conflict> {
@@ -128,6 +133,13 @@ impl Raft {
             return self.too_old(peer.id).filter(|_| peer.cannot_greet);
         };
         self.objection(peer.id, said)
+    }
+
+    /// An older copy is reported, but stays welcome: it needs entries, and can survive a recovery.
+    fn conflict_or_copy(&self, peer: &Peer) -> Option<Conflict> {
+        let copy = Conflict::OlderCopy { peer: peer.id };
+        self.conflict(peer)
+            .or_else(|| peer.is_copy().then_some(copy))
     }
 
     /// What is wrong with the cluster or the disk in a greeting.
@@ -147,12 +159,14 @@ impl Raft {
     /// The reported conflicts that still exist.
     pub(crate) fn conflicts(&self) -> Vec<Conflict> {
         let reported = self.admission.peers().filter(|it| it.reported.is_some());
-        reported.filter_map(|peer| self.conflict(peer)).collect()
+        reported
+            .filter_map(|peer| self.conflict_or_copy(peer))
+            .collect()
     }
 
     /// Reports the conflict with a node that was just heard, if it is a new one.
     pub(super) fn report_conflict(&mut self, id: NodeId) {
-        let conflict = self.peer(id).and_then(|peer| self.conflict(peer));
+        let conflict = self.peer(id).and_then(|peer| self.conflict_or_copy(peer));
         match conflict.clone() {
             Some(Conflict::OtherFounders { peer, ours, theirs }) if self.is_new() => {
                 return self.reject(Rejection::OtherFounders { peer, ours, theirs });

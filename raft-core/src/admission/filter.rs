@@ -43,7 +43,9 @@ impl Raft {
             Some(said) => said.admitted_since.is_some() && self.stranger(peer.id, said).is_none(),
             None => peer.cannot_greet && self.lacks_id(),
         };
-        is_ours && self.is_admitted()
+        // Until a leader knows of a copy, its commit index relies on the log of the original.
+        let is_informed = !self.is_older_copy() || matches!(peer.link, Link::Checked);
+        is_ours && self.is_admitted() && is_informed
     }
 
     /// Whether Raft's messages go to a node. They wait until its address is known to lead to it. A

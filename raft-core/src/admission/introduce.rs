@@ -8,7 +8,6 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_transport::{Lane, Transmit};
 
 use super::peers::{Link, Peer, Said};
-use crate::membership::Records;
 use crate::message::{Credentials, Origin};
 use crate::{DiskState, Greeting, Introduction, Message, Raft, Role};
 
@@ -29,7 +28,13 @@ impl Raft {
             && !peer.cannot_greet
             && self.membership().contains(peer.id)
             && self.known_disk(peer.id).is_none();
-        !self.sends_to(peer) || peer.has_regressed || needs_disk || self.is_unseated(peer)
+        !self.sends_to(peer)
+            || peer.has_regressed
+            || needs_disk
+            || self.is_unseated(peer)
+            || self.owes_start(peer)
+            || peer.is_copy()
+            || self.is_older_copy()
     }
 
     /// Whether this member needs a greeting of any node.
@@ -42,6 +47,8 @@ impl Raft {
     #[inline(never)]
     pub(crate) fn ask_peers(&mut self) {
         self.continue_founding();
+        self.notice_repair_of_copy();
+        let is_copy = self.is_older_copy();
         let now = self.now;
         let Some(own) = self.admission.as_mut() else {
             return;
@@ -57,6 +64,7 @@ impl Raft {
         }
         let is_checked = |peer: &Peer| peer.link == Link::Checked;
         let longest = if own.is_admitted()
+            && !is_copy
             && own
                 .peers
                 .iter()
@@ -136,7 +144,7 @@ impl Raft {
                 DiskState::New | DiskState::Removed => None,
             },
             wants_answer: purpose == Purpose::Ask,
-            founders: record.founders.with_records(Records::default()),
+            founders: record.founders.with_records(self.start_report(to)),
             term: self.hard_state.term,
             address: own.address.clone(),
             client_address: own.client_address.clone(),

@@ -40,7 +40,13 @@ impl Raft {
         }
         let is_same_disk = self.disk_of(from) == Some(said.disk);
         let was_reached = is_same_disk && self.reaches(from);
+        let was_copy = self.peer(from).is_some_and(Peer::is_copy);
+        let is_copy = said.is_copy;
         if !is_same_disk {
+            self.forget_answers(from);
+        }
+        // The copy lacks what its original has acknowledged.
+        if is_copy && !was_copy {
             self.forget_answers(from);
         }
         let Some(own) = self.admission.as_mut() else {
@@ -59,6 +65,7 @@ impl Raft {
         // to its own leader.
         self.hear_verdict(from, told, credentials);
         if !is_stranger {
+            self.compare_starts(from, told);
             // Before the answer below, which then waits until the disk is saved.
             self.remember_first_disk(from, told.disk);
             self.learn_of_myself(from, told, credentials);
@@ -67,6 +74,9 @@ impl Raft {
             if credentials.is_none() {
                 self.refuse_recovery_beside(from);
             }
+        }
+        if was_copy && !is_copy && self.role == Role::Leader {
+            self.advance_commit();
         }
         let must_ask = !is_same_disk || !self.peer(from).is_some_and(Peer::is_fresh);
         self.prepare_verdict(from);

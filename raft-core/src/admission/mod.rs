@@ -43,6 +43,15 @@
 //!    their disks. The other seats are open.
 //! 4. An initial member that hears a member of a cluster does not bootstrap.
 //!
+//! # Older copies
+//!
+//! An older copy of a disk has its id, but has forgotten votes and entries. So peers remember each
+//! other's starts (`copies.rs`). A disk that hears of a start that it lacks saves that verdict, and
+//! reports [`Conflict::OlderCopy`]. It then neither votes nor stands, and its acknowledgements do
+//! not count. That ends when a leader with a quorum of other members has sent it all committed
+//! entries. Without such a quorum, as with two voters, the cluster needs a
+//! [recovery](Raft::recover).
+//!
 //! # Limits
 //!
 //! - Two empty initial members beside a silent third cannot tell the first day from two lost disks.
@@ -52,14 +61,17 @@
 //!   grown. It bootstraps a second cluster, and pauses while a member of the first one answers.
 //! - An initial member that has never run cannot vote until a leader has seen it once. If 1 and 2
 //!   bootstrap a cluster, and 1 is lost before 3 is seated, the cluster needs a recovery.
-//! - An older copy of a disk is the same disk to all rules, and can lose committed entries. Leave
-//!   the [`DiskRecord`] out of backups: without it, a copy is a new disk.
+//! - An older copy can lose committed entries until it meets a peer that has seen a later start.
+//!   There is no such peer for a snapshot that was taken since the last start. Versions before
+//!   0.1.3 drop the counts and the verdict, and their copies pass for a rollback. Leave the
+//!   [`DiskRecord`] out of backups: without it, a copy is a new disk.
 //! - Messages from and to version 0.1.0 have no tag, and are taken for those of the last greeting.
 //!   So the rules hold fully only when all members are upgraded.
 
 mod cluster;
 mod conflict;
 mod contacts;
+mod copies;
 #[cfg(test)]
 mod exhaustive;
 mod filter;
@@ -73,6 +85,7 @@ mod peers;
 mod record;
 mod recovery;
 mod seats;
+mod starts;
 mod summary;
 mod survivors;
 mod verdict;
@@ -91,6 +104,7 @@ use self::peers::{Peer, Peers};
 pub use self::record::{DiskRecord, DiskState};
 use self::recovery::Attempt;
 pub use self::recovery::Recovery;
+use self::starts::Starts;
 pub(crate) use self::summary::Summarized;
 use self::verdict::PendingVerdict;
 use crate::membership::Records;
@@ -160,6 +174,8 @@ struct AdmissionState {
     /// Since when this initial member has enough backers.
     backed_since: Option<Instant>,
     started: Instant,
+    /// Whether the record had counts of starts before this start.
+    has_restarted: bool,
     rejected: Option<Rejection>,
     /// A disk, an address or the membership has changed. The leader may have to record that.
     has_news: bool,
@@ -174,11 +190,14 @@ struct AdmissionState {
     /// not vote.
     superseded: Option<(NodeId, Instant)>,
     recovery: Option<Box<Attempt>>,
+    /// See [`Raft::state_ahead`]. Zero stands for `None`.
+    state_ahead: crate::Position,
 }
 
 crate::saved::saved!(struct AdmissionState {
     record, address, client_address, newest, durable, promised, adoption, owed, peers, vote,
-    backed_since, started, rejected, has_news, stands, spared_until, verdicts, superseded, recovery
+    backed_since, started, rejected, has_news, stands, spared_until, verdicts, superseded, recovery,
+    state_ahead, has_restarted
 });
 
 impl Raft {
@@ -238,6 +257,13 @@ impl Raft {
             theirs: record.founders.clone(),
         });
         let random = self.random.next_u64();
+        let has_restarted = record.starts.is_some();
+        if !has_restarted {
+            // With the index, a series after a rollback differs even if the driver repeats its
+            // seed.
+            let random = random ^ self.log.last().index.0;
+            record.starts = Some(Starts::new(record.disk, random));
+        }
         self.lost = record.lost.unwrap_or_default();
         self.admission = Summarized::new(AdmissionState {
             record,
@@ -252,6 +278,7 @@ impl Raft {
             vote: None,
             backed_since: None,
             started: self.now,
+            has_restarted,
             rejected: None,
             has_news: false,
             stands: false,
@@ -259,11 +286,13 @@ impl Raft {
             verdicts: Vec::new(),
             superseded: None,
             recovery: None,
+            state_ahead: crate::Position::ZERO,
         });
         if let Some(rejection) = rejection {
             self.reject(rejection);
         }
         self.remember();
+        self.report_own_copy();
         self.notice_healing();
         self.adopt_committed();
         self.continue_founding();
@@ -284,7 +313,11 @@ impl Raft {
         }
         let stands = has_adopted && (own.stands || is_alone);
         if own.durable >= own.promised {
-            for to in core::mem::take(&mut own.owed) {
+            let mut owed = core::mem::take(&mut own.owed);
+            if own.durable == own.newest {
+                owed.extend(self.unaware_of_start());
+            }
+            for to in owed {
                 let asks = self.peer(to).is_some_and(|peer| self.must_ask(peer));
                 self.introduce(to, if asks { Purpose::Ask } else { Purpose::Tell });
             }
@@ -357,7 +390,16 @@ impl Raft {
         } else {
             self.leader.is_some_and(|leader| self.reaches(leader))
         };
-        has_settled && own.is_admitted() && own.durable == own.newest && own.recovery.is_none()
+        // A settled summary implies all of this.
+        let has_no_task = || {
+            own.is_admitted()
+                && own.recovery.is_none()
+                && !self.is_older_copy()
+                && self.unaware_of_start().next().is_none()
+        };
+        has_settled
+            && own.durable == own.newest
+            && (self.admission.is_surely_settled() || has_no_task())
     }
 
     /// Whether this member may have to ask another node something, although it knows a leader.
@@ -400,6 +442,7 @@ impl Raft {
     /// Lets this member take part on a disk that the others do not know, because an operator has
     /// given them up.
     pub(crate) fn admit_by_force(&mut self, since: Index) {
+        self.forget_copy();
         if !self.is_admitted() || self.admitted_since() > since {
             self.admit(since);
         }

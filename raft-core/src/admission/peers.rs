@@ -8,6 +8,7 @@ use core::time::Duration;
 
 use quorate_clocks::{Instant, NodeId};
 
+use super::starts::StartReport;
 use crate::membership::Lineage;
 use crate::message::Credentials;
 use crate::wire::{GREETINGS_SINCE, TAGS_SINCE};
@@ -60,11 +61,13 @@ pub(super) struct Peer {
     /// The last conflict, and the disk of the last second process, so that each is reported once.
     pub(super) reported: Option<Box<Conflict>>,
     pub(super) impostor: Option<DiskId>,
+    /// The record counts this member's present start for the node.
+    pub(super) is_start_counted: bool,
 }
 
 crate::saved::saved!(struct Peer {
     id, said, cannot_greet, address, client_address, is_unreachable, has_regressed, asked, link,
-    question, reported, impostor
+    question, reported, impostor, is_start_counted
 });
 
 /// The content of a greeting.
@@ -86,6 +89,10 @@ pub(super) struct Said {
     /// [`Introduction::your_disk`] is this disk.
     pub(super) knows_me: bool,
     pub(super) backs: Option<(NodeId, DiskId)>,
+    /// How many starts of this disk the sender has seen. `None` if it tells no counts.
+    pub(super) seen_starts: Option<u64>,
+    /// The sender runs on an older copy of its disk.
+    pub(super) is_copy: bool,
     /// The sender's nonce, which this member repeats.
     pub(super) question: u64,
     /// The nonce that the sender has repeated. `None` in a version without nonces.
@@ -94,7 +101,7 @@ pub(super) struct Said {
 
 crate::saved::saved!(struct Said {
     wire, disk, admitted_since, other_founders, cluster, uncommitted, seats_me, seats_other_disk,
-    knows_me, backs, question, answer
+    knows_me, backs, seen_starts, is_copy, question, answer
 });
 
 impl Said {
@@ -103,6 +110,7 @@ impl Said {
         let are_known = !own.founders.members().is_empty() && !told.founders.members().is_empty();
         let uncommitted = more.and_then(|more| more.cluster.filter(|_| more.is_uncommitted));
         let seat = more.and_then(|more| more.recorded);
+        let report = StartReport::of(told);
         Self {
             wire: match (more, origin) {
                 (_, Some(_)) => TAGS_SINCE,
@@ -119,6 +127,8 @@ impl Said {
             seats_other_disk: seat.is_some_and(|seat| seat != own.disk),
             knows_me: told.your_disk == Some(own.disk),
             backs: origin.and_then(|origin| origin.backs),
+            seen_starts: report.and_then(|it| Some(it.seen_of(own.starts.as_ref()?))),
+            is_copy: report.is_some_and(|it| it.is_copy),
             question: more.map_or(0, |more| more.question),
             answer: more.map(|more| more.answer),
         }
@@ -149,6 +159,10 @@ crate::saved::saved!(enum Link {
 });
 
 impl Peer {
+    pub(super) fn is_copy(&self) -> bool {
+        self.said.as_ref().is_some_and(|said| said.is_copy)
+    }
+
     /// Whether the last greeting was sent after the current question.
     pub(super) fn is_fresh(&self) -> bool {
         let is_answer = |said: &Said| said.answer.is_none_or(|answer| answer == self.question);
@@ -255,6 +269,17 @@ impl Peers {
         for peer in &mut self.list {
             peer.question = next(&mut self.question);
         }
+    }
+
+    /// Stops Raft's messages to each node until it has answered a new greeting.
+    pub(super) fn check_again(&mut self, now: Instant) {
+        self.renew_questions();
+        for peer in &mut self.list {
+            if matches!(peer.link, Link::Checked) && peer.said.is_some() {
+                peer.link = Link::Heard;
+            }
+        }
+        self.ask_soon(now);
     }
 
     pub(super) fn note_unreachable(&mut self, id: NodeId, now: Instant) {

@@ -6,6 +6,7 @@ use quorate_clocks::codec::Reader;
 use quorate_transport::WireError;
 
 use super::Disks;
+use super::starts::Starts;
 use crate::membership::{Lineage, Records};
 use crate::saved::Source;
 use crate::wire::{
@@ -45,10 +46,12 @@ pub struct DiskRecord {
     /// The initial member that this new disk backs.
     pub(super) backs: Option<(NodeId, DiskId)>,
     pub(super) lost: Option<Position>,
+    /// `None` before the first start, and after a release without these counts has run.
+    pub(super) starts: Option<Starts>,
 }
 
 crate::saved::saved!(struct DiskRecord {
-    disk, state, founders, others, lineage, backs, lost
+    disk, state, founders, others, lineage, backs, lost, starts
 });
 
 /// Whether a member may vote and acknowledge entries on its disk.
@@ -89,6 +92,7 @@ impl DiskRecord {
             lineage: None,
             backs: None,
             lost: None,
+            starts: None,
         }
     }
 
@@ -157,8 +161,13 @@ impl DiskRecord {
     /// last.
     ///
     /// The records of the initial members carry what earlier releases must be able to skip. Without
-    /// a cluster, their only contact is the backed initial member. Their list of removed members is
-    /// empty, and is ignored when read: version 0.1.1 keeps counts of starts there.
+    /// a cluster, their only contact is the backed initial member.
+    ///
+    /// Their list of removed members has the counts of starts, in rows of four numbers. The row of
+    /// a peer has this disk's count, the peer's id, its count and its series. The last row has the
+    /// count for all other peers, the XOR of the halves of the disk's id, 1 for an older copy or 0,
+    /// and this disk's series. The high 16 bits of each first and third number are `0xC09F`. Any
+    /// other list is ignored.
     pub fn encode(&self, out: &mut BytesMut) {
         out.put_u128_le(self.disk.0);
         let (state, since) = match self.state {
@@ -173,6 +182,9 @@ impl DiskRecord {
         let mut records = self.founders.records().clone();
         if let Some((id, disk)) = self.backs {
             records.contacts = [(id, Contact::on(disk))].into();
+        }
+        if let Some(starts) = &self.starts {
+            records.removed = starts.to_list(self.disk);
         }
         encode_membership(&self.founders.with_records(records), out);
         put_count(self.others.len(), out);
@@ -215,7 +227,7 @@ impl DiskRecord {
         };
         let founders = take_membership(from)?;
         let mut records = founders.records().clone();
-        records.removed.clear();
+        let starts = Starts::from_list(&core::mem::take(&mut records.removed), disk);
         let backed = records.contacts.pop_if(|_| founders.cluster().is_none());
         let count = from.u32()?;
         let mut others = Disks::new();
@@ -232,6 +244,7 @@ impl DiskRecord {
             others,
             lineage,
             lost,
+            starts,
             backs: backed.and_then(|(id, contact)| Some((id, contact.disk?))),
         })
     }

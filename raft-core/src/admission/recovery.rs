@@ -35,7 +35,7 @@ const TERM_GAP: u64 = 1 << 16;
 pub struct Recovery {
     /// The entry with the new members.
     pub position: Position,
-    /// The members that were given up.
+    /// The members that were given up, and the survivors that were left out.
     pub lost: Vec<NodeId>,
     /// The survivors that had entries which the cluster drops, each with its last entry. The
     /// entries are in its log, or damage has removed them from there. They may have been
@@ -115,6 +115,21 @@ impl Raft {
             until: self.now + self.config.election_timeout * PATIENCE,
         }));
         Ok(())
+    }
+
+    /// The last entry of a state on disk that was ahead of its repaired log at the start. That
+    /// entry was committed, so a recovery must keep it.
+    #[doc(hidden)]
+    pub fn state_ahead(&self) -> Option<Position> {
+        Some(self.admission.as_ref()?.state_ahead).filter(|it| *it != Position::ZERO)
+    }
+
+    /// Has no effect on a member without an [`Identity`](crate::Identity).
+    #[doc(hidden)]
+    pub fn set_state_ahead(&mut self, last: Option<Position>) {
+        if let Some(own) = self.admission.as_mut() {
+            own.state_ahead = last.unwrap_or_default();
+        }
     }
 
     /// Decides about the recovery if it is time, and otherwise asks again.
@@ -282,6 +297,9 @@ impl Raft {
     fn vote_in_recovery(&mut self, candidate: NodeId, survey: Survey) {
         if survey.vote_in > self.hard_state.term && self.leader.is_none() && !self.is_in_lease() {
             self.note_vote(survey.vote_in, candidate);
+            if self.is_older_copy() {
+                self.note_voted_disk(candidate);
+            }
         }
     }
 
@@ -300,14 +318,15 @@ impl Raft {
             self.has_reached_admission() && memberships.iter().any(|it| it.membership.contains(id));
         let is_whole = self.superseded_by().is_none() && self.log.has_room();
         // Versions without tags cannot read this.
-        let has_lost =
-            self.log.last() < self.lost && (candidate == id || self.tag_of(candidate) != Tag::NONE);
+        let has_lost = (self.lacks_lost_entries() || self.is_older_copy())
+            && (candidate == id || self.tag_of(candidate) != Tag::NONE);
         let mut records = self.seats().records().clone();
         // The candidate asks its own peers anyway.
         if candidate != id {
             self.add_newcomers(&mut records);
         }
-        if has_lost {
+        // An older copy cannot tell what it has lost.
+        if has_lost && self.lacks_lost_entries() {
             let loss = Loss {
                 last: self.lost,
                 members: self.remembered_members(),
@@ -318,13 +337,14 @@ impl Raft {
                 contact.is_read_replica = false;
             }
         }
+        let commit = self.log.position_at(self.commit);
         SurveyReply {
             to,
             term: self.hard_state.term,
             leader: self.leader,
             membership: self.membership().with_records(records),
             last: self.log.last(),
-            commit: self.log.position_at(self.commit).unwrap_or_default(),
+            commit: commit.max(self.state_ahead()).unwrap_or_default(),
             holds_committed: to.committed.index <= self.log.start().index
                 || self.log.holds(to.committed),
             is_admitted: self.is_admitted(),

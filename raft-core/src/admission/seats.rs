@@ -3,6 +3,7 @@
 use quorate_clocks::NodeId;
 
 use super::Disks;
+use super::peers::Peer;
 use crate::{DiskId, Membership, Raft, Role};
 
 impl Membership {
@@ -76,12 +77,13 @@ impl Raft {
         }
     }
 
-    /// Whether the votes and acknowledgements of a node count (rule 1).
+    /// Whether the votes and acknowledgements of a node count: it is seated (rule 1), and is no
+    /// older copy.
     pub(crate) fn counts(&self, id: NodeId) -> bool {
-        self.counts_in(self.membership(), id)
+        self.counts_in(self.membership(), id) && !self.peer(id).is_some_and(Peer::is_copy)
     }
 
-    /// Like [`counts`](Self::counts), for any membership of the log.
+    /// Rule 1, for any membership of the log.
     pub(crate) fn counts_in(&self, members: &Membership, id: NodeId) -> bool {
         if !self.admission.is_some() {
             return true;

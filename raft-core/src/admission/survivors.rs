@@ -48,9 +48,12 @@ impl Survivors<'_> {
     }
 
     /// The last entry that a survivor knows as committed, and that survivor. Only members that can
-    /// lead count, because only a leader passes its entries on.
+    /// lead count, because only a leader passes its entries on. A state on disk that is ahead of
+    /// its log counts too: a backup can save its entries, and it cannot follow a log without them.
     pub(super) fn committed(&self) -> (Position, NodeId) {
-        let known = self.all().filter(|(_, reply)| reply.has_state);
+        let known = self
+            .all()
+            .filter(|(_, reply)| reply.has_state || is_ahead(reply));
         let known = known.map(|(id, reply)| (reply.commit, id));
         known.max().unwrap_or((Position::ZERO, self.me))
     }
@@ -109,6 +112,10 @@ impl Survivors<'_> {
         let eligible = self.all().filter(|(_, reply)| is_eligible(reply));
         let best =
             eligible.max_by_key(|(id, reply)| (reply.last, reply.is_admitted, *id == self.me));
+        // The refusal of that survivor says how to save its state.
+        if best.is_none() && self.others.get(&knower).is_some_and(is_ahead) {
+            return Err(RecoverError::Behind { newer: knower });
+        }
         // An empty state must not pass for the recovered one.
         if best.is_none_or(|(_, reply)| reply.last.index == Index::ZERO)
             && let Some(lost) = self.losses().map(|loss| loss.last).max()
@@ -122,4 +129,9 @@ impl Survivors<'_> {
             None => Err(RecoverError::CanNotLead),
         }
     }
+}
+
+/// Whether the survivor's state on disk has entries that its log has lost.
+fn is_ahead(reply: &SurveyReply) -> bool {
+    reply.commit > reply.last
 }

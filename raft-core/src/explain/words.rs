@@ -48,6 +48,10 @@ impl fmt::Display for Explanation {
                     f.write_str(", and does not vote until an earlier leader's lease has expired")?;
                 }
             }
+            Leadership::OlderCopy => write!(
+                f,
+                "no leader is known, and {id} does not vote: it runs on an older copy of its disk"
+            )?,
             Leadership::CanNotLead => write!(
                 f,
                 "no leader is known, and {id} cannot lead: it is a learner, a witness or not a \

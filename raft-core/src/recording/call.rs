@@ -10,7 +10,8 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_transport::Receipt;
 
 use crate::{
-    Entries, Founding, Handicap, Index, Membership, MembershipChange, Message, Raft, Snapshot,
+    Entries, Founding, Handicap, Index, Membership, MembershipChange, Message, Position, Raft,
+    Snapshot,
 };
 
 #[derive(Clone, Debug)]
@@ -47,6 +48,7 @@ pub(super) enum Call {
     PollUnsynced,
     ReleaseApplied(usize),
     SetHandicaps(Vec<(NodeId, Handicap)>),
+    SetStateAhead(Option<Position>),
 }
 
 crate::saved::saved!(enum Call {
@@ -82,6 +84,7 @@ crate::saved::saved!(enum Call {
     29 => PollUnsynced,
     30 => ReleaseApplied(keep_bytes),
     31 => SetHandicaps(handicaps),
+    32 => SetStateAhead(last),
 });
 
 impl Call {
@@ -133,6 +136,7 @@ impl Call {
             Self::Unsupported(peer) => raft.handle_unsupported(peer, now),
             Self::SetFounding(founding) => raft.set_founding(founding, now),
             Self::SetHandicaps(handicaps) => raft.handicaps = handicaps,
+            Self::SetStateAhead(last) => raft.set_state_ahead(last),
             Self::Full(to) => raft.handle_full(to, now),
             Self::Recover(lost, command) => return some(raft.recover(lost, command, now)),
         }

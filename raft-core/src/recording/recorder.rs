@@ -227,6 +227,13 @@ impl RecordedRaft {
         self.raft.set_founding(founding, now);
     }
 
+    /// [`Raft::set_state_ahead`], recorded.
+    #[doc(hidden)]
+    pub fn set_state_ahead(&mut self, last: Option<Position>) {
+        self.note(self.raft.now, || Call::SetStateAhead(last));
+        self.raft.set_state_ahead(last);
+    }
+
     /// Replaces what the core knows against members as successors, and records that.
     #[doc(hidden)]
     pub fn set_handicaps(&mut self, handicaps: Vec<(NodeId, crate::Handicap)>) {

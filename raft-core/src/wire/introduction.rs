@@ -17,6 +17,11 @@
 //! | with further flags 16 and 32, the backed initial member and its disk | 8, 16 |
 //! | with further flags 16 and 64, the charter | as in an entry |
 //!
+//! The list of removed members in the initial members can have five numbers, which releases before
+//! 0.1.3 ignore: the sender's count of starts and its series, the count and the series that it has
+//! seen of the receiver, and 1 if the sender is an older copy or 0. The high 16 bits of both counts
+//! are `0xC09F`.
+//!
 //! Version 2 has no flag 64. For a node of that version, a greeting is encoded as its introduction.
 //! Version 3 has no further flag above 8.
 

@@ -5,6 +5,7 @@ mod bad_disks;
 mod bounds;
 mod clusters;
 mod contract;
+mod copies;
 mod currency;
 mod divergence;
 mod edges;

@@ -277,17 +277,15 @@ fn founders_follow_their_choice_and_begin_again_if_its_disk_is_lost() {
     }
 }
 
-/// With its record, a copy is the same disk. That is a limit: it elects a leader that lacks "a".
+/// No peer has seen a later start. That is a limit: the copy elects a leader that lacks "a".
 #[test]
-fn an_older_copy_loses_a_command_unless_it_lacks_its_record() {
+fn a_snapshot_of_a_running_disk_loses_a_command_unless_it_lacks_its_record() {
     for has_record in [true, false] {
         let mut cluster = three();
         let first = leader(&cluster);
         let [copied, behind] = others(first);
         let mut copy = cluster.node(copied).disk.clone();
         copy.record = copy.record.filter(|_| has_record);
-        cluster.restart(copied);
-        cluster.run(HEARTBEAT * 2);
         cluster.crash(behind);
         cluster.propose(first, "a");
         cluster.run(HEARTBEAT);

@@ -204,7 +204,18 @@ pub mod backup {
 ///
 /// A recovery that has begun goes on if you interrupt the command, and `quorate members` shows the
 /// result. If a remaining node has forked or damaged entries, the command names those that it
-/// drops. Lost nodes that come back stand aside while they reach the recovered cluster.
+/// drops.
+///
+/// # Lost nodes that come back
+///
+/// Each node asks its seeds and the recorded addresses of the members for their cluster: at its
+/// start, and then about every 3 s, or more often without a leader. The service asks `/healthz`
+/// without a token, and needs `--http-ca` for a private CA. A node stops if the other cluster has a
+/// leader, was recovered directly from its own one, and has not kept its disk. It keeps its data,
+/// and refuses each start until `undo-recovery` has run on its directory.
+///
+/// A start does not wait for the answers. An answer of release 0.1.2 stops no node, and neither
+/// does one after a second recovery.
 ///
 /// # Clients after a recovery
 ///

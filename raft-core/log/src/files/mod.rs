@@ -110,6 +110,11 @@ pub trait OpenFile: Debug + Send + Sync {
     fn is_at(&self, _path: &Path) -> io::Result<bool> {
         Ok(true)
     }
+    /// Whether the file has a second hard link, as after `cp -al`. Reusing it would overwrite that
+    /// copy. Only Unix tells.
+    fn has_other_link(&self) -> io::Result<bool> {
+        Ok(false)
+    }
 }
 
 /// How a file is opened.

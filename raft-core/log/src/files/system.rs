@@ -135,6 +135,13 @@ impl OpenFile for File {
     fn is_at(&self, path: &Path) -> io::Result<bool> {
         path.try_exists()
     }
+
+    #[cfg(unix)]
+    fn has_other_link(&self) -> io::Result<bool> {
+        use std::os::unix::fs::MetadataExt;
+
+        Ok(self.metadata()?.nlink() > 1)
+    }
 }
 
 /// Compares two files without asking for their times. After such a question, Linux 6.13 and later

@@ -216,17 +216,15 @@ impl Admin {
         lost: Option<&[NodeId]>,
     ) -> Result<RecoveryPlan, Error> {
         let (address, report) = self.retry_with_sender(Ask::Status).await?;
-        let (mut survey, of_member) = self.surveys(&address, report).await;
+        let (survey, of_member) = self.surveys(&address, report).await;
         let reached = survey.found.iter();
         let reached = reached.filter(|(_, found)| matches!(found, Sighting::Member(_)));
         let reached = Vec::from_iter(reached.map(|(address, _)| address.clone()));
-        survey
-            .found
-            .extend(of_member.into_iter().flat_map(|it| it.found));
-        let mut plan = survey.plan(lost);
-        if plan.recover_on == Some(survey.own.id) {
-            plan.address = Some(address);
-        } else if self.routes.as_ref().is_some_and(|it| it.relay().is_some()) {
+        let asked = survey.own.id;
+        let mut plan = survey.plan_with(of_member, address, lost);
+        if plan.recover_on != Some(asked)
+            && self.routes.as_ref().is_some_and(|it| it.relay().is_some())
+        {
             // No member knows the admin port of another one.
             plan.address = plan.address.filter(|address| reached.contains(address));
         }
@@ -250,14 +248,17 @@ impl Admin {
         self.status().await?;
         let report = self.meet(address).await?;
         let cluster = report.cluster_id.clone();
-        let (survey, of_member) = self.surveys(address, report).await;
+        let (mut survey, of_member) = self.surveys(address, report).await;
         let lost = survey.lost_to_send(of_member, lost);
         let ask = Ask::Recover(lost.map_err(|why| Error::Refused(why.to_string()))?);
         let wait = self.link.timeout.max(RECOVERY);
-        let recovery = self.call(address, cluster, ask, wait).await?;
+        let mut recovery = self.call(address, cluster, ask, wait).await?;
         // Learn the new id now. After the next recovery, no report links it to the old one. The
         // recovery has succeeded even if this call fails.
-        let _ = self.meet(address).await;
+        if let Ok(report) = self.meet(address).await {
+            let members = Vec::from_iter(report.members.iter().map(|seat| seat.id));
+            survey.complete(&mut recovery, &members);
+        }
         Ok(recovery)
     }
 

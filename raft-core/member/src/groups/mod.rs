@@ -1,7 +1,7 @@
 //! Many groups in one process.
 //!
 //! The [`table`] has this host's copies. Hosts call each other ([`requests`]) to [`create`] a group
-//! and for [`moves`], and to find [`losses`].
+//! and for [`moves`], and to find [`losses`] and [`successors`].
 
 mod create;
 mod events;
@@ -10,6 +10,7 @@ mod moves;
 mod record;
 mod requests;
 pub(crate) mod simulated;
+mod successors;
 mod table;
 
 use std::fmt;
@@ -231,7 +232,8 @@ impl<A: Stored> Groups<A> {
     ///
     /// A [recovery](crate::Roster::recover) may be a mistake, so the hosts that it has given up
     /// keep their copies. After a recovery, so does a removed host whose copy does not open. Use
-    /// this call for these.
+    /// this call for these. A copy that was given up ends with [`Error::Start`] when it reaches the
+    /// recovered group, and starts again only after `quorate members undo-recovery DIR`.
     pub async fn delete(&self, id: GroupId) -> Result<(), Error> {
         match self.table.get(id) {
             Some(group) => self.table.delete(&group).await,
@@ -285,6 +287,7 @@ async fn work<A: Stored>(table: Arc<Table<A>>, mut stopped: watch::Receiver<bool
         biased;
         _ = stopped.wait_for(|is_stopped| *is_stopped) => {}
         () = table.sweep() => {}
+        () = table.look_for_successors() => {}
     }
     table.shutdown().await;
 }

@@ -204,6 +204,8 @@ impl<A: Stored> Table<A> {
             if table.get(id).is_some() {
                 return Err(Error::NotDone(format!("{id} has just started here")));
             }
+            // A crash can leave the verdict on a deleted copy behind.
+            table.forget_successor(id)?;
             let record = Record {
                 host: table.host.id(),
                 birth,

@@ -46,6 +46,8 @@ pub(super) enum HostRequest {
         addresses: Vec<String>,
         is_voter: bool,
     },
+    /// The answer has the id and the card of each recovered group on the host. 0.1.2 refuses it.
+    Recovered,
 }
 
 impl<A: Stored> Table<A> {
@@ -69,6 +71,7 @@ impl<A: Stored> Table<A> {
         let me = self.host.id();
         let done = match ask {
             HostRequest::Standing { of } => return reply(&self.standing_of(id, of).await),
+            HostRequest::Recovered => return reply(&self.recovered_cards()),
             HostRequest::Reserve { host, .. }
             | HostRequest::Invite { host, .. }
             | HostRequest::Missing { host, .. }

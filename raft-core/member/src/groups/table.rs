@@ -11,11 +11,13 @@ use tokio::sync::watch;
 
 use super::events::Events;
 use super::record::{Birth, Record};
+use super::successors::Recoveries;
 use crate::any_node::{AnyNode, on_node};
 use crate::calls::Link;
 use crate::entry::SessionLimits;
 use crate::replica::State;
 use crate::roster::Gate;
+use crate::start::superseded;
 use crate::{Error, Member, Settings, Stored, lock};
 
 /// Groups share this many locks. So at most this many threads of the program's runtime wait for
@@ -32,6 +34,7 @@ pub(super) struct Table<A> {
     /// The groups that count on a copy here, although there is none.
     pub(super) lost: Mutex<BTreeSet<GroupId>>,
     pub(super) reserved: Mutex<BTreeMap<GroupId, Reservation>>,
+    pub(super) recoveries: Recoveries,
     groups: Mutex<BTreeMap<GroupId, Arc<Group<A>>>>,
     /// A copy is started and deleted only under its lock.
     locks: [Arc<tokio::sync::Mutex<()>>; LOCKS],
@@ -99,6 +102,10 @@ impl<A: Stored> Table<A> {
             Ok((id, record))
         };
         let records: Result<Vec<_>, Error> = host.groups().into_iter().map(record).collect();
+        let given_up =
+            superseded::groups(&**link.env.files(), &settings.data).map_err(|error| {
+                Error::Start(format!("cannot list {}: {error}", settings.data.display()))
+            })?;
         let table = Arc::new(Self {
             host,
             link,
@@ -107,17 +114,28 @@ impl<A: Stored> Table<A> {
             lost: Mutex::default(),
             events: Events::default(),
             reserved: Mutex::default(),
+            recoveries: Recoveries::default(),
             groups: Mutex::default(),
             locks: std::array::from_fn(|_| Arc::default()),
         });
+        lock(&table.recoveries.superseded).clone_from(&given_up);
         for (id, record) in records? {
-            table.insert(id, record, table.start(id));
+            let node = if given_up.contains(&id) {
+                Err(Error::Start(table.describe_successor(id)))
+            } else {
+                table.start(id)
+            };
+            table.insert(id, record, node);
         }
         Ok(table)
     }
 
     pub(super) fn get(&self, id: GroupId) -> Option<Arc<Group<A>>> {
         lock(&self.groups).get(&id).cloned()
+    }
+
+    pub(super) fn first_id(&self) -> Option<GroupId> {
+        lock(&self.groups).keys().next().copied()
     }
 
     pub(super) fn all(&self) -> Vec<Arc<Group<A>>> {
@@ -277,6 +295,7 @@ impl<A: Stored> Table<A> {
                 removed.map_err(|error| Error::Unknown(error.to_string()))?;
                 lock(&table.groups).remove(&id);
                 table.events.deleted(id);
+                table.forget_successor(id)?;
             }
             Ok(())
         })

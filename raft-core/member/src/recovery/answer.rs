@@ -1,5 +1,6 @@
 //! What one member says for the plan of a recovery.
 
+use quorate_raft_node::health::Condition;
 use quorate_raft_node::{DiskState, Index, NodeId, NodeStatus, Position};
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +15,9 @@ pub struct Answer {
     pub leader: Option<NodeId>,
     pub last: Position,
     pub members: Vec<Listed>,
+    /// Whether it is marked as diverged.
+    #[serde(default)]
+    pub is_marked: bool,
     /// `None` from a member that knows a leader, or that runs 0.1.1.
     pub details: Option<Details>,
 }
@@ -26,6 +30,8 @@ pub struct Listed {
     /// Where it answers an operator.
     pub address: Option<String>,
     pub is_voter: bool,
+    #[serde(default)]
+    pub is_read_replica: bool,
 }
 
 /// What a member without a leader adds to its report.
@@ -44,6 +50,15 @@ pub struct Details {
     pub lost: Option<Position>,
     /// See [`Status::remembered`](crate::Status::remembered).
     pub remembered: Vec<NodeId>,
+    /// The entry before the first one in the log. Zero from 0.1.2.
+    #[serde(default)]
+    pub start: Position,
+    /// The last entry of a state on disk that waits for its repaired log. `None` from 0.1.2.
+    #[serde(default)]
+    pub state_ahead: Option<Position>,
+    /// Whether it runs on an older copy of its disk, and so does not vote.
+    #[serde(default)]
+    pub is_older_copy: bool,
 }
 
 impl Details {
@@ -64,6 +79,9 @@ impl Details {
             can_lead: was_added && !lags && !members.is_witness(raft.id),
             lost: raft.lost,
             remembered: raft.remembered.clone(),
+            start: raft.start,
+            state_ahead: node.state_ahead,
+            is_older_copy: node.conditions(raft.id).contains(Condition::OlderCopy),
         })
     }
 }
@@ -97,6 +115,41 @@ impl Answer {
         self.details.as_ref()?.lost
     }
 
+    pub(super) fn state_ahead(&self) -> Option<Position> {
+        self.details.as_ref()?.state_ahead
+    }
+
+    /// Whether the log is long and new enough to have `entry`. Entries of a newer term can have
+    /// lower indexes.
+    pub(super) fn reaches(&self, entry: Position) -> bool {
+        self.last >= entry && self.last.index >= entry.index
+    }
+
+    pub(super) fn needs_snapshot_of(&self, leader: &Self) -> bool {
+        leader
+            .details
+            .as_ref()
+            .is_some_and(|it| !self.reaches(it.start))
+    }
+
+    /// Whether a recovery on this member keeps the survivor `id`. It keeps no member that only its
+    /// lost entries named.
+    pub(super) fn keeps(&self, id: NodeId) -> bool {
+        let is_remembered = self
+            .details
+            .as_ref()
+            .is_some_and(|it| it.remembered.contains(&id));
+        id == self.id || self.listed(id).is_some() && (!is_remembered || self.seat(id).is_some())
+    }
+
+    pub(super) fn has_voter(&self, id: NodeId) -> bool {
+        self.listed(id).is_some_and(|it| it.is_voter)
+    }
+
+    pub(super) fn has_read_replica(&self, id: NodeId) -> bool {
+        self.listed(id).is_some_and(|it| it.is_read_replica)
+    }
+
     pub(super) fn listed(&self, id: NodeId) -> Option<&Listed> {
         self.members.iter().find(|member| member.id == id)
     }
@@ -113,6 +166,7 @@ impl From<Report> for Answer {
             id: seat.id,
             address: seat.address,
             is_voter: !seat.is_learner,
+            is_read_replica: seat.is_read_replica,
         });
         Self {
             id: report.id,
@@ -120,6 +174,7 @@ impl From<Report> for Answer {
             leader: report.leader,
             last: report.last,
             members: members.collect(),
+            is_marked: report.has_diverged,
             details: report.survivor,
         }
     }

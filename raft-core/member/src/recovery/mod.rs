@@ -5,6 +5,7 @@
 //! process, first make a [`Survey`] with the calls of an operator.
 
 mod answer;
+mod guards;
 mod plan;
 mod survey;
 mod text;
@@ -15,7 +16,8 @@ use quorate_raft_node::{NodeId, RecoverError, RecoverFailed, Recovery};
 use quorate_tcp::CallError;
 
 pub use self::answer::{Answer, Details, Listed};
-pub use self::plan::{RecoveryPlan, Refusal};
+pub use self::guards::{Refusal, check_clock};
+pub use self::plan::RecoveryPlan;
 pub use self::survey::{Sighting, Survey};
 use crate::admin::ask_status;
 use crate::calls::Link;
@@ -46,7 +48,7 @@ pub async fn run<F: Future<Output = Result<Recovery, RecoverFailed>>>(
     // refuses before any vote if others are silent, and names them.
     let is_allowed = |silent: &[NodeId]| {
         let named = lost.as_deref();
-        named.is_none_or(|named| survey.differ_by_empty_members(named, silent))
+        named.is_none_or(|named| survey.explains_difference(named, silent))
     };
     match attempt(Some(lost.clone().unwrap_or_else(|| survey.lost()))).await {
         Err(RecoverFailed::Refused(RecoverError::OthersAreSilent { silent }))
@@ -79,5 +81,7 @@ pub(crate) async fn survey(link: &Link, own: Answer, addresses: Vec<String>) -> 
         let card = link.card(&address).await;
         card.map_or(Sighting::Silent, |card| Sighting::of_card(&card, ours))
     };
-    Survey::make(own, addresses, ask).await
+    let resolve =
+        |name: String| async move { link.env.timeout(PATIENCE, link.resolve(&name)).await.ok() };
+    Survey::make(own, addresses, resolve, ask).await
 }

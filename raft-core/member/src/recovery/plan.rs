@@ -1,12 +1,11 @@
-//! The plan of a recovery and its refusals, as pure functions of a [`Survey`].
+//! The plan of a recovery and its losses, as pure functions of a [`Survey`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_raft_node::{Index, NodeId, Position};
+use quorate_raft_node::{Index, NodeId, Position, Recovery};
 use serde::Serialize;
 
-use super::text::names;
-use super::{Answer, Sighting, Survey};
+use super::{Answer, Refusal, Sighting, Survey};
 
 /// What a recovery would do. [`Admin::plan_recovery`](crate::Admin::plan_recovery) returns it.
 ///
@@ -16,7 +15,8 @@ use super::{Answer, Sighting, Survey};
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct RecoveryPlan {
-    /// The survivor with the longest log. `None` if the recovery would be refused.
+    /// The survivor with the longest log. Among equal logs, a member that is not marked as diverged
+    /// comes first, and then a voter. `None` if the recovery would be refused.
     pub recover_on: Option<NodeId>,
     /// The address of that survivor, if known.
     pub address: Option<String>,
@@ -28,6 +28,20 @@ pub struct RecoveryPlan {
     pub(super) kept: Index,
     pub(super) dropped: Vec<Dropped>,
     pub(super) members: Vec<Finding>,
+    /// The survivors that the longest log does not name.
+    pub(super) left_out: Vec<NodeId>,
+    /// The survivor whose state causes the refusal.
+    blocked_by: Option<NodeId>,
+    pub(super) afterwards: Vec<Step>,
+}
+
+/// A command of `quorate members` that follows the recovery.
+#[derive(Clone, Copy, Debug, Serialize)]
+#[serde(tag = "command", content = "member", rename_all = "kebab-case")]
+pub(super) enum Step {
+    Promote(NodeId),
+    ClearDiverged(NodeId),
+    Demote(NodeId),
 }
 
 /// Entries that a survivor had, and that the longest log lacks.
@@ -53,6 +67,9 @@ pub(super) enum State {
         last: Position,
         before_damage: Option<Position>,
         can_lead: bool,
+        state_ahead: Option<Position>,
+        is_marked: bool,
+        is_read_replica: bool,
     },
     Unreadable,
     OtherDisk,
@@ -60,40 +77,6 @@ pub(super) enum State {
     Damaged,
     OtherCluster,
     Silent,
-}
-
-/// Why a recovery must not run.
-#[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
-#[allow(missing_docs)]
-pub enum Refusal {
-    #[error(
-        "{member} knows {leader} as the leader, so a majority still works. Repair the links \
-         between the members, and remove lost members one by one"
-    )]
-    HasLeader { member: NodeId, leader: NodeId },
-    #[error(
-        "{0} has a leader, in a cluster that a recovery has made from this one. Let the other \
-         members join it with empty directories"
-    )]
-    Superseded(NodeId),
-    #[error(
-        "{} would count as lost, but answers with its data. Wait for its start or repair the link \
-         to it, and do not name it as lost. Or stop it",
-        names(.0)
-    )]
-    LostAnswers(Vec<NodeId>),
-    #[error(
-        "a majority of the voters answers, and can elect a leader. If it elects none, repair the \
-         links between the members"
-    )]
-    HasQuorum,
-    #[error(
-        "nothing is left to recover: no member that answers has a log that it can continue. Start \
-         another member, or restore a backup"
-    )]
-    NothingLeft,
-    #[error("{0} may have data, but sends no report. When it has started, ask it for the plan")]
-    NoReport(NodeId),
 }
 
 impl Survey {
@@ -104,19 +87,8 @@ impl Survey {
         let base = longest.unwrap_or(&self.own);
         let refusal = self.obstacle(lost).err();
         let chosen = longest.filter(|_| refusal.is_none());
-        let dropped = survivors.values().filter_map(|answer| {
-            let last = answer.lost().unwrap_or(answer.last);
-            // Entries of a newer term can have lower indexes.
-            (last > base.last || last.index > base.last.index).then(|| Dropped {
-                member: answer.id,
-                last,
-                is_damaged: answer.lost().is_some(),
-            })
-        });
-        let mut ids = self.members_for(base);
-        ids.extend(survivors.keys());
-        ids.extend(self.unreadable());
-        let members = ids.into_iter().map(|id| Finding {
+        let left_out = survivors.keys().copied().filter(|id| !base.keeps(*id));
+        let members = self.nodes_for(base).into_iter().map(|id| Finding {
             id,
             state: self.state_of(id),
         });
@@ -124,116 +96,102 @@ impl Survey {
             recover_on: chosen.map(|answer| answer.id),
             address: chosen.and_then(|answer| self.address_of(answer)),
             lost: self.lost_for(base),
+            blocked_by: refusal.as_ref().and_then(Refusal::blocker),
             refusal: refusal.map(|refusal| refusal.to_string()),
             kept: base.last.index,
-            dropped: dropped.collect(),
+            dropped: self.dropped_for(base),
+            left_out: left_out.collect(),
+            afterwards: chosen.map(|it| self.steps_after(it)).unwrap_or_default(),
             members: members.collect(),
         }
     }
 
-    /// The refusals that the Raft core cannot make, because they concern members that it does not
-    /// reach.
-    ///
-    /// A survivor remembers its lost leader for an election timeout, and the core waits for that.
-    /// So a leader counts here only beside a majority, or if the recovery would leave out the
-    /// member that knows it.
-    pub(super) fn check(&self, lost: Option<&[NodeId]>) -> Result<(), Refusal> {
-        for (_, found) in &self.found {
-            if let Sighting::Successor(member) = found {
-                return Err(Refusal::Superseded(*member));
-            }
-        }
-        let lost = lost.unwrap_or_default();
-        let asked = self.members_for(&self.own);
-        for answer in self.survivors().into_values() {
-            let is_left_out = lost.contains(&answer.id) || !asked.contains(&answer.id);
-            let has_majority = || self.own.leader.is_none() && self.is_quorum(answer, |_| true);
-            if let Some(leader) = answer.leader
-                && answer.id != self.own.id
-                && (is_left_out || has_majority())
-            {
-                let member = answer.id;
-                return Err(Refusal::HasLeader { member, leader });
-            }
-        }
-        let mut answering = self.protected();
-        answering.retain(|id| lost.contains(id));
-        if !answering.is_empty() {
-            return Err(Refusal::LostAnswers(answering.into_iter().collect()));
-        }
-        Ok(())
-    }
-
-    /// The check of an operator's process. Returns the list of lost members for its request.
-    ///
-    /// The member that recovers protects the members in its own survey, `of_member`. If further
-    /// ones have answered here, only a list keeps it from giving them up.
-    pub fn lost_to_send(
+    /// The plan of an operator's process, which has reached [`own`](Self::own) at `address`.
+    /// `of_member` is the survey of that member.
+    pub fn plan_with(
         mut self,
         of_member: Option<Self>,
+        address: String,
         lost: Option<&[NodeId]>,
-    ) -> Result<Option<Vec<NodeId>>, Refusal> {
-        let known = of_member.as_ref().map(Self::protected).unwrap_or_default();
-        self.found
-            .extend(of_member.into_iter().flat_map(|it| it.found));
-        self.check(lost)?;
-        let needs_list = !self.protected().is_subset(&known);
-        let lost = lost.map(<[_]>::to_vec);
-        Ok(lost.or_else(|| needs_list.then(|| self.lost())))
-    }
-
-    /// The other members that answer from their recorded disks. No recovery may give them up.
-    pub(super) fn protected(&self) -> BTreeSet<NodeId> {
-        let survivors = self.survivors().into_values();
-        let ids = survivors.filter(|it| !it.is_new()).map(|answer| answer.id);
-        let ids = ids.chain(self.unreadable());
-        ids.filter(|id| *id != self.own.id).collect()
-    }
-
-    /// The members that a recovery on [`own`](Self::own) would give up.
-    pub(super) fn lost(&self) -> Vec<NodeId> {
-        self.lost_for(&self.own)
-    }
-
-    /// Whether all `silent` members are `named` as lost, and the other named ones are empty. The
-    /// core hears an empty member that runs a core, but the data of that member is lost.
-    pub(super) fn differ_by_empty_members(&self, named: &[NodeId], silent: &[NodeId]) -> bool {
-        let is_lost = |id: &NodeId| {
-            silent.contains(id) || matches!(self.state_of(*id), State::Empty | State::Damaged)
-        };
-        silent.iter().all(|id| named.contains(id)) && named.iter().all(is_lost)
-    }
-
-    /// Predicts the refusals of the core, too.
-    fn obstacle(&self, lost: Option<&[NodeId]>) -> Result<(), Refusal> {
-        let survivors = self.survivors();
-        let mut led = survivors
-            .values()
-            .filter_map(|it| Some((it.id, it.leader?)));
-        if let Some((member, leader)) = led.next() {
-            return Err(Refusal::HasLeader { member, leader });
+    ) -> RecoveryPlan {
+        self.merge(of_member);
+        let mut plan = self.plan(lost);
+        if plan.recover_on == Some(self.own.id) {
+            plan.address = Some(address);
         }
-        self.check(lost)?;
-        let is_damaged = survivors.values().any(|answer| answer.lost().is_some());
-        let longest = self.longest();
-        let longest = longest.filter(|answer| answer.last.index > Index::ZERO || !is_damaged);
-        let unreadable = self.unreadable().next();
-        let without_log = unreadable.map_or(Refusal::NothingLeft, Refusal::NoReport);
-        let longest = longest.ok_or(without_log)?;
-        let would_vote = |voter: &Answer| {
-            let is_seated = longest.details.is_none() || longest.seat(voter.id).is_some();
-            is_seated && !voter.is_new() && voter.lost().unwrap_or(voter.last) <= longest.last
-        };
-        let stands =
-            would_vote(longest) && longest.listed(longest.id).is_some_and(|it| it.is_voter);
-        if stands && self.is_quorum(longest, would_vote) {
-            return Err(Refusal::HasQuorum);
+        plan
+    }
+
+    /// The nodes that are no `members` after a recovery on [`own`](Self::own), each with its last
+    /// entry if that is known to be dropped. The Raft core reports only the nodes that it has asked.
+    pub fn given_up(&self, members: &[NodeId]) -> Vec<(NodeId, Option<Position>)> {
+        let dropped = self.dropped_for(&self.own);
+        let last = |id| dropped.iter().find(|it| it.member == id).map(|it| it.last);
+        let ids = self.nodes_for(&self.own).into_iter();
+        ids.filter(|id| !members.contains(id))
+            .map(|id| (id, last(id)))
+            .collect()
+    }
+
+    /// Adds [`given_up`](Self::given_up) to the result of the core.
+    pub fn complete(&self, recovery: &mut Recovery, members: &[NodeId]) {
+        for (id, last) in self.given_up(members) {
+            recovery.lost.push(id);
+            if recovery.dropped.iter().all(|(known, _)| *known != id) {
+                recovery.dropped.extend(last.map(|last| (id, last)));
+            }
         }
-        Ok(())
+        recovery.lost.sort_unstable();
+        recovery.lost.dedup();
+    }
+
+    /// The members that the core of `base` asks, and the other nodes that run.
+    fn nodes_for(&self, base: &Answer) -> BTreeSet<NodeId> {
+        let mut ids = self.members_for(base);
+        ids.extend(self.survivors().keys());
+        ids.extend(self.unreadable());
+        ids
+    }
+
+    fn dropped_for(&self, base: &Answer) -> Vec<Dropped> {
+        let dropped = self.survivors().into_values().filter_map(|answer| {
+            let last = answer.lost().unwrap_or(answer.last);
+            (!base.reaches(last)).then(|| Dropped {
+                member: answer.id,
+                last,
+                is_damaged: answer.lost().is_some(),
+            })
+        });
+        dropped.collect()
+    }
+
+    fn steps_after(&self, chosen: &Answer) -> Vec<Step> {
+        let mut steps = Vec::new();
+        if chosen.is_marked {
+            match self.successor_of(chosen) {
+                Some(id) if chosen.has_read_replica(id) => {
+                    steps.extend([Step::Promote(id), Step::Demote(id)])
+                }
+                Some(_) => {}
+                None => steps.push(Step::ClearDiverged(chosen.id)),
+            }
+        }
+        if chosen.has_read_replica(chosen.id) {
+            steps.push(Step::Demote(chosen.id));
+        }
+        steps
+    }
+
+    /// A sound survivor that can take over from a marked leader, which sends only entries.
+    pub(super) fn successor_of(&self, marked: &Answer) -> Option<NodeId> {
+        let sound = self.survivors().into_values().filter(|it| !it.is_marked);
+        let fit = sound.filter(|it| marked.keeps(it.id) && !it.needs_snapshot_of(marked));
+        fit.map(|it| it.id)
+            .min_by_key(|id| marked.has_read_replica(*id))
     }
 
     /// The members that a recovery can keep.
-    fn survivors(&self) -> BTreeMap<NodeId, &Answer> {
+    pub(super) fn survivors(&self) -> BTreeMap<NodeId, &Answer> {
         let mut survivors = BTreeMap::new();
         for answer in self.answers().filter(|it| !self.has_other_disk(it)) {
             survivors.entry(answer.id).or_insert(answer);
@@ -253,20 +211,24 @@ impl Survey {
         disks.is_some_and(|((_, seat), details)| seat != details.disk)
     }
 
-    fn unreadable(&self) -> impl Iterator<Item = NodeId> {
+    pub(super) fn unreadable(&self) -> impl Iterator<Item = NodeId> {
         self.found.iter().filter_map(|(_, found)| match found {
             Sighting::Unreadable(id) => Some(*id),
             _ => None,
         })
     }
 
-    fn longest(&self) -> Option<&Answer> {
+    pub(super) fn longest(&self) -> Option<&Answer> {
         let candidates = self.survivors().into_values().filter(|it| it.can_lead());
-        candidates.max_by_key(|answer| (answer.last, !answer.is_new(), answer.id == self.own.id))
+        candidates.max_by_key(|it| {
+            // The core demands the first two, and accepts any member that ties in them.
+            let preference = (!it.is_marked, it.has_voter(it.id), it.id == self.own.id);
+            (it.last, !it.is_new(), preference)
+        })
     }
 
     /// Whether the survivors that `count` are a majority of the voters in `view`.
-    fn is_quorum(&self, view: &Answer, count: impl Fn(&Answer) -> bool) -> bool {
+    pub(super) fn is_quorum(&self, view: &Answer, count: impl Fn(&Answer) -> bool) -> bool {
         let survivors = self.survivors();
         let voters = view.members.iter().filter(|member| member.is_voter);
         let answers = voters.clone().filter_map(|voter| survivors.get(&voter.id));
@@ -275,7 +237,7 @@ impl Survey {
 
     /// The members that the core of `base` asks: its own, and those that a survivor with a newer
     /// log names, or named before damage.
-    fn members_for(&self, base: &Answer) -> BTreeSet<NodeId> {
+    pub(super) fn members_for(&self, base: &Answer) -> BTreeSet<NodeId> {
         let mut ids = BTreeSet::new();
         for answer in self.survivors().into_values() {
             if answer.id == base.id || answer.last > base.last {
@@ -287,7 +249,7 @@ impl Survey {
         ids
     }
 
-    fn lost_for(&self, base: &Answer) -> Vec<NodeId> {
+    pub(super) fn lost_for(&self, base: &Answer) -> Vec<NodeId> {
         let is_kept = |id| {
             matches!(
                 self.state_of(id),
@@ -298,12 +260,15 @@ impl Survey {
         members.filter(|id| !is_kept(*id)).collect()
     }
 
-    fn state_of(&self, id: NodeId) -> State {
+    pub(super) fn state_of(&self, id: NodeId) -> State {
         if let Some(answer) = self.survivors().get(&id) {
             return State::Survivor {
                 last: answer.last,
                 before_damage: answer.lost(),
                 can_lead: answer.can_lead(),
+                state_ahead: answer.state_ahead().filter(|it| !answer.reaches(*it)),
+                is_marked: answer.is_marked,
+                is_read_replica: answer.has_read_replica(id),
             };
         }
         if self.unreadable().any(|other| other == id) {
@@ -333,14 +298,14 @@ impl Survey {
 
     /// Prefers an address at which the member has answered.
     fn address_of(&self, member: &Answer) -> Option<String> {
-        let answered = self.found.iter().find(|(_, found)| {
+        let answered = self.found.iter().filter(|(_, found)| {
             matches!(found, Sighting::Member(answer)
                 if answer.id == member.id && answer.last == member.last
                     && answer.cluster() == member.cluster())
         });
-        let recorded = || member.listed(member.id)?.address.clone();
-        answered
-            .map(|(address, _)| address.clone())
-            .or_else(recorded)
+        let recorded = member.listed(member.id).and_then(|it| it.address.as_ref());
+        let addresses = answered.map(|(address, _)| address);
+        let best = addresses.min_by_key(|it| Some(*it) != recorded);
+        best.or(recorded).cloned()
     }
 }

@@ -62,11 +62,25 @@ pub struct Survey {
 
 impl Survey {
     /// Asks the `addresses`, those that `own` names, and those that other members name.
-    pub async fn make<F: Future<Output = Sighting>>(
+    ///
+    /// A seed can be the name of all nodes. Then each of its addresses is asked: a survivor may be
+    /// known only there, and the plan's command must reach the right one.
+    pub async fn make<F: Future<Output = Sighting>, R: Future<Output = Option<Vec<String>>>>(
         own: Answer,
         addresses: Vec<String>,
+        resolve: impl Fn(String) -> R,
         ask: impl Fn(String) -> F,
     ) -> Self {
+        let resolved = join_all(addresses.iter().cloned().map(resolve).collect()).await;
+        let addresses = addresses
+            .into_iter()
+            .zip(resolved)
+            .flat_map(|(name, found)| {
+                found
+                    .filter(|it| !it.is_empty())
+                    .unwrap_or_else(|| vec![name])
+            });
+        let addresses = Vec::from_iter(addresses);
         let found = Vec::new();
         let mut survey = Self { own, found };
         loop {
@@ -85,6 +99,10 @@ impl Survey {
             let sightings = join_all(next.iter().cloned().map(&ask).collect()).await;
             survey.found.extend(next.into_iter().zip(sightings));
         }
+    }
+
+    pub(super) fn merge(&mut self, other: Option<Self>) {
+        self.found.extend(other.into_iter().flat_map(|it| it.found));
     }
 
     /// The answers with data of this cluster, beginning with that of [`own`](Self::own). An empty

@@ -5,7 +5,7 @@ use std::fmt;
 use quorate_raft_node::NodeId;
 
 use super::RecoveryPlan;
-use super::plan::{Dropped, State};
+use super::plan::{Dropped, State, Step};
 
 impl fmt::Display for RecoveryPlan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -44,7 +44,54 @@ impl fmt::Display for RecoveryPlan {
                 "Unknown: the writes that only {lost} had. They are lost."
             )?;
         }
-        Ok(())
+        for id in &self.left_out {
+            writeln!(
+                f,
+                "It leaves out {id}, which that log does not name. Let it join again, empty."
+            )?;
+        }
+        for member in &self.members {
+            if matches!(
+                member.state,
+                State::Survivor {
+                    is_marked: true,
+                    ..
+                }
+            ) {
+                let id = member.id;
+                writeln!(
+                    f,
+                    "{id} has wrong data. Replace it when a sound voter leads."
+                )?;
+            }
+        }
+        self.afterwards
+            .iter()
+            .try_for_each(|step| writeln!(f, "{step}"))
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Promote(id) => write!(
+                f,
+                "Afterwards, let {id} take over with the right data: quorate members promote {}",
+                id.0
+            ),
+            Self::ClearDiverged(id) => write!(
+                f,
+                "No sound survivor can take over, so consider a restore instead.\nIf no new voter \
+                 takes over afterwards, accept the data of {id}: quorate members clear-diverged {}",
+                id.0
+            ),
+            Self::Demote(id) => write!(
+                f,
+                "The read replica {id} becomes a voter. When other voters have joined: quorate \
+                 members demote {}",
+                id.0
+            ),
+        }
     }
 }
 
@@ -55,10 +102,22 @@ impl fmt::Display for State {
                 last,
                 before_damage,
                 can_lead,
+                state_ahead,
+                is_marked,
+                is_read_replica,
             } => {
                 write!(f, "log up to {} in term {}", last.index.0, last.term.0)?;
                 if let Some(had) = before_damage {
                     write!(f, "; up to {} before damage", had.index.0)?;
+                }
+                if let Some(state) = state_ahead {
+                    write!(f, "; state on disk up to {}", state.index.0)?;
+                }
+                if *is_read_replica {
+                    f.write_str("; read replica")?;
+                }
+                if *is_marked {
+                    f.write_str("; marked as diverged")?;
                 }
                 f.write_str(if *can_lead { "" } else { "; cannot lead" })
             }

@@ -24,6 +24,8 @@ impl Roster {
     ///
     /// - beside a working leader, or if a lost member answers from its recorded disk;
     /// - if damage has left no entries. Then restore a backup;
+    /// - if a survivor's state on disk has entries that all logs have lost;
+    /// - if the longest log is on a marked member, and the others depend on its snapshot;
     /// - if the wall clock of this member is behind the fencing tokens.
     pub async fn recover(&self, lost: &[NodeId]) -> Result<(), Error> {
         self.recover_without(Some(lost.to_vec())).await.map(drop)
@@ -42,7 +44,15 @@ impl Roster {
             recovered.unwrap_or(Err(RecoverFailed::Unknown))
         };
         match recovery::run(&survey, lost, attempt).await {
-            Ok(recovery) => Ok(recovery),
+            Ok(mut recovery) => {
+                let node = self
+                    .node
+                    .fresh_status()
+                    .await
+                    .unwrap_or_else(|_| self.status());
+                survey.complete(&mut recovery, node.raft.membership.members());
+                Ok(recovery)
+            }
             Err(Failed::Guard(why)) => Err(Error::Refused(why.to_string())),
             Err(Failed::Node(RecoverFailed::Refused(why))) => Err(Error::Refused(why.to_string())),
             Err(Failed::Node(RecoverFailed::Stopped)) => Err(self.end().await),
@@ -65,8 +75,6 @@ impl Roster {
         self
     }
 
-    /// Lost leaders may have had higher fencing tokens than this member knows. Only the wall clock
-    /// keeps the next token above them.
     async fn check_wall_clock(&self) -> Result<(), Error> {
         let Some(read) = &self.newest_token else {
             return Ok(());
@@ -80,14 +88,7 @@ impl Roster {
                 return Err(Error::NotDone(why.to_owned()));
             }
         };
-        let now = self.link.micros();
-        if now <= token {
-            return Err(Error::Refused(format!(
-                "the fencing tokens reach {token}, but this member's wall clock is at {now} \
-                 microseconds, so tokens could repeat. Correct its clock. If that is right, \
-                 restore a backup with `restore_after` (QUORATE_RESTORE_AFTER)"
-            )));
-        }
-        Ok(())
+        recovery::check_clock(token, self.link.micros())
+            .map_err(|why| Error::Refused(why.to_string()))
     }
 }

@@ -1,16 +1,22 @@
 //! The start machine of a process, shared by its driver and by the handlers of requests.
 
+use std::future::pending;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use quorate_clocks::Instant;
 use quorate_raft_node::env::Env;
-use quorate_raft_node::{NodeId, NodeStatus};
+use quorate_raft_node::{Membership, NodeId, NodeStatus};
 use tokio::sync::watch;
 
-use super::machine::{Action, Card, Event, InitAnswer, InitRequest, Plan, Standing, Start};
-use super::peers::{Peers, survey};
+use super::machine::{
+    Action, Answer, Card, Event, InitAnswer, InitRequest, Plan, Standing, Start,
+    seats_after_recovery,
+};
+use super::peers::{Peers, find, survey};
+use super::superseded;
 use crate::lock;
 
 /// How long a new reason to wait must last before it is logged. During a healthy bootstrap, the
@@ -29,6 +35,7 @@ pub struct Desk {
     waiting: Mutex<Waiting>,
     /// A copy from the machine, because each write reads it.
     awaits_second_voter: AtomicBool,
+    is_superseded: AtomicBool,
 }
 
 #[derive(Default)]
@@ -75,6 +82,7 @@ impl Desk {
             statuses: OnceLock::new(),
             waiting: Mutex::default(),
             awaits_second_voter: AtomicBool::new(false),
+            is_superseded: AtomicBool::new(false),
         })
     }
 
@@ -114,6 +122,51 @@ impl Desk {
         let _ = self.statuses.set(statuses);
     }
 
+    /// Returns when a recovery has given up this node, after saving that in the directory `log`.
+    /// The driver must then stop the node. Run it beside the actions, after [`watch`](Self::watch).
+    ///
+    /// `addresses_of` tells where a member is asked for its card.
+    pub async fn await_successor(
+        &self,
+        peers: &dyn Peers,
+        log: &Path,
+        addresses_of: &(dyn Fn(&Membership, NodeId) -> Vec<String> + Sync),
+    ) {
+        let Some(statuses) = self.statuses.get() else {
+            return pending().await;
+        };
+        // The node can adopt another cluster id while it waits for an answer.
+        let standing = || Standing::of(&statuses.borrow());
+        let supersedes =
+            |answer: &Answer| matches!(&answer.card, Ok(card) if card.supersedes(&standing()));
+        let successor = loop {
+            let began = self.env.now();
+            let round = {
+                let members = statuses.borrow().raft.membership.clone();
+                let others = members.members().iter().filter(|id| **id != self.id);
+                let recorded = others.flat_map(|id| addresses_of(&members, *id)).collect();
+                let node = standing();
+                lock(&self.start).successor_round(&node, recorded)
+            };
+            if let Some(answer) = find(&self.env, peers, round.addresses, &supersedes).await {
+                break answer.address;
+            }
+            let taken = self.env.now().since(began);
+            self.env.sleep(round.interval.saturating_sub(taken)).await;
+        };
+        let id = self.id.0;
+        tracing::error!(id, successor, "a recovery has given up this node");
+        if let Err(error) = superseded::save(&self.env, log).await {
+            tracing::error!(id, %error, "cannot save the file superseded. Do not restart the node");
+        }
+        self.is_superseded.store(true, Ordering::Release);
+    }
+
+    /// Whether [`await_successor`](Self::await_successor) has returned.
+    pub fn is_superseded(&self) -> bool {
+        self.is_superseded.load(Ordering::Acquire)
+    }
+
     /// Executes [`Action::Wait`].
     pub fn wait(&self, why: String) {
         let now = self.env.now();
@@ -132,8 +185,12 @@ impl Desk {
 
     /// What this node says about itself.
     pub fn card(&self) -> Card {
-        let node = self.standing();
-        lock(&self.start).card(node.as_ref())
+        // The seats must be those of the cluster id, so both come from one status.
+        let status = self.statuses.get().map(watch::Receiver::borrow);
+        let node = status.as_deref().map(Standing::of);
+        let seats = status.and_then(|status| seats_after_recovery(&status));
+        let card = lock(&self.start).card(node.as_ref());
+        Card { seats, ..card }
     }
 
     /// Answers `quorate init`.

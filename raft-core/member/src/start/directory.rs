@@ -12,7 +12,7 @@ use quorate_raft_node::{
 };
 
 use super::machine::{Action, Content, Disk, Event, Plan, Refusal, Role, Stage};
-use super::{First, Started, begin_bootstrap, end_bootstrap};
+use super::{First, Started, begin_bootstrap, end_bootstrap, superseded};
 use crate::any_node::AnyNode;
 use crate::backup::Scratch;
 use crate::error::list;
@@ -59,7 +59,7 @@ impl Directory {
 
     pub(super) fn execute(&mut self, action: Action) -> Result<Event, Error> {
         match action {
-            Action::Open => {}
+            Action::Open => return self.open_unless_superseded().map(Event::Opened),
             Action::Discard => self.discard().map_err(|error| self.unusable(error))?,
             Action::SetAside => self.set_aside()?,
             Action::PrepareInit {
@@ -79,6 +79,19 @@ impl Directory {
         self.open().map(Event::Opened)
     }
 
+    fn open_unless_superseded(&mut self) -> Result<Disk, Error> {
+        let disk = self.open()?;
+        if self.open.is_none() && self.damage.is_none() {
+            // There is no directory.
+            return Ok(disk);
+        }
+        let is_saved = superseded::is_saved(&**self.env.files(), &self.settings.data);
+        if is_saved.map_err(|error| self.unusable(error))? {
+            return Ok(Disk::Superseded);
+        }
+        Ok(disk)
+    }
+
     fn open(&mut self) -> Result<Disk, Error> {
         let files = self.env.files();
         let data = &self.settings.data;
@@ -92,7 +105,7 @@ impl Directory {
         let (mut log, opened) = match open(Arc::clone(files), data, self.options.clone()) {
             Err(error) if error.is_damage() && !halts => {
                 self.damage = Some(error);
-                let addresses = Vec::new();
+                let addresses = self.addresses_in_damaged_log()?;
                 return Ok(Disk::Damaged { addresses });
             }
             opened => opened.map_err(|error| Error::of_start(error.into()))?,
@@ -107,6 +120,18 @@ impl Directory {
             content: content.clone(),
         });
         Ok(Disk::Sound(content))
+    }
+
+    fn addresses_in_damaged_log(&self) -> Result<Vec<String>, Error> {
+        // An isolated member could not start again once its log has been moved aside.
+        if !self.plan.replaces_itself || self.plan.is_isolated() {
+            return Ok(Vec::new());
+        }
+        let members = quorate_raft_log::last_members(self.env.files(), &self.settings.data);
+        let members = members.map_err(|error| Error::of_start(error.into()))?;
+        let contacts = members.contacts().iter();
+        let others = contacts.filter(|(id, it)| *id != self.plan.id && !it.address.is_empty());
+        Ok(others.map(|(_, it)| it.address.clone()).collect())
     }
 
     /// The file `bootstrap` goes last, because it shows that the rest may be discarded.
@@ -283,5 +308,6 @@ pub(super) fn advice(settings: &Settings, refusal: Refusal) -> String {
              its backup or first state"
             .to_owned(),
         Refusal::NotJoined(why) => format!("cannot join the cluster: {why}"),
+        Refusal::Superseded => superseded::advice(&settings.data),
     }
 }

@@ -37,11 +37,7 @@ pub(crate) async fn survey(
     resolves_names: bool,
 ) -> Vec<Answer> {
     let of_seeds = seeds.iter().map(|seed| async move {
-        let mut addresses = vec![seed.clone()];
-        if resolves_names {
-            let resolved = env.timeout(LOOKUP_TIMEOUT, peers.resolve(seed)).await;
-            addresses = resolved.unwrap_or_default();
-        }
+        let addresses = addresses_of(env, peers, seed, resolves_names).await;
         if addresses.is_empty() {
             return vec![unresolved(ask(env, peers, seed.clone()).await)];
         }
@@ -49,6 +45,39 @@ pub(crate) async fn survey(
         without_unused_family(join_all(answers.collect()).await)
     });
     join_all(of_seeds.collect()).await.concat()
+}
+
+/// Asks all addresses at once, and returns the first wanted answer without waiting for the others.
+/// Each seed comes with whether to resolve its name.
+pub(super) async fn find(
+    env: &Arc<dyn Env>,
+    peers: &dyn Peers,
+    seeds: Vec<(String, bool)>,
+    is_wanted: &(dyn Fn(&Answer) -> bool + Sync),
+) -> Option<Answer> {
+    let of_seeds = seeds.into_iter().map(|(seed, resolves_name)| async move {
+        let mut addresses = addresses_of(env, peers, &seed, resolves_name).await;
+        if addresses.is_empty() {
+            addresses.push(seed);
+        }
+        let wanted = |it| async move { Some(ask(env, peers, it).await).filter(is_wanted) };
+        first_some(addresses.into_iter().map(wanted).collect()).await
+    });
+    first_some(of_seeds.collect()).await
+}
+
+/// Empty if the lookup fails.
+async fn addresses_of(
+    env: &Arc<dyn Env>,
+    peers: &dyn Peers,
+    seed: &str,
+    resolves_name: bool,
+) -> Vec<String> {
+    if !resolves_name {
+        return vec![seed.to_owned()];
+    }
+    let resolved = env.timeout(LOOKUP_TIMEOUT, peers.resolve(seed)).await;
+    resolved.unwrap_or_default()
 }
 
 /// A call may still reach a last known address of the name. Only a cluster counts there: members
@@ -102,6 +131,27 @@ pub(crate) async fn join_all<F: Future>(futures: Vec<F>) -> Vec<F::Output> {
     outputs.into_iter().flatten().collect()
 }
 
+/// Runs a few futures at once, until one returns an answer or all have ended.
+async fn first_some<F: Future<Output = Option<Answer>>>(futures: Vec<F>) -> Option<Answer> {
+    let mut futures = Vec::from_iter(futures.into_iter().map(Box::pin));
+    poll_fn(|cx| {
+        let mut found = None;
+        futures.retain_mut(|future| match future.as_mut().poll(cx) {
+            Poll::Ready(output) => {
+                found = found.take().or(output);
+                false
+            }
+            Poll::Pending => true,
+        });
+        if found.is_some() || futures.is_empty() {
+            Poll::Ready(found)
+        } else {
+            Poll::Pending
+        }
+    })
+    .await
+}
+
 #[cfg(test)]
 mod tests {
     use std::future::pending;
@@ -130,6 +180,7 @@ mod tests {
                     id: None,
                     process: None,
                     phase: Phase::Loading,
+                    seats: None,
                 })
             })
         }
@@ -141,6 +192,14 @@ mod tests {
         ) -> Boxed<'a, Result<InitAnswer, CallError>> {
             unreachable!("a survey only asks for cards")
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_search_does_not_wait_for_a_silent_seed() {
+        let env = System::current().unwrap();
+        let seeds = ["hangs:1", "sound:1"].map(|it| (it.to_owned(), true));
+        let found = find(&env, &LastKnown, seeds.into(), &|_| true).await;
+        assert_eq!(found.unwrap().address, "sound:1");
     }
 
     #[tokio::test(start_paused = true)]

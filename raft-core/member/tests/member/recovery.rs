@@ -8,6 +8,8 @@ use quorate_raft::{Index, Position, Term};
 
 use super::*;
 
+mod survivors;
+
 const OTHERS: [NodeId; 2] = [NodeId(2), NodeId(3)];
 
 /// Repeats a call that must never succeed, until it is refused with these words.
@@ -95,6 +97,7 @@ fn survivor(id: u64, last: u64, change: impl FnOnce(&mut Details)) -> Answer {
         id: NodeId(id),
         address: Some(format!("n{id}:1")),
         is_voter: true,
+        is_read_replica: false,
     };
     let mut details = Details {
         disk: format!("disk {id}"),
@@ -104,6 +107,9 @@ fn survivor(id: u64, last: u64, change: impl FnOnce(&mut Details)) -> Answer {
         can_lead: true,
         lost: None,
         remembered: Vec::new(),
+        start: Position::ZERO,
+        state_ahead: None,
+        is_older_copy: false,
     };
     change(&mut details);
     Answer {
@@ -112,6 +118,7 @@ fn survivor(id: u64, last: u64, change: impl FnOnce(&mut Details)) -> Answer {
         leader: None,
         last: at(last),
         members: (1..=5).map(listed).collect(),
+        is_marked: false,
         details: Some(details),
     }
 }
@@ -187,7 +194,7 @@ fn a_member_that_answers_only_the_operator_is_not_given_up() {
 fn a_survivor_that_still_remembers_its_lost_leader_delays_no_recovery() {
     let mut other = survivor(4, 9, |_| {});
     other.leader = Some(NodeId(1));
-    let survey = survey(survivor(5, 9, |_| {}), [other]);
+    let mut survey = survey(survivor(5, 9, |_| {}), [other]);
     assert!(survey.lost_to_send(None, None).is_ok());
 }
 
@@ -209,7 +216,7 @@ fn an_empty_member_names_the_survivor_and_never_gives_it_up() {
         details.logged_cluster_id = None;
     });
     empty.last = Position::default();
-    let survey = survey(empty, [survivor(5, 9, |_| {})]);
+    let mut survey = survey(empty, [survivor(5, 9, |_| {})]);
     let plan = survey.plan(None);
     assert_eq!(plan.recover_on, Some(NodeId(5)), "{plan}");
     assert_eq!(plan.lost, [1, 2, 3, 4].map(NodeId));
@@ -218,7 +225,7 @@ fn an_empty_member_names_the_survivor_and_never_gives_it_up() {
     assert_eq!(survey.lost_to_send(None, Some(&named)), Err(refusal));
 }
 
-/// Nobody can connect to n1, so the recovered cluster cannot tell it to stop.
+/// Nobody can connect to n1, so it must ask the recovered cluster itself.
 #[tokio::test]
 async fn a_member_that_was_given_up_recovers_nothing_beside_the_recovered_cluster() {
     let cluster = Cluster::of(3);
@@ -234,7 +241,11 @@ async fn a_member_that_was_given_up_recovers_nothing_beside_the_recovered_cluste
         settings.listen = cluster.address(4);
     });
     let first = first.await;
-    is_refused("n3 has a leader", async || first.recover(&OTHERS).await).await;
+    eventually("the end of n1", async || {
+        let error = first.recover(&OTHERS).await.unwrap_err();
+        matches!(error, Error::Start(why) if why.contains("recovered without")).then_some(())
+    })
+    .await;
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The jobs of the disk and of the state machine that are not done yet. Only sending a job and
 //! learning of its end change the counts.
 
-use quorate_raft_core::{DiskRecord, Index, Position, Raft};
+use quorate_raft_core::{DiskRecord, Index, Raft};
 
 use super::Driver;
 use crate::Replicated;
@@ -28,14 +28,14 @@ pub(super) struct DiskJobs {
     others: Open,
     /// A record of the disk is being saved.
     is_remembering: bool,
-    /// The saved record says that the log has lost entries.
+    /// The saved record says that the log has lost entries, or is an older copy.
     is_healing: bool,
     /// The newest record, while an older one is being saved.
     next_record: Option<(Box<DiskRecord>, u64)>,
 }
 
 fn is_healing(raft: &Raft) -> bool {
-    raft.disk_record().is_some_and(|it| it.lost().is_some())
+    raft.disk_record().is_some_and(|it| it.lost().is_some()) || raft.is_older_copy()
 }
 
 impl DiskJobs {
@@ -96,6 +96,7 @@ impl<S: Replicated> Driver<'_, S> {
 
     /// Saves a record of the disk, after the one that is being saved.
     pub(super) fn remember(&mut self, record: Box<DiskRecord>, number: u64) {
+        self.member.disk.is_healing |= self.raft.is_older_copy();
         self.member.disk.next_record = Some((record, number));
         if !self.member.disk.is_remembering {
             self.remember_next();
@@ -122,21 +123,14 @@ pub(super) struct ApplyJobs<S: Replicated> {
     batches: Open,
     /// The last entry that the state contains, as far as the driver knows.
     pub(super) applied: Index,
-    /// The last entry of a durable state that is ahead of its repaired log.
-    pub(super) ahead: Option<Position>,
 }
 
 impl<S: Replicated> ApplyJobs<S> {
-    pub(super) fn new(
-        worker: Worker<ApplyJob<S>>,
-        applied: Index,
-        ahead: Option<Position>,
-    ) -> Self {
+    pub(super) fn new(worker: Worker<ApplyJob<S>>, applied: Index) -> Self {
         Self {
             worker,
             batches: Open::default(),
             applied,
-            ahead,
         }
     }
 

@@ -38,7 +38,7 @@ use std::sync::Arc;
 
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::recording::RecordedRaft;
-use quorate_raft_core::{Index, Message, Position, Raft};
+use quorate_raft_core::{Index, Message, Raft};
 use quorate_transport::{Received, Refused, Transmit};
 
 use crate::addresses::Clue;
@@ -175,7 +175,6 @@ pub(crate) struct Parts<S: Replicated> {
     pub(crate) state_bytes: u64,
     /// The last entry that the state contains.
     pub(crate) applied: Index,
-    pub(crate) ahead: Option<Position>,
     pub(crate) standing: Standing,
     /// The index at which the state was found to differ.
     pub(crate) mark: Option<Index>,
@@ -206,7 +205,7 @@ impl<S: Replicated> MemberState<S> {
             inbox: OwnInbox(parts.inbox),
             disk: DiskJobs::new(raft),
             loads: Loads::default(),
-            apply: ApplyJobs::new(parts.apply, parts.applied, parts.ahead),
+            apply: ApplyJobs::new(parts.apply, parts.applied),
             standing: parts.standing,
             proposals: Proposals::default(),
             reads: Reads::default(),

@@ -160,8 +160,9 @@ impl<S: Replicated> Driver<'_, S> {
             Event::Restore { snapshot } => {
                 self.settle_covered_changes(&snapshot);
                 // A state that is ahead of the snapshot stays, and skips the entries that it has.
-                let ahead = &mut self.member.apply.ahead;
-                *ahead = ahead.filter(|applied| is_ahead_of(*applied, snapshot.position));
+                let ahead = self.raft.state_ahead();
+                let ahead = ahead.filter(|applied| is_ahead_of(*applied, snapshot.position));
+                self.raft.set_state_ahead(ahead);
                 self.restore(snapshot);
             }
             Event::Load {
@@ -237,6 +238,10 @@ impl<S: Replicated> Driver<'_, S> {
             Event::Conflict(conflict) => {
                 let id = self.member.id.0;
                 tracing::error!(id, "{conflict}");
+                if conflict.peer() == self.member.id {
+                    self.tell_health(Health::handle_core_change);
+                    self.publish();
+                }
             }
             Event::Rejected(cause) => {
                 // Queue the newest record of the disk now, because the member stops.
@@ -264,7 +269,7 @@ impl<S: Replicated> Driver<'_, S> {
             let bytes = ENTRY_HEADER_BYTES + entry.payload.len();
             (member.snapshots.sizes).note(entry.position.index, bytes as u64);
         }
-        if let Some(ahead) = member.apply.ahead {
+        if let Some(ahead) = self.raft.state_ahead() {
             let is_other =
                 |it: Position| it.term > ahead.term || it.index == ahead.index && it != ahead;
             let (old, new): (Vec<_>, Vec<_>) = entries
@@ -281,7 +286,7 @@ impl<S: Replicated> Driver<'_, S> {
             if entries.is_empty() || member.stop.has_failed() {
                 return;
             }
-            member.apply.ahead = None;
+            self.raft.set_state_ahead(None);
         }
         let callers = member.proposals.placed.take_for(&entries);
         if member.state_gets(self.raft, &entries) {

@@ -143,6 +143,7 @@ impl<S: Replicated> Driver<'_, S> {
             raft.update_status(&mut status.raft);
             member.health.describe(status, self.facts());
             status.has_repaired = member.snapshots.has_repaired;
+            status.state_ahead = raft.state_ahead();
             status.snapshot = member.snapshots.durable;
             status.open_proposals = member.proposals.len();
             status.open_reads = member.reads.unconfirmed.len();

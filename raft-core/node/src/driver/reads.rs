@@ -9,7 +9,7 @@ use super::Driver;
 use crate::apply::{ApplyJob, Read};
 use crate::confirmation::Confirm;
 use crate::read::{ReadReply, ReadWork};
-use crate::staleness::Proof;
+use crate::staleness::{Proof, confirms_state};
 use crate::{ReadFailed, ReadLevel, Replicated};
 
 /// The reads that the state machine does not have yet.
@@ -77,6 +77,9 @@ impl<S: Replicated> Driver<'_, S> {
         let level = ReadLevel::Lease;
         // `self.now` can be too old to check a lease.
         match self.raft.lease_read(self.common.env().now()) {
+            Ok(_) if !confirms_state(self.raft) => {
+                self.confirm_and_run(work, ReadLevel::Linearizable);
+            }
             Ok(permit) => self.serve(Read {
                 level,
                 after: permit.index,
@@ -141,6 +144,8 @@ impl<S: Replicated> Driver<'_, S> {
                     self.member.reads.ahead.insert((index, ticket), read);
                 }
             }
+            // Only a forced change makes such a member the leader, and then it stops.
+            Some(read) if !confirms_state(self.raft) => read.fail(ReadFailed::NoLeader),
             Some(WaitingRead::Shared { confirm, asked_at }) => {
                 debug_assert!(self.will_apply(index), "only a leader confirms these");
                 self.member.counters.reads_confirmed += confirm.callers() as u64;
@@ -174,7 +179,7 @@ impl<S: Replicated> Driver<'_, S> {
 
     /// Whether the state reaches this entry without another message.
     fn will_apply(&self, index: Index) -> bool {
-        index <= self.raft.commit() && self.member.standing.has_state()
+        index <= self.raft.commit() && self.member.standing.has_state() && confirms_state(self.raft)
     }
 
     pub(super) fn read_lost(&mut self, ticket: ReadTicket) {

@@ -17,7 +17,7 @@ impl<S: Replicated> Driver<'_, S> {
         command: Option<Bytes>,
         reply: RecoverReply,
     ) {
-        let ahead = self.member.apply.ahead;
+        let ahead = self.raft.state_ahead();
         let begun = if self.member.stop.is_due {
             Err(RecoverFailed::Stopped)
         } else if self.member.changes.recovery.is_some() {

@@ -55,11 +55,13 @@ conditions! {
     OpenSeat = 12,
     /// It lacks entries that the leader's log no longer has.
     NeedsSnapshot = 13,
+    /// It runs on an older copy of its disk, which no leader has repaired yet.
+    OlderCopy = 14,
 }
 
 use Condition::{
-    AwaitsSecondVoter, Differs, DiskStalls, Diverged, LacksVote, NeedsSnapshot, OpenSeat, Paused,
-    Repairing, SeesOtherCluster, Silent, SlowDisk, StateMachineStalls, Stopping,
+    AwaitsSecondVoter, Differs, DiskStalls, Diverged, LacksVote, NeedsSnapshot, OlderCopy,
+    OpenSeat, Paused, Repairing, SeesOtherCluster, Silent, SlowDisk, StateMachineStalls, Stopping,
 };
 
 impl Condition {
@@ -68,7 +70,7 @@ impl Condition {
         match self {
             Differs | SeesOtherCluster | SlowDisk => true,
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
-            | Diverged | Silent | LacksVote | OpenSeat | NeedsSnapshot => false,
+            | OlderCopy | Diverged | Silent | LacksVote | OpenSeat | NeedsSnapshot => false,
         }
     }
 
@@ -77,7 +79,7 @@ impl Condition {
         match self {
             Diverged => false,
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
-            | Silent | LacksVote | Differs | SeesOtherCluster | SlowDisk | OpenSeat
+            | OlderCopy | Silent | LacksVote | Differs | SeesOtherCluster | SlowDisk | OpenSeat
             | NeedsSnapshot => true,
         }
     }
@@ -87,8 +89,8 @@ impl Condition {
         match self {
             // Another leader would be in the same situation.
             AwaitsSecondVoter | Paused | Differs | SeesOtherCluster | SlowDisk => true,
-            Stopping | DiskStalls | StateMachineStalls | Repairing | Diverged | Silent
-            | LacksVote | OpenSeat | NeedsSnapshot => false,
+            Stopping | DiskStalls | StateMachineStalls | Repairing | OlderCopy | Diverged
+            | Silent | LacksVote | OpenSeat | NeedsSnapshot => false,
         }
     }
 
@@ -97,7 +99,7 @@ impl Condition {
         match self {
             Diverged => false,
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
-            | Silent | LacksVote | Differs | SeesOtherCluster | SlowDisk | OpenSeat
+            | OlderCopy | Silent | LacksVote | Differs | SeesOtherCluster | SlowDisk | OpenSeat
             | NeedsSnapshot => true,
         }
     }
@@ -108,8 +110,8 @@ impl Condition {
             AwaitsSecondVoter | Paused | Diverged | Differs | SeesOtherCluster | SlowDisk => true,
             // Without its state machine, a member acknowledges only until its log is full. Under
             // repair, it refuses its vote to some candidates.
-            Stopping | DiskStalls | StateMachineStalls | Repairing | Silent | LacksVote
-            | OpenSeat | NeedsSnapshot => false,
+            Stopping | DiskStalls | StateMachineStalls | Repairing | OlderCopy | Silent
+            | LacksVote | OpenSeat | NeedsSnapshot => false,
         }
     }
 
@@ -117,9 +119,9 @@ impl Condition {
     pub const fn needs_attention(self) -> bool {
         match self {
             Stopping => false,
-            AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing | Diverged
-            | Silent | LacksVote | Differs | SeesOtherCluster | SlowDisk | OpenSeat
-            | NeedsSnapshot => true,
+            AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
+            | OlderCopy | Diverged | Silent | LacksVote | Differs | SeesOtherCluster | SlowDisk
+            | OpenSeat | NeedsSnapshot => true,
         }
     }
 
@@ -154,6 +156,7 @@ impl fmt::Display for Condition {
             SlowDisk => "has a slow disk",
             OpenSeat => "has never taken part",
             NeedsSnapshot => "needs a snapshot",
+            OlderCopy => "runs on an older copy of its data, and waits for a leader to repair it",
         })
     }
 }
@@ -223,6 +226,7 @@ impl NodeStatus {
             it.peer() == id
                 && matches!(it, Conflict::OtherDisk { .. } | Conflict::OldVersion { .. })
         });
+        let is_copy = raft.conflicts.contains(&Conflict::OlderCopy { peer: id });
         let is_silent = peer.is_some_and(|it| !it.active || is_ignored);
         let is_behind_log = peer.is_some_and(|it| it.next <= raft.start.index);
         // The log records no disks before a cluster has its id.
@@ -236,6 +240,10 @@ impl NodeStatus {
             .with(Paused, is_own && raft.paused_by.is_some())
             .with(SeesOtherCluster, is_own && self.other_cluster_nodes() > 0)
             .with(Silent, is_silent)
+            .with(
+                OlderCopy,
+                is_copy && (peer.is_some() || raft.leader.is_none()),
+            )
             .with(OpenSeat, peer.is_some() && is_open)
             .with(NeedsSnapshot, is_behind_log && !is_silent)
             .with(LacksVote, lacks_vote)
@@ -273,7 +281,8 @@ mod tests {
             10 SeesOtherCluster    ready  answers  leads  sends  counts  attention
             11 SlowDisk            ready  answers  leads  sends  counts  attention
             12 OpenSeat            -      answers  -      sends  -       attention
-            13 NeedsSnapshot       -      answers  -      sends  -       attention";
+            13 NeedsSnapshot       -      answers  -      sends  -       attention
+            14 OlderCopy           -      answers  -      sends  -       attention";
         let word = |yes, word| if yes { word } else { "-" };
         let rows = ALL.iter().map(|&it| {
             let answers = [

@@ -182,9 +182,10 @@ impl Health {
         }
     }
 
-    /// The members have changed, or the core has found that its disk has lost entries.
+    /// The members have changed, or the core has found that its disk has lost entries or is a copy.
     pub(crate) fn handle_core_change(&mut self, facts: Facts<'_>) {
-        if self.exchange.is_some() || facts.raft.lacks_lost_entries() {
+        if self.exchange.is_some() || facts.raft.lacks_lost_entries() || facts.raft.is_older_copy()
+        {
             let has_handicap = self.fitness(facts) != Fitness::default();
             let exchange = self.wake();
             // The change may bind this member to its disk, which voids its earlier reports.
@@ -227,6 +228,7 @@ impl Health {
     fn fitness(&self, facts: Facts<'_>) -> Fitness {
         let conditions = Conditions::from_iter(self.stall().map(Condition::from))
             .with(Condition::SlowDisk, self.workers.slow_sync.is_some())
+            .with(Condition::OlderCopy, facts.raft.is_older_copy())
             .with(Condition::Repairing, facts.raft.lacks_lost_entries());
         Fitness::new(conditions, facts.raft.config().election_delay)
     }

@@ -215,9 +215,15 @@ impl Evidence {
             Condition::Differs => ". Find out which of them is wrong, and replace that one",
             Condition::SeesOtherCluster => ". There are two clusters: stop the wrong one",
             Condition::SlowDisk => ": check whether its volume is throttled or failing",
+            Condition::OlderCopy if self.leader.is_none() => {
+                ". Start the other voters. If they elect no leader, run `quorate members recover`"
+            }
             Condition::DiskStalls => ". Check its volume",
             Condition::StateMachineStalls => ". Restart it if that lasts",
-            Condition::Stopping | Condition::Paused | Condition::Repairing => "",
+            Condition::Stopping
+            | Condition::Paused
+            | Condition::Repairing
+            | Condition::OlderCopy => "",
         };
         format!("node {node} {condition}{advice}")
     }

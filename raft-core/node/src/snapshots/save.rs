@@ -288,10 +288,16 @@ struct StateWriter {
 }
 
 impl StateWriter {
-    /// Overwrites the file if it exists.
+    /// Overwrites the file if it exists, unless a copy of the directory shares it.
     fn create(files: &dyn FileSystem, folder: PathBuf) -> io::Result<Self> {
+        let path = folder.join(STATE);
+        let mut file = files.open(&path, Mode::Continue)?;
+        if file.has_other_link()? {
+            files.remove(&path)?;
+            file = files.open(&path, Mode::Create)?;
+        }
         Ok(Self {
-            file: files.open(&folder.join(STATE), Mode::Continue)?,
+            file,
             folder,
             crc: crc32fast::Hasher::new(),
             bytes: 0,

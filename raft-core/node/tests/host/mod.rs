@@ -2,6 +2,7 @@
 
 mod budgets;
 mod cluster;
+mod copies;
 mod formats;
 mod kills;
 mod moves;

@@ -43,6 +43,8 @@ actions! {
     /// Copies a volume, or starts its machine on that copy.
     OlderCopy,
     ChangeAddress,
+    /// Takes a voter out of the name that the seeds have.
+    Unlist,
     /// Cuts some machines off from the others and from the operator, or ends that.
     Partition,
     /// Blocks the Raft messages to one machine. Calls still reach it.

@@ -15,12 +15,14 @@ use crate::{Applied, Listing, Witness};
 /// A call of the operator that may create a cluster.
 #[derive(Clone, Debug)]
 pub(crate) enum Origin {
-    /// `intact` is a machine of the operator with data, which must prevent the call.
-    Init { intact: Option<NodeId> },
+    Init,
     /// With the commands that were seen before the backup began.
     Restore(Vec<Applied>),
     /// A survivor whose entries the plan does not drop has those up to `kept`.
-    Recovery { of: Option<ClusterId>, kept: Index },
+    Recovery {
+        of: Option<ClusterId>,
+        kept: Index,
+    },
 }
 
 #[derive(Default)]
@@ -29,6 +31,8 @@ struct Cluster {
     origin: Option<usize>,
     /// The number of clusters that appeared before it.
     rank: usize,
+    /// A machine that had data when the cluster appeared. It must have prevented an `init`.
+    beside: Option<NodeId>,
     first_answer: Option<Instant>,
     seen: BTreeMap<u64, (Index, Instant)>,
 }
@@ -51,13 +55,18 @@ impl History {
         self.origins.push(origin);
     }
 
-    pub(crate) fn notice(&mut self, id: ClusterId, raft: &Status) {
+    pub(crate) fn knows(&self, id: ClusterId) -> bool {
+        self.clusters.contains_key(&id)
+    }
+
+    pub(crate) fn notice(&mut self, id: ClusterId, raft: &Status, beside: Option<NodeId>) {
         let was_recovered = raft.membership.was_recovered();
         let fits = |origin: &Origin| matches!(origin, Origin::Recovery { .. }) == was_recovered;
         let rank = self.clusters.len();
         self.clusters.entry(id).or_insert_with(|| Cluster {
             origin: self.origins.iter().rposition(fits),
             rank,
+            beside,
             ..Cluster::default()
         });
     }
@@ -72,7 +81,7 @@ impl History {
             return Vec::from_iter(seen.map(|(&command, &(index, _))| Applied { index, command }));
         }
         match cluster.origin.map(|at| &self.origins[at]) {
-            None | Some(Origin::Init { .. }) => Vec::new(),
+            None | Some(Origin::Init) => Vec::new(),
             Some(Origin::Restore(commands)) => commands.clone(),
             Some(Origin::Recovery { of, kept }) => {
                 Vec::from_iter(self.seen(*of).into_iter().filter(|it| it.index <= *kept))
@@ -199,17 +208,16 @@ impl History {
                     .or((!is_first).then_some(Limit::AutomaticBootstrap));
             }
             None => return Err(format!("second cluster: no call has created {id}")),
-            Some(Origin::Init {
-                intact: Some(machine),
-            }) => {
-                return Err(format!(
-                    "second cluster: init has created {id} beside the data of m{}",
-                    machine.0
-                ));
+            Some(Origin::Init) => {
+                if let Some(machine) = self.clusters[&id].beside {
+                    return Err(format!(
+                        "second cluster: init has created {id} beside the data of m{}",
+                        machine.0
+                    ));
+                }
+                self.limits
+                    .extend((!is_first).then_some(Limit::AllVolumesLost));
             }
-            Some(Origin::Init { intact: None }) => self
-                .limits
-                .extend((!is_first).then_some(Limit::AllVolumesLost)),
             Some(Origin::Restore(_) | Origin::Recovery { .. }) => {}
         }
         let inherited = self.seen(Some(id)).into_iter();

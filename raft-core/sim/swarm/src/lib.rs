@@ -21,6 +21,7 @@ mod clients;
 mod history;
 mod limits;
 mod operator;
+mod printed;
 mod product;
 mod site;
 mod sweep;
@@ -29,10 +30,11 @@ mod wall_clock;
 mod wire;
 
 pub use action::Action;
+pub use operator::Script;
 pub use product::{
     Applied, Call, Change, Exit, Listing, Probe, Product, Recovered, Role, Seat, Status, Verdict,
     Written,
 };
 pub use site::{Host, NAME, Setup, Site, Witness};
-pub use sweep::{Failed, Passed, run, sweep};
+pub use sweep::{Failed, Passed, run, run_script, sweep};
 pub use wire::Wire;

@@ -19,6 +19,10 @@ impl<T, F: Future<Output = Result<T, String>> + Send + 'static> Call<T> for F {}
 pub trait Product: Clone + Send + 'static {
     type Message: Wire + Clone + Debug + Hash + PartialEq + Send + 'static;
 
+    /// A host of groups has a table of all hosts in place of seeds. Only `init` creates its group,
+    /// and only [`Change::Add`] adds it to one.
+    const IS_HOST: bool = false;
+
     fn new(site: Site) -> Self;
 
     fn supports(action: Action) -> bool;
@@ -46,6 +50,11 @@ pub trait Product: Clone + Send + 'static {
     fn change(self, through: Vec<Host>, change: Change) -> impl Call<()>;
 
     fn backup(self, at: Host) -> impl Call<Vec<u8>>;
+
+    /// A backup without a leader. The plan of a recovery advises it only for a state on disk.
+    fn stale_backup(self, _at: Host) -> impl Call<Vec<u8>> {
+        async { Err("the state is in memory".to_owned()) }
+    }
 
     fn plan_recovery(self, at: Host) -> impl Call<RecoveryPlan>;
 
@@ -95,6 +104,7 @@ pub struct Listing {
 
 #[derive(Clone, Copy, Debug)]
 pub enum Change {
+    Add(NodeId, Host),
     Remove(NodeId),
     Promote(NodeId),
     Demote(NodeId),

@@ -48,7 +48,8 @@ pub struct Setup {
     pub is_read_replica: bool,
     /// Whether only `init` creates a cluster, as in production.
     pub is_manual: bool,
-    /// The initial members, if this is one of them, and `is_manual` is false.
+    /// The initial members, if this is one of them, and `is_manual` is false. For a host of
+    /// groups, the machines when the operator last started this one.
     pub founders: BTreeMap<NodeId, Host>,
     /// Without ports: [`NAME`], or the machines when the operator last started this one.
     pub seeds: Vec<String>,
@@ -67,8 +68,10 @@ pub(crate) struct Machine {
     pub(crate) setup: Setup,
     pub(crate) volume: Volume,
     pub(crate) is_on: bool,
-    /// The operator cannot touch it, and [`NAME`] does not lead to it.
+    /// The operator cannot touch it.
     pub(crate) is_lost: bool,
+    /// Whether [`NAME`] leads to it.
+    pub(crate) is_listed: bool,
     pub(crate) is_firewalled: bool,
     /// The pool of threads that hangs.
     pub(crate) hangs: Option<&'static str>,
@@ -222,7 +225,7 @@ impl Site {
         };
         let mut state = self.state();
         state.serial += 1;
-        let listed = state.machines.values().filter(|it| !it.is_lost);
+        let listed = state.machines.values().filter(|it| it.is_listed);
         let mut found = Vec::from_iter(listed.map(|it| format!("{}{port}", it.setup.host)));
         let first = state.serial as usize % found.len().max(1);
         found.rotate_left(first);

@@ -6,11 +6,12 @@ use std::ops::Range;
 use std::{env, mem};
 
 use quorate_raft_sim::real::{Lab, Report, plan};
+use quorate_sim::Failure;
 use quorate_test_kit::seeds;
 
 use crate::operator::Operator;
 use crate::site::Supervisor;
-use crate::{Action, Product, Site};
+use crate::{Action, Product, Script, Site};
 
 /// With at least this many seeds, each possible pair must have met.
 const SEEDS_FOR_ALL_PAIRS: u64 = 2_000;
@@ -28,6 +29,16 @@ pub struct Failed {
 }
 
 pub fn run<P: Product>(seed: u64) -> Result<Passed, Failed> {
+    operate::<P>(seed, &|operator| operator.run())
+}
+
+pub fn run_script<P: Product>(seed: u64, script: Script) -> Result<Passed, Failed> {
+    operate::<P>(seed, &|operator| operator.play(script))
+}
+
+type Work<'a, P> = &'a dyn Fn(&mut Operator<'_, P>) -> Result<(), Failure>;
+
+fn operate<P: Product>(seed: u64, work: Work<'_, P>) -> Result<Passed, Failed> {
     let plan = plan(seed, [3, 3, 3, 5, 2, 3, 1][(seed % 7) as usize]);
     let site = Site::new(seed);
     let product = P::new(site.clone());
@@ -46,7 +57,7 @@ pub fn run<P: Product>(seed: u64) -> Result<Passed, Failed> {
     let mut pairs = BTreeSet::new();
     let result = lab.run(|lab| {
         let mut operator = Operator::new(lab, plan.nodes);
-        let result = operator.run();
+        let result = work(&mut operator);
         pairs = operator.pairs;
         result
     });

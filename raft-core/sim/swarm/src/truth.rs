@@ -7,6 +7,7 @@ use quorate_clocks::Instant;
 use quorate_raft::{Index, NodeId, NodeStatus, RecoveryPlan, Role};
 
 use crate::history::Origin;
+use crate::printed::Printed;
 use crate::site::{Machine, State};
 use crate::{Host, NAME, Recovered, Verdict, Witness};
 
@@ -16,14 +17,20 @@ const LEARNS_WITHIN: Duration = Duration::from_secs(6);
 impl State {
     /// Notes what the node on a machine shows.
     pub(crate) fn observe(&mut self, number: NodeId, now: Instant) -> Witness {
-        let machine = self.machines.get_mut(&number).expect("it runs");
+        let status = self.machine(number).status();
+        if let Some(NodeStatus { raft, .. }) = &status
+            && let Some(id) = raft.membership.cluster()
+            && !self.history.knows(id)
+        {
+            self.history.notice(id, raft, self.intact_machine());
+        }
+        let machine = self.machine(number);
         let mut marked_since = None;
-        if let (Some(status), Some(process)) = (machine.status(), &mut machine.process) {
+        if let (Some(status), Some(process)) = (status, &mut machine.process) {
             marked_since = status.mark().map(|_| process.marked_since.unwrap_or(now));
             process.marked_since = marked_since;
             let volume = &mut machine.volume;
             if let Some(id) = status.raft.membership.cluster() {
-                self.history.notice(id, &status.raft);
                 volume.must_know_successor &= volume.cluster.replace(id) == Some(id);
             }
             volume.committed = volume
@@ -62,8 +69,9 @@ impl State {
 
     fn can_ask(&self, from: NodeId, to: NodeId) -> bool {
         let other = &self.machines[&to];
-        let leads_there =
-            |seed: &String| *seed == other.setup.host.to_string() || seed == NAME && !other.is_lost;
+        let leads_there = |seed: &String| {
+            *seed == other.setup.host.to_string() || seed == NAME && other.is_listed
+        };
         self.are_linked(from, to) && self.machines[&from].setup.seeds.iter().any(leads_there)
     }
 
@@ -226,23 +234,4 @@ fn supersedes(leader: &NodeStatus, node: &NodeStatus) -> bool {
         && node.raft.cluster.is_some()
         && leader.raft.previous_cluster == node.raft.cluster
         && seat != node.disk.map(|(disk, _)| disk)
-}
-
-/// The parts of a plan that only its JSON and its text show.
-struct Printed {
-    survivors: Vec<NodeId>,
-    dropped: Vec<NodeId>,
-}
-
-impl Printed {
-    fn of(plan: &RecoveryPlan) -> Self {
-        let json = serde_json::json!(plan);
-        let list = |name: &str| json[name].as_array().expect("a plan has this list").iter();
-        let id = |value: &serde_json::Value| NodeId(value.as_u64().expect("an id"));
-        let survivors = list("members").filter(|it| it["state"] == "survivor");
-        Self {
-            survivors: survivors.map(|it| id(&it["id"])).collect(),
-            dropped: list("dropped").map(|it| id(&it["member"])).collect(),
-        }
-    }
 }

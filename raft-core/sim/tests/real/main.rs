@@ -12,7 +12,6 @@ mod damage;
 mod dialer;
 mod groups;
 mod host;
-mod inits;
 mod ledger;
 mod member;
 mod node;
@@ -43,7 +42,6 @@ use quorate_test_kit::{bound, is_thorough, seeds};
 use book::Book;
 use damage::damage;
 use groups::groups;
-use inits::{init_with_too_few, inits, read_replicas};
 use ledger::{ledgers, operations};
 use script::Script;
 use settings::Settings;
@@ -54,15 +52,13 @@ use twins::twins;
 /// Runs a seed. With a trace, it also records all events there.
 type Run = fn(u64, &Plan, Option<&mut Vec<String>>) -> Result<Report, Failure>;
 
-const RUNS: [(&str, Run); 11] = [
+const RUNS: [(&str, Run); 9] = [
     ("nodes", nodes),
     ("hosts", hosts),
     ("twins", twins),
     ("ledgers", ledgers),
     ("operations", operations),
     ("slips", slips),
-    ("inits", inits),
-    ("replicas", read_replicas),
     ("bad", bad_machines),
     ("damage", damage),
     ("groups", groups),
@@ -328,67 +324,6 @@ fn a_sole_member_is_refused_beside_another_cluster() {
 }
 
 #[test]
-fn inits_lose_no_command() {
-    let paths = [
-        "a cluster is lost before a write",
-        "a cluster is recovered",
-        "a recovery keeps commands",
-        "an address changes",
-        "an init creates a cluster",
-        "an init finds a working cluster",
-        "an init follows the loss of all commands",
-        "an init is refused",
-        "an init misses a node",
-        "dies in a trap",
-        "the cluster grows",
-        "the cluster shrinks",
-        "the first three of five are wiped",
-        "the power fails",
-        "the result of an init is unknown",
-        "two inits run at once",
-    ];
-    sweep(inits, 0..bound(2, 16), &paths);
-}
-
-#[test]
-fn read_replicas_keep_their_role_and_lose_no_command() {
-    let paths = [
-        "a cluster is recovered",
-        "a member is demoted",
-        "a read replica forwards a write",
-        "a read replica is damaged",
-        "a read replica is promoted",
-        "an init creates a cluster",
-        "the power fails",
-    ];
-    sweep(read_replicas, 0..bound(2, 20), &paths);
-}
-
-#[test]
-fn inits_meet_a_missing_second_voter_and_a_slow_wall_clock() {
-    scripted(
-        inits::scripts::missing_second_voter,
-        "a sole node waits for a second voter",
-    );
-    scripted(inits::scripts::slow_wall_clock, "a wall clock is corrected");
-}
-
-#[test]
-fn a_recovery_accepts_the_list_of_its_plan() {
-    scripted(
-        inits::scripts::empty_learner,
-        "a recovery hears a member of its list",
-    );
-}
-
-/// This is the documented limit of `init`. It also shows that the check spans clusters.
-#[test]
-fn an_init_that_omits_hidden_survivors_loses_commands() {
-    let failure = init_with_too_few(0, &plan_of(0)).unwrap_err();
-    assert_eq!(failure.kind(), "lost", "{}", failure.what);
-}
-
-#[test]
 fn bad_machines_cost_no_command() {
     let paths = [
         "a bit flips",
@@ -426,7 +361,6 @@ fn damage_and_recoveries_hide_no_command() {
         "a group is repaired",
         "a learner is repaired",
         "a lease read meets a repair",
-        "a member is repaired",
         "a node is repaired",
         "a recovery reports dropped commands",
         "a repair meets a joint membership",
@@ -460,6 +394,15 @@ fn damage_reaches_the_limits_of_repair_and_recovery() {
     scripted(
         damage::scripts::log_without_seat,
         "the only log ends before its seat",
+    );
+}
+
+#[test]
+fn a_state_ahead_of_all_logs_prevents_a_recovery_and_answers_no_read() {
+    scripted(damage::scripts::state_ahead, "states on disk are recovered");
+    scripted(
+        damage::scripts::read_of_dropped_state,
+        "a dropped state refuses a read",
     );
 }
 

@@ -7,13 +7,13 @@ use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft::seam::start::{Peers, Phase};
 use quorate_raft::seam::{self, Boxed, CallError, Calls, Link};
-use quorate_raft::{Member, Settings};
+use quorate_raft::{App, Member, Settings, StoreError};
 use quorate_raft_node::{DiskState, Message};
 use quorate_raft_sim::Plan;
 use quorate_raft_sim::real::{Ailment, Computer, Network, Ports, Report, lock};
 use quorate_sim::Failure;
+use serde::{Deserialize, Serialize};
 
-use crate::inits::History;
 use crate::site::{HANGING_DISK, Hands, Site, TIMEOUT, crash, tune};
 
 const N1: NodeId = NodeId(1);
@@ -199,5 +199,19 @@ impl Calls for Timed {
             lock(&self.calls).push(Call { sent, answered });
             answer
         })
+    }
+}
+
+/// The response to a command is the whole list.
+#[derive(Default, Deserialize, Serialize)]
+struct History(Vec<u64>);
+
+impl App for History {
+    type Command = u64;
+    type Response = Vec<u64>;
+
+    fn apply(&mut self, command: u64) -> Result<Vec<u64>, StoreError> {
+        self.0.push(command);
+        Ok(self.0.clone())
     }
 }

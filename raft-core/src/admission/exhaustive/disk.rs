@@ -8,6 +8,7 @@ use bytes::BytesMut;
 use quorate_clocks::{Instant, NodeId, SplitMix64};
 
 use super::super::introduce::Purpose;
+use crate::membership::Records;
 use crate::wire::encode_entries;
 use crate::{
     Admission, Append, Cause, Config, DiskId, DiskRecord, Entry, Event, Founding, Identity, Index,
@@ -107,6 +108,8 @@ impl Disk {
             told.your_disk = other.raft.disk_of(other.id());
         }
         (told.leader, told.term, told.decided_at) = Default::default();
+        // No disk is copied here, and counts of starts would make the search endless.
+        told.founders = told.founders.with_records(Records::default());
         credentials.question = 0;
         credentials.answer = 0;
         Some(Message::Greeting(greeting))
@@ -200,6 +203,7 @@ impl Disk {
         let own = self.raft.admission.as_ref().unwrap();
         let mut record = own.record.clone();
         record.others.clear();
+        record.starts = None;
         let mut bytes = BytesMut::new();
         record.encode(&mut bytes);
         encode_entries(&self.entries().into(), &mut bytes);

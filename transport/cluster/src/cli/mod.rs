@@ -97,7 +97,7 @@ pub enum Command {
         data directory; 4 the log is damaged beyond repair (it is kept); 5 cannot listen on an address;\n\
         6 the node failed while it ran, cannot start a thread, or got no answer to --join; 7 the cluster\n\
         does not let this node take part: it refuses the join, the --peer lists differ, or the node lost\n\
-        its disk, is a copy, or was removed. After 7, an unchanged restart does not help."
+        its disk, is a copy, or was removed or given up. After 7, an unchanged restart does not help."
     )]
     Serve(ServeArgs),
     /// Start a cluster, attack it while clients use it, and check what the clients saw.

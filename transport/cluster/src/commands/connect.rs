@@ -26,7 +26,7 @@ impl ConnectArgs {
 
 /// A client that retries each request for `timeout` seconds. Fails if a file of the options cannot
 /// be used.
-pub(super) fn connect(
+pub(crate) fn connect(
     servers: &[String],
     timeout: u64,
     args: &ClientArgs,
@@ -53,11 +53,15 @@ pub(super) fn connect(
         client.startup_patience = Some(STARTUP);
         client.lookup_grace = LOOKUPS;
     }
+    #[cfg(test)]
+    if let Some(env) = &args.env {
+        client.env = env.clone();
+    }
     Ok(client.with_retries(patience))
 }
 
 /// The answer, or the error with the right exit code.
-pub(super) fn answer<T>(mut outcome: Outcome<T>) -> Result<T, CommandError> {
+pub(crate) fn answer<T>(mut outcome: Outcome<T>) -> Result<T, CommandError> {
     if let Outcome::Refused(problem) | Outcome::Unknown(Failure::Unavailable(problem)) =
         &mut outcome
         && problem.is_denial()

@@ -65,14 +65,20 @@ async fn of_service(
     timeout: Duration,
 ) -> Result<ExitCode, CommandError> {
     let env = System::current().map_err(|error| CommandError::Input(error.to_string()))?;
-    let client = args.connect.to_client()?;
-    let peers = HttpPeers::new(client, |failure| format!("{failure}{}", advice(failure)));
+    let peers = peers(args)?;
     match initialize(&env, &peers, &args.connect.servers, init, timeout).await {
         Err(Error::Refused(why)) if peers.is_denied() => Err(CommandError::Input(format!(
             "{why}. Set --token-file or QUORATE_TOKEN_FILE to a file with the right token"
         ))),
         result => conclude(args, result),
     }
+}
+
+pub(crate) fn peers(args: &InitArgs) -> Result<HttpPeers, CommandError> {
+    let client = args.connect.to_client()?;
+    Ok(HttpPeers::new(client, |failure| {
+        format!("{failure}{}", advice(failure))
+    }))
 }
 
 fn report(args: &InitArgs, cluster: &Initialized) -> Result<(), CommandError> {

@@ -7,8 +7,8 @@
 mod acquire;
 pub(crate) mod args;
 pub(crate) mod backup;
-mod connect;
-mod init;
+pub(crate) mod connect;
+pub(crate) mod init;
 pub(crate) mod job;
 mod kv;
 mod lease;
@@ -18,7 +18,7 @@ mod pages;
 mod raft;
 mod renewal;
 mod run;
-mod status;
+pub(crate) mod status;
 
 use std::io::{self, ErrorKind};
 use std::process::ExitCode;

@@ -61,7 +61,7 @@ struct Asked {
 }
 
 /// The answers of all members.
-struct Survey {
+pub(crate) struct Survey {
     members: Members,
     strangers: Strangers,
     asked: Vec<Asked>,
@@ -69,12 +69,7 @@ struct Survey {
 }
 
 pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
-    let mut found = survey(&args).await?;
-    // The leader notices a change only after an election timeout.
-    if found.is_in_doubt() {
-        sleep(PATIENCE).await;
-        found = survey(&args).await?;
-    }
+    let found = settled_survey(&args, sleep).await?;
     let verdict = found.verdict();
     print(if args.connect.json {
         as_json(&found, &verdict)
@@ -88,6 +83,19 @@ pub(super) async fn run(args: StatusArgs) -> Result<ExitCode, CommandError> {
     } else {
         ExitCode::SUCCESS
     })
+}
+
+/// Asks a second time in doubt, because the leader notices a change only after an election timeout.
+pub(crate) async fn settled_survey<F: Future>(
+    args: &StatusArgs,
+    sleep: impl FnOnce(Duration) -> F,
+) -> Result<Survey, CommandError> {
+    let found = survey(args).await?;
+    if !found.is_in_doubt() {
+        return Ok(found);
+    }
+    sleep(PATIENCE).await;
+    survey(args).await
 }
 
 async fn survey(args: &StatusArgs) -> Result<Survey, CommandError> {

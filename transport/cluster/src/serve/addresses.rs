@@ -149,6 +149,15 @@ impl Addresses {
         Some(address.trim_start_matches("http://").to_owned())
     }
 
+    /// Where another node may answer `/healthz`. Its address for clients can be that of a proxy,
+    /// so the one in `--peer` counts, too.
+    pub(super) fn for_cards(&self, members: &Membership, id: NodeId) -> Vec<String> {
+        let of_peer = self.http(&Membership::default(), id);
+        let mut addresses = Vec::from_iter(self.http(members, id).into_iter().chain(of_peer));
+        addresses.dedup();
+        addresses
+    }
+
     /// Whether this node knows nothing of another one. It has joined or was away, and will get the
     /// addresses with the log.
     pub(super) fn is_stranger(&self, members: &Membership, id: NodeId) -> bool {

@@ -48,6 +48,7 @@ pub(super) fn card_in(headers: &HeaderMap) -> Option<Card> {
         id: id.map(NodeId),
         process: None,
         phase,
+        seats: None,
     })
 }
 

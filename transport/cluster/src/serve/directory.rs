@@ -7,6 +7,7 @@ use std::sync::Arc;
 use quorate_clocks::NodeId;
 use quorate_raft::seam::start::{
     Action, Bootstrap, Content, Disk, Event, Refusal, Role, Stage, begin_bootstrap, end_bootstrap,
+    superseded,
 };
 use quorate_raft_core::{Config, Contact, HardState, Membership, Persist, Recovered, Term};
 use quorate_raft_log::files::{FileSystem, Kind};
@@ -93,11 +94,19 @@ impl Directory {
             }
             other => unreachable!("{other:?} does not work on the directory of the service"),
         }
-        match self.open() {
-            Ok(open) => Ok(Event::Opened(Disk::Sound(open.content.clone()))),
-            Err(error) if error.is_damage() => self.note_damage(error).map(Event::Opened),
-            Err(error) => Err(error),
-        }
+        let disk = match self.open().map(|open| open.content.clone()) {
+            Err(error) if !error.is_damage() => return Err(error),
+            _ if self.is_superseded()? => Disk::Superseded,
+            Ok(content) => Disk::Sound(content),
+            Err(damage) => self.note_damage(damage)?,
+        };
+        Ok(Event::Opened(disk))
+    }
+
+    fn is_superseded(&self) -> Result<bool, ServeError> {
+        let dir = self.log_directory();
+        let is_saved = superseded::is_saved(self.files(), &dir);
+        is_saved.map_err(|source| ServeError::DataDirectory { dir, source })
     }
 
     /// Whether no node has run here, and this one asks others before it writes anything. A node
@@ -126,18 +135,25 @@ impl Directory {
         self.open.take().map_or_else(reopen, Ok)
     }
 
-    /// The options of a sole initial member name no other node, but its damaged log may.
+    /// The options may name no current member, so the addresses in the damaged log count, too.
     fn note_damage(&mut self, error: ServeError) -> Result<Disk, ServeError> {
         let dir = self.log_directory();
         let settings = &mut self.settings;
         let files = self.env.files();
         let known = &mut settings.hints.joined_through;
-        if settings.replaces_itself && known.is_empty() && !matches!(files.kind(&dir), Ok(None)) {
+        if settings.replaces_itself && !matches!(files.kind(&dir), Ok(None)) {
             let members = last_members(files, &dir);
             let members = members.map_err(|source| ServeError::Log { dir, source })?;
             let contacts = members.contacts().iter();
             let others = contacts.filter(|(id, _)| *id != settings.options.id);
-            known.extend(others.filter_map(|(_, it)| normalize(&it.client_address).ok()));
+            // The request for a place has a token, which an old address must not expose.
+            let is_https = |address: &String| address.starts_with("https://");
+            let needs_https = !known.is_empty() && known.iter().all(is_https);
+            for address in others.filter_map(|(_, it)| normalize(&it.client_address).ok()) {
+                if !known.contains(&address) && (is_https(&address) || !needs_https) {
+                    known.push(address);
+                }
+            }
         }
         if settings.replaces_itself && known.is_empty() {
             tracing::warn!("--replaces-itself knows no other node. If there is one, add --join");
@@ -287,6 +303,9 @@ impl Directory {
                        directory. To keep that cluster, stop the other one, or leave its \
                        addresses out of the options"
                     .to_owned(),
+            },
+            (Refusal::Superseded, ..) => ServeError::Superseded {
+                data: options.data.clone(),
             },
             (Refusal::Unfinished, ..) => ServeError::usage(format!(
                 "quorate init has not finished in {}. Start this node with --init manual, or \

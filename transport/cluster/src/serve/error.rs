@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use quorate_clocks::NodeId;
+use quorate_raft::seam::start::superseded;
 use quorate_raft_core::{Membership, Rejection};
 use quorate_raft_log::{ClaimError, OpenError, WriteError};
 use quorate_raft_node::StartError;
@@ -102,6 +103,10 @@ pub enum ServeError {
     },
     #[error("the node did not stop within {seconds} s. Check whether its disk hangs")]
     StopTimeout { seconds: u64 },
+    /// A recovery has given up this node. Its data directory is kept.
+    #[error("{}", superseded::advice(data))]
+    #[non_exhaustive]
+    Superseded { data: PathBuf },
 }
 
 fn log_advice(error: &OpenError) -> String {
@@ -282,6 +287,7 @@ impl ServeError {
             } => 3,
             Self::Join { .. }
             | Self::Copy { .. }
+            | Self::Superseded { .. }
             | Self::Rejected { .. }
             | Self::Start {
                 source: StartError::Removed { .. },

@@ -10,7 +10,7 @@ use quorate_clocks::Incarnation;
 use quorate_raft::seam::handle::{hand_over, removed};
 use quorate_raft::seam::start::Gate;
 use quorate_raft::seam::steps::promote_learners;
-use quorate_raft_core::{Message, Rejection};
+use quorate_raft_core::{Membership, Message, Rejection};
 use quorate_raft_log::SnapshotWriter;
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{Fault, Node};
@@ -30,7 +30,7 @@ use super::start::{Decided, Follower};
 use super::unsent::Unsent;
 use super::watch::check_age;
 use super::write::tick;
-use super::{FaultSwitch, Replica, ServeError};
+use super::{FaultSwitch, LOG_DIRECTORY, Replica, ServeError};
 use crate::api::MAX_VALUE_BYTES;
 use crate::service::LogClock;
 
@@ -177,11 +177,14 @@ impl Member {
         router(self.app.clone())
     }
 
-    /// Waits until the node fails, or is removed from the cluster.
+    /// Waits until the node fails, is removed from the cluster, or was given up by a recovery.
     pub(crate) async fn failed(&self) -> ServeError {
         tokio::select! {
             biased;
             fault = self.app.node.failed() => match fault {
+                _ if self.app.desk.is_superseded() => ServeError::Superseded {
+                    data: self.data.clone(),
+                },
                 Some(source) => self.fault(source),
                 None => pending().await,
             },
@@ -228,6 +231,14 @@ async fn work_until_stop(app: Arc<App>, follower: Follower) {
         follower.run().await;
         pending().await
     };
+    let stop_if_superseded = async {
+        let log = follower.settings.options.data.join(LOG_DIRECTORY);
+        let addresses_of = |members: &Membership, id| app.addresses.for_cards(members, id);
+        let peers = &follower.peers;
+        app.desk.await_successor(peers, &log, &addresses_of).await;
+        // `Member::failed` reports the cause.
+        let _ = app.node.shutdown().await;
+    };
     let mut stopping = app.stopping.clone();
     tokio::select! {
         biased;
@@ -238,5 +249,6 @@ async fn work_until_stop(app: Arc<App>, follower: Follower) {
         () = app.changes.maintain() => {}
         () = promote_learners(&app.node, |id| allow_voter(&app, id)) => {}
         () = follow => {}
+        () = stop_if_superseded => {}
     }
 }

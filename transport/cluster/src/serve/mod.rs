@@ -32,8 +32,8 @@
 //! `docs/recovery.md` says how to replace such a node. A log that is only damaged is repaired from
 //! the other nodes.
 //!
-//! `quorate-raft-log` lists the files in `log` and their format versions. The files `bootstrap` and
-//! `diverged` there have the [formats of a `Member`](quorate_raft#formats).
+//! `quorate-raft-log` lists the files in `log` and their format versions. The files `bootstrap`,
+//! `diverged` and `superseded` there have the [formats of a `Member`](quorate_raft#formats).
 //!
 //! `docs/operations.md` says how to deploy the service. The rest of this page has the rare cases.
 //!
@@ -167,8 +167,8 @@
 //! **Damage.** A sector that stays unreadable after a retry counts as damage. The node logs the
 //! start and the end of a repair. It keeps the newest folder `log/damaged-N/`. It deletes an older
 //! one when it has got back all entries that it lost, so never after a recovery has dropped them.
-//! With a log beyond repair and `--replaces-itself`, it asks the nodes of `--join` or `--peer`, or
-//! else those in its log, for a new place before it moves the log. A node without other members
+//! With a log beyond repair and `--replaces-itself`, it asks the nodes of `--join` or `--peer`, and
+//! also those in its log, for a new place before it moves the log. A node without other members
 //! exits with code 4, and keeps its damaged log unchanged.
 //!
 //! During a repair, the node is not ready, and `quorate status` warns. It votes only for a node

@@ -62,14 +62,7 @@ pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered
     // microseconds.
     let next = app.env.wall().as_nanos() / 1_000;
     let newest = app.read_local(|service, _| service.contents().last_token);
-    let newest = newest.await?;
-    if next <= newest {
-        return Err(conflict(format!(
-            "the fencing tokens reach {newest}, but would continue at {next}, the wall clock's \
-             time in microseconds. Nothing was changed. Correct the clock of this node, or restore \
-             a backup with --after"
-        )));
-    }
+    recovery::check_clock(newest.await?, next).map_err(|why| failure(Failed::Guard(why)))?;
     let raise = Command {
         stamp: Instant::ORIGIN,
         idempotency_key: None,
@@ -82,8 +75,10 @@ pub(super) async fn recover(State(app): State<Arc<App>>, body: Body) -> Answered
         async { recovered.await.unwrap_or(Err(RecoverFailed::Unknown)) }
     };
     let recovered = recovery::run(&survey, lost, attempt).await;
-    let recovered = recovered.map_err(failure)?;
-    let mut members = members(&app, &app.fresh_status().await?);
+    let mut recovered = recovered.map_err(failure)?;
+    let node = app.fresh_status().await?;
+    survey.complete(&mut recovered, node.raft.membership.members());
+    let mut members = members(&app, &node);
     members.recovery = Some(recovery_of(&recovered));
     Ok(json(&members))
 }

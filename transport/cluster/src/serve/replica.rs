@@ -16,6 +16,9 @@ pub struct Replica {
     service: Service,
     log_clock: Arc<LogClock>,
     changes: Arc<Lock<Changes>>,
+    /// A command that only this replica runs, with the next entry. It simulates bad memory.
+    #[cfg(test)]
+    pub(crate) stray: Lock<Option<Bytes>>,
 }
 
 impl Replica {
@@ -29,6 +32,8 @@ impl Replica {
             service: Service::new(),
             log_clock,
             changes: Arc::new(Lock::new(Changes::new(limits))),
+            #[cfg(test)]
+            stray: Lock::default(),
         }
     }
 
@@ -63,6 +68,10 @@ impl StateMachine for Replica {
     type Response = Answer;
 
     fn apply(&mut self, index: Index, command: &Bytes) -> Answer {
+        #[cfg(test)]
+        if let Some(stray) = lock(&self.stray).take() {
+            self.service.apply_with_change(index.0, &stray);
+        }
         let (answer, change) = self.service.apply_with_change(index.0, command);
         // The other nodes may have run it. If this one went on without it, the replicas would
         // differ.

@@ -46,6 +46,7 @@ pub(crate) fn answer_of(id: u64, body: Members) -> Answer {
         id: NodeId(member.id),
         address: member.http,
         is_voter: member.role == MemberRole::Voter,
+        is_read_replica: member.read_replica,
     });
     Answer {
         id: NodeId(id),
@@ -56,6 +57,7 @@ pub(crate) fn answer_of(id: u64, body: Members) -> Answer {
             index: Index(body.last_entry.index),
         },
         members: members.collect(),
+        is_marked: body.diverged,
         details: body.survivor.and_then(|it| serde_json::from_value(it).ok()),
     }
 }
@@ -69,7 +71,7 @@ pub(crate) fn recovery_of(recovery: &quorate_raft::Recovery) -> Recovery {
     body
 }
 
-fn log_entry(position: Position) -> LogEntry {
+pub(crate) fn log_entry(position: Position) -> LogEntry {
     let term = position.term.0;
     let index = position.index.0;
     LogEntry { term, index }

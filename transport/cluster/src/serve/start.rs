@@ -116,8 +116,8 @@ pub(super) struct Follower {
 }
 
 impl Follower {
-    pub(super) async fn run(self) {
-        let Self { desk, node, .. } = &self;
+    pub(super) async fn run(&self) {
+        let Self { desk, node, .. } = self;
         while let Some(action) = desk.next(&self.peers).await {
             match action {
                 Action::Join { through, patience } => {

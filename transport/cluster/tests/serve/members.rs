@@ -347,10 +347,10 @@ async fn a_recovery_keeps_the_writes_of_every_survivor() {
     );
     five.has_applied("2").await;
 
-    let mut lost = [1, 2, 3].map(start);
-    lost[0]
-        .logs("has recovered the cluster without this member")
-        .await;
+    for lost in [1, 2, 3].map(start) {
+        let (_, said) = lost.fails();
+        assert!(said.contains("recovered without this node"), "{said}");
+    }
     put(&[&four, &five], "3").await;
 }
 
@@ -445,20 +445,21 @@ async fn a_replacement_waits_for_the_new_node() {
 async fn redirects_use_the_url_of_a_proxy() {
     let cluster = Cluster::new();
     let ids = [1, 2, 3];
+    let proxy = format!("https://{}", super::support::nowhere());
     let nodes = ids.map(|id| {
-        let url = format!("https://node-{id}.example");
+        let url = format!("{proxy}/{id}/node");
         cluster.start_founder(id, &ids, &["--advertise-http", &url])
     });
     put(&[&nodes[0], &nodes[1], &nodes[2]], "1").await;
     for node in &nodes {
         let answer = eventually("a write or a redirect to a proxy", async || {
             let answer = node.http.put("/v1/kv/a", "2").await;
-            let is_redirected = answer.header("location").starts_with("https://node-");
+            let is_redirected = answer.header("location").starts_with(&proxy);
             (answer.status.is_success() || is_redirected).then_some(answer)
         })
         .await;
         let location = answer.header("location");
-        assert!(location.is_empty() || location.ends_with(".example/v1/kv/a"));
+        assert!(location.is_empty() || location.ends_with("/node/v1/kv/a"));
     }
 }
 

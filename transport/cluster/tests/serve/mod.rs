@@ -24,11 +24,13 @@ mod leases;
 mod levels;
 mod limits;
 mod list;
+mod lost_nodes;
 mod marked;
 mod members;
 #[cfg(target_os = "linux")]
 mod memory;
 mod metrics;
+mod older_copy;
 mod pods;
 mod process;
 pub(crate) mod processes;

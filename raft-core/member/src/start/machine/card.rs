@@ -12,6 +12,10 @@ pub struct Card {
     pub process: Option<Process>,
     /// How far its start has come.
     pub phase: Phase,
+    /// In a recovered cluster, the low 32 bits of the disks of all members. `None` if the node's
+    /// log lacks the recovery, and for 0.1.2 and earlier.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seats: Option<Vec<u32>>,
 }
 
 /// What `quorate init` needs to know about a process.

@@ -104,6 +104,8 @@ pub enum Refusal {
     ClusterVanished,
     /// The cluster has refused the node, or has not answered in time.
     NotJoined(String),
+    /// A recovery has given up the node.
+    Superseded,
 }
 
 /// The result of an [`Action`].
@@ -141,6 +143,8 @@ pub enum Disk {
         /// The addresses of other members that it still names.
         addresses: Vec<String>,
     },
+    /// The node has saved that a recovery has given it up.
+    Superseded,
 }
 
 /// What an open log says about its node.

@@ -9,7 +9,8 @@
 //! | nothing, with [`Bootstrap::Manual`] | [`manual`] | joins a cluster, or waits for `quorate init` |
 //! | nothing, otherwise | [`listed`] | joins a cluster, or lets the core bootstrap from a list |
 //!
-//! [`running`] has the steps after the start of the Raft node.
+//! [`running`] has the steps after the start of the Raft node. [`successor`] decides whether a
+//! recovery has given up the node.
 
 mod card;
 mod events;
@@ -20,6 +21,7 @@ mod plan;
 mod running;
 #[cfg(test)]
 mod search;
+mod successor;
 #[cfg(test)]
 mod tests;
 
@@ -35,6 +37,7 @@ use self::listed::Charter;
 use self::manual::Attempt;
 pub use self::manual::{InitAnswer, InitRequest};
 pub use self::plan::{Bootstrap, Kind, Plan};
+pub(super) use self::successor::seats_after_recovery;
 
 /// The time between two surveys of a node that waits.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -195,6 +198,7 @@ impl Start {
             id: Some(self.plan.id),
             process: Some(self.process()),
             phase: node.map_or_else(|| self.phase_without_node(), |node| self.phase(node)),
+            seats: None,
         }
     }
 

@@ -14,6 +14,7 @@ impl Start {
         let content = match disk {
             Disk::Sound(content) => content,
             Disk::Damaged { addresses } => return self.on_damage(addresses),
+            Disk::Superseded => return self.stop(Refusal::Superseded),
         };
         // Damaged files show that a cluster has existed. A bootstrap would hide its data.
         if self.plan.is_manual() || content.has_damaged_files && self.may_replace_itself() {
@@ -39,9 +40,8 @@ impl Start {
     /// The damaged files stay in their place as long as possible, so that an operator finds them
     /// there if the cluster is lost. Only a `Member` without `init` must have a node at once.
     fn on_damage(&mut self, addresses: Vec<String>) {
-        if self.plan.contacts().is_empty() {
-            self.plan.seeds = addresses;
-        }
+        // All nodes in the settings may have been replaced since they were written.
+        self.plan.seeds.extend(addresses);
         if !self.may_replace_itself() {
             return self.stop(Refusal::Damaged);
         }

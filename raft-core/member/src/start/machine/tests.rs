@@ -46,6 +46,7 @@ fn answer(id: u64, phase: Phase, change: impl FnOnce(&mut Process)) -> Answer {
         id: Some(NodeId(id)),
         process: Some(process),
         phase,
+        seats: None,
     };
     Answer {
         address: format!("at-{id}"),
@@ -200,6 +201,16 @@ fn a_damaged_log_stays_until_a_leader_is_in_sight() {
         }
         assert_eq!(actions, [Action::SetAside]);
     }
+}
+
+#[test]
+fn a_damaged_node_asks_its_seeds_and_the_members_in_its_log() {
+    let addresses = vec!["at-4".to_owned(), "seeds".to_owned()];
+    let first = opened(manual(Kind::Service, 1), Disk::Damaged { addresses }).poll_action();
+    let Some(Action::Survey { addresses, .. }) = first else {
+        panic!("{first:?}");
+    };
+    assert_eq!(addresses, ["seeds", "at-4"]);
 }
 
 #[test]

@@ -6,6 +6,7 @@ use quorate_raft::{Index, NodeId};
 
 use super::calls::Recovery;
 use super::{Operator, Step};
+use crate::site::Machine;
 use crate::{Action, Change, Product};
 
 const MAX_MACHINES: usize = 6;
@@ -19,7 +20,7 @@ impl<P: Product> Operator<'_, P> {
         let has_room = fleet.len() < MAX_MACHINES;
         let is_spare = setup.is_read_replica && fleet.len() > 1 || self.voters().len() > 2;
         match action {
-            Action::Init if self.is_manual => _ = self.init(false)?,
+            Action::Init if self.is_manual => self.begin_init(),
             Action::Restore if self.backup.is_some() => _ = self.start_over()?,
             Action::Grow if has_room => self.add(None, false)?,
             Action::AddReplica if has_room => self.add(None, true)?,
@@ -56,13 +57,14 @@ impl<P: Product> Operator<'_, P> {
             }
             Action::Diverge => return Ok(self.corrupt(machine)),
             Action::Stop => self.stop_or_start(&fleet),
-            Action::Lose if fleet.len() > 1 => {
-                let others = Vec::from_iter(fleet.into_iter().filter(|it| *it != machine));
-                for lost in self.some_of(&others) {
-                    self.tell_of("loses", lost);
-                    self.stop(lost);
-                    self.site.state().machine(lost).is_lost = true;
-                }
+            Action::Lose if fleet.len() > 1 => match self.random.below(2) {
+                0 => self.lose(machine),
+                _ => self.lose_majority(),
+            },
+            // `init` cannot count read replicas, so the guides demand that the seeds lead to them.
+            Action::Unlist if self.has_name && !setup.is_read_replica => {
+                self.tell_of("unlists", machine);
+                self.site.state().machine(machine).is_listed = false;
             }
             Action::BootLost => return self.boot_lost(),
             Action::OlderCopy => return self.copy_or_go_back(machine),
@@ -96,9 +98,26 @@ impl<P: Product> Operator<'_, P> {
             | Action::Shrink
             | Action::Promote
             | Action::Demote
+            | Action::Unlist
             | Action::Lose => return Ok(false),
         }
         Ok(true)
+    }
+
+    /// Prefers sound machines, because a recovery is hardest among the others.
+    pub(super) fn lose_majority(&mut self) {
+        let mut voters = self.voters();
+        let is_sound = |it: &Machine| {
+            it.status()
+                .is_some_and(|it| it.mark().is_none() && it.raft.leader.is_some())
+        };
+        let sound = self.machines(is_sound);
+        voters.sort_by_cached_key(|it| {
+            self.random
+                .below(if sound.contains(it) { 100 } else { 400 })
+        });
+        voters.truncate(voters.len().div_ceil(2).min(self.fleet().len() - 1));
+        voters.into_iter().for_each(|it| self.lose(it));
     }
 
     /// Often one, and sometimes all.

@@ -1,6 +1,7 @@
 //! The commands of the operator.
 
 use std::collections::BTreeMap;
+use std::mem;
 use std::path::Path;
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
@@ -11,14 +12,20 @@ use quorate_raft_sim::real::lock;
 
 use super::{Backup, Operator, Step};
 use crate::history::Origin;
+use crate::printed::Printed;
 use crate::{Action, Call, Change, Host, Product, Status};
 
+/// More than the clocks of a lab differ.
+const MAX_CLOCK_SKEW: Duration = Duration::from_secs(2 * 86_400);
+const INTERRUPT_AFTER: Duration = Duration::from_secs(8);
 const BACKUP: &str = "/backup";
 
 pub(super) enum Recovery {
     Done,
     /// The plan advises a restore.
     NothingLeft,
+    /// The plan advises to stop this survivor, or to restore its state.
+    BlockedBy(NodeId),
     NotDone,
 }
 
@@ -50,7 +57,7 @@ impl<P: Product> Operator<'_, P> {
     /// if an error asks for that.
     fn call<T: Send + 'static>(&mut self, call: impl Call<T>) -> Step<Result<T, String>> {
         let may_hang = !self.machines(|it| it.hangs.is_some()).is_empty();
-        let limit = Duration::from_secs(if may_hang { 8 } else { 1_000 });
+        let limit = INTERRUPT_AFTER * if may_hang { 1 } else { 100 };
         let outside = self.site.outside().clone();
         let result = self.wait(&self.begin(async move { outside.timeout(limit, call).await }))?;
         let result = result.unwrap_or_else(|| Err("interrupted".to_owned()));
@@ -60,11 +67,16 @@ impl<P: Product> Operator<'_, P> {
         Ok(result)
     }
 
+    pub(super) fn set_clocks_forward(&self) {
+        self.site.tell("sets the clocks forward");
+        *lock(&self.site.clock_lead) += MAX_CLOCK_SKEW;
+    }
+
     fn heed_clock_advice(&self, text: &str) -> bool {
         let is_advised = text.contains("Correct") && text.contains("clock");
         if is_advised {
-            self.site.tell("sets the clocks forward");
-            *lock(&self.site.clock_lead) += Duration::from_secs(3_600);
+            self.site.outside().count("a wall clock is corrected");
+            self.set_clocks_forward();
         }
         is_advised
     }
@@ -96,27 +108,46 @@ impl<P: Product> Operator<'_, P> {
             .min_by_key(|it| self.site.setup(*it).id)
     }
 
-    pub(super) fn init(&mut self, restores: bool) -> Step<bool> {
-        let Some(first) = self.first_voter() else {
-            return Ok(false);
-        };
-        self.observe();
+    /// Returns the call of `init` with the number of all voters, and the host that gets it.
+    fn prepare_init(&self, restores: bool) -> Option<(impl Call<()> + use<P>, Host)> {
+        let host = self.site.setup(self.first_voter()?).host;
         let origin = match self.backup.as_ref().filter(|_| restores) {
             Some(backup) => Origin::Restore(backup.promised.clone()),
-            None => Origin::Init {
-                intact: self.site.state().intact_machine(),
-            },
+            None => Origin::Init,
         };
+        self.observe();
         self.site.state().history.announce(origin);
-        let host = self.site.setup(first).host;
         let from = restores.then_some(BACKUP);
-        let result = self.call(self.product.clone().init(host, self.voters().len(), from))?;
-        self.site
-            .tell(format_args!("init from {from:?}: {result:?}"));
-        if result.is_ok() {
+        let call = self.product.clone().init(host, self.voters().len(), from);
+        let site = self.site.clone();
+        site.tell(format_args!("begins init from {from:?}"));
+        let told = async move {
+            let result = call.await;
+            site.tell(format_args!("init: {result:?}"));
+            result
+        };
+        Some((told, host))
+    }
+
+    /// The next actions overlap with the call.
+    pub(super) fn begin_init(&mut self) {
+        if let Some((call, _)) = self.prepare_init(false) {
+            let outside = self.site.outside().clone();
+            self.inits.push(
+                self.begin(async move { drop(outside.timeout(INTERRUPT_AFTER, call).await) }),
+            );
+        }
+    }
+
+    pub(super) fn init(&mut self, restores: bool) -> Step<bool> {
+        let Some((call, host)) = self.prepare_init(restores) else {
+            return Ok(false);
+        };
+        let is_done = self.call(call)?.is_ok();
+        if is_done {
             self.adopt_cluster_at(host)?;
         }
-        Ok(result.is_ok())
+        Ok(is_done)
     }
 
     fn adopt_cluster_at(&mut self, host: Host) -> Step {
@@ -135,6 +166,9 @@ impl<P: Product> Operator<'_, P> {
             let saved = files.replace(Path::new("/"), "new", &BACKUP[1..], &backup.bytes);
             saved.expect("the volume is empty");
             disk.write_back();
+        }
+        for call in mem::take(&mut self.inits) {
+            self.wait(&call)?;
         }
         self.is_manual |= P::supports(Action::Init);
         for machine in self.fleet() {
@@ -159,6 +193,31 @@ impl<P: Product> Operator<'_, P> {
         Ok(true)
     }
 
+    /// Restores the state of a machine that has no leader.
+    pub(super) fn rescue(&mut self, machine: NodeId) -> Step<bool> {
+        let Some(status) = self.site.state().machine(machine).status() else {
+            return Ok(false);
+        };
+        let cluster = self.site.state().machine(machine).volume.cluster;
+        let mut promised = self.site.state().history.seen(cluster);
+        promised.retain(|it| it.index <= status.applied);
+        let result = self.call(
+            self.product
+                .clone()
+                .stale_backup(self.site.setup(machine).host),
+        )?;
+        self.tell_of(
+            &format!("stale backup: {:?} at", result.as_ref().map(Vec::len)),
+            machine,
+        );
+        let Ok(bytes) = result else {
+            return Ok(false);
+        };
+        self.backup = Some(Backup { bytes, promised });
+        self.start_over()?;
+        Ok(true)
+    }
+
     /// Asks a machine for the plan, and runs the command that it prints.
     pub(super) fn recover(&mut self, machine: NodeId) -> Step<Recovery> {
         let host = self.site.setup(machine).host;
@@ -170,6 +229,10 @@ impl<P: Product> Operator<'_, P> {
             machine.0,
             plan.to_string().trim().replace('\n', " | ")
         ));
+        let printed = Printed::of(&plan);
+        if let Some(id) = printed.blocked_by {
+            return Ok(Recovery::BlockedBy(id));
+        }
         if let Some(refusal) = &plan.refusal {
             let is_hopeless =
                 !self.heed_clock_advice(refusal) && refusal.contains("restore a backup");
@@ -197,6 +260,10 @@ impl<P: Product> Operator<'_, P> {
         }
         self.adopt_cluster_at(plan.address.as_deref().and_then(Host::of).unwrap_or(host))?;
         self.note(Action::Recover);
+        for id in printed.promote {
+            self.change(self.hosts(), Change::Promote(id))?;
+        }
+        self.to_demote = printed.demote;
         Ok(Recovery::Done)
     }
 }

@@ -8,7 +8,7 @@ use quorate_raft_sim::real::Ailment;
 
 use super::{Operator, Step};
 use crate::site::{Machine, Volume};
-use crate::{Host, NAME, Product, Setup};
+use crate::{Change, Host, NAME, Product, Setup};
 
 impl<P: Product> Operator<'_, P> {
     pub(super) fn machines(&self, is_meant: impl Fn(&Machine) -> bool) -> Vec<NodeId> {
@@ -42,10 +42,7 @@ impl<P: Product> Operator<'_, P> {
             self.buy(None, false)?;
         }
         self.fleet().into_iter().for_each(|it| self.boot(it));
-        if self.is_manual {
-            self.init(false)?;
-        }
-        self.pass(1_500)
+        Ok(())
     }
 
     pub(super) fn new_host(&mut self) -> Host {
@@ -71,6 +68,7 @@ impl<P: Product> Operator<'_, P> {
             volume: Volume::empty(self.random.next_u64()),
             is_on: false,
             is_lost: false,
+            is_listed: true,
             is_firewalled: false,
             hangs: None,
             process: None,
@@ -97,6 +95,15 @@ impl<P: Product> Operator<'_, P> {
             machine,
         );
         self.boot(machine);
+        self.invite(self.hosts(), machine)
+    }
+
+    /// A host of groups does not join by itself.
+    pub(super) fn invite(&mut self, through: Vec<Host>, machine: NodeId) -> Step {
+        if P::IS_HOST {
+            let Setup { id, host, .. } = self.site.setup(machine);
+            self.change(through, Change::Add(id, host))?;
+        }
         Ok(())
     }
 
@@ -121,13 +128,15 @@ impl<P: Product> Operator<'_, P> {
                 .values()
                 .map(|it| (it.setup.id, it.setup.host)),
         );
+        let fleet = state.machines.values().filter(|it| !it.is_lost);
+        let table = fleet.map(|it| (it.setup.id, it.setup.host)).collect();
         let own = state.machine(machine);
         let is_founder =
             !self.is_manual && own.setup.id.0 <= self.size && !own.setup.is_read_replica;
         founders.retain(|id, _| is_founder && id.0 <= self.size);
         if !own.is_lost {
             own.setup.seeds = seeds;
-            own.setup.founders = founders;
+            own.setup.founders = if P::IS_HOST { table } else { founders };
         }
         own.is_on = true;
         drop(state);
@@ -159,6 +168,13 @@ impl<P: Product> Operator<'_, P> {
     pub(super) fn wipe(&mut self, machine: NodeId) {
         self.empty(machine);
         self.boot(machine);
+    }
+
+    pub(super) fn lose(&mut self, machine: NodeId) {
+        self.tell_of("loses", machine);
+        self.stop(machine);
+        self.site.state().machine(machine).is_lost = true;
+        self.site.state().machine(machine).is_listed = false;
     }
 
     /// Removes a machine for good.

@@ -6,8 +6,10 @@ mod calls;
 mod copies;
 mod machines;
 mod repair;
+mod scripts;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use quorate_clocks::SplitMix64;
@@ -16,10 +18,11 @@ use quorate_raft_sim::real::Lab;
 use quorate_sim::Failure;
 
 use self::copies::OlderCopy;
+pub use self::scripts::Script;
 use crate::site::Supervisor;
 use crate::{Action, Applied, Product, Site, clients};
 
-const STEPS: u64 = 12;
+const STEPS: u64 = 10;
 /// How often the checks look at all nodes.
 const LOOK_EVERY_MS: u64 = 200;
 
@@ -46,6 +49,10 @@ pub(crate) struct Operator<'a, P: Product> {
     cluster: Option<String>,
     /// The machines that this repair has replaced because their state differed.
     replaced: BTreeSet<NodeId>,
+    /// The calls of `init` that nobody has awaited.
+    inits: Vec<Receiver<()>>,
+    /// What the last plan has printed for later.
+    to_demote: Vec<NodeId>,
     backup: Option<Backup>,
     copies: BTreeMap<NodeId, OlderCopy>,
 }
@@ -64,7 +71,9 @@ impl<'a, P: Product> Operator<'a, P> {
         let share = 1 + random.below(3);
         let mut enabled = Action::ALL.to_vec();
         enabled.retain(|action| random.below(4) < share && P::supports(*action));
-        site.state().history.bootstraps_itself = !is_manual;
+        site.state().history.bootstraps_itself = !is_manual && !P::IS_HOST;
+        site.outside()
+            .spawn(clients::run(site.clone(), lab.program().product.clone()));
         Self {
             product: lab.program().product.clone(),
             has_name: is_manual && random.below(3) > 0,
@@ -81,6 +90,8 @@ impl<'a, P: Product> Operator<'a, P> {
             last_host: 0,
             cluster: None,
             replaced: BTreeSet::new(),
+            inits: Vec::new(),
+            to_demote: Vec::new(),
             backup: None,
             copies: BTreeMap::new(),
         }
@@ -95,10 +106,12 @@ impl<'a, P: Product> Operator<'a, P> {
         if calm_at == 0 {
             self.calm();
         }
-        self.site
-            .outside()
-            .spawn(clients::run(self.site.clone(), self.product.clone()));
         self.install()?;
+        if self.is_manual {
+            self.begin_init();
+        }
+        let head_start = self.pick(&[200, 700, 2_500, 2_500, 2_500]);
+        self.pass(head_start)?;
         for step in 0..STEPS {
             if step == calm_at {
                 self.calm();
@@ -114,6 +127,11 @@ impl<'a, P: Product> Operator<'a, P> {
             }
         }
         self.calm();
+        if self.enabled.contains(&Action::Lose) && self.random.below(2) == 0 {
+            self.lose_majority();
+            self.note(Action::Lose);
+            self.act()?;
+        }
         self.repair()
     }
 

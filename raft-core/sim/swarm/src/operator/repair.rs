@@ -103,15 +103,16 @@ impl<P: Product> Operator<'_, P> {
                 .filter(|_| self.enabled.contains(&Action::ReuseId));
             self.add(id, false)?;
         }
-        for machine in self.machines(|it| !it.is_lost && !it.is_on) {
-            self.boot(machine);
+        for machine in self.fleet() {
+            self.site.state().machine(machine).is_listed = true;
         }
+        self.start_all();
         Ok(())
     }
 
     fn update_seeds(&mut self) {
         let seeds = self.seeds();
-        for machine in self.machines(|it| !it.is_lost && it.setup.seeds != seeds) {
+        for machine in self.machines(|it| !it.is_lost && it.is_on && it.setup.seeds != seeds) {
             self.tell_of("updates the seeds of", machine);
             self.boot(machine);
         }
@@ -121,6 +122,9 @@ impl<P: Product> Operator<'_, P> {
         self.site.tell("the cluster is healthy");
         self.open.clear();
         self.replaced.clear();
+        for id in std::mem::take(&mut self.to_demote) {
+            self.change(self.hosts(), Change::Demote(id))?;
+        }
         self.inspect()
     }
 
@@ -177,6 +181,7 @@ impl<P: Product> Operator<'_, P> {
         let through = vec![self.site.setup(at).host];
         let advice = leader.verdict.as_ref().map_or("", |it| &it.text);
         self.stop_lost_machines();
+        self.start_all();
         let is_stranger = |it: &Status| {
             it.cluster.is_some() && it.cluster != leader.cluster && it.leader != Some(leader.id)
         };
@@ -188,7 +193,9 @@ impl<P: Product> Operator<'_, P> {
             self.wipe(machine);
             return Ok(());
         }
-        if advice.contains("Add voters") && self.voters().len() == 1 {
+        let wants_voter = advice.contains("Add voters") || advice.contains("second voter");
+        if wants_voter && self.voters().len() == 1 {
+            self.site.outside().count("a sole voter asks for another");
             self.add(None, false)?;
         }
         for seat in &leader.members {
@@ -203,6 +210,13 @@ impl<P: Product> Operator<'_, P> {
                 return self.replace_differing(machine, at);
             } else if seat.role == Role::ReadReplica && !self.site.setup(machine).is_read_replica {
                 self.change(through.clone(), Change::Promote(seat.id))?;
+            }
+        }
+        for machine in self.fleet() {
+            let id = self.site.setup(machine).id;
+            let seat = leader.members.iter().find(|it| it.id == id);
+            if seat.is_none_or(|it| it.role == Role::Learner) {
+                self.invite(through.clone(), machine)?;
             }
         }
         if leader.is_marked && advice.contains("clear-diverged") {
@@ -238,6 +252,24 @@ impl<P: Product> Operator<'_, P> {
         }
     }
 
+    /// Takes one of the ways that the plan names.
+    fn unblock(&mut self, id: NodeId) -> Step {
+        self.site.outside().count("a survivor blocks a plan");
+        for machine in self.machines(|it| !it.is_lost && it.setup.id == id) {
+            if self.random.below(2) == 0 || !self.rescue(machine)? {
+                self.tell_of("stops", machine);
+                self.stop(machine);
+            }
+        }
+        Ok(())
+    }
+
+    fn start_all(&mut self) {
+        for machine in self.machines(|it| !it.is_lost && !it.is_on) {
+            self.boot(machine);
+        }
+    }
+
     /// Acts on a cluster without a leader. Returns whether that was a recovery.
     fn revive(&mut self, statuses: &Statuses) -> Step<bool> {
         if !self.machines(|it| it.is_lost && it.is_on).is_empty() {
@@ -253,6 +285,7 @@ impl<P: Product> Operator<'_, P> {
             match self.recover(machine)? {
                 Recovery::Done => return Ok(true),
                 Recovery::NotDone => return Ok(false),
+                Recovery::BlockedBy(id) => return self.unblock(id).map(|()| false),
                 Recovery::NothingLeft => {}
             }
         }

@@ -1,11 +1,13 @@
 //! The random operator on `Member` and `Groups`. That on the service is among the service's tests.
 
+mod groups;
 mod member;
 mod state;
 
-use quorate_swarm::sweep;
+use quorate_swarm::{Script, run, run_script, sweep};
 use quorate_test_kit::bound;
 
+use groups::Hosts;
 use member::Members;
 use state::{InMemory, OnDisk};
 
@@ -17,4 +19,47 @@ fn members_in_memory_survive_their_operator() {
 #[test]
 fn members_on_disk_survive_their_operator() {
     sweep::<Members<OnDisk>>(1_000..1_000 + bound(4, 200));
+}
+
+#[test]
+fn groups_survive_their_operator() {
+    sweep::<Hosts>(2_000..2_000 + bound(2, 200));
+}
+
+#[test]
+fn scripts_reach_their_situations() {
+    for (script, path) in [
+        (Script::MissingSecondVoter, "a sole voter asks for another"),
+        (Script::SlowWallClock, "a wall clock is corrected"),
+        (Script::EmptyLearner, "a cluster is recovered"),
+    ] {
+        for seed in 0..bound(1, 6) {
+            let ran = run_script::<Members<InMemory>>(seed, script);
+            let passed = ran.unwrap_or_else(|it| panic!("{}\n{}", it.story, it.what));
+            assert_eq!(
+                passed.report.never(&[path]),
+                [""; 0],
+                "{script:?}, seed {seed}"
+            );
+        }
+    }
+}
+
+/// This is the documented limit of `init`. It also shows that the checks span clusters.
+#[test]
+fn an_init_that_omits_a_hidden_survivor_creates_a_second_cluster() {
+    let failed = run_script::<Members<InMemory>>(0, Script::InitOmitsSurvivor)
+        .err()
+        .unwrap();
+    assert!(
+        failed.what.contains("beside the data of m2"),
+        "{}",
+        failed.what
+    );
+}
+
+#[test]
+fn a_seed_repeats_its_run() {
+    let [first, second] = [1, 1].map(|seed| run::<Members<OnDisk>>(seed).ok().unwrap().report);
+    assert_eq!(first, second);
 }

@@ -5,10 +5,10 @@ use std::future::pending;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use quorate_raft::seam::{Boxed, CallError, Calls, Link, SessionLimits, World};
+use quorate_raft::seam::{Boxed, CallError, Calls, Download, Link, SessionLimits, World};
 use quorate_raft::{
-    Admin, ClientSettings, Error, Fault, Handles, Init, InitMode, Member, NodeId, NodeStatus,
-    ReadLevel, RecoveryPlan, Report, Settings,
+    Admin, ClientSettings, Error, Fault, GroupId, Handles, Init, InitMode, Member, NodeId,
+    NodeStatus, ReadLevel, RecoveryPlan, Report, Settings,
 };
 use quorate_raft_node::{Bytes, LogOptions, Message};
 use quorate_raft_sim::real::{Computer, Network, Ports, lock};
@@ -23,8 +23,10 @@ use crate::state::{Command, List};
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) struct Members<A: List> {
-    site: Site,
-    ports: Ports,
+    pub(crate) site: Site,
+    pub(crate) ports: Ports,
+    /// The group that the operator's calls name.
+    pub(crate) group: Option<GroupId>,
     /// By machine.
     running: Arc<Mutex<BTreeMap<NodeId, Weak<Running<A>>>>>,
 }
@@ -39,6 +41,7 @@ impl<A: List> Clone for Members<A> {
         Self {
             site: self.site.clone(),
             ports: self.ports.clone(),
+            group: self.group,
             running: Arc::clone(&self.running),
         }
     }
@@ -80,11 +83,11 @@ impl Calls for Caller {
     }
 }
 
-fn address(host: impl std::fmt::Display) -> String {
+pub(crate) fn address(host: impl std::fmt::Display) -> String {
     format!("{host}:7000")
 }
 
-fn text(error: Error) -> String {
+pub(crate) fn text(error: Error) -> String {
     error.to_string()
 }
 
@@ -102,23 +105,21 @@ impl<A: List> Members<A> {
         let outside = self.site.outside();
         let link = Link {
             calls: self.calls(outside),
+            group: self.group,
             ..self.ports.link(outside, TIMEOUT)
         };
         Admin::on(link, ClientSettings::new(addresses))
     }
 
-    async fn serve(self, computer: Computer, network: Network<Message>) -> Result<(), Error> {
+    /// The settings that a host of groups has too.
+    pub(crate) fn prepare(&self, computer: &Computer) -> (Settings, World) {
         let setup = self.site.setup(computer.id());
         let mut settings = Settings::new(setup.id, "/data", address(setup.host));
-        if setup.is_manual {
-            settings.init = InitMode::Manual;
-        }
         settings.founders = setup
             .founders
             .iter()
             .map(|(id, at)| (*id, address(at)))
             .collect();
-        settings.join = setup.seeds.iter().map(address).collect();
         settings.replaces_itself = true;
         settings.read_replica = setup.is_read_replica;
         settings.insecure_admin = true;
@@ -126,8 +127,8 @@ impl<A: List> Members<A> {
         settings.handles = Handles::default().with(computer.clone());
         settings.tune(self.site.tune());
         let world = World {
-            env: self.site.env(&computer),
-            calls: self.calls(&computer),
+            env: self.site.env(computer),
+            calls: self.calls(computer),
             log: LogOptions {
                 segment_bytes: 4 << 10,
                 ..LogOptions::default()
@@ -135,20 +136,35 @@ impl<A: List> Members<A> {
             sessions: SessionLimits::default(),
             sync_every_bytes: 0,
         };
+        (settings, world)
+    }
+
+    async fn serve(self, computer: Computer, network: Network<Message>) -> Result<(), Error> {
+        let setup = self.site.setup(computer.id());
+        let (mut settings, world) = self.prepare(&computer);
+        if setup.is_manual {
+            settings.init = InitMode::Manual;
+        }
+        settings.join = setup.seeds.iter().map(address).collect();
         let wire = Wire::open(&self.site, &computer, &network);
         let port = Ports::address(computer.id());
         let serve = |answerer| self.ports.serve_at(port, computer.clone(), answerer);
         let member = world
             .start_serving::<A>(settings, wire, None, serve)
             .await?;
+        self.attach(computer, member.clone());
+        member.run_until(pending::<()>()).await
+    }
+
+    /// Shows a member to the clients and to the checks.
+    pub(crate) fn attach(&self, computer: Computer, member: Member<A>) {
         let running = Arc::new(Running { computer, member });
         lock(&self.running).insert(running.computer.id(), Arc::downgrade(&running));
         self.site.attach(&running.computer, running.clone());
-        running.member.run_until(pending::<()>()).await
     }
 
     /// Makes a call in the process on a machine. `None` if that dies, or has no member yet.
-    async fn inside<R: Send + 'static, F: Future<Output = R> + Send + 'static>(
+    pub(crate) async fn inside<R: Send + 'static, F: Future<Output = R> + Send + 'static>(
         self,
         machine: NodeId,
         call: impl FnOnce(Member<A>) -> F,
@@ -172,6 +188,7 @@ impl<A: List> Product for Members<A> {
         Self {
             site,
             ports: Ports::default(),
+            group: None,
             running: Arc::default(),
         }
     }
@@ -216,9 +233,12 @@ impl<A: List> Product for Members<A> {
             .route(NodeId(0), &address(at))
             .ok_or("it has stopped")?;
         let verdict = self
-            .inside(machine, |it| async move { it.status().verdict() })
+            .inside(machine, |it| async move { it.verdict().await })
             .await;
-        Ok(status_of(report, verdict.ok_or("it has stopped")?.0))
+        Ok(status_of(
+            report,
+            verdict.ok_or("it has stopped")?.0.map_err(text)?,
+        ))
     }
 
     async fn init(
@@ -240,6 +260,7 @@ impl<A: List> Product for Members<A> {
     async fn change(self, through: Vec<Host>, change: Change) -> Result<(), String> {
         let admin = self.admin(through.into_iter().map(address));
         let result = match change {
+            Change::Add(id, at) => admin.change(Some((id, &address(at))), None).await,
             Change::Remove(id) => admin.change(None, Some(id)).await,
             Change::Promote(id) => admin.promote(id).await,
             Change::Demote(id) => admin.demote(id).await,
@@ -251,12 +272,12 @@ impl<A: List> Product for Members<A> {
 
     async fn backup(self, at: Host) -> Result<Vec<u8>, String> {
         let admin = self.admin([address(at)]);
-        let mut download = admin.download().await.map_err(text)?;
-        let mut bytes = Vec::new();
-        while let Some(chunk) = download.chunk().await.map_err(text)? {
-            bytes.extend(chunk);
-        }
-        Ok(bytes)
+        save(admin.download().await.map_err(text)?).await
+    }
+
+    async fn stale_backup(self, at: Host) -> Result<Vec<u8>, String> {
+        let admin = self.admin([address(at)]);
+        save(admin.download_stale().await.map_err(text)?).await
     }
 
     async fn plan_recovery(self, at: Host) -> Result<RecoveryPlan, String> {
@@ -279,7 +300,7 @@ impl<A: List> Product for Members<A> {
     }
 }
 
-fn exit_of(error: Error) -> Exit {
+pub(crate) fn exit_of(error: Error) -> Exit {
     let why = error.to_string();
     if ["empty", "Empty", "Replace", "duplicate-"]
         .iter()
@@ -316,4 +337,12 @@ fn status_of(report: Report, verdict: quorate_raft_node::Verdict) -> Status {
         is_marked: report.has_diverged,
         explanation: report.explanation,
     }
+}
+
+async fn save(mut download: Download<'_>) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    while let Some(chunk) = download.chunk().await.map_err(text)? {
+        bytes.extend(chunk);
+    }
+    Ok(bytes)
 }

@@ -124,7 +124,6 @@ impl Operator<'_, '_> {
         else {
             return;
         };
-        let is_member = self.setup.product == Product::Member;
         let voters = self.staying_voters(&members);
         let id = self.hands.pick(members.members());
         let has_room = members.members().len() < MAX_MEMBERS;
@@ -140,10 +139,10 @@ impl Operator<'_, '_> {
                     .filter(|id| voters.contains(id)),
             },
             (0..=3, _) if has_room => Change::AddLearner(self.new_id()),
-            (4, _) if has_room && !is_member && members.witnesses().is_empty() => {
+            (4, _) if has_room && members.witnesses().is_empty() => {
                 Change::AddWitness(self.new_id())
             }
-            (5, _) if has_spare && !is_member => Change::Demote(id),
+            (5, _) if has_spare => Change::Demote(id),
             (4..=6, _) if has_spare => Change::Remove(id),
             _ => Change::Transfer(id),
         };

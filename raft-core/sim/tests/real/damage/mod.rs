@@ -10,9 +10,9 @@
 //! start, and be repaired once there is a leader. A run ends early if the only voter's log is
 //! damaged.
 //!
-//! The test runs `Node`, `Member` (without witnesses), and one group of a `Host` (with a state in
-//! memory, and damage only to snapshots). It learns what a disk holds from the statuses, so it can
-//! miss the newest entries.
+//! The random runs use `Node`, and one group of a `Host` (with a state in memory, and damage only
+//! to snapshots). Some [`scripts`] use `Member`. The test learns what a disk holds from the
+//! statuses, so it can miss the newest entries.
 
 mod faults;
 mod handle;
@@ -112,14 +112,13 @@ pub(super) fn damage(
     plan: &Plan,
     trace: Option<&mut Vec<String>>,
 ) -> Result<Report, Failure> {
-    use Product::{Host, Member, Node};
+    use Product::{Host, Node};
 
     let mut random = SplitMix64::new(seed.rotate_left(32));
-    let product = [Node, Member, Node, Host, Node, Member, Node][(seed % 7) as usize];
+    let product = if seed % 7 == 3 { Host } else { Node };
     let plan = Plan {
         nodes: [1, 3, 3, 5][random.index(4)],
         faults: Faults {
-            // An `Admin` refuses a recovery while the wall clock is behind the fencing tokens.
             clock_offset: Duration::ZERO,
             ..UNSTEADY_CLOCKS
                 .into_iter()
@@ -375,11 +374,9 @@ impl Operator<'_, '_> {
         }
     }
 
-    /// Returns whether a member has ended.
-    fn retire_ended(&mut self) -> bool {
+    fn retire_ended(&mut self) {
         let ended = std::mem::take(&mut lock(&self.setup.record).ended);
         ended.iter().for_each(|id| self.retire(*id));
-        !ended.is_empty()
     }
 
     fn handle(&self, id: NodeId) -> Option<Arc<dyn Handle>> {

@@ -217,8 +217,8 @@ impl Process {
         others.any(|(_, handle)| handle.status().raft.lost.is_some())
     }
 
-    /// A member may end after its removal, after an injected fault of its disk, and if a recovery
-    /// drops commands that its state on disk has.
+    /// A member may end after its removal, after an injected fault of its disk, and if a forced
+    /// change drops commands that its state on disk has.
     fn judge_end(&self, error: &Error) {
         let id = self.computer.id();
         if self.computer.is_dead() {
@@ -231,7 +231,9 @@ impl Process {
             Error::Removed | Error::Fault(Fault::Rejected(Rejection::Removed { .. })) => {
                 record.leaving.contains(&id)
             }
-            _ => record.is_recovering && error.to_string().contains("a recovery has dropped"),
+            _ => {
+                record.leaving.contains(&id) && error.to_string().contains("a recovery has dropped")
+            }
         };
         if is_expected {
             record.ended.insert(id);
@@ -248,9 +250,7 @@ impl Process {
             if raft.leader.is_none() || raft.membership.is_witness(raft.id) {
                 continue;
             }
-            let Some(call) = lock(&self.setup.record).begin_call() else {
-                continue;
-            };
+            let call = lock(&self.setup.record).begin_call();
             if raft.role == Role::Leader {
                 computer.spawn(
                     self.clone()
@@ -279,7 +279,7 @@ impl Process {
             if read.level == ReadLevel::Lease && self.does_another_heal() {
                 self.computer.count("a lease read meets a repair");
             }
-            self.check(|record| record.read(call, &read.commands, self.computer.id()));
+            self.check(|record| record.read(call, &read.commands, &handle.status().raft));
         }
     }
 

@@ -26,17 +26,32 @@ pub(super) struct Record {
     pub(super) has_lost_sole_voter: bool,
     /// The survivors for which [`ends_before_seat`] has held when the recovery began.
     pub(super) unseated: BTreeSet<NodeId>,
-    /// Clients make no calls meanwhile.
-    pub(super) is_recovering: bool,
     /// The last status before each damage since the last recovery. The operator cannot see it.
     before_damage: Vec<Status>,
-    /// Counts the times that clients were stopped. Calls from before that are ignored.
+    /// The number of recoveries that have been judged.
     epoch: u64,
     calls: u64,
+    current: Seen,
+    /// During a recovery, answers from this term on are those of the recovered cluster.
+    pub(super) recovered_from: Option<Term>,
+    recovered: Seen,
+}
+
+/// What the clients of one cluster have seen.
+#[derive(Default)]
+struct Seen {
     /// By place.
     acknowledged: BTreeMap<usize, Acknowledged>,
     /// The longest list that a read has returned.
     longest: Vec<u64>,
+}
+
+impl Seen {
+    fn count(&self) -> usize {
+        let last = self.acknowledged.last_key_value();
+        last.map_or(0, |(place, _)| place + 1)
+            .max(self.longest.len())
+    }
 }
 
 /// A call that has begun.
@@ -47,6 +62,8 @@ pub(super) struct Call {
     epoch: u64,
     /// The number of commands that clients knew to have run when the call began.
     seen: usize,
+    /// The same for the cluster that a running recovery has made.
+    seen_recovered: usize,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -71,7 +88,7 @@ pub(super) fn has_commands(raft: &Status) -> bool {
     raft.last.index > Index::ZERO && members.contains(raft.id) && !members.is_witness(raft.id)
 }
 
-/// Whether a member can take part in a recovery. One that knows no members waits to be asked. So
+/// Whether a bare node can take part in a recovery. One that knows no members waits to be asked. So
 /// does the only founder without a log, whose settings name only itself.
 pub(super) fn is_reachable(raft: &Status, survivors: &[Status]) -> bool {
     let names_it =
@@ -90,15 +107,29 @@ pub(super) fn ends_before_seat(node: &NodeStatus) -> bool {
 }
 
 impl Record {
-    pub(super) fn begin_call(&mut self) -> Option<Call> {
+    pub(super) fn begin_call(&mut self) -> Call {
         self.calls += 1;
-        let last = self.acknowledged.last_key_value();
-        let acknowledged = last.map_or(0, |(place, _)| place + 1);
-        (!self.is_recovering).then(|| Call {
+        Call {
             number: self.calls,
             epoch: self.epoch,
-            seen: acknowledged.max(self.longest.len()),
-        })
+            seen: self.current.count(),
+            seen_recovered: self.recovered.count(),
+        }
+    }
+
+    /// The cluster that has answered, and how many of its commands were known before the call.
+    fn answering(&mut self, call: Call, by: &Status) -> (&mut Seen, usize) {
+        let is_recovered = self.recovered_from.is_some_and(|term| by.term >= term);
+        let known = match self.epoch - call.epoch + u64::from(is_recovered) {
+            0 => call.seen,
+            1 => call.seen_recovered,
+            _ => 0,
+        };
+        if is_recovered {
+            (&mut self.recovered, known)
+        } else {
+            (&mut self.current, known)
+        }
     }
 
     pub(super) fn acknowledge(
@@ -107,37 +138,31 @@ impl Record {
         Applied { place, index }: Applied,
         by: &Status,
     ) -> Result<(), String> {
-        if call.epoch != self.epoch {
-            return Ok(());
-        }
         self.have_written.insert(by.id);
         let acknowledged = Acknowledged {
             command: call.number,
             index,
             term: by.term,
         };
-        if self.acknowledged.insert(place, acknowledged).is_some() || place < call.seen {
+        let (seen, known) = self.answering(call, by);
+        if seen.acknowledged.insert(place, acknowledged).is_some() || place < known {
             return Err(format!("lost: {} uses the place {place} again", by.id));
         }
         Ok(())
     }
 
-    pub(super) fn read(&mut self, call: Call, commands: &[u64], by: NodeId) -> Result<(), String> {
-        if call.epoch != self.epoch {
-            return Ok(());
-        }
+    pub(super) fn read(&mut self, call: Call, commands: &[u64], by: &Status) -> Result<(), String> {
+        let (seen, known) = self.answering(call, by);
+        let by = by.id;
         let count = commands.len();
-        if count < call.seen {
-            return Err(format!(
-                "stale: {by} reads {count} of {} commands",
-                call.seen
-            ));
+        if count < known {
+            return Err(format!("stale: {by} reads {count} of {known} commands"));
         }
-        let mut covered = self.acknowledged.range(..count);
+        let mut covered = seen.acknowledged.range(..count);
         if let Some((_, lost)) = covered.find(|(place, it)| commands[**place] != it.command) {
             return Err(format!("lost: {by} lacks {lost:?}"));
         }
-        extend(&mut self.longest, commands).map_err(|what| format!("lost: {what} on {by}"))
+        extend(&mut seen.longest, commands).map_err(|what| format!("lost: {what} on {by}"))
     }
 
     pub(super) fn note_damage(&mut self, before: Status) {
@@ -159,26 +184,28 @@ impl Record {
         has_commands(survivor) && !self.unseated.contains(&survivor.id)
     }
 
-    pub(super) fn stop_clients(&mut self) {
-        self.is_recovering = true;
-        self.epoch += 1;
-    }
-
     /// Checks the commands that a recovery has `kept`, and continues with them. Returns whether it
     /// has dropped an acknowledged command that a survivor's disk once had.
     ///
-    /// `survivors` are the statuses before the recovery. `results` is `None` if the operator has
-    /// been told that a result is unknown.
+    /// `survivors` are the statuses before the recovery. `result` is `None` if the operator has
+    /// been told that a result is unknown. A product that `has_seeds` must find every survivor.
     pub(super) fn judge_recovery(
         &mut self,
         survivors: &[Status],
-        results: Option<&[Recovery]>,
+        result: Option<&Recovery>,
         kept: Vec<u64>,
+        has_seeds: bool,
     ) -> Result<bool, String> {
         let is_kept = |(place, it): &(usize, Acknowledged)| kept.get(*place) == Some(&it.command);
-        let acknowledged = std::mem::take(&mut self.acknowledged).into_iter();
-        let dropped: BTreeMap<_, _>;
-        (self.acknowledged, dropped) = acknowledged.partition(is_kept);
+        let before = std::mem::replace(&mut self.current, std::mem::take(&mut self.recovered));
+        self.epoch += 1;
+        let (staying, dropped): (BTreeMap<_, _>, _) =
+            before.acknowledged.into_iter().partition(is_kept);
+        for (place, command) in staying {
+            if self.current.acknowledged.insert(place, command).is_some() {
+                return Err(format!("lost: a recovery uses the place {place} again"));
+            }
+        }
         let mut has_dropped = false;
         for missing in dropped.into_values() {
             let mut holders = survivors.iter().filter(|it| missing.is_on_disk_of(it));
@@ -186,7 +213,9 @@ impl Record {
                 return Err(format!("dropped: the survivor {id} has {missing:?}"));
             }
             let has_survived = |it: &&Status| {
-                let mut reachable = survivors.iter().filter(|it| is_reachable(it, survivors));
+                let mut reachable = survivors
+                    .iter()
+                    .filter(|it| has_seeds || is_reachable(it, survivors));
                 reachable.any(|alive| alive.id == it.id)
             };
             let disks = self
@@ -200,13 +229,13 @@ impl Record {
                     let mut dropped = result.dropped.iter();
                     dropped.any(|(of, last)| *of == id && last.index >= missing.index)
                 };
-                if results.is_some_and(|results| !results.iter().any(reports)) {
-                    return Err(format!("hidden: {id} had {missing:?}, but got {results:?}"));
+                if result.is_some_and(|it| !reports(it)) {
+                    return Err(format!("hidden: {id} had {missing:?}, but got {result:?}"));
                 }
             }
         }
         self.before_damage.clear();
-        self.longest = kept;
+        extend(&mut self.current.longest, &kept).map_err(|what| format!("lost: {what}"))?;
         Ok(has_dropped)
     }
 }

@@ -6,28 +6,30 @@
 //!   that survivor. `Recovery::lost` names each voter that it leaves out, if all members had known
 //!   that voter.
 //! - Some survivor accepts the recovery, unless none has a state and a log with its seat.
-//! - Afterwards, the cluster gets a leader. Each undamaged survivor with a state stays, if it knew
-//!   its membership as committed. Each member that stays catches up, and writes again unless it is
-//!   a witness.
+//! - One recovery gives the cluster a leader. Each undamaged survivor with a state stays, if it
+//!   knew its membership as committed. Each member that stays catches up, and writes again unless
+//!   it is a witness.
 //!
-//! Recoveries run after the other faults have ended, except that snapshots are late.
+//! Recoveries run after the other faults have ended, except that snapshots are late. Clients go on.
 
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex};
 
 use quorate_clocks::NodeId;
-use quorate_raft_node::{ReadLevel, RecoverError, Recovery, Status};
+use quorate_raft_node::{ReadLevel, RecoverError, Recovery, Status, Term};
 use quorate_raft_sim::real::lock;
 use quorate_sim::Failure;
 
 use super::handle::Answer;
 use super::record::{ends_before_seat, has_commands, is_reachable};
-use super::{LEADERLESS_MS, LOOK_MS, NeedsRestore, Operator, PATIENCE_MS};
+use super::{LOOK_MS, NeedsRestore, Operator, PATIENCE_MS, Product};
 
 /// How often the operator tries all survivors.
 const ROUNDS: u32 = 5;
 /// Snapshots may be lost for this long after the call of `recover`, which surveys for 1.6 s.
 const SLOW_SNAPSHOT_MS: u64 = 4_000;
+/// A recovery raises the term by more than this, and the elections of a run do not.
+const TERM_JUMP: u64 = 1 << 15;
 
 /// The result of trying all survivors.
 enum Round {
@@ -41,23 +43,20 @@ enum Round {
 impl Operator<'_, '_> {
     /// Recovers the cluster, unless it gets a leader meanwhile.
     pub(super) fn recover(&mut self) -> Result<ControlFlow<NeedsRestore>, Failure> {
-        lock(&self.setup.record).stop_clients();
-        let mut before = None;
-        let mut results = Vec::new();
+        let term = self.statuses().iter().map(|raft| raft.term.0).max();
+        lock(&self.setup.record).recovered_from = term.map(|term| Term(term + TERM_JUMP));
         let mut refusals = Vec::new();
         for round in 0..ROUNDS {
             let survivors = self.statuses();
-            if before.is_none() {
-                let is_unseated =
-                    |id: &NodeId| self.status(*id).is_some_and(|it| ends_before_seat(&it));
-                let unseated = self.computers.iter().copied().filter(is_unseated).collect();
-                lock(&self.setup.record).unseated = unseated;
-            }
+            let is_unseated =
+                |id: &NodeId| self.status(*id).is_some_and(|it| ends_before_seat(&it));
+            let unseated = self.computers.iter().copied().filter(is_unseated).collect();
+            lock(&self.setup.record).unseated = unseated;
             let names_lost = round == 0 && self.hands.random.below(2) == 0;
             match self.try_survivors(&survivors, names_lost)? {
                 Round::Begun(result) => {
-                    before.get_or_insert(survivors);
-                    results.push(result);
+                    let kept = self.await_recovered()?;
+                    self.judge(&survivors, result.as_ref(), kept)?;
                 }
                 Round::Refused(texts) => {
                     refusals = texts;
@@ -71,15 +70,7 @@ impl Operator<'_, '_> {
                 }
                 Round::HasLeader => {}
             }
-            if let Some(survivors) = &before {
-                let Some(kept) = self.await_recovered()? else {
-                    self.hands.count("a recovery needs a second one");
-                    continue;
-                };
-                let results = Option::<Vec<_>>::from_iter(results);
-                self.judge(survivors, results.as_deref(), kept)?;
-            }
-            lock(&self.setup.record).is_recovering = false;
+            lock(&self.setup.record).recovered_from = None;
             return Ok(ControlFlow::Continue(()));
         }
         Err(self.stuck(&format!("refused everywhere: {refusals:?}")))
@@ -207,16 +198,11 @@ impl Operator<'_, '_> {
         }
     }
 
-    /// Waits until all survivors that stay follow a leader, and returns its commands. `None` if the
-    /// quorum is lost again, because a state on disk had dropped commands and its member has ended.
-    fn await_recovered(&mut self) -> Result<Option<Vec<u64>>, Failure> {
-        let mut has_ended = false;
-        let mut leaderless_ms = 0;
+    /// Waits until all survivors that stay follow a leader, and returns its commands.
+    fn await_recovered(&mut self) -> Result<Vec<u64>, Failure> {
         for _ in 0..PATIENCE_MS / LOOK_MS {
-            has_ended |= self.retire_ended();
-            leaderless_ms += LOOK_MS;
+            self.retire_ended();
             if let Some(leader) = self.leader() {
-                leaderless_ms = 0;
                 self.retire_all_except(&leader.membership);
                 if let Some(handle) = self.handle(leader.id)
                     && self.have_all_caught_up(&leader)
@@ -224,12 +210,9 @@ impl Operator<'_, '_> {
                     let read =
                         async move { Some(handle.read(ReadLevel::Linearizable).await?.commands) };
                     if let Some(kept) = self.hands.call(leader.id, read)?.flatten() {
-                        return Ok(Some(kept));
+                        return Ok(kept);
                     }
                 }
-            }
-            if has_ended && leaderless_ms > LEADERLESS_MS {
-                return Ok(None);
             }
             self.hands.lab.pass(LOOK_MS)?;
         }
@@ -239,10 +222,11 @@ impl Operator<'_, '_> {
     fn judge(
         &mut self,
         survivors: &[Status],
-        results: Option<&[Recovery]>,
+        result: Option<&Recovery>,
         kept: Vec<u64>,
     ) -> Result<(), Failure> {
-        let judged = lock(&self.setup.record).judge_recovery(survivors, results, kept);
+        let has_seeds = self.setup.product == Product::Member;
+        let judged = lock(&self.setup.record).judge_recovery(survivors, result, kept, has_seeds);
         if judged.map_err(|what| self.failure_among(&what, survivors))? {
             self.hands.count("a recovery reports dropped commands");
         }
@@ -258,9 +242,8 @@ impl Operator<'_, '_> {
             }
         }
         for id in std::mem::take(&mut self.settled_voters) {
-            let names = |result: &Recovery| result.lost.contains(&id);
-            if is_left_out(id) && results.is_some_and(|results| !results.iter().any(names)) {
-                let what = format!("forgotten: the voter {id} is not in {results:?}");
+            if is_left_out(id) && result.is_some_and(|it| !it.lost.contains(&id)) {
+                let what = format!("forgotten: the voter {id} is not in {result:?}");
                 return Err(self.failure_among(&what, survivors));
             }
         }

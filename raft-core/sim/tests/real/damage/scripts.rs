@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorate_clocks::NodeId;
-use quorate_raft_node::{Membership, RecoverError, Transition};
+use quorate_raft_node::{Membership, ReadLevel, RecoverError, Term, Transition};
 use quorate_raft_sim::Plan;
 use quorate_raft_sim::real::{Report, lock};
 use quorate_sim::Failure;
@@ -40,6 +40,55 @@ pub(crate) fn dropped_commands(seed: u64, plan: &Plan) -> Result<Report, Failure
         operator.lose(&[N3]);
         operator.destroy_log(N2);
         operator.require_settled()
+    })
+}
+
+/// Only the state on the disk of n2 has the last commands. n1 recovers only without n2.
+pub(crate) fn state_ahead(seed: u64, plan: &Plan) -> Result<Report, Failure> {
+    let run = |product| {
+        let setup = Setup {
+            is_on_disk: true,
+            ..Setup::new(seed, plan, product)
+        };
+        on_cluster(setup, plan, |operator| {
+            operator.leave_state_ahead()?;
+            match operator.call_recover(N1, None)? {
+                Answer::Refused(why) if why.contains("n2 has") => {}
+                answer => return Err(operator.stuck(&format!("overlooked: {answer:?}"))),
+            }
+            operator.lose(&[N2]);
+            operator.require_settled()
+        })
+    };
+    run(Product::Node)?;
+    run(Product::Member)
+}
+
+/// A forced change drops the commands of such a state. Its member must not read them as current.
+pub(crate) fn read_of_dropped_state(seed: u64, plan: &Plan) -> Result<Report, Failure> {
+    let setup = Setup {
+        is_on_disk: true,
+        // n2 gets one entry in each round trip, so the read is confirmed before the last one.
+        tune: |options| {
+            options.snapshot_every = 0;
+            options.raft.max_append_bytes = 1;
+            options.raft.max_bytes_in_flight = 1;
+        },
+        ..Setup::new(seed, plan, Product::Node)
+    };
+    on_cluster(setup, plan, |operator| {
+        operator.leave_state_ahead()?;
+        lock(&operator.setup.record).recovered_from = Some(Term::ZERO);
+        lock(&operator.setup.record).leaving.insert(N2);
+        let handle = operator.handle(N2).expect("n2 runs");
+        operator.ask(N1, Change::Force { learner: N2 }, Transition::Shortest);
+        operator.wait("no leader", 1, &|_| handle.status().raft.leader.is_some())?;
+        let read = async move { handle.read(ReadLevel::Anywhere).await.is_some() };
+        if operator.hands.call(N2, read)? != Some(false) {
+            return Err(operator.stuck("lost: n2 reads dropped commands"));
+        }
+        operator.hands.count("a dropped state refuses a read");
+        Ok(())
     })
 }
 
@@ -226,6 +275,20 @@ impl Operator<'_, '_> {
             }
         }
         self.hands.boot(id, None);
+    }
+
+    /// n1 misses commands, n3 is lost, and n2 keeps them only in its state.
+    fn leave_state_ahead(&mut self) -> Result<(), Failure> {
+        self.hands.boot(N1, None);
+        self.hands.lab.pass(3 * LEADERLESS_MS)?;
+        self.await_write(N2)?;
+        self.lose(&[N3]);
+        self.destroy_log(N2);
+        self.start_all();
+        self.hands.lab.pass(LEADERLESS_MS)?;
+        let log = self.status(N1).expect("n1 runs").raft.last;
+        assert!(self.status(N2).expect("n2 runs").state_ahead > Some(log));
+        Ok(())
     }
 
     /// Loses members, and requires that `survivor` gives the cluster a new id.

@@ -58,6 +58,10 @@ pub(crate) struct ClientArgs {
     pub(crate) cluster_id: Option<String>,
     #[command(flatten)]
     pub(crate) timeout: TimeoutSource,
+    /// The network and the clock of a simulation.
+    #[cfg(test)]
+    #[arg(skip)]
+    pub(crate) env: Option<std::sync::Arc<dyn crate::client::seam::Env>>,
 }
 
 /// Accepts an empty path, so that an empty variable can count as unset.

@@ -1,3 +1,5 @@
+use std::path::PathBuf;
+
 use clap::{Parser, Subcommand};
 
 use super::{ClientArgs, RaftArgs};
@@ -150,5 +152,17 @@ pub enum MembersCommand {
     Demote {
         /// The --id of the member.
         id: u64,
+    },
+    /// Let a node that a recovery has given up start again. Works offline, on its directory.
+    ///
+    /// First stop all nodes of the recovered cluster, or there will be two clusters (split brain).
+    /// Run this command for each node that was given up, and start these nodes. The others then
+    /// join on empty directories. All writes since the recovery are lost.
+    #[command(after_help = "EXAMPLE:\n  quorate members undo-recovery ./n1")]
+    #[non_exhaustive]
+    UndoRecovery {
+        /// The data directory of `quorate serve`, or of a program on quorate-raft.
+        #[arg(value_name = "DIR")]
+        directory: PathBuf,
     },
 }

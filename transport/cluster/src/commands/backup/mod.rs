@@ -5,7 +5,7 @@ mod raft;
 mod restore;
 mod salvage;
 mod save;
-mod source;
+pub(crate) mod source;
 mod target;
 
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ use crate::service::backup_file::FormatError;
 
 /// Why there is no backup, or no new cluster.
 #[derive(Debug, thiserror::Error)]
-enum BackupError {
+pub(crate) enum BackupError {
     #[error("cannot get a backup: {0}")]
     Cluster(#[from] CommandError),
     #[error(

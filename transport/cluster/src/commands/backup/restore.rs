@@ -48,7 +48,7 @@ fn run(args: &RestoreArgs) -> Result<String, BackupError> {
     let founder = Founder::reserve(&options).map_err(unwritable)?;
     let path = file.to_owned();
     let (header, service) = if args.accept_data_loss {
-        let salvaged = salvage(file, data).map_err(|error| error.to_string());
+        let salvaged = salvage(file, data, args.force).map_err(|error| error.to_string());
         salvaged.map_err(|what| BackupError::Salvage { path, what })?
     } else {
         read(&args.file).map_err(|source| BackupError::File { path, source })?

@@ -22,11 +22,20 @@ use crate::service::backup_file::{self, Header};
 const PIECE_BYTES: usize = 4 << 20;
 
 /// Works on a temporary copy in `scratch`, so that no node can start on the shortened log.
-pub(super) fn salvage(data: &Path, scratch: &Path) -> Result<(Header, Service), Box<dyn Error>> {
+pub(super) fn salvage(
+    data: &Path,
+    scratch: &Path,
+    accepts_mark: bool,
+) -> Result<(Header, Service), Box<dyn Error>> {
     // Other errors do not matter: a damaged volume is often mounted read-only.
     let lock = System.lock(&data.join(LOG_DIRECTORY).join("lock"));
     if matches!(&lock, Err(error) if error.kind() == io::ErrorKind::WouldBlock) {
         return Err("a node runs on it. Stop it first, or use quorate backup".into());
+    }
+    if data.join(LOG_DIRECTORY).join("diverged").exists() && !accepts_mark {
+        let why = "its node is marked as diverged, because its data differs from that of the \
+                   others. Restore a backup or another directory. To accept this data, add --force";
+        return Err(why.into());
     }
     let scratch = tempfile::tempdir_in(scratch)?;
     let copied = scratch.path().join(LOG_DIRECTORY);

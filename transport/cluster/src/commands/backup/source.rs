@@ -15,9 +15,9 @@ use crate::commands::connect::answer;
 use crate::service::backup_file::Stale;
 
 /// A node that has begun to send a backup.
-pub(super) struct Source {
+pub(crate) struct Source {
     pub(super) node: String,
-    pub(super) body: Body,
+    pub(crate) body: Body,
     /// `None` if the backup is current.
     pub(super) stale: Option<Stale>,
     /// The entries at the end of the node's log that a stale backup lacks. They may have been
@@ -26,7 +26,7 @@ pub(super) struct Source {
 }
 
 /// Asks for a current backup for as long as the client retries, and only then for a stale one.
-pub(super) async fn open(client: &mut Client, args: &BackupArgs) -> Result<Source, BackupError> {
+pub(crate) async fn open(client: &mut Client, args: &BackupArgs) -> Result<Source, BackupError> {
     // Nodes of 0.1.1 refuse the parameter.
     let (current, stale) = if args.force {
         (

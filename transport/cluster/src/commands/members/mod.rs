@@ -1,7 +1,8 @@
 //! `quorate members`.
 
 mod raft;
-mod recover;
+pub(crate) mod recover;
+mod undo;
 
 use std::io::ErrorKind;
 use std::process::ExitCode;
@@ -54,6 +55,9 @@ async fn ask_and_print(args: MembersArgs) -> Result<ExitCode, CommandError> {
             "only `quorate members recover` takes --lost".to_owned(),
         ));
     }
+    if let MembersCommand::UndoRecovery { directory } = &command {
+        return undo::run(directory).map(|()| ExitCode::SUCCESS);
+    }
     let embedded = Embedded::connect(&args.raft, args.timeout, &args.client).await?;
     if matches!(command, MembersCommand::Recover { accept_data_loss } if !accept_data_loss) {
         recover::print_plan(&args, embedded.as_ref()).await?;
@@ -91,7 +95,7 @@ async fn ask_and_print(args: MembersArgs) -> Result<ExitCode, CommandError> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn servers(args: &MembersArgs) -> Result<Vec<String>, CommandError> {
+pub(crate) fn servers(args: &MembersArgs) -> Result<Vec<String>, CommandError> {
     let servers = args.server.split(',').map(|server| {
         normalize(server).map_err(|what| {
             CommandError::Input(format!(
@@ -109,6 +113,27 @@ async fn ask_service(
 ) -> Result<(Members, Vec<u64>), CommandError> {
     let servers = servers(args)?;
     let client = connect(&servers, args.timeout, &args.client)?;
+    let members = execute(args, command, &client, &servers).await?;
+    let ask = async |address: &String| {
+        let Some(mut client) = client.only_for(address) else {
+            return Reply::CannotAsk;
+        };
+        client.timeout = SILENCE;
+        let answer = client.members(Route::Only(0)).await.ok();
+        let answer = answer.filter(|answer| answer.cluster == members.cluster);
+        answer.map_or(Reply::Silent, Reply::Members)
+    };
+    Ok(await_leader(ask, |it| &it.http, &servers, &members, deadline).await)
+}
+
+/// Sends the command to the service, and returns the members in the answer.
+pub(crate) async fn execute(
+    args: &MembersArgs,
+    command: MembersCommand,
+    client: &Client,
+    servers: &[String],
+) -> Result<Members, CommandError> {
+    let deadline = client.env.now() + Duration::from_secs(args.timeout);
     let mut asking = client.clone();
     match command {
         MembersCommand::Verify | MembersCommand::UpgradeEncoding => {
@@ -127,8 +152,8 @@ async fn ask_service(
     // A change may take long, so it goes to a node that has just answered.
     let listed = answer(asking.members(Route::Leader).await)?;
     asking.timeout = CHANGE;
-    asking.patience = Some(deadline - Instant::now());
-    let members = answer(match command {
+    asking.patience = Some(deadline.saturating_sub(client.env.now()));
+    answer(match command {
         MembersCommand::Add { id, address, http } => {
             asking.add_member(&AddMember { id, address, http }).await
         }
@@ -141,22 +166,12 @@ async fn ask_service(
             asking.transfer(&Transfer { from, to: id }).await
         }
         MembersCommand::ClearDiverged { id } => {
-            let mut member = client_of(id, &client, &servers, &listed).await?;
+            let mut member = client_of(id, client, servers, &listed).await?;
             member.clear_diverged(id).await
         }
-        MembersCommand::Recover { .. } => recover::run(args, &mut asking).await?,
+        MembersCommand::Recover { .. } => recover::run(args, &mut asking, &listed).await?,
         _ => Outcome::Ok(listed),
-    })?;
-    let ask = async |address: &String| {
-        let Some(mut client) = client.only_for(address) else {
-            return Reply::CannotAsk;
-        };
-        client.timeout = SILENCE;
-        let answer = client.members(Route::Only(0)).await.ok();
-        let answer = answer.filter(|answer| answer.cluster == members.cluster);
-        answer.map_or(Reply::Silent, Reply::Members)
-    };
-    Ok(await_leader(ask, |it| &it.http, &servers, &members, deadline).await)
+    })
 }
 
 /// A client for one member. Behind a proxy, only `servers` have the member's own address.

@@ -23,7 +23,7 @@ pub(super) async fn run(
         Ok(admin.change(Some((NodeId(id), address)), old).await?)
     };
     match command {
-        MembersCommand::Verify => {}
+        MembersCommand::Verify | MembersCommand::UndoRecovery { .. } => {}
         MembersCommand::List => return Ok(cluster.first.clone()),
         MembersCommand::Add { http: Some(_), .. } => {
             return Err(CommandError::Input("--raft takes no --http".to_owned()));
@@ -46,6 +46,9 @@ pub(super) async fn run(
     let report = admin.status().await;
     let report = report.inspect_err(|_| say("members", "done, but this list is from before"));
     let mut members = report.map_or_else(|_| cluster.first.clone(), |it| cluster.view(&it));
+    if recovery.is_some() {
+        super::recover::note_new_voter(&cluster.first, &members);
+    }
     members.recovery = recovery;
     Ok(members)
 }

@@ -6,12 +6,12 @@ use quorate_raft::seam::recovery::{PATIENCE, Survey};
 use quorate_raft::{NodeId, RecoveryPlan};
 use serde_json::json;
 
-use crate::api::{Members, RecoverWithout};
+use crate::api::{MemberRole, Members, RecoverWithout};
 use crate::client::{Client, Outcome, Route};
 use crate::commands::args::{ClientArgs, MembersArgs};
 use crate::commands::connect::{answer, connect};
-use crate::commands::{CommandError, Embedded, indented};
-use crate::serve::report::answer_of;
+use crate::commands::{CommandError, Embedded, indented, say};
+use crate::serve::report::{answer_of, log_entry};
 use crate::serve::survey::Surveyor;
 use crate::terminal::{print, visible};
 
@@ -64,8 +64,9 @@ pub(super) async fn print_plan(
 pub(super) async fn run(
     args: &MembersArgs,
     client: &mut Client,
+    before: &Members,
 ) -> Result<Outcome<Members>, CommandError> {
-    let surveys = surveys(args, client).await?;
+    let mut surveys = surveys(args, client).await?;
     let lost = named_as_lost(args);
     let lost = surveys
         .of_command
@@ -76,28 +77,67 @@ pub(super) async fn run(
         lost: lost.map(|lost| lost.iter().map(|id| id.0).collect()),
     };
     client.timeout = RECOVERY.max(Duration::from_secs(args.timeout));
-    Ok(client.recover_without(0, &request).await)
+    let mut outcome = client.recover_without(0, &request).await;
+    if let Outcome::Ok(after) = &mut outcome {
+        add_losses(&surveys.of_command, after);
+        note_new_voter(before, after);
+    }
+    Ok(outcome)
+}
+
+/// Adds the nodes that only the command has reached to the result.
+fn add_losses(survey: &Survey, after: &mut Members) {
+    let Some(recovery) = &mut after.recovery else {
+        return;
+    };
+    let members = Vec::from_iter(after.members.iter().map(|it| NodeId(it.id)));
+    for (NodeId(id), last) in survey.given_up(&members) {
+        if !recovery.lost.contains(&id) {
+            recovery.lost.push(id);
+        }
+        if let Some(last) = last {
+            recovery
+                .dropped
+                .entry(id)
+                .or_insert_with(|| log_entry(last));
+        }
+    }
+}
+
+/// A read replica that has recovered the cluster is a voter.
+pub(super) fn note_new_voter(before: &Members, after: &Members) {
+    let voters = after
+        .members
+        .iter()
+        .filter(|it| it.role == MemberRole::Voter);
+    for id in voters.map(|it| it.id) {
+        if before
+            .members
+            .iter()
+            .any(|it| it.id == id && it.read_replica)
+        {
+            let step = format!("When other voters have joined: quorate members demote {id}");
+            say(
+                "members",
+                format!("the read replica {id} has become a voter. {step}"),
+            );
+        }
+    }
 }
 
 pub(super) fn named_as_lost(args: &MembersArgs) -> Option<Vec<NodeId>> {
     Some(args.lost.as_ref()?.iter().copied().map(NodeId).collect())
 }
 
-async fn plan_of_service(
+pub(crate) async fn plan_of_service(
     args: &MembersArgs,
     lost: Option<&[NodeId]>,
 ) -> Result<RecoveryPlan, CommandError> {
     let mut client = connect(&super::servers(args)?, args.timeout, &args.client)?;
     let surveys = surveys(args, &mut client).await?;
-    let mut survey = surveys.of_command;
-    survey
-        .found
-        .extend(surveys.of_node.into_iter().flat_map(|it| it.found));
-    let mut plan = survey.plan(lost);
-    if plan.recover_on == Some(survey.own.id) {
-        plan.address = Some(surveys.address);
-    }
-    Ok(plan)
+    Ok(surveys
+        .of_command
+        .plan_with(surveys.of_node, surveys.address, lost))
 }
 
 async fn surveys(args: &MembersArgs, client: &mut Client) -> Result<Surveys, CommandError> {
@@ -129,7 +169,7 @@ async fn surveys(args: &MembersArgs, client: &mut Client) -> Result<Surveys, Com
 }
 
 /// `None` if the recovery would be refused.
-fn next_command(plan: &RecoveryPlan, option: &str) -> Option<String> {
+pub(crate) fn next_command(plan: &RecoveryPlan, option: &str) -> Option<String> {
     plan.recover_on?;
     let address = plan.address.as_deref().unwrap_or("ADDRESS");
     let address = address.trim_start_matches("http://");

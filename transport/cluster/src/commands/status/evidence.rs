@@ -9,7 +9,7 @@ use crate::api::{Member, MemberRole};
 use crate::serve::verdict::Limit;
 
 impl Survey {
-    pub(super) fn verdict(&self) -> Verdict {
+    pub(crate) fn verdict(&self) -> Verdict {
         let mut verdict = self.evidence().judge();
         if let Some(max) = self.leader().and_then(|it| it.health().max_tolerance) {
             verdict.failure_tolerance = verdict.failure_tolerance.min(Some(max));

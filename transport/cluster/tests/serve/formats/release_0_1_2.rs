@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::copy;
 use super::release_0_1_0::write;
-use crate::serve::processes::{Cluster, Node, voters};
+use crate::serve::processes::{Cluster, Node, quorate, voters};
 
 fn copied(name: &str, ids: &[u64]) -> Cluster {
     let written = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/format-0.1.2");
@@ -106,4 +106,16 @@ async fn a_diverged_node_keeps_its_mark() {
         let colour = forced.text().lines().find(|line| line.contains("colour"));
         assert!(colour.unwrap().contains(r#""blue""#), "{forced:?}");
     }
+}
+
+#[test]
+fn the_directory_of_a_diverged_node_is_restored_only_by_force() {
+    let cluster = copied("diverged", &[3]);
+    let mut restore = quorate(&["restore", "--accept-data-loss", "--id", "1", "--data"]);
+    restore.arg(cluster.data(1)).arg(cluster.data(3));
+    let refused = restore.output().unwrap();
+    assert_eq!(refused.status.code(), Some(1), "{refused:?}");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("add --force"));
+    let forced = restore.arg("--force").output().unwrap();
+    assert!(forced.status.success(), "{forced:?}");
 }

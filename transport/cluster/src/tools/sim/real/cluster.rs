@@ -49,10 +49,10 @@ pub(super) struct Listener {
     pub(super) computer: Computer,
     /// `None` while it starts.
     pub(super) node: Option<Node<Replica>>,
-    pub(super) router: Routes,
+    router: Routes,
     pub(super) orders: mpsc::UnboundedSender<Order>,
     /// Each running request has a clone.
-    pub(super) running: mpsc::Sender<Infallible>,
+    running: mpsc::Sender<Infallible>,
 }
 
 /// What an operator does on the computer of a node.
@@ -171,6 +171,27 @@ impl Drop for Listening<'_> {
 }
 
 impl Listener {
+    /// Also returns the orders, and a channel that closes after the listener and its last request.
+    pub(super) fn new(
+        computer: &Computer,
+        router: Routes,
+    ) -> (
+        Self,
+        mpsc::UnboundedReceiver<Order>,
+        mpsc::Receiver<Infallible>,
+    ) {
+        let (orders, ordered) = mpsc::unbounded_channel();
+        let (running, requests) = mpsc::channel(1);
+        let listener = Self {
+            computer: computer.clone(),
+            node: None,
+            router,
+            orders,
+            running,
+        };
+        (listener, ordered, requests)
+    }
+
     /// Runs a request as a task of the node. Like a closed connection, dropping the result or the
     /// stream drops the request.
     pub(super) fn send(self, request: Request) -> oneshot::Receiver<Answer> {

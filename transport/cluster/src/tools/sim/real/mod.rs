@@ -8,6 +8,8 @@ mod node;
 mod observations;
 mod operator;
 mod script;
+#[cfg(test)]
+mod swarm;
 mod user;
 mod watcher;
 mod wire;

@@ -70,18 +70,9 @@ async fn serve(
     let env = computer.env();
     let settings = cluster.settings(id)?;
     let front = Front::new(&settings, &env);
-    let (orders, ordered) = mpsc::unbounded_channel();
-    let (running, mut requests) = mpsc::channel(1);
-    let listening = cluster.listen(Listener {
-        computer: computer.clone(),
-        node: None,
-        router: front.routes(),
-        orders,
-        running,
-    });
+    let (listener, ordered, mut requests) = Listener::new(computer, front.routes());
+    let listening = cluster.listen(listener);
     let client = client_of_node(cluster, computer);
-    // No node moves, so none looks for a copy.
-    let no_twin = |_| Box::pin(async { None }) as Boxed<'static, _>;
     let decided = decide(settings, env.clone(), &front, client, &no_twin).await?;
     if decided.has_joined() {
         let has_run = cluster.observations().started.contains(&id);
@@ -91,16 +82,7 @@ async fn serve(
             "a node joins"
         });
     }
-    // Two of them may be watchers.
-    let max_connections = 8;
-    let links = Links {
-        transport: AnyTransport::new(network.open()),
-        tcp: None,
-        faults: None,
-        max_connections,
-        connections: Arc::new(Semaphore::new(max_connections)),
-        stop: watch::Sender::new(false),
-    };
+    let links = links(AnyTransport::new(network.open()));
     let member = Member::start(decided, env, links)?;
     front.hand_over(member.router());
     listening.show(member.node().clone());
@@ -121,6 +103,24 @@ async fn serve(
     let stopped = member.stop().await;
     cluster.observations().statuses.remove(&id);
     failure.map_or(stopped, Err)
+}
+
+/// No two simulated nodes run on copies of one directory at the same time.
+pub(super) fn no_twin(_address: String) -> Boxed<'static, Option<u32>> {
+    Box::pin(async { None })
+}
+
+pub(super) fn links(transport: AnyTransport<Message>) -> Links {
+    // Two of them may be watchers.
+    let max_connections = 8;
+    Links {
+        transport,
+        tcp: None,
+        faults: None,
+        max_connections,
+        connections: Arc::new(Semaphore::new(max_connections)),
+        stop: watch::Sender::new(false),
+    }
 }
 
 /// Examines the node regularly, and follows the orders of the operator. Ends when the node must

@@ -64,6 +64,10 @@ pub(super) fn run(
     }
     let leader = settle(lab, user(), cluster.snapshot_every + 1)?.id;
     lab.wait_for(|lab| members.iter().try_for_each(|id| is_tidy(lab, cluster, *id)))?;
+    if cluster.seed % 16 == 6 {
+        lab.pass(Duration::from_secs(60))?;
+        lab.wait_for(|lab| members.iter().try_for_each(|id| has_few_spares(lab, *id)))?;
+    }
 
     let ended = begin(lab, Box::pin(read_all(user())));
     finish(lab, "the keys and counters cannot be read", ended)?;
@@ -186,6 +190,22 @@ fn is_tidy(lab: &Lab<Nodes>, cluster: &Cluster, id: NodeId) -> Result<(), String
     if data.len() > 2 || snapshots.len() > 1 {
         return Err(format!(
             "obsolete files: {id} keeps {data:?} and {snapshots:?}"
+        ));
+    }
+    Ok(())
+}
+
+/// A quiet node deletes its spare snapshot, and all but four spare segments.
+fn has_few_spares(lab: &Lab<Nodes>, id: NodeId) -> Result<(), String> {
+    let paths = lab.disk(id).map(|disk| disk.sizes()).unwrap_or_default();
+    let used = paths
+        .keys()
+        .filter(|path| !path.to_string_lossy().contains("damaged-"));
+    let names = Vec::from_iter(used.filter_map(|path| path.file_name()?.to_str()));
+    let count = |prefix: &str| names.iter().filter(|name| name.starts_with(prefix)).count();
+    if count("spare-") > 4 || count("unfinished-") > 0 {
+        return Err(format!(
+            "obsolete files: {id} is quiet, and keeps {names:?}"
         ));
     }
     Ok(())

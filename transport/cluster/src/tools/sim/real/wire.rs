@@ -21,9 +21,9 @@ use crate::client::seam::{Body, Env, Pending};
 use crate::sync::{Lock, lock};
 
 /// The longest delay of most requests on their way to the node.
-const LATENCY: Duration = Duration::from_millis(2);
+pub(super) const LATENCY: Duration = Duration::from_millis(2);
 /// The longest delay of a request that is held up, or of its copy.
-const LATE: Duration = Duration::from_secs(2);
+pub(super) const LATE: Duration = Duration::from_secs(2);
 
 #[derive(Clone)]
 pub(super) struct Wire {
@@ -64,11 +64,7 @@ impl Env for Wire {
     ) -> Pending<'_, Result<Response<Body>, Failure>> {
         pending(async move {
             let answer = self.carry(node_at(&node), self.forwarded(request)).await?;
-            Ok(answer.map(|(whole, mut rest)| {
-                let rest = stream::poll_fn(move |context| rest.poll_recv(context));
-                let pieces = stream::iter([whole]).chain(rest);
-                BodyExt::boxed(StreamBody::new(pieces.map(|piece| Ok(Frame::data(piece)))))
-            }))
+            Ok(response_of(answer))
         })
     }
 }
@@ -135,10 +131,7 @@ impl Wire {
     }
 
     async fn deliver(&self, node: NodeId, request: &Request<Bytes>) -> Result<Answer, Failure> {
-        let Some(listener) = self.cluster.listener(node) else {
-            let problem = Problem::new(ProblemKind::NotReady, format!("{node} does not listen"));
-            return Err(Failure::Unavailable(problem.into()));
-        };
+        let listener = self.cluster.listener(node).ok_or_else(|| refused(node))?;
         let method = request.method();
         let path = request.uri();
         let headers = request.headers();
@@ -235,14 +228,27 @@ fn is_deletion(request: &Request<Bytes>, below: &str) -> bool {
     request.method() == Method::DELETE && request.uri().path().starts_with(below)
 }
 
-fn lost(node: NodeId) -> Failure {
+pub(super) fn response_of(answer: Answer) -> Response<Body> {
+    answer.map(|(whole, mut rest)| {
+        let rest = stream::poll_fn(move |context| rest.poll_recv(context));
+        let pieces = stream::iter([whole]).chain(rest);
+        BodyExt::boxed(StreamBody::new(pieces.map(|piece| Ok(Frame::data(piece)))))
+    })
+}
+
+pub(super) fn refused(node: impl fmt::Display) -> Failure {
+    let problem = Problem::new(ProblemKind::NotReady, format!("{node} does not listen"));
+    Failure::Unavailable(problem.into())
+}
+
+pub(super) fn lost(node: impl fmt::Display) -> Failure {
     let node = node.to_string();
     let source = "reset".into();
     Failure::ConnectionLost { node, source }
 }
 
 /// The lock only makes the future `Sync`.
-fn pending<'a, T>(future: impl Future<Output = T> + Send + 'a) -> Pending<'a, T> {
+pub(super) fn pending<'a, T>(future: impl Future<Output = T> + Send + 'a) -> Pending<'a, T> {
     let future = Lock::new(Box::pin(future));
     Box::pin(future::poll_fn(move |context| {
         lock(&future).as_mut().poll(context)

@@ -1,0 +1,143 @@
+//! Stopping the copies that a recovery has given up, by the rule of the start machine.
+//!
+//! One request asks a host about all its groups, so the number of calls does not grow with them.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use quorate_raft_node::{GroupId, NodeStatus};
+
+use super::requests::HostRequest;
+use super::table::{Group, Table};
+use crate::any_node::on_node;
+use crate::calls::Topic;
+use crate::start::machine::{Card, Standing};
+use crate::start::peers::{CARD_TIMEOUT, join_all};
+use crate::start::superseded::{self, SAVE_TIMEOUT};
+use crate::{Error, Stored, lock};
+
+/// The time from one round of questions to the next.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// What a host knows about the recoveries of its groups.
+#[derive(Default)]
+pub(super) struct Recoveries {
+    /// The recovered groups that ran here in the last round. An answer looks only at these.
+    recovered: Mutex<Vec<GroupId>>,
+    /// The groups that may have a file `superseded-ID`.
+    pub(super) superseded: Mutex<BTreeSet<GroupId>>,
+}
+
+impl<A: Stored> Group<A> {
+    /// Reads the status of a running copy without cloning it.
+    fn with_status<T>(&self, read: impl FnOnce(&NodeStatus) -> T) -> Option<T> {
+        let member = self.started.as_ref().ok()?;
+        let statuses = on_node!(&member.local().node, |node| node.subscribe());
+        let status = statuses.borrow();
+        (!status.stopped).then(|| read(&status))
+    }
+}
+
+impl<A: Stored> Table<A> {
+    /// Never returns.
+    pub(super) async fn look_for_successors(self: &Arc<Self>) {
+        let env = &self.link.env;
+        loop {
+            let began = env.now();
+            let addresses = self.begin_round().await.into_iter();
+            join_all(addresses.map(|it| self.ask_for_successors(it)).collect()).await;
+            env.sleep(INTERVAL.saturating_sub(env.now().since(began)))
+                .await;
+        }
+    }
+
+    /// Notes the recovered groups, and returns the addresses of the other hosts.
+    async fn begin_round(&self) -> BTreeSet<String> {
+        let mut addresses = BTreeSet::from_iter(self.settings.founders.values().cloned());
+        let mut recovered = Vec::new();
+        for group in self.all() {
+            tokio::task::consume_budget().await;
+            group.with_status(|status| {
+                recovered.extend(status.raft.previous_cluster.map(|_| group.id));
+                for (_, contact) in status.raft.membership.contacts() {
+                    if !addresses.contains(&contact.address) {
+                        addresses.insert(contact.address.clone());
+                    }
+                }
+            });
+        }
+        *lock(&self.recoveries.recovered) = recovered;
+        addresses.retain(|it| !it.is_empty() && *it != self.options.address);
+        addresses
+    }
+
+    /// The answer to [`HostRequest::Recovered`].
+    pub(super) fn recovered_cards(&self) -> Vec<(GroupId, Card)> {
+        let ids = lock(&self.recoveries.recovered).clone();
+        let card = |id| Some((id, self.get(id)?.with_status(Card::of_group)?));
+        ids.into_iter().filter_map(card).collect()
+    }
+
+    async fn ask_for_successors(self: &Arc<Self>, address: String) {
+        // A call to a host must name a group. A host without groups has nothing to ask.
+        let Some(any) = self.first_id() else { return };
+        let link = self.link_of(any);
+        let ask = HostRequest::Recovered;
+        let cards =
+            link.ask::<_, Vec<(GroupId, Card)>>(&address, Topic::Groups, &ask, CARD_TIMEOUT);
+        for (id, card) in cards.await.unwrap_or_default() {
+            if let Some(group) = self.get(id)
+                && let Some(own) = group.with_status(Standing::of)
+                && card.supersedes(&own)
+            {
+                self.link
+                    .env
+                    .spawn(Box::pin(Arc::clone(self).give_up(group)));
+            }
+        }
+    }
+
+    /// Saves the verdict, and stops the copy.
+    async fn give_up(self: Arc<Self>, group: Arc<Group<A>>) {
+        let id = group.id;
+        let Ok(member) = group.member() else { return };
+        let save = self.exclusive(id, move |table| {
+            // The copy may have been deleted, and a new one may have started since.
+            let is_current = table.get(id).is_some_and(|it| Arc::ptr_eq(&it, &group));
+            if !is_current || !lock(&table.recoveries.superseded).insert(id) {
+                return Ok(());
+            }
+            tracing::error!(group = id.0, "a recovery has given up this copy");
+            let saved = superseded::save_group(&**table.link.env.files(), &table.settings.data, id);
+            saved.map_err(|error| Error::Start(error.to_string()))
+        });
+        if let Ok(Err(error)) = self.link.env.timeout(SAVE_TIMEOUT, save).await {
+            tracing::error!(group = id.0, %error, "cannot save that the copy was given up");
+        }
+        member
+            .local()
+            .roster
+            .refuse(self.describe_successor(id))
+            .await;
+    }
+
+    /// Removes the verdict on a copy that is deleted. Blocks.
+    pub(super) fn forget_successor(&self, id: GroupId) -> Result<(), Error> {
+        if lock(&self.recoveries.superseded).contains(&id) {
+            let removed = superseded::undo_group(&**self.link.env.files(), &self.settings.data, id);
+            removed.map_err(|error| Error::Unknown(error.to_string()))?;
+            lock(&self.recoveries.superseded).remove(&id);
+        }
+        Ok(())
+    }
+
+    pub(super) fn describe_successor(&self, id: GroupId) -> String {
+        format!(
+            "{id} was recovered without this copy, which is kept. To join the recovered group, \
+             `delete` the copy, and add this host again. If the recovery was a mistake, stop the \
+             hosts of the recovered group and this one, and run: quorate members undo-recovery {}",
+            self.settings.data.display()
+        )
+    }
+}

@@ -1,0 +1,58 @@
+//! Members that come back to a cluster that has changed without them.
+
+use std::fs;
+use std::future::pending;
+
+use super::*;
+
+#[track_caller]
+fn assert_superseded<T: Debug>(result: Result<T, Error>) {
+    let is_expected = matches!(&result, Err(Error::Start(why)) if why.contains("undo-recovery"));
+    assert!(is_expected, "{result:?}");
+}
+
+#[tokio::test]
+async fn a_lost_member_whose_id_was_reused_stays_stopped_until_the_recovery_is_undone() {
+    let cluster = Cluster::of(3);
+    let members = cluster.found_all().await;
+    stop(&members[0]).await;
+    stop(&members[1]).await;
+    let recover = async || members[2].recover(&[1, 2].map(NodeId)).await.ok();
+    eventually("a recovery", recover).await;
+    let new = cluster.start_with(4, |settings| {
+        settings.id = NodeId(1);
+        settings.join = vec![cluster.address(3)];
+    });
+    let new = new.await;
+    new.ready().await.unwrap();
+
+    let old = cluster.start::<Counter>(1).await;
+    assert_superseded(soon("the end", old.run_until(pending::<()>())).await);
+    assert_eq!(new.write(Command::Add(1)).await.unwrap(), 101);
+    stop(&new).await;
+    stop(&members[2]).await;
+    // Another port, because a refused start may close its port only later.
+    let mut settings = cluster.settings(1);
+    settings.advertise = Some(cluster.address(1));
+    settings.listen = cluster.address(5);
+    assert_superseded(Member::<Counter>::start(settings).await.map(drop));
+
+    fs::remove_file(cluster.settings(1).data.join("superseded")).unwrap();
+    let old = [cluster.start(1).await, cluster.start(2).await];
+    assert_eq!(sum(&old[0]).await, 100);
+}
+
+#[tokio::test]
+async fn a_damaged_member_with_outdated_seeds_asks_the_members_in_its_log() {
+    let cluster = Cluster::of(3);
+    let members = cluster.found_all().await;
+    stop(&members[2]).await;
+    fs::write(cluster.settings(3).data.join("disk"), "rubbish").unwrap();
+    let replaced = cluster.start_with(3, |settings| {
+        settings.founders.clear();
+        settings.init = quorate_raft::InitMode::Manual;
+        settings.join = vec![cluster.address(5)];
+        settings.replaces_itself = true;
+    });
+    assert_eq!(sum(&soon("the start", replaced).await).await, 100);
+}

@@ -1,0 +1,71 @@
+//! Situations that few seeds reach by chance. All checks of the random runs apply.
+
+use std::time::Duration;
+
+use quorate_raft::NodeId;
+use quorate_raft_sim::real::lock;
+
+use super::{Operator, Step};
+use crate::{Change, Product};
+
+#[derive(Clone, Copy, Debug)]
+pub enum Script {
+    /// The operator removes the second node of a new cluster before that node can vote.
+    MissingSecondVoter,
+    /// The wall clock of the only survivor is behind the fencing tokens.
+    SlowWallClock,
+    /// The majority is lost while n3 joins. The plan gives up this learner, whose core answers.
+    EmptyLearner,
+    /// The operator runs `init` with one node, and forgets a hidden one that has the data.
+    InitOmitsSurvivor,
+}
+
+impl<P: Product> Operator<'_, P> {
+    /// Each script begins with two machines, in the production settings.
+    pub(crate) fn play(&mut self, script: Script) -> Step {
+        let [first, second, third] = [1, 2, 3].map(NodeId);
+        self.size = 2;
+        self.is_manual = true;
+        self.has_name = true;
+        self.calm();
+        self.install()?;
+        match script {
+            Script::MissingSecondVoter => {
+                self.hang(second, Some("disk"));
+                self.init(false)?;
+                self.change(self.hosts(), Change::Remove(second))?;
+                self.sell(second);
+                self.size = 1;
+            }
+            Script::SlowWallClock => {
+                self.set_clocks_forward();
+                self.init_and_write()?;
+                self.wipe(first);
+                *lock(&self.site.clock_lead) = Duration::ZERO;
+            }
+            Script::EmptyLearner => {
+                self.init_and_write()?;
+                self.add(None, false)?;
+                self.site.state().machine(third).is_firewalled = true;
+                self.pass(2_000)?;
+                self.wipe(first);
+                self.pass(2_000)?;
+            }
+            Script::InitOmitsSurvivor => {
+                self.init_and_write()?;
+                self.stop(second);
+                self.site.state().machine(second).is_listed = false;
+                // The operator counts only its voters.
+                self.site.state().machine(second).setup.is_read_replica = true;
+                self.wipe(first);
+                self.init_and_write()?;
+            }
+        }
+        self.repair()
+    }
+
+    fn init_and_write(&mut self) -> Step {
+        self.init(false)?;
+        self.pass(3_000)
+    }
+}

@@ -1,0 +1,162 @@
+//! A program with `Groups`, of which clients use one.
+//!
+//! The simulator lets `Admin` name a group. That stands in for the program's own interface to the
+//! methods of its `Member`. `Groups` has no plan of a recovery, so the plan only supplies what the
+//! errors of `recover` would name: the lost members, and the survivor with the longest log.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use quorate_raft::seam::open_groups;
+use quorate_raft::{Error, GroupId, Groups, NodeId, RecoveryPlan};
+use quorate_raft_node::Parcel;
+use quorate_raft_sim::real::{Computer, Network, Ports, lock};
+use quorate_swarm::{
+    Action, Change, Exit, Host, Listing, Product, Recovered, Site, Status, Wire, Witness, Written,
+};
+use tokio::sync::oneshot;
+
+use crate::member::{Members, address, exit_of, text};
+use crate::state::InMemory;
+
+/// How long the operator waits for hosts that it has just started.
+const STARTUP: Duration = Duration::from_millis(200);
+
+#[derive(Clone)]
+pub(crate) struct Hosts {
+    members: Members<InMemory>,
+    /// The group that the operator has last created. It uses each id once.
+    newest: Arc<Mutex<GroupId>>,
+    /// By machine.
+    running: Arc<Mutex<BTreeMap<NodeId, Weak<Running>>>>,
+}
+
+struct Running {
+    computer: Computer,
+    groups: Groups<InMemory>,
+}
+
+impl Hosts {
+    fn group(&self) -> Members<InMemory> {
+        let mut members = self.members.clone();
+        members.group = Some(*lock(&self.newest));
+        members
+    }
+
+    fn at(&self, address: &str) -> Option<Arc<Running>> {
+        let site = &self.members.site;
+        let machine = site.route(site.outside().id(), address)?;
+        lock(&self.running).get(&machine)?.upgrade()
+    }
+
+    /// Clients use the newest group that the host has had. The program exits if a copy fails.
+    async fn serve(self, computer: Computer, network: Network<Parcel>) -> Result<(), Error> {
+        let members = &self.members;
+        let machine = computer.id();
+        let (settings, world) = members.prepare(&computer);
+        let wire = Wire::open(&members.site, &computer, &network);
+        let (groups, answerer) = open_groups(&settings, world, wire)?;
+        let port = Ports::address(machine);
+        members.ports.serve_at(port, computer.clone(), answerer);
+        let running = Arc::new(Running { computer, groups });
+        lock(&self.running).insert(machine, Arc::downgrade(&running));
+        let Running { computer, groups } = &*running;
+        while let Some((id, event)) = groups.next_event().await {
+            computer.note(|| format!("event of {id}: {:?}", event.as_ref().map(drop)));
+            match event {
+                // The copy is lost or deleted, or belongs to a group that was given up.
+                _ if groups.ids().last() != Some(&id) => {}
+                Ok(member) => members.attach(computer.clone(), member),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Product for Hosts {
+    type Message = Parcel;
+
+    const IS_HOST: bool = true;
+
+    fn new(site: Site) -> Self {
+        Self {
+            members: Members::new(site),
+            newest: Arc::new(Mutex::new(GroupId(0))),
+            running: Arc::default(),
+        }
+    }
+
+    fn supports(action: Action) -> bool {
+        use Action::{AddReplica, Backup, Demote, Init, OlderCopy, Promote, Restore, Unlist};
+        // The guide forbids starting a host on a copy of its directory.
+        let lacking = [Init, Backup, Restore, AddReplica, Promote, Demote, Unlist];
+        !lacking.contains(&action) && action != OlderCopy
+    }
+
+    async fn main(self, computer: Computer, network: Network<Parcel>) -> Exit {
+        let end = self.serve(computer, network).await;
+        exit_of(end.expect_err("nobody shuts it down"))
+    }
+
+    async fn write(self, machine: NodeId, command: u64) -> Written {
+        self.members.write(machine, command).await
+    }
+
+    async fn read(self, machine: NodeId) -> Result<(Listing, Witness), String> {
+        self.members.read(machine).await
+    }
+
+    async fn status(self, at: Host) -> Result<Status, String> {
+        self.group().status(at).await
+    }
+
+    async fn init(self, at: Host, _: usize, _: Option<&'static str>) -> Result<(), String> {
+        let site = &self.members.site;
+        lock(&self.newest).0 += 1;
+        let id = *lock(&self.newest);
+        site.outside().sleep(STARTUP).await;
+        let first = self.at(&address(at)).ok_or("it does not run")?;
+        let hosts = Vec::from_iter(site.setup(first.computer.id()).founders.into_keys());
+        let (sender, answer) = oneshot::channel();
+        first.computer.clone().spawn(async move {
+            let created = first.groups.create(id, &hosts, InMemory::default()).await;
+            drop(sender.send(created.map(drop).map_err(text)));
+        });
+        answer.await.map_err(|_| "it has died")?
+    }
+
+    async fn change(self, through: Vec<Host>, change: Change) -> Result<(), String> {
+        let result = self.group().change(through.clone(), change).await;
+        match (change, &result) {
+            (Change::Add(id, _), Err(why)) if why.contains("and then add it again") => {
+                let removal = Change::Remove(id);
+                self.group().change(through.clone(), removal).await?;
+                self.group().change(through, change).await
+            }
+            _ => result,
+        }
+    }
+
+    async fn backup(self, _: Host) -> Result<Vec<u8>, String> {
+        Err("a group has no backups".to_owned())
+    }
+
+    async fn plan_recovery(self, at: Host) -> Result<RecoveryPlan, String> {
+        self.group().plan_recovery(at).await
+    }
+
+    async fn recover(self, plan: RecoveryPlan) -> Result<Recovered, String> {
+        let chosen = plan.address.and_then(|address| self.at(&address));
+        let machine = chosen.ok_or("it does not run")?.computer.id();
+        let lost = plan.lost.clone();
+        let members = self.members;
+        let recovery = members.inside(machine, |it| async move { it.recover(&lost).await });
+        recovery.await.ok_or("it has died")?.0.map_err(text)?;
+        Ok(Recovered {
+            given_up: plan.lost,
+            dropped: Vec::new(),
+        })
+    }
+}
