@@ -107,7 +107,7 @@ impl<'a, P: Product> Operator<'a, P> {
             self.calm();
         }
         self.install()?;
-        if self.is_manual {
+        if self.is_manual || P::IS_HOST {
             self.begin_init();
         }
         let head_start = self.pick(&[200, 700, 2_500, 2_500, 2_500]);

@@ -90,7 +90,6 @@ impl Product for Hosts {
 
     fn supports(action: Action) -> bool {
         use Action::{AddReplica, Backup, Demote, Init, OlderCopy, Promote, Restore, Unlist};
-        // The guide forbids starting a host on a copy of its directory.
         let lacking = [Init, Backup, Restore, AddReplica, Promote, Demote, Unlist];
         !lacking.contains(&action) && action != OlderCopy
     }
