@@ -17,7 +17,7 @@ jobs:
           - .ci/long full_bounds failovers
           - .ci/long fresh_seeds exactly_once start_search
           - .ci/long same_runs hanging_disk rivals
-          - .ci/long network_trouble
+          - .ci/long network_trouble porcupine
           - .ci/long planted_bugs
           - .ci/long planted_in_drivers
           - .ci/release comparison
