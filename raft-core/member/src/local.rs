@@ -78,7 +78,7 @@ impl Local {
             }))
         });
         Self {
-            roster,
+            roster: roster.with_settings(Arc::clone(&settings)),
             admin: crate::admin::State::default(),
             node,
             link,

@@ -29,12 +29,12 @@ pub(crate) use self::join::{Applicant, is_empty};
 use self::recover::TokenReader;
 use self::requests::MemberChange;
 use self::steps::Obstacle;
-use crate::Error;
 use crate::address::host_and_port;
 use crate::audience::Audience;
 use crate::calls::Link;
 use crate::groups::{await_state, invite};
 use crate::start::Desk;
+use crate::{Error, Settings};
 
 /// The time between two attempts.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -46,6 +46,8 @@ pub struct Roster {
     link: Link,
     /// Addresses of other members, from the settings or from a survey of the seeds.
     contacts: Arc<Mutex<Vec<String>>>,
+    /// Has the table of a group's host. A copy of that in `contacts` would cost memory per group.
+    settings: Option<Arc<Settings>>,
     /// The start machine of a single member.
     desk: Arc<OnceLock<Arc<Desk>>>,
     /// Why the cluster has refused to add this member.
@@ -73,6 +75,7 @@ impl Roster {
             node: Arc::new(node.clone()),
             link,
             contacts: Arc::new(Mutex::new(contacts)),
+            settings: None,
             desk: Arc::default(),
             refusal: Arc::default(),
             delay: Arc::default(),
@@ -93,6 +96,7 @@ impl Roster {
             node: Arc::clone(&self.node),
             link,
             contacts: Arc::clone(&self.contacts),
+            settings: self.settings.clone(),
             desk: Arc::clone(&self.desk),
             refusal: Arc::clone(&self.refusal),
             delay: Arc::clone(&self.delay),

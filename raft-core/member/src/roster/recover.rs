@@ -7,7 +7,7 @@ use quorate_raft_node::{NodeId, ReadFailed, RecoverFailed, Recovery};
 use super::Roster;
 use crate::calls::Boxed;
 use crate::recovery::{self, Failed, Survey};
-use crate::{Error, Report, lock};
+use crate::{Error, Report, Settings, lock};
 
 /// Reads the newest fencing token in the state of this member.
 pub(crate) type TokenReader =
@@ -65,9 +65,19 @@ impl Roster {
         let Ok(node) = self.node.fresh_status().await else {
             return Err(self.end().await);
         };
-        let own = Report::of(&node).into();
-        let contacts = lock(&self.contacts).clone();
-        Ok(recovery::survey(&self.link, own, contacts).await)
+        let own = Report::of(&node);
+        let mut contacts = lock(&self.contacts).clone();
+        // A group without a leader cannot record the new address of a host.
+        if let Some(settings) = self.settings.as_ref().filter(|_| self.link.group.is_some()) {
+            let others = own.members.iter().filter(|seat| seat.id != own.id);
+            contacts.extend(others.filter_map(|seat| settings.founders.get(&seat.id).cloned()));
+        }
+        Ok(recovery::survey(&self.link, own.into(), contacts).await)
+    }
+
+    pub(crate) fn with_settings(mut self, settings: Arc<Settings>) -> Self {
+        self.settings = Some(settings);
+        self
     }
 
     pub(crate) fn with_tokens(mut self, newest: TokenReader) -> Self {

@@ -18,6 +18,8 @@ pub enum Script {
     EmptyLearner,
     /// The operator runs `init` with one node, and forgets a hidden one that has the data.
     InitOmitsSurvivor,
+    /// Two of four voters are lost, and the others get addresses that no leader can record.
+    MovedSurvivors,
 }
 
 impl<P: Product> Operator<'_, P> {
@@ -50,6 +52,18 @@ impl<P: Product> Operator<'_, P> {
                 self.pass(2_000)?;
                 self.wipe(first);
                 self.pass(2_000)?;
+            }
+            Script::MovedSurvivors => {
+                self.init_and_write()?;
+                self.size = 4;
+                self.repair()?;
+                self.lose(third);
+                self.lose(NodeId(4));
+                for machine in [first, second] {
+                    self.stop(machine);
+                    self.site.state().machine(machine).setup.host = self.new_host();
+                }
+                self.size = 2;
             }
             Script::InitOmitsSurvivor => {
                 self.init_and_write()?;

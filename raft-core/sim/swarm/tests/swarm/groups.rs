@@ -91,6 +91,7 @@ impl Product for Hosts {
     fn supports(action: Action) -> bool {
         use Action::{AddReplica, Backup, Demote, Init, OlderCopy, Promote, Restore, Unlist};
         let lacking = [Init, Backup, Restore, AddReplica, Promote, Demote, Unlist];
+        // The guide forbids starting a host on a copy of its directory.
         !lacking.contains(&action) && action != OlderCopy
     }
 

@@ -27,6 +27,13 @@ fn groups_survive_their_operator() {
 }
 
 #[test]
+fn the_recovery_of_a_group_finds_hosts_that_have_moved() {
+    let ran = run_script::<Hosts>(0, Script::MovedSurvivors);
+    let passed = ran.unwrap_or_else(|it| panic!("{}\n{}", it.story, it.what));
+    assert_eq!(passed.report.never(&["a cluster is recovered"]), [""; 0]);
+}
+
+#[test]
 fn scripts_reach_their_situations() {
     for (script, path) in [
         (Script::MissingSecondVoter, "a sole voter asks for another"),
