@@ -216,6 +216,12 @@ impl<P: Product> Operator<'_, P> {
             let id = self.site.setup(machine).id;
             let seat = leader.members.iter().find(|it| it.id == id);
             if seat.is_none_or(|it| it.role == Role::Learner) {
+                let advises_removal = |line: &str| {
+                    line.starts_with(&format!("{id} ")) && line.contains("then add it again")
+                };
+                if P::IS_HOST && leader.explanation.lines().any(advises_removal) {
+                    self.change(through.clone(), Change::Remove(id))?;
+                }
                 self.invite(through.clone(), machine)?;
             }
         }

@@ -97,7 +97,14 @@ impl Product for Hosts {
 
     async fn main(self, computer: Computer, network: Network<Parcel>) -> Exit {
         let end = self.serve(computer, network).await;
-        exit_of(end.expect_err("nobody shuts it down"))
+        // On a host with one group, an empty volume follows this advice too.
+        let advice = ["`delete` the copy", "replace the members of this host"];
+        match exit_of(end.expect_err("nobody shuts it down")) {
+            Exit::Failed(why) if advice.iter().any(|it| why.contains(it)) => {
+                Exit::NeedsEmptyVolume(why)
+            }
+            exit => exit,
+        }
     }
 
     async fn write(self, machine: NodeId, command: u64) -> Written {
