@@ -26,7 +26,9 @@ impl Surveyor {
         }
         let cluster = own.cluster().map(str::to_owned);
         let ask = |address| self.ask(address, name, cluster.as_deref());
-        Survey::make(own, addresses.to_vec(), ask).await
+        let env = &self.anonymous.env;
+        let resolve = |name| async move { env.timeout(PATIENCE, env.resolve(name)).await };
+        Survey::make(own, addresses.to_vec(), resolve, ask).await
     }
 
     async fn ask(&self, address: String, name: &str, ours: Option<&str>) -> Sighting {
