@@ -17,6 +17,7 @@ use super::directory::{Directory, Prepared};
 use super::identity::Identity;
 use super::join::{explain, join, note_refusal, with_token};
 use super::{Front, HttpPeers, LOG_DIRECTORY, Replica, ServeError, Settings};
+use crate::api::MemberRole;
 use crate::client::{Client, Route};
 
 /// A node that the machine has allowed to start.
@@ -140,11 +141,7 @@ impl Follower {
                     self.write_identity().await;
                     self.gate.open();
                 }
-                Action::Suggest { id, address } => {
-                    if let Some(raft) = self.raft_address(id, &address).await {
-                        node.suggest_address(id, raft);
-                    }
-                }
+                Action::Suggest { id, address } => _ = self.exchange_addresses(id, &address).await,
                 Action::FinishBootstrap => {
                     let files = self.env.files().clone();
                     let log = self.settings.options.data.join(LOG_DIRECTORY);
@@ -168,10 +165,32 @@ impl Follower {
     }
 
     /// Asks the member `id` at its HTTP address where it listens for other nodes.
-    async fn raft_address(&self, id: NodeId, http: &str) -> Option<String> {
+    ///
+    /// A learner without entries knows no member to greet, so Raft cannot tell its new address. It
+    /// tells the leader here.
+    async fn exchange_addresses(&self, id: NodeId, http: &str) -> Option<()> {
         let client = self.peers.anonymous.only_for(http)?.unpinned();
         let mut client = with_token(&self.settings, client, Needs::Data);
-        let members = client.members(Route::Only(0)).await.ok()?.members;
-        members.into_iter().find(|it| it.id == id.0)?.address
+        let view = client.members(Route::Only(0)).await.ok()?;
+        let member = |id| view.members.iter().find(|it| it.id == id);
+        self.node
+            .suggest_address(id, member(id.0)?.address.clone()?);
+
+        let raft = self.node.status().raft;
+        let mut request = self.settings.as_member();
+        let own = member(request.id)?;
+        // Only the leader tells the progress.
+        let is_unreached = own.role == MemberRole::Learner
+            && !own.progress?.active
+            && own.address.as_ref() != Some(&request.address);
+        let is_own_cluster = view.cluster_id == Some(raft.cluster?.to_string());
+        if is_unreached && is_own_cluster && raft.last.index.0 == 0 {
+            // So the member keeps its disk and its role.
+            request.replaces_itself = false;
+            request.read_replica = own.read_replica;
+            let mut client = with_token(&self.settings, client, Needs::Admin);
+            client.join(&request).await.ok()?;
+        }
+        Some(())
     }
 }
