@@ -268,9 +268,14 @@ impl<P: Product> Program for Supervisor<P> {
 
     fn start(&mut self, computer: Computer, network: Network<P::Message>) {
         let mut state = self.site.state();
-        let Some(machine) = state.machines.get_mut(&computer.id()).filter(|it| it.is_on) else {
+        let Some(machine) = state.machines.get_mut(&computer.id()) else {
             return;
         };
+        if !machine.is_on {
+            // `Computer::is_dead` asks the disk, so the old process would seem to run again.
+            machine.process = None;
+            return;
+        }
         machine.process = Some(Process {
             computer: computer.clone(),
             probe: None,
