@@ -99,7 +99,7 @@ impl Peers for Link {
         Box::pin(async move {
             let reply = self.ask(address, Topic::Commands, &Ask::StartCard, CARD_TIMEOUT);
             let card = match reply.await {
-                Ok(Reply::StartCard(card)) => Ok(card),
+                Ok(Reply::StartCard(card)) => Ok(*card),
                 Err(error) if !is_too_new(&error) => Err(error),
                 _ => Card::ask(self, address).await.map(|card| card.for_start()),
             };

@@ -104,7 +104,8 @@
 //!
 //! A member that a [recovery](Roster::recover) has given up has the empty file `superseded`. It
 //! does not start until `quorate members undo-recovery DIR` removes the file, which 0.1.2 ignores.
-//! A host of groups has a file `superseded-ID` for each such copy, and the command removes all.
+//! A host of groups has a file `superseded-ID` for each such copy. The command refuses to choose
+//! among several, so delete the right ones yourself.
 //!
 //! The directory of [`Groups`] is that of a `Host`, with version 2 of the shared log. It also has a
 //! record of each group, in format 1. The file of a backup has format 1.

@@ -90,7 +90,7 @@ pub(crate) enum Reply {
     /// This member cannot answer, also later. Another one may.
     Unable(String),
     Pong,
-    StartCard(machine::Card),
+    StartCard(Box<machine::Card>),
 }
 
 pub(crate) fn answer<'a>(
@@ -194,7 +194,7 @@ async fn handle(
             _ => Reply::Pong,
         },
         Ask::StartCard => match local.roster.desk() {
-            Some(desk) => Reply::StartCard(desk.card()),
+            Some(desk) => Reply::StartCard(desk.card().into()),
             None => Reply::Card(Card::of(local).await),
         },
         Ask::Card => Reply::Card(Card::of(local).await),

@@ -209,7 +209,8 @@ async fn join_unless_duplicate(local: &Local, applicant: Applicant<'_>, gate: &G
     let env = &local.link.env;
     let data = &local.settings.data;
     let id = local.settings.id;
-    if is_empty(&local.roster.status())
+    if applicant.replaces == Some(id)
+        && is_empty(&local.roster.status())
         && let Err(why) = duplicate::check(env, data, id).await
     {
         return Joined::Refused(why);

@@ -210,6 +210,7 @@ async fn copying(copies: &Arc<Copies>, stall_millis: u64) -> (Cluster<Durable<Sl
 #[tokio::test]
 async fn a_follower_gets_a_slow_copy_without_a_change_of_the_leader() {
     let copies = Arc::<Copies>::default();
+    #[allow(clippy::readonly_write_lock, reason = "it must block the readers")]
     let held = copies.brake.write().unwrap();
     let (cluster, missed) = copying(&copies, 400).await;
     let stalls = |it: &NodeStatus| it.stall == Some(Stall::StateMachine);

@@ -49,7 +49,6 @@ impl Drop for StopOnDrop {
 }
 
 impl Local {
-    /// Returns when the state is copied. Without `is_current`, it needs no majority.
     /// Fails if this member must give no backup.
     pub(crate) fn check_backup(&self, audience: Audience) -> Result<(), Error> {
         let id = self.roster.id();
@@ -70,6 +69,7 @@ impl Local {
         )))
     }
 
+    /// Returns when the state is copied. Without `is_current`, it needs no majority.
     /// `timeout` limits only the wait for a majority.
     pub(crate) async fn begin_backup(
         &self,

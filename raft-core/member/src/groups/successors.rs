@@ -3,6 +3,7 @@
 //! One request asks a host about all its groups, so the number of calls does not grow with them.
 
 use std::collections::BTreeSet;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -19,6 +20,8 @@ use crate::{Error, Stored, lock};
 
 /// The time from one round of questions to the next.
 const INTERVAL: Duration = Duration::from_secs(2);
+/// Each received card lengthens that time, which bounds the cost of many recovered groups.
+const PAUSE_PER_CARD: Duration = Duration::from_millis(1);
 
 /// What a host knows about the recoveries of its groups.
 #[derive(Default)]
@@ -46,8 +49,9 @@ impl<A: Stored> Table<A> {
         loop {
             let began = env.now();
             let addresses = self.begin_round().await.into_iter();
-            join_all(addresses.map(|it| self.ask_for_successors(it)).collect()).await;
-            env.sleep(INTERVAL.saturating_sub(env.now().since(began)))
+            let cards = join_all(addresses.map(|it| self.ask_for_successors(it)).collect()).await;
+            let interval = INTERVAL + PAUSE_PER_CARD * cards.into_iter().sum::<u32>();
+            env.sleep(interval.saturating_sub(env.now().since(began)))
                 .await;
         }
     }
@@ -79,15 +83,17 @@ impl<A: Stored> Table<A> {
         ids.into_iter().filter_map(card).collect()
     }
 
-    async fn ask_for_successors(self: &Arc<Self>, address: String) {
+    /// Returns the number of cards in the answer.
+    async fn ask_for_successors(self: &Arc<Self>, address: String) -> u32 {
         // A call to a host must name a group. A host without groups has nothing to ask.
-        let Some(any) = self.first_id() else { return };
+        let Some(any) = self.first_id() else { return 0 };
         let link = self.link_of(any);
         let ask = HostRequest::Recovered;
         let cards =
             link.ask::<_, Vec<(GroupId, Card)>>(&address, Topic::Groups, &ask, CARD_TIMEOUT);
-        for (id, card) in cards.await.unwrap_or_default() {
-            if let Some(group) = self.get(id)
+        let cards = cards.await.unwrap_or_default();
+        for (id, card) in &cards {
+            if let Some(group) = self.get(*id)
                 && let Some(own) = group.with_status(Standing::of)
                 && card.supersedes(&own)
             {
@@ -96,6 +102,7 @@ impl<A: Stored> Table<A> {
                     .spawn(Box::pin(Arc::clone(self).give_up(group)));
             }
         }
+        cards.len() as u32
     }
 
     /// Saves the verdict, and stops the copy.
@@ -112,14 +119,19 @@ impl<A: Stored> Table<A> {
             let saved = superseded::save_group(&**table.link.env.files(), &table.settings.data, id);
             saved.map_err(|error| Error::Start(error.to_string()))
         });
-        if let Ok(Err(error)) = self.link.env.timeout(SAVE_TIMEOUT, save).await {
+        // A slow disk must neither keep the copy running nor cancel the saving.
+        let mut save = pin!(save);
+        let in_time = self.link.env.timeout(SAVE_TIMEOUT, &mut save).await;
+        let stop = member.local().roster.refuse(self.describe_successor(id));
+        let saved = async {
+            match in_time {
+                Ok(saved) => saved,
+                Err(_) => save.await,
+            }
+        };
+        if let ((), Err(error)) = tokio::join!(stop, saved) {
             tracing::error!(group = id.0, %error, "cannot save that the copy was given up");
         }
-        member
-            .local()
-            .roster
-            .refuse(self.describe_successor(id))
-            .await;
     }
 
     /// Removes the verdict on a copy that is deleted. Blocks.

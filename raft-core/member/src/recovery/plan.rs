@@ -70,6 +70,7 @@ pub(super) enum State {
         state_ahead: Option<Position>,
         is_marked: bool,
         is_read_replica: bool,
+        is_older_copy: bool,
     },
     Unreadable,
     OtherDisk,
@@ -123,7 +124,7 @@ impl Survey {
     }
 
     /// The nodes that are no `members` after a recovery on [`own`](Self::own), each with its last
-    /// entry if that is known to be dropped. The Raft core reports only the nodes that it has asked.
+    /// entry if that is known to be dropped. The core reports only the nodes that it has asked.
     pub fn given_up(&self, members: &[NodeId]) -> Vec<(NodeId, Option<Position>)> {
         let dropped = self.dropped_for(&self.own);
         let last = |id| dropped.iter().find(|it| it.member == id).map(|it| it.last);
@@ -268,6 +269,7 @@ impl Survey {
                 can_lead: answer.can_lead(),
                 state_ahead: answer.state_ahead().filter(|it| !answer.reaches(*it)),
                 is_marked: answer.is_marked,
+                is_older_copy: answer.details.as_ref().is_some_and(|it| it.is_older_copy),
                 is_read_replica: answer.has_read_replica(id),
             };
         }

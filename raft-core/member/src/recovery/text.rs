@@ -105,6 +105,7 @@ impl fmt::Display for State {
                 state_ahead,
                 is_marked,
                 is_read_replica,
+                is_older_copy,
             } => {
                 write!(f, "log up to {} in term {}", last.index.0, last.term.0)?;
                 if let Some(had) = before_damage {
@@ -115,6 +116,9 @@ impl fmt::Display for State {
                 }
                 if *is_read_replica {
                     f.write_str("; read replica")?;
+                }
+                if *is_older_copy {
+                    f.write_str("; an older copy, whose later writes may be lost")?;
                 }
                 if *is_marked {
                     f.write_str("; marked as diverged")?;

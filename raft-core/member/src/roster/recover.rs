@@ -28,7 +28,15 @@ impl Roster {
     /// - if the longest log is on a marked member, and the others depend on its snapshot;
     /// - if the wall clock of this member is behind the fencing tokens.
     pub async fn recover(&self, lost: &[NodeId]) -> Result<(), Error> {
-        self.recover_without(Some(lost.to_vec())).await.map(drop)
+        let Recovery { lost, dropped, .. } = self.recover_without(Some(lost.to_vec())).await?;
+        let group = self.link.group.map(|group| group.0);
+        tracing::warn!(
+            group,
+            ?lost,
+            ?dropped,
+            "the recovery has given up these members and entries"
+        );
+        Ok(())
     }
 
     /// With `None`, all members that do not answer are lost.

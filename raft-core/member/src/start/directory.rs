@@ -128,6 +128,9 @@ impl Directory {
             return Ok(Vec::new());
         }
         let members = quorate_raft_log::last_members(self.env.files(), &self.settings.data);
+        if members.is_err() && !self.settings.contacts().is_empty() {
+            return Ok(Vec::new());
+        }
         let members = members.map_err(|error| Error::of_start(error.into()))?;
         let contacts = members.contacts().iter();
         let others = contacts.filter(|(id, it)| *id != self.plan.id && !it.address.is_empty());

@@ -65,7 +65,7 @@ impl Front {
         let answer = match request.topic {
             _ if request.group.is_some() => None,
             Topic::Commands => match request.body()? {
-                Ask::StartCard => Some(reply(&Reply::StartCard(card))),
+                Ask::StartCard => Some(reply(&Reply::StartCard(card.into()))),
                 Ask::Card if is_empty => Some(reply(&Reply::Card(Card::empty(self.settings.id)))),
                 _ => None,
             },

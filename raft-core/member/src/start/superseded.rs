@@ -24,9 +24,17 @@ pub fn is_saved(files: &dyn FileSystem, log: &Path) -> io::Result<bool> {
     Ok(files.kind(&log.join(NAME))?.is_some())
 }
 
-/// Removes the file of a node, or those of all groups, durably. Returns whether one existed.
+/// Removes the file of a node, or of the only such group, durably. Returns whether one existed.
 pub fn undo(files: &dyn FileSystem, log: &Path) -> io::Result<bool> {
     let groups = groups(files, log)?;
+    if groups.len() > 1 {
+        // Most of these recoveries may have been right, and their old copies must stay stopped.
+        return Err(io::Error::other(format!(
+            "it has {} groups that were given up. Delete the file {NAME}-ID of each group whose \
+             recovery was a mistake",
+            groups.len()
+        )));
+    }
     for id in &groups {
         undo_group(files, log, *id)?;
     }
@@ -88,4 +96,32 @@ fn remove(files: &dyn FileSystem, directory: &Path, name: &str) -> io::Result<bo
     files.remove(&path)?;
     files.sync_directory(directory)?;
     Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_raft_log::files::{Fate, Simulated};
+
+    use super::*;
+
+    #[test]
+    fn an_undo_does_not_choose_among_groups() {
+        let disk = Simulated::new(0);
+        let files = &*disk.start(|_, _| Fate::Succeeds);
+        let host = Path::new("/");
+        let both = [1, 2].map(GroupId);
+        for id in both {
+            save_group(files, host, id).unwrap();
+        }
+        assert!(
+            undo(files, host)
+                .unwrap_err()
+                .to_string()
+                .contains("2 groups")
+        );
+        assert_eq!(groups(files, host).unwrap(), both.into());
+        undo_group(files, host, both[0]).unwrap();
+        assert!(undo(files, host).unwrap());
+        assert!(groups(files, host).unwrap().is_empty());
+    }
 }

@@ -203,9 +203,9 @@ impl History {
             .filter(|at| self.used_origins.insert(*at));
         match origin.map(|at| &self.origins[at]) {
             None if self.bootstraps_itself => {
-                self.void_by = self
-                    .void_by
-                    .or((!is_first).then_some(Limit::AutomaticBootstrap));
+                if !is_first {
+                    self.void_by.get_or_insert(Limit::AutomaticBootstrap);
+                }
             }
             None => return Err(format!("second cluster: no call has created {id}")),
             Some(Origin::Init) => {

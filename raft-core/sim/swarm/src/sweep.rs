@@ -38,6 +38,7 @@ pub fn run_script<P: Product>(seed: u64, script: Script) -> Result<Passed, Faile
 
 type Work<'a, P> = &'a dyn Fn(&mut Operator<'_, P>) -> Result<(), Failure>;
 
+#[allow(clippy::disallowed_methods, reason = "reads a variable")]
 fn operate<P: Product>(seed: u64, work: Work<'_, P>) -> Result<Passed, Failed> {
     let plan = plan(seed, [3, 3, 3, 5, 2, 3, 1][(seed % 7) as usize]);
     let site = Site::new(seed);

@@ -142,8 +142,10 @@ impl Directory {
         let files = self.env.files();
         let known = &mut settings.hints.joined_through;
         if settings.replaces_itself && !matches!(files.kind(&dir), Ok(None)) {
-            let members = last_members(files, &dir);
-            let members = members.map_err(|source| ServeError::Log { dir, source })?;
+            let members = match last_members(files, &dir) {
+                Err(source) if known.is_empty() => return Err(ServeError::Log { dir, source }),
+                members => members.unwrap_or_default(),
+            };
             let contacts = members.contacts().iter();
             let others = contacts.filter(|(id, _)| *id != settings.options.id);
             // The request for a place has a token, which an old address must not expose.

@@ -38,7 +38,9 @@ pub(super) async fn join(
     let mut client = with_token(settings, anonymous.clone(), Needs::Admin);
     client.timeout = FIRST_ATTEMPT;
     let server = through.join(",");
-    if let Err(what) = duplicate::check(env, &settings.options.data, settings.options.id).await {
+    if settings.replaces_itself
+        && let Err(what) = duplicate::check(env, &settings.options.data, settings.options.id).await
+    {
         return Err(ServeError::Join { server, what });
     }
     let cluster = &settings.options.cluster;

@@ -20,7 +20,7 @@ use super::app::App;
 use super::cards::HttpPeers;
 use super::join::explain;
 use super::{Failure, addresses, request};
-use crate::api::{Join, Members, ProblemKind, PromoteMember, Transfer};
+use crate::api::{Join, Member, MemberRole, Members, ProblemKind, PromoteMember, Transfer};
 use crate::serve::report::members_of;
 
 type IdInPath = Result<Path<u64>, PathRejection>;
@@ -35,6 +35,12 @@ pub(super) async fn list(State(app): State<Arc<App>>) -> Answered {
 /// The members, as this node knows them.
 pub(super) fn members(app: &App, node: &NodeStatus) -> Members {
     let mut view = members_of(&app.cluster, &Report::of(node));
+    // A learner without entries knows no member. If it has moved, the others need its address.
+    if view.members.is_empty() && view.cluster_id.is_some() {
+        let mut own = Member::voter(app.id.0, None, None);
+        own.role = MemberRole::Learner;
+        view.members.push(own);
+    }
     for member in &mut view.members {
         member.address = app.addresses.raft(&node.raft.membership, NodeId(member.id));
         member.http = app.addresses.http(&node.raft.membership, NodeId(member.id));

@@ -155,15 +155,6 @@ impl Product for Hosts {
     }
 
     async fn recover(self, plan: RecoveryPlan) -> Result<Recovered, String> {
-        let chosen = plan.address.and_then(|address| self.at(&address));
-        let machine = chosen.ok_or("it does not run")?.computer.id();
-        let lost = plan.lost.clone();
-        let members = self.members;
-        let recovery = members.inside(machine, |it| async move { it.recover(&lost).await });
-        recovery.await.ok_or("it has died")?.0.map_err(text)?;
-        Ok(Recovered {
-            given_up: plan.lost,
-            dropped: Vec::new(),
-        })
+        self.group().recover(plan).await
     }
 }

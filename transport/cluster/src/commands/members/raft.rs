@@ -57,7 +57,10 @@ pub(super) async fn run(
 pub(super) async fn have_same_state(cluster: &Embedded) -> Result<bool, CommandError> {
     let differing = cluster.admin.verify().await?;
     if differing.is_empty() {
-        say("members", "all members that answer have the same state");
+        say(
+            "members",
+            "all members have the same state (silent read replicas are skipped)",
+        );
     } else {
         let names = Vec::from_iter(differing.iter().map(NodeId::to_string)).join(", ");
         let advice = "Correct the program, and then replace them";

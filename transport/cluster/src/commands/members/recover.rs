@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::api::{MemberRole, Members, RecoverWithout};
 use crate::client::{Client, Outcome, Route};
-use crate::commands::args::{ClientArgs, MembersArgs};
+use crate::commands::args::MembersArgs;
 use crate::commands::connect::{answer, connect};
 use crate::commands::{CommandError, Embedded, indented, say};
 use crate::serve::report::{answer_of, log_entry};
@@ -144,12 +144,9 @@ async fn surveys(args: &MembersArgs, client: &mut Client) -> Result<Surveys, Com
     let first = client.read_with_sender("/v1/members", Route::Leader).await;
     let (address, id, members): (_, _, Members) = answer(first)?;
     let servers = super::servers(args)?;
-    let without_token = ClientArgs {
-        token_file: None,
-        ..args.client.clone()
-    };
     let surveyor = Surveyor {
-        anonymous: connect(&servers, args.timeout, &without_token)?,
+        // Both must know the name behind each resolved address, for its certificate.
+        anonymous: client.clone().without_token().unpinned(),
         with_token: client.clone(),
     };
     let name = members.cluster.clone();

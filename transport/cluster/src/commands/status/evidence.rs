@@ -14,6 +14,13 @@ impl Survey {
         if let Some(max) = self.leader().and_then(|it| it.health().max_tolerance) {
             verdict.failure_tolerance = verdict.failure_tolerance.min(Some(max));
         }
+        // A voter that answers this command may still be cut off from the others.
+        if let (Some(id), None) = (self.members.leader, self.leader()) {
+            verdict.failure_tolerance = Some(0);
+            verdict.findings.push(format!(
+                "only node {id} knows who may fail, and has not answered"
+            ));
+        }
         verdict
     }
 
