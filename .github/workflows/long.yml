@@ -18,6 +18,7 @@ jobs:
           - .ci/long fresh_seeds exactly_once start_search
           - .ci/long same_runs hanging_disk rivals
           - .ci/long network_trouble porcupine
+          - .ci/long swarm
           - .ci/long planted_bugs
           - .ci/long planted_in_drivers
           - .ci/release comparison
