@@ -181,11 +181,6 @@ impl History {
         if self.clusters[&id].first_answer.is_none() {
             self.begin(id, call.ended)?;
         }
-        if by.must_know_successor {
-            return Err(format!(
-                "split brain: m{machine} answers for {id}, but has reached its successor"
-            ));
-        }
         let mut newer = self
             .clusters
             .values()

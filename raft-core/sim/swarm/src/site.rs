@@ -61,7 +61,6 @@ pub struct Witness {
     pub(crate) machine: NodeId,
     pub(crate) cluster: Option<ClusterId>,
     pub(crate) marked_since: Option<Instant>,
-    pub(crate) must_know_successor: bool,
 }
 
 pub(crate) struct Machine {
@@ -302,6 +301,15 @@ async fn supervise(site: Site, computer: Computer, main: impl Future<Output = Ex
         return computer.exit();
     }
     site.state().machine(id).process = None;
+    if matches!(&exit, Exit::NeedsEmptyVolume(why) if why.contains("undo-recovery"))
+        && computer.is_calm()
+    {
+        computer.count("a node learns of its successor");
+        let mut state = site.state();
+        let machine = state.machine(id);
+        // A disk that fails or hangs cannot save the verdict.
+        machine.volume.must_know_successor |= machine.hangs.is_none() && !computer.has_failed_io();
+    }
     let logged = (computer.true_now(), exit.clone());
     let is_first = site.state().machine(id).exit.replace(logged).is_none();
     if is_first {

@@ -41,7 +41,6 @@ impl State {
             machine: number,
             cluster: machine.volume.cluster,
             marked_since,
-            must_know_successor: machine.volume.must_know_successor,
         }
     }
 
@@ -64,6 +63,21 @@ impl State {
                 machine.volume.must_know_successor |=
                     since.is_some_and(|at| now.since(at) > LEARNS_WITHIN);
             }
+        }
+    }
+
+    /// Such a node would answer as soon as it finds enough of its old peers.
+    pub(crate) fn check_superseded(&self) -> Result<(), String> {
+        match self
+            .machines
+            .iter()
+            .find(|(_, it)| it.volume.must_know_successor && it.status().is_some())
+        {
+            Some((machine, _)) => Err(format!(
+                "split brain: m{} runs, but has reached its successor",
+                machine.0
+            )),
+            None => Ok(()),
         }
     }
 

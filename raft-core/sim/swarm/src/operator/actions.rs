@@ -6,7 +6,6 @@ use quorate_raft::{Index, NodeId};
 
 use super::calls::Recovery;
 use super::{Operator, Step};
-use crate::site::Machine;
 use crate::{Action, Change, Product};
 
 const MAX_MACHINES: usize = 6;
@@ -57,10 +56,12 @@ impl<P: Product> Operator<'_, P> {
             }
             Action::Diverge => return Ok(self.corrupt(machine)),
             Action::Stop => self.stop_or_start(&fleet),
-            Action::Lose if fleet.len() > 1 => match self.random.below(2) {
-                0 => self.lose(machine),
-                _ => self.lose_majority(),
-            },
+            Action::Lose if fleet.len() > 1 => {
+                let others = Vec::from_iter(fleet.into_iter().filter(|it| *it != machine));
+                self.some_of(&others)
+                    .into_iter()
+                    .for_each(|it| self.lose(it));
+            }
             // `init` cannot count read replicas, so the guides demand that the seeds lead to them.
             Action::Unlist if self.has_name && !setup.is_read_replica => {
                 self.tell_of("unlists", machine);
@@ -102,22 +103,6 @@ impl<P: Product> Operator<'_, P> {
             | Action::Lose => return Ok(false),
         }
         Ok(true)
-    }
-
-    /// Prefers sound machines, because a recovery is hardest among the others.
-    pub(super) fn lose_majority(&mut self) {
-        let mut voters = self.voters();
-        let is_sound = |it: &Machine| {
-            it.status()
-                .is_some_and(|it| it.mark().is_none() && it.raft.leader.is_some())
-        };
-        let sound = self.machines(is_sound);
-        voters.sort_by_cached_key(|it| {
-            self.random
-                .below(if sound.contains(it) { 100 } else { 400 })
-        });
-        voters.truncate(voters.len().div_ceil(2).min(self.fleet().len() - 1));
-        voters.into_iter().for_each(|it| self.lose(it));
     }
 
     /// Often one, and sometimes all.
@@ -177,14 +162,22 @@ impl<P: Product> Operator<'_, P> {
             self.boot(machine);
         }
         if !lost.is_empty() && self.random.below(2) == 0 {
-            self.pass(9_000)?;
+            // The checks give them some seconds to find a successor.
+            for _ in 0..9 {
+                if !self
+                    .machines(|it| it.is_lost && it.exit.is_none())
+                    .is_empty()
+                {
+                    self.pass(1_000)?;
+                }
+            }
         }
         Ok(!lost.is_empty())
     }
 
     /// Damage can pass for a torn write if the power or a sync has failed since the last start. So
     /// it hits only a running node.
-    fn damage(&mut self, machine: NodeId) -> bool {
+    pub(super) fn damage(&mut self, machine: NodeId) -> bool {
         let is_sound = self.machines(|it| {
             it.status().is_some() && it.running().is_some_and(|it| !it.computer.has_failed_io())
         });

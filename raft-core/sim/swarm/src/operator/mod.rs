@@ -5,6 +5,7 @@ mod actions;
 mod calls;
 mod copies;
 mod machines;
+mod outage;
 mod repair;
 mod scripts;
 
@@ -22,7 +23,7 @@ pub use self::scripts::Script;
 use crate::site::Supervisor;
 use crate::{Action, Applied, Product, Site, clients};
 
-const STEPS: u64 = 10;
+const STEPS: u64 = 8;
 /// How often the checks look at all nodes.
 const LOOK_EVERY_MS: u64 = 200;
 
@@ -112,9 +113,13 @@ impl<'a, P: Product> Operator<'a, P> {
         }
         let head_start = self.pick(&[200, 700, 2_500, 2_500, 2_500]);
         self.pass(head_start)?;
+        let outage_at = self.pick(&[0, STEPS / 2, STEPS, u64::MAX]);
         for step in 0..STEPS {
             if step == calm_at {
                 self.calm();
+            }
+            if step == outage_at && self.break_quorum()? && self.is_calm() {
+                self.repair()?;
             }
             self.act()?;
             let longest = self.pick(&[50, 1_000, 2_500]);
@@ -127,10 +132,8 @@ impl<'a, P: Product> Operator<'a, P> {
             }
         }
         self.calm();
-        if self.enabled.contains(&Action::Lose) && self.random.below(2) == 0 {
-            self.lose_majority();
-            self.note(Action::Lose);
-            self.act()?;
+        if outage_at == STEPS {
+            self.break_quorum()?;
         }
         self.repair()
     }
@@ -183,6 +186,8 @@ impl<'a, P: Product> Operator<'a, P> {
             self.lab.pass(Duration::from_millis(next - at))?;
             if next.is_multiple_of(LOOK_EVERY_MS) {
                 self.observe();
+                let checked = self.site.state().check_superseded();
+                checked.map_err(|what| self.lab.failure(what))?;
             }
             at = next;
         }
