@@ -169,7 +169,8 @@ impl Exchange {
                 if let Some(&index) = followers.outvoted.get(&seat) {
                     self.send(from, Note::Outvoted(index), facts);
                 }
-                self.succession.note_applied(seat, applied);
+                self.succession
+                    .note_applied(seat, applied, facts.raft.commit(), at);
             }
             Note::State { .. } => self.compare_digest(from, theirs, facts),
             // The follower has sent it as a leader.

@@ -41,8 +41,18 @@ impl Succession {
         self.retry_at = Instant::ORIGIN;
     }
 
-    pub(super) fn note_applied(&mut self, follower: Seat, applied: Index) {
-        if let Some(search) = self.search.as_mut().filter(|it| applied >= it.goal) {
+    /// After the deadline, the committed entries suffice. The goal may never be committed, if the
+    /// quorum needs a snapshot that only a successor may send.
+    pub(super) fn note_applied(
+        &mut self,
+        follower: Seat,
+        applied: Index,
+        commit: Index,
+        now: Instant,
+    ) {
+        let suffices =
+            |it: &&mut Search| applied >= it.goal || now >= it.deadline && applied >= commit;
+        if let Some(search) = self.search.as_mut().filter(suffices) {
             search.have_applied.insert(follower);
         }
     }
@@ -118,5 +128,30 @@ impl Exchange {
                 self.ask_for_report(id, facts);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_successor_need_not_apply_what_no_quorum_commits() {
+        let follower = (NodeId(2), None);
+        let deadline = Instant::from_millis(500);
+        let mut succession = Succession {
+            search: Some(Search {
+                goal: Index(9),
+                have_applied: BTreeSet::new(),
+                deadline,
+                ask_at: deadline,
+            }),
+            ..Succession::default()
+        };
+        succession.note_applied(follower, Index(7), Index(7), Instant::ORIGIN);
+        succession.note_applied(follower, Index(7), Index(8), deadline);
+        assert!(succession.is_overdue(follower, deadline));
+        succession.note_applied(follower, Index(8), Index(8), deadline);
+        assert!(!succession.is_overdue(follower, deadline));
     }
 }
