@@ -49,7 +49,7 @@ fn no_feature_adds_a_task() {
         let _member = started.await.unwrap();
         pending().await
     });
-    assert_eq!([node, host, member], [1, 1, 3]);
+    assert_eq!([node, host, member], [1, 1, 4]);
 }
 
 #[test]

@@ -13,8 +13,17 @@ const MAX_MACHINES: usize = 6;
 impl<P: Product> Operator<'_, P> {
     /// Returns whether the action had its effect.
     pub(super) fn take(&mut self, action: Action) -> Step<bool> {
+        let replicas = self.machines(|it| !it.is_lost && it.setup.is_read_replica);
+        let machine = if action == Action::Promote && !replicas.is_empty() {
+            self.pick(&replicas)
+        } else {
+            self.pick(&self.fleet())
+        };
+        self.take_on(action, machine)
+    }
+
+    pub(super) fn take_on(&mut self, action: Action, machine: NodeId) -> Step<bool> {
         let fleet = self.fleet();
-        let machine = self.pick(&fleet);
         let setup = self.site.setup(machine);
         let has_room = fleet.len() < MAX_MACHINES;
         let is_spare = setup.is_read_replica && fleet.len() > 1 || self.voters().len() > 2;

@@ -1,12 +1,14 @@
 //! Several faults at once, which cost the quorum. Single steps would rarely lead to a recovery.
 
+use quorate_raft::NodeId;
+
 use super::{Operator, Step};
 use crate::{Action, Product};
 
 impl<P: Product> Operator<'_, P> {
     /// Uses only the enabled actions. Returns false if none of them destroys data.
     pub(super) fn break_quorum(&mut self) -> Step<bool> {
-        let harms = self.enabled_of(&[Action::Lose, Action::Wipe, Action::Damage, Action::Damage]);
+        let harms = self.enabled_of(&[Action::Lose, Action::Wipe, Action::Damage]);
         if harms.is_empty() {
             return Ok(false);
         }
@@ -19,16 +21,26 @@ impl<P: Product> Operator<'_, P> {
             self.note(Action::Stop);
         }
         for action in self.enabled_of(&[Action::Grow, Action::AddReplica, Action::Diverge]) {
-            if self.random.below(2) == 0 && self.take(action)? {
+            let any = self.pick(&self.fleet());
+            let machine = self.pick(&[spared, spared, any]);
+            if self.random.below(3) > 0 && self.take_on(action, machine)? {
                 self.note(action);
             }
         }
-        self.pass(2_000)?;
+        self.pass(2_500)?;
+        // Most machines share one fate. The newest or any other machine may only be damaged.
+        let fate = self.pick(&harms);
+        let odd = [self.pick(&self.fleet()), NodeId(self.last_machine)];
+        let odd = self.pick(&odd);
         for machine in self.voters() {
-            if machine == spared || self.random.below(6) == 0 {
+            if machine == spared || self.random.below(8) == 0 {
                 continue;
             }
-            let harm = self.pick(&harms);
+            let harm = if machine == odd && harms.contains(&Action::Damage) {
+                Action::Damage
+            } else {
+                fate
+            };
             match harm {
                 Action::Lose => self.lose(machine),
                 Action::Wipe => self.wipe(machine),

@@ -163,6 +163,12 @@ impl<P: Product> Operator<'_, P> {
             .is_empty())
     }
 
+    fn has_machine(&self, id: NodeId) -> bool {
+        !self
+            .machines(|it| !it.is_lost && it.setup.id == id)
+            .is_empty()
+    }
+
     fn now(&self) -> Instant {
         self.site.outside().true_now()
     }
@@ -198,7 +204,10 @@ impl<P: Product> Operator<'_, P> {
             self.site.outside().count("a sole voter asks for another");
             self.add(None, false)?;
         }
-        for seat in &leader.members {
+        // A member that differs may be needed for the quorum until the absent ones are removed.
+        let mut seats = leader.members.clone();
+        seats.sort_by_key(|seat| seat.differs && self.has_machine(seat.id));
+        for seat in &seats {
             let machine = self
                 .machines(|it| !it.is_lost && it.setup.id == seat.id)
                 .pop();
@@ -231,19 +240,31 @@ impl<P: Product> Operator<'_, P> {
         Ok(())
     }
 
-    /// If a node differs again after its replacement, the others are wrong. Only a restore helps then.
-    fn replace_differing(&mut self, machine: NodeId, leader: NodeId) -> Step {
+    /// If a node differs again after its replacement, the others are wrong. That needs a restore,
+    /// or in a group the replacement of the leader.
+    fn replace_differing(&mut self, mut machine: NodeId, leader: NodeId) -> Step {
         let through = vec![self.site.setup(leader).host];
-        if self.replaced.contains(&machine) && P::supports(Action::Restore) {
-            if self.take_backup(leader)? {
-                self.site
-                    .state()
-                    .history
-                    .limits
-                    .insert(Limit::UnmarkedDivergence);
-                self.start_over()?;
+        if self.replaced.remove(&machine) {
+            self.site
+                .state()
+                .history
+                .limits
+                .insert(Limit::UnmarkedDivergence);
+            if P::supports(Action::Restore) {
+                if self.take_backup(leader)? {
+                    self.start_over()?;
+                }
+                return Ok(());
             }
-        } else if self.change(through, Change::Remove(self.site.setup(machine).id))? {
+            for blamed in self.fleet() {
+                self.change(
+                    through.clone(),
+                    Change::ClearDiverged(self.site.setup(blamed).id),
+                )?;
+            }
+            machine = leader;
+        }
+        if self.change(through, Change::Remove(self.site.setup(machine).id))? {
             self.replaced.insert(machine);
             self.wipe(machine);
         }
