@@ -23,10 +23,17 @@ impl<S: Replicated> Driver<'_, S> {
     }
 
     fn with_health<R>(&mut self, call: impl FnOnce(&mut Health, Facts<'_>) -> R) -> R {
+        // A state that is ahead of its repaired log skips entries without a job.
+        let apply = &self.member.apply;
+        let is_idle = apply.batches() == 0;
         let facts = Facts {
             raft: self.raft,
             options: &self.common.options,
-            applied: self.member.apply.applied,
+            applied: if is_idle {
+                self.raft.applied()
+            } else {
+                apply.applied
+            },
             now: self.now,
         };
         call(&mut self.member.health, facts)
