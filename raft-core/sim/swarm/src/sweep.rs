@@ -14,7 +14,7 @@ use crate::site::Supervisor;
 use crate::{Action, Product, Script, Site};
 
 /// With at least this many seeds, each possible pair must have met.
-const SEEDS_FOR_ALL_PAIRS: u64 = 2_000;
+const SEEDS_FOR_ALL_PAIRS: u64 = 4_000;
 
 /// A run that has passed.
 pub struct Passed {

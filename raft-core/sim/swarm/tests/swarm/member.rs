@@ -302,7 +302,7 @@ impl<A: List> Product for Members<A> {
 
 pub(crate) fn exit_of(error: Error) -> Exit {
     let why = error.to_string();
-    if ["empty", "Empty", "Replace", "duplicate-"]
+    if ["empty", "Empty", "Replace", "replace this", "duplicate-"]
         .iter()
         .any(|word| why.contains(word))
     {
