@@ -2,7 +2,7 @@
 //!
 //! A command is *seen* once a write or a read has returned it. Each later read of that cluster must
 //! have it, at the same index. A new cluster needs a call of the operator as its [`Origin`], and
-//! inherits the commands which that call has promised to keep. An older cluster must then be silent.
+//! inherits the commands which that call has promised to keep. Older clusters should be silent.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -13,7 +13,7 @@
 //! | the checks of verdicts and plans | `truth` |
 //! | many seeds, and the pairs of actions that have met | `sweep` |
 //!
-//! `QUORATE_SEEDS=100..200` chooses the seeds. `QUORATE_TRACE=1` prints all events of a failing one.
+//! `QUORATE_SEEDS=100..200` chooses the seeds. `QUORATE_TRACE=1` prints the events of a failure.
 #![allow(missing_docs, missing_debug_implementations, reason = "only for tests")]
 
 mod action;

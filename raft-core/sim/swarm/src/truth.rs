@@ -89,7 +89,7 @@ impl State {
         self.are_linked(from, to) && self.machines[&from].setup.seeds.iter().any(leads_there)
     }
 
-    /// Whether the operator's machines are all the members of one working cluster with several voters.
+    /// Whether the operator's machines form one working cluster with several voters.
     pub(crate) fn is_whole(&self) -> bool {
         let fleet = Vec::from_iter(self.machines.values().filter(|it| !it.is_lost));
         let works = |machine: &&Machine| {

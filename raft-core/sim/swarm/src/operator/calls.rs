@@ -53,7 +53,7 @@ impl<P: Product> Operator<'_, P> {
             .failure("hangs: a call of the operator takes two minutes"))
     }
 
-    /// The operator interrupts a command that may wait for a hanging machine. It also sets the clocks
+    /// The operator interrupts a command that may wait for a hanging machine. It sets the clocks
     /// if an error asks for that.
     fn call<T: Send + 'static>(&mut self, call: impl Call<T>) -> Step<Result<T, String>> {
         let may_hang = !self.machines(|it| it.hangs.is_some()).is_empty();
@@ -156,7 +156,7 @@ impl<P: Product> Operator<'_, P> {
         Ok(())
     }
 
-    /// Follows the guide: empties all machines, and creates a cluster from the backup, if one exists.
+    /// Follows the guide: empties all machines, and creates a cluster from the backup, if any.
     pub(super) fn start_over(&mut self) -> Step<bool> {
         self.cluster = None;
         self.fleet().into_iter().for_each(|it| self.empty(it));
