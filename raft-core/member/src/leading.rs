@@ -97,7 +97,7 @@ impl Leader<'_> {
         Some(token)
     }
 
-    /// Gives the program's tasks a token, except while this member is marked as diverged.
+    /// Publishes the token for the program's tasks. A mark withdraws it until the mark is cleared.
     async fn offer(&self, mut token: Option<u64>, limits: SessionLimits) {
         let mut permission = Permission::of(self.local);
         loop {

@@ -17,7 +17,7 @@ use crate::common::{Cluster, Ledger, Lines, no_elections};
 
 const AVOIDED: NodeId = NodeId(1);
 
-/// Gives both followers the whole log, so that it does not decide between them.
+/// Lets both followers catch up, so that the length of a log does not decide the successor.
 async fn level<S: Replicated>(cluster: &Cluster<S>) {
     cluster.propose("level").await;
     let is_level = |it: &NodeStatus| {

@@ -81,7 +81,7 @@ impl Exchange {
             cleared_at: found_at.is_none().then_some(now),
             ..OwnMark::default()
         };
-        // The others differed from this member, which was wrong or is judged anew.
+        // Earlier comparisons used this member's state as the reference, so they are void.
         self.comparison.forget_all();
         self.reported.at = None;
         self.actions.extend(notice.map(Action::Log));

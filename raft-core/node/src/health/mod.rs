@@ -204,7 +204,7 @@ impl Health {
         self.exchange.as_ref().is_some_and(|it| now >= it.due)
     }
 
-    /// Execute each action before the next poll, until there is none.
+    /// Poll until this returns `None`, and execute each action before the next poll.
     pub(crate) fn poll(&mut self, facts: Facts<'_>) -> Option<Action> {
         let own = self.fitness(facts);
         let exchange = self.exchange.as_mut()?;
