@@ -116,11 +116,13 @@ async fn a_limit_changes_while_a_read_replica_is_down() {
     let cluster = Cluster::new();
     let mut voter = cluster.start(1, &[]);
     let replica = cluster.start(2, &["--join", &cluster.http(1), "--read-replica"]);
-    // The second write follows the replica's answers, and so has the newest version.
-    for value in ["first", "second"] {
-        put(&[&voter], value).await;
-        replica.has_applied(value).await;
-    }
+    put(&[&voter], "joined").await;
+    replica.has_applied("joined").await;
+    // A changed limit shows that the replica has told its version. The next write records that.
+    voter.stop();
+    let mut voter = cluster.start(1, &["--max-data", "8"]);
+    voter.logs("set the limits").await;
+    put(&[&voter], "recorded").await;
     drop(replica);
     voter.stop();
     let mut voter = cluster.start(1, &["--max-data", "9"]);
