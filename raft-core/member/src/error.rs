@@ -85,6 +85,10 @@ impl Error {
     pub(crate) fn of_start(error: StartError) -> Self {
         match error {
             StartError::Removed { .. } => Self::Removed,
+            StartError::Restore { .. } => Self::Start(format!(
+                "{error}. If another version has written it, start that version. If it is \
+                 damaged, replace this member"
+            )),
             error => Self::Start(error.to_string()),
         }
     }

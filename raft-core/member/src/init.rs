@@ -17,6 +17,8 @@ use crate::start::peers::{Peers, ask, survey};
 
 /// The time between two questions.
 const PAUSE: Duration = Duration::from_millis(100);
+/// How long after the deadline the last attempt may still report its result.
+const OVERTIME: Duration = Duration::from_secs(30);
 
 /// Who decides that a cluster is created.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
@@ -214,6 +216,13 @@ impl Caller<'_> {
                     is_open = true;
                     // A restore takes as long as its file needs. The deadline must not move,
                     // because each new attempt begins with this answer.
+                    if request.from.is_none() && self.env.now().since(self.deadline) > OVERTIME {
+                        return Err(Error::Unknown(format!(
+                            "{} is still creating the cluster. Check its disk and its log, and \
+                             then `quorate status`",
+                            node.id
+                        )));
+                    }
                     self.env.sleep(PAUSE).await;
                     continue;
                 }

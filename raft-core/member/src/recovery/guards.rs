@@ -34,10 +34,17 @@ pub enum Refusal {
     )]
     HasQuorum,
     #[error(
-        "nothing is left to recover: no member that answers has a log that it can continue. Start \
-         another member, or restore a backup"
+        "nothing is left to recover: no member that answers has a log that it can continue. The \
+         addresses may be outdated, so start the other members and ask each for the plan. If all \
+         give this answer, restore a backup"
     )]
     NothingLeft,
+    #[error(
+        "{member} has entries up to {last}, but cannot lead, and no member that answers can. Start \
+         another member. Otherwise restore a backup: `quorate backup --allow-stale` saves the \
+         state of {member}. To give that state up, stop {member}"
+    )]
+    NobodyCanLead { member: NodeId, last: Index },
     #[error("{0} may have data, but sends no report. When it has started, ask it for the plan")]
     NoReport(NodeId),
     #[error(
@@ -86,7 +93,9 @@ impl Refusal {
     /// A survivor that the operator can stop, to recover without it.
     pub(super) fn blocker(&self) -> Option<NodeId> {
         match self {
-            Self::StateIsAhead { member, .. } | Self::MarkedStateIsAhead(member) => Some(*member),
+            Self::StateIsAhead { member, .. }
+            | Self::NobodyCanLead { member, .. }
+            | Self::MarkedStateIsAhead(member) => Some(*member),
             Self::SoundIsBehind { marked, .. } => Some(*marked),
             Self::QuorumIsBehind { lagging, .. } => lagging.first().copied(),
             _ => None,
@@ -194,13 +203,23 @@ impl Survey {
         let is_damaged = survivors.values().any(|answer| answer.lost().is_some());
         let longest = self.longest();
         let longest = longest.filter(|answer| answer.last.index > Index::ZERO || !is_damaged);
-        let unreadable = self.unreadable().next();
-        let without_log = unreadable.map_or(Refusal::NothingLeft, Refusal::NoReport);
-        let longest = longest.ok_or(without_log)?;
+        let longest = longest.ok_or_else(|| self.refusal_without_log())?;
         if self.can_elect(longest) {
             return Err(Refusal::HasQuorum);
         }
         Ok(())
+    }
+
+    fn refusal_without_log(&self) -> Refusal {
+        let newest = self.survivors().into_values().max_by_key(|it| it.last);
+        match (self.unreadable().next(), newest) {
+            (Some(id), _) => Refusal::NoReport(id),
+            (None, Some(it)) if it.last.index > Index::ZERO => Refusal::NobodyCanLead {
+                member: it.id,
+                last: it.last.index,
+            },
+            (None, _) => Refusal::NothingLeft,
+        }
     }
 
     fn can_elect(&self, longest: &Answer) -> bool {

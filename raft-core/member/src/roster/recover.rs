@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_raft_node::{NodeId, ReadFailed, RecoverFailed, Recovery};
+use quorate_raft_node::{Membership, NodeId, ReadFailed, RecoverFailed, Recovery};
 
 use super::Roster;
 use crate::calls::Boxed;
@@ -75,10 +75,13 @@ impl Roster {
         };
         let own = Report::of(&node);
         let mut contacts = lock(&self.contacts).clone();
-        // A group without a leader cannot record the new address of a host.
+        // A group without a leader cannot record the new address of a host. A host that this log
+        // does not name may have a newer log.
         if let Some(settings) = self.settings.as_ref().filter(|_| self.link.group.is_some()) {
-            let others = own.members.iter().filter(|seat| seat.id != own.id);
-            contacts.extend(others.filter_map(|seat| settings.founders.get(&seat.id).cloned()));
+            let mut hosts = Vec::from_iter(settings.founders.iter().filter(|it| *it.0 != own.id));
+            hosts.sort_by_key(|(id, _)| !node.raft.membership.contains(**id));
+            hosts.truncate(Membership::MAX_MEMBERS);
+            contacts.extend(hosts.into_iter().map(|(_, address)| address.clone()));
         }
         Ok(recovery::survey(&self.link, own.into(), contacts).await)
     }

@@ -51,10 +51,8 @@ pub trait Product: Clone + Send + 'static {
 
     fn backup(self, at: Host) -> impl Call<Vec<u8>>;
 
-    /// A backup without a leader. The plan of a recovery advises it only for a state on disk.
-    fn stale_backup(self, _at: Host) -> impl Call<Vec<u8>> {
-        async { Err("the state is in memory".to_owned()) }
-    }
+    /// A backup without a leader.
+    fn stale_backup(self, at: Host) -> impl Call<Vec<u8>>;
 
     fn plan_recovery(self, at: Host) -> impl Call<RecoveryPlan>;
 

@@ -52,6 +52,13 @@ fn a_state_that_is_ahead_of_all_logs_prevents_a_recovery() {
 }
 
 #[test]
+fn a_plan_advises_to_save_the_state_of_a_survivor_that_cannot_lead() {
+    let newcomer = survivor(5, 18, |details| details.can_lead = false);
+    let refusal = survey(newcomer, []).plan(None).refusal.unwrap();
+    assert!(refusal.contains("saves the state of n5"), "{refusal}");
+}
+
+#[test]
 fn among_equal_logs_the_right_data_comes_first_and_then_a_vote() {
     let answers = [sound(4, 60), marked()].map(with_replica);
     assert_plan(

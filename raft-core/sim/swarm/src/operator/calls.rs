@@ -22,7 +22,7 @@ const BACKUP: &str = "/backup";
 
 pub(super) enum Recovery {
     Done,
-    /// The plan advises a restore.
+    /// The plan advises to ask each other member, and then a restore.
     NothingLeft,
     /// The plan advises to stop this survivor, or to restore its state.
     BlockedBy(NodeId),
@@ -53,14 +53,9 @@ impl<P: Product> Operator<'_, P> {
             .failure("hangs: a call of the operator takes two minutes"))
     }
 
-    /// The operator interrupts a command that may wait for a hanging machine. It sets the clocks
-    /// if an error asks for that.
+    /// The operator sets the clocks if an error asks for that.
     fn call<T: Send + 'static>(&mut self, call: impl Call<T>) -> Step<Result<T, String>> {
-        let may_hang = !self.machines(|it| it.hangs.is_some()).is_empty();
-        let limit = INTERRUPT_AFTER * if may_hang { 1 } else { 100 };
-        let outside = self.site.outside().clone();
-        let result = self.wait(&self.begin(async move { outside.timeout(limit, call).await }))?;
-        let result = result.unwrap_or_else(|| Err("interrupted".to_owned()));
+        let result = self.wait(&self.begin(call))?;
         if let Err(why) = &result {
             self.heed_clock_advice(why);
         }
@@ -143,6 +138,11 @@ impl<P: Product> Operator<'_, P> {
         let Some((call, host)) = self.prepare_init(restores) else {
             return Ok(false);
         };
+        // A restore has no deadline, because it takes as long as its file needs.
+        let may_hang = restores && !self.machines(|it| it.hangs.is_some()).is_empty();
+        let limit = INTERRUPT_AFTER * if may_hang { 1 } else { 100 };
+        let outside = self.site.outside().clone();
+        let call = async move { outside.timeout(limit, call).await.ok_or("interrupted")? };
         let is_done = self.call(call)?.is_ok();
         if is_done {
             self.adopt_cluster_at(host)?;
@@ -235,7 +235,7 @@ impl<P: Product> Operator<'_, P> {
         }
         if let Some(refusal) = &plan.refusal {
             let is_hopeless =
-                !self.heed_clock_advice(refusal) && refusal.contains("restore a backup");
+                !self.heed_clock_advice(refusal) && refusal.contains("ask each for the plan");
             return Ok(if is_hopeless {
                 Recovery::NothingLeft
             } else {

@@ -181,6 +181,19 @@ impl<P: Product> Operator<'_, P> {
         })
     }
 
+    fn start_refused_replicas_as_voters(&mut self) {
+        let refused = self.machines(|it| match &it.exit {
+            Some((_, Exit::TriesAgain(why))) => !it.is_lost && why.contains("Start it as a voter"),
+            _ => false,
+        });
+        for machine in refused {
+            self.tell_of("starts as a voter", machine);
+            self.site.state().machine(machine).setup.is_read_replica = false;
+            self.site.state().machine(machine).exit = None;
+            self.boot(machine);
+        }
+    }
+
     /// Takes one step beside a leader.
     fn tend_members(&mut self, at: NodeId, statuses: &Statuses) -> Step {
         let leader = &statuses[&at];
@@ -188,6 +201,7 @@ impl<P: Product> Operator<'_, P> {
         let advice = leader.verdict.as_ref().map_or("", |it| &it.text);
         self.stop_lost_machines();
         self.start_all();
+        self.start_refused_replicas_as_voters();
         let is_stranger = |it: &Status| {
             it.cluster.is_some() && it.cluster != leader.cluster && it.leader != Some(leader.id)
         };
@@ -306,9 +320,9 @@ impl<P: Product> Operator<'_, P> {
         let with_data = statuses
             .iter()
             .filter(|(_, it)| it.cluster.is_some() || !it.members.is_empty());
-        let with_data = Vec::from_iter(with_data.map(|(machine, _)| *machine));
-        if !with_data.is_empty() {
-            let machine = self.pick(&with_data);
+        let mut unasked = Vec::from_iter(with_data.map(|(machine, _)| *machine));
+        while !unasked.is_empty() {
+            let machine = unasked.swap_remove(self.random.index(unasked.len()));
             match self.recover(machine)? {
                 Recovery::Done => return Ok(true),
                 Recovery::NotDone => return Ok(false),

@@ -20,6 +20,8 @@ pub enum Script {
     InitOmitsSurvivor,
     /// Two of four voters are lost, and the others get addresses that no leader can record.
     MovedSurvivors,
+    /// The disk of the node that creates the cluster hangs.
+    HangingFounder,
 }
 
 impl<P: Product> Operator<'_, P> {
@@ -38,6 +40,13 @@ impl<P: Product> Operator<'_, P> {
                 self.change(self.hosts(), Change::Remove(second))?;
                 self.sell(second);
                 self.size = 1;
+            }
+            Script::HangingFounder => {
+                self.pass(1_000)?;
+                self.hang(first, Some("disk"));
+                if !self.init(false)? {
+                    self.site.outside().count("an init gives up");
+                }
             }
             Script::SlowWallClock => {
                 self.set_clocks_forward();

@@ -150,6 +150,10 @@ impl Product for Hosts {
         Err("a group has no backups".to_owned())
     }
 
+    async fn stale_backup(self, at: Host) -> Result<Vec<u8>, String> {
+        self.backup(at).await
+    }
+
     async fn plan_recovery(self, at: Host) -> Result<RecoveryPlan, String> {
         self.group().plan_recovery(at).await
     }

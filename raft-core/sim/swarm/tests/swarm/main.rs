@@ -38,6 +38,7 @@ fn scripts_reach_their_situations() {
     for (script, path) in [
         (Script::MissingSecondVoter, "a sole voter asks for another"),
         (Script::SlowWallClock, "a wall clock is corrected"),
+        (Script::HangingFounder, "an init gives up"),
         (Script::EmptyLearner, "a cluster is recovered"),
     ] {
         for seed in 0..bound(1, 6) {

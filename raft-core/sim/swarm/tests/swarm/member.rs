@@ -307,7 +307,9 @@ pub(crate) fn exit_of(error: Error) -> Exit {
         .any(|word| why.contains(word))
     {
         Exit::NeedsEmptyVolume(why)
-    } else if matches!(error, Error::Fault(Fault::Rejected(_))) {
+    } else if matches!(error, Error::Fault(Fault::Rejected(_)))
+        || why.contains("Start it as a voter")
+    {
         Exit::TriesAgain(why)
     } else {
         Exit::Failed(why)

@@ -139,14 +139,11 @@ impl Product for Service {
     }
 
     async fn backup(self, at: Host) -> Result<Vec<u8>, String> {
-        let mut args: BackupArgs = parse(&line("backup -", &[at]));
-        args.client.env = Some(self.wire());
-        let mut client = connect(&args.servers, args.timeout, &args.client).map_err(text)?;
-        let source = backup::source::open(&mut client, &args).await;
-        let body = source.map_err(text)?.body;
-        let bytes = body.collect().await.map_err(text)?.to_bytes();
-        backup_file::read(&bytes[..], |_| Ok(())).map_err(text)?;
-        Ok(bytes.into())
+        self.save("backup -", at).await
+    }
+
+    async fn stale_backup(self, at: Host) -> Result<Vec<u8>, String> {
+        self.save("backup --allow-stale -", at).await
     }
 
     async fn plan_recovery(self, at: Host) -> Result<RecoveryPlan, String> {
@@ -166,6 +163,17 @@ impl Product for Service {
 }
 
 impl Service {
+    async fn save(self, command: &str, at: Host) -> Result<Vec<u8>, String> {
+        let mut args: BackupArgs = parse(&line(command, &[at]));
+        args.client.env = Some(self.wire());
+        let mut client = connect(&args.servers, args.timeout, &args.client).map_err(text)?;
+        let source = backup::source::open(&mut client, &args).await;
+        let body = source.map_err(text)?.body;
+        let bytes = body.collect().await.map_err(text)?.to_bytes();
+        backup_file::read(&bytes[..], |_| Ok(())).map_err(text)?;
+        Ok(bytes.into())
+    }
+
     /// The network of the operator.
     fn wire(&self) -> Arc<Wire> {
         Wire::new(self, self.site.outside(), self.site.outside().id())

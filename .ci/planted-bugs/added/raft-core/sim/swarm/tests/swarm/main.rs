@@ -5,8 +5,8 @@ fn planted_bugs_are_caught() {
     let bugs = Vec::from_iter(quorate_clocks::planted::chosen().filter(|it| it.catcher == "swarm"));
     assert!(!bugs.is_empty(), "QUORATE_MUTANTS names no bug of this run");
     for bug in bugs {
-        let run = run::<Members<OnDisk>>;
         let fails = |seed| {
+            let run = [run::<Members<OnDisk>>, run::<Members<InMemory>>][seed as usize % 2];
             let failed = quorate_clocks::planted::with(bug.name, || run(seed)).err()?;
             // A seed that fails without the bug shows nothing.
             (failed.what.starts_with(bug.symptom) && run(seed).is_ok()).then_some((seed, failed))
