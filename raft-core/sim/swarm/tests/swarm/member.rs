@@ -308,7 +308,9 @@ pub(crate) fn exit_of(error: Error) -> Exit {
     {
         Exit::NeedsEmptyVolume(why)
     } else if matches!(error, Error::Fault(Fault::Rejected(_)))
-        || why.contains("Start it as a voter")
+        || ["Start it as a voter", "Stop it before"]
+            .iter()
+            .any(|it| why.contains(it))
     {
         Exit::TriesAgain(why)
     } else {
