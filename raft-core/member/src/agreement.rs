@@ -175,7 +175,7 @@ impl Local {
             let marks = self.announce_marker(patience).await?;
             let ids = Vec::from_iter(marks.keys().copied());
             // A large state takes long, and a retry would hash it again.
-            let at = Some(self.propose(&MARKER, None, left()).await?.position.index);
+            let at = Some(self.propose(&MARKER, left()).await?.position.index);
             let hashes = self.ask_each(&ids, Ask::Hash(at, None), left()).await?;
             Ok((marks, at, hashes))
         };

@@ -2,6 +2,7 @@
 
 mod feed;
 mod query;
+mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -19,10 +20,10 @@ pub(crate) use self::feed::Feed;
 use crate::address::{cluster_number, host_and_port};
 use crate::answer::{Effect, Outcome};
 use crate::calls::{self, Boxed, Link, Topic, is_too_new};
-use crate::entry::{Command, Entry, Purpose};
+use crate::entry::{Command, Purpose};
 use crate::serve::{Ask, Reply};
 use crate::settings::{CLUSTER, TIMEOUT};
-use crate::writer::{Missed, Retries, Route, Writer, error_of, read_response};
+use crate::writer::{self, Missed, Retries, Writer, error_of, read_response};
 use crate::{App, Changes, Connections, Error, lock};
 
 /// How often a client that is in use asks for the addresses of the members.
@@ -36,7 +37,8 @@ const OTHER_ANSWER: &str = "the member has sent another kind of answer";
 /// session.
 ///
 /// A client uses one member until that fails, and then the next one. While it is in use, it learns
-/// the addresses of new members.
+/// the addresses of new members. Its writes go straight to the leader if it can reach that, and
+/// concurrent ones share a request.
 ///
 /// A client stays with the first cluster that answers it, or with
 /// [`ClientSettings::cluster_id`]. It passes over the members of any other cluster. It follows a
@@ -151,7 +153,22 @@ impl<A: App> Client<A> {
         command: A::Command,
     ) -> impl Future<Output = Result<A::Response, Error>> + Send {
         let command = Command::of::<A>(&command, Purpose::Write).map_err(Error::Refused);
-        async move { read_response(&self.remote.write(command?, self.timeout).await?) }
+        async move { read_response(&writer::write(&self.remote, command?, self.timeout).await?) }
+    }
+
+    /// Runs each command exactly once, like [`Member::write_many`](crate::Member::write_many). It
+    /// is no transaction. A member of 0.1.2 or older gets one request for each command, and runs
+    /// them in any order.
+    pub fn write_many(
+        &self,
+        commands: impl IntoIterator<Item = A::Command>,
+    ) -> impl Future<Output = Vec<Result<A::Response, Error>>> + Send {
+        let encode = |it| Command::of::<A>(&it, Purpose::Write).map_err(Error::Refused);
+        let commands = Vec::from_iter(commands.into_iter().map(encode));
+        async move {
+            let results = writer::write_many(&self.remote, commands, self.timeout).await;
+            results.into_iter().map(|it| read_response(&it?)).collect()
+        }
     }
 
     /// Lets [`App::query`] answer a command, without the log. It sees every write that has returned
@@ -223,6 +240,9 @@ pub fn client<A>(addresses: Vec<String>, link: Link) -> Client<A> {
         cluster: None,
         old_member: None,
         member_without_pings: None,
+        member_without_bundles: None,
+        leader: None,
+        probed: None,
         stranger: None,
         refused_at: BTreeMap::new(),
     };
@@ -260,6 +280,12 @@ struct Known {
     old_member: Option<String>,
     /// The address in use, if its member cannot read [`Ask::BeginWithin`] and [`Ask::Ping`].
     member_without_pings: Option<String>,
+    /// The address in use, if its member cannot read [`Ask::Bundle`].
+    member_without_bundles: Option<String>,
+    /// The address for writes, after the leader has answered there.
+    leader: Option<String>,
+    /// The last address at which this client has looked for the leader, and when.
+    probed: Option<(String, Instant)>,
     /// Describes the last address that was passed over, until a call succeeds.
     stranger: Option<String>,
     /// When an address has refused a call, if that was its last answer.
@@ -285,10 +311,12 @@ impl Known {
     fn forget_release(&mut self) {
         self.old_member = None;
         self.member_without_pings = None;
+        self.member_without_bundles = None;
     }
 
     fn leave(&mut self, address: &str) {
         self.forget_release();
+        self.leader.take_if(|it| it == address);
         // Concurrent calls fail together. Only the first failure switches to the next address.
         if self.addresses[0] == address {
             self.addresses.rotate_left(1);
@@ -302,11 +330,6 @@ fn response(answer: Option<Outcome>) -> Result<Bytes, Error> {
 }
 
 impl Remote {
-    fn write(&self, command: Command, timeout: Duration) -> Boxed<'_, Result<Bytes, Error>> {
-        let retries = Retries::within(&self.link, timeout);
-        Box::pin(self.writer.write(retries, self, command))
-    }
-
     fn read(&self, command: Command, timeout: Duration) -> Boxed<'_, Result<Bytes, Error>> {
         let since = command.since;
         let command = command.bytes;
@@ -360,7 +383,14 @@ impl Remote {
         let stranger = known.stranger.take();
         known.refused_at.remove(address);
         let mut missed = match reply {
-            Ok(reply @ (Reply::Answer(_) | Reply::Changes(..))) => return Ok(reply),
+            Ok(reply @ (Reply::Answer(_) | Reply::Changes(..) | Reply::Bundle(..))) => {
+                return Ok(reply);
+            }
+            Err(error) if matches!(ask, Ask::Bundle(_)) && is_too_new(&error) => {
+                known.stranger = stranger;
+                known.member_without_bundles = Some(address.to_owned());
+                return Ok(Reply::Unable(error.to_string()));
+            }
             Ok(reply @ Reply::Unable(_)) => {
                 known.leave(address);
                 return Ok(reply);
@@ -415,31 +445,32 @@ impl Remote {
             Err(CallError::Refused(why)) => Ok(Reply::Refused(why)),
             reply => reply,
         };
-        if is_old {
+        let has_old_form = !matches!(ask, Ask::Bundle(_));
+        if is_old && has_old_form {
             return send_old().await;
         }
         let pinned = Ask::Pinned(pin, Box::new(ask.clone()));
         let reply = match query_deadline {
-            Some(deadline) => self.query(address, &pinned, patience, deadline).await,
+            Some(deadline) => Box::pin(self.query(address, &pinned, patience, deadline)).await,
             None => send(&pinned).await,
         };
-        match reply {
-            Err(error) if is_too_new(&error) => {
+        let (theirs, reply) = match reply {
+            Err(error) if is_too_new(&error) && has_old_form => {
                 lock(&self.known).old_member = Some(address.to_owned());
-                send_old().await
+                return send_old().await;
             }
-            Ok(Reply::Pinned(theirs, answer)) => {
-                let ours = &mut lock(&self.known).cluster;
-                // A concurrent call has pinned another cluster meanwhile.
-                if *ours != pin && *ours != Some(theirs) {
-                    let why = format!("{address} has answered for another cluster");
-                    return Err(CallError::Unanswered(why));
-                }
-                *ours = Some(theirs);
-                Ok(Reply::Answer(answer))
-            }
-            reply => reply,
+            Ok(Reply::Pinned(theirs, answer)) => (theirs, Reply::Answer(answer)),
+            Ok(reply @ Reply::Bundle(Some(theirs), ..)) => (theirs, reply),
+            reply => return reply,
+        };
+        let ours = &mut lock(&self.known).cluster;
+        // A concurrent call has pinned another cluster meanwhile.
+        if *ours != pin && *ours != Some(theirs) {
+            let why = format!("{address} has answered for another cluster");
+            return Err(CallError::Unanswered(why));
         }
+        *ours = Some(theirs);
+        Ok(reply)
     }
 
     async fn refresh(&self, address: &str, patience: Duration) {
@@ -452,7 +483,7 @@ impl Remote {
             known.refresh_at = now.saturating_add(REFRESH);
         }
         let patience = patience.min(REFRESH_TIMEOUT);
-        let reply = self.call(address, &Ask::Members, patience, None).await;
+        let reply = Box::pin(self.call(address, &Ask::Members, patience, None)).await;
         let mut known = lock(&self.known);
         match reply {
             Ok(Reply::Members(members)) if !members.is_empty() => {
@@ -468,25 +499,6 @@ impl Remote {
             }
             // A new cluster has no addresses yet, or the member is down.
             _ => known.refresh_at = now.saturating_add(REFRESH_TIMEOUT),
-        }
-    }
-}
-
-impl Route for Remote {
-    async fn attempt(&self, entry: &Entry, patience: Duration) -> Result<Effect, Missed> {
-        let ask = match entry {
-            Entry::Open { key } => Ask::Open { key: *key },
-            Entry::Write(ticket, command) => Ask::Write {
-                ticket: *ticket,
-                since: command.since,
-                command: command.bytes.clone(),
-            },
-            _ => unreachable!("only a leader proposes {entry:?}"),
-        };
-        let address = lock(&self.known).addresses[0].clone();
-        match self.ask(&address, &ask, patience, None).await? {
-            Reply::Answer(answer) => Ok(answer),
-            _ => Err(Missed::Unknown(OTHER_ANSWER.to_owned())),
         }
     }
 }

@@ -86,8 +86,7 @@ pub(crate) struct Command {
     /// The token of the leader's task that wrote the command.
     pub(crate) token: Option<u64>,
     pub(crate) numbered: Option<Numbered>,
-    /// Only an entry from the log has one. Each attempt is [encoded](Entry::encode_at) with its
-    /// own.
+    /// Each attempt gets its own, just before it is proposed.
     pub(crate) stamp: Option<u64>,
     pub(crate) bytes: Bytes,
 }
@@ -188,12 +187,25 @@ impl Command {
 
 impl Entry {
     pub(crate) fn encode(&self) -> Bytes {
-        self.encode_at(None)
+        codec::freeze(self.append_to(codec::buffer()))
     }
 
-    pub(crate) fn encode_at(&self, stamp: Option<u64>) -> Bytes {
+    /// The results share one buffer.
+    pub(crate) fn encode_all(entries: &[Self]) -> Vec<Bytes> {
         let mut out = codec::buffer();
-        out.reserve(40 + self.command_bytes());
+        out.reserve(entries.iter().map(|it| 40 + it.command_bytes()).sum());
+        let mut ranges = Vec::with_capacity(entries.len());
+        for entry in entries {
+            let start = out.len();
+            out = entry.append_to(out);
+            ranges.push(start..out.len());
+        }
+        let all = codec::freeze(out);
+        ranges.into_iter().map(|range| all.slice(range)).collect()
+    }
+
+    fn append_to(&self, mut out: Vec<u8>) -> Vec<u8> {
+        let start = out.len();
         let put = |out: &mut Vec<u8>, numbers: &[u64]| {
             numbers.iter().for_each(|number| put_varint(*number, out));
         };
@@ -204,7 +216,7 @@ impl Entry {
                 out.extend(key.to_le_bytes());
             }
             Self::Write(ticket, command) => {
-                if let Some(stamp) = stamp.or(command.stamp) {
+                if let Some(stamp) = command.stamp {
                     out.extend([FORMAT, 6]);
                     out.extend(stamp.to_le_bytes());
                 } else {
@@ -222,7 +234,7 @@ impl Entry {
                     put(&mut out, &[numbered.writer, numbered.number]);
                     out.extend(numbered.fingerprint.to_le_bytes());
                 }
-                debug_assert!(out.len() <= MAX_HEAD_BYTES);
+                debug_assert!(out.len() - start <= MAX_HEAD_BYTES);
                 out.extend_from_slice(&command.bytes);
             }
             Self::Lead { floor, limits } => {
@@ -249,7 +261,7 @@ impl Entry {
                 out.extend_from_slice(first);
             }
         }
-        codec::freeze(out)
+        out
     }
 
     /// `None` if the bytes are from another program, or from a newer version of this crate.

@@ -97,7 +97,7 @@ impl Local {
         let entry = &entry.await?;
         let switched = retries.repeat(|patience| async move {
             if !self.knows(Format::Exact) {
-                self.propose(entry, None, patience).await?;
+                self.propose(entry, patience).await?;
             }
             // A restart from an older snapshot would still change values.
             self.ask_all(Ask::Snapshot, deadline.since(self.link.env.now()))

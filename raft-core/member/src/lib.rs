@@ -55,6 +55,10 @@
 //! | a command | 1 MiB, or `raft.max_command_bytes` in [`Settings::tune`] | [`Error::Refused`] |
 //! | a response for a client | 32 MiB | `Refused` for a read, [`Error::ResponseLost`] for a write |
 //! | open writes of a member or a client | 4,096 | [`Error::NotDone`] at once |
+//! | open writes of all clients at one member | 16,384 | the client retries at the next member |
+//! | writes in one bundle | 1,024 or 1 MiB | the rest takes further bundles |
+//! | responses in one answer to a client | 8 MiB, or a single one | the client fetches the rest, of which a member keeps 256 MiB for 30 s |
+//! | sessions up to which clients move to the leader | 300 | they keep writing through their member |
 //! | open reads of a member | 65,536 | `NotDone` at once |
 //! | connections and open calls of clients | see `quorate_tcp::TcpCalls` | the member refuses at once, and the client retries until its timeout |
 //! | sessions | 65,536, each for about 10 minutes after its last write | those that have been idle longest end, and their callers open new ones. A write that has lost an answer is `Unknown` |
@@ -163,6 +167,7 @@ mod init;
 mod leading;
 mod local;
 mod notes;
+mod packed;
 mod raft_thread;
 mod recovery;
 mod replica;

@@ -1,28 +1,27 @@
 //! A member without the types of its application: it writes and reads through the node in this
 //! process.
 
+mod writes;
+
 use std::collections::BTreeMap;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_raft_node::{
-    Applied, Membership, NodeId, ProposeFailed, ReadAt, ReadFailed, ReadLevel, Thread,
-};
+use quorate_raft_node::{Membership, NodeId, ReadAt, ReadFailed, ReadLevel, Thread};
 use tokio::sync::watch;
 
-use crate::answer::{Effect, Failure, Outcome};
+use crate::answer::Outcome;
 use crate::any_node::{AnyNode, on_node};
-use crate::audience::{Audience, explain_mark};
+use crate::audience::Audience;
 use crate::calls::{Boxed, Link};
-use crate::codec::Encoding;
-use crate::entry::{Command, Entry, MAX_HEAD_BYTES, Purpose};
+use crate::entry::{Command, Purpose};
 use crate::format::Format;
 use crate::replica::Replica;
+use crate::serve::Clients;
 use crate::survey::Calendar;
-use crate::writer::{Missed, Retries, Route, Writer};
+use crate::writer::{Missed, Retries, Writer};
 use crate::{App, Error, Roster, Settings};
 
 /// What a member needs from the types of its application, outside of the state.
@@ -56,6 +55,7 @@ pub(crate) struct Local {
     pub(crate) token: watch::Sender<Option<u64>>,
     /// The newest [`Format`] that this member has read from its state.
     pub(crate) format: AtomicU8,
+    pub(crate) clients: Clients,
     calendar: Calendar,
     writer: Writer,
     has_caught_up: AtomicBool,
@@ -86,6 +86,7 @@ impl Local {
             token: watch::Sender::new(None),
             program,
             format: AtomicU8::new(Format::Unset as u8),
+            clients: Clients::default(),
             calendar: Calendar::default(),
             writer: Writer::default(),
             has_caught_up: AtomicBool::new(false),
@@ -135,15 +136,6 @@ impl Local {
 
     pub(crate) fn announced_version(&self) -> u32 {
         self.settings.held(self.program.version)
-    }
-
-    pub(crate) fn write(
-        &self,
-        command: Command,
-        timeout: Duration,
-    ) -> impl Future<Output = Result<Bytes, Error>> + Send {
-        self.writer
-            .write(Retries::local(&self.link, timeout), self, command)
     }
 
     /// Retries until the timeout. `view` runs again if a majority does not confirm its first run.
@@ -279,130 +271,5 @@ impl Local {
             "{} reached no leader that had room. Check that a majority of the members runs",
             self.roster.id()
         )
-    }
-
-    /// Corrects what a refusal says about this member: the leader's list of versions can be
-    /// outdated, and is empty while all members hold their version. An empty list makes the writer
-    /// retry.
-    fn with_own_version(&self, answer: Effect, since: u32) -> Effect {
-        if let Effect::Settled(outcome) = &answer
-            && !outcome.is_response()
-            && let Ok(Err(Failure::NeedsUpgrade(mut older))) = outcome.open()
-        {
-            let me = self.roster.id();
-            let own = self.announced_version();
-            match (older.iter().any(|(id, _)| *id == me), own < since) {
-                (true, false) => older.clear(),
-                (false, true) if older.is_empty() => {
-                    let members = self.roster.status().raft.membership;
-                    older.extend(members.members().iter().map(|id| (*id, own)));
-                }
-                (false, true) => older.push((me, own)),
-                _ => {}
-            }
-            return Effect::Settled(Failure::NeedsUpgrade(older).into());
-        }
-        answer
-    }
-
-    /// Fails unless the cluster has the second encoding, which the command needs.
-    async fn check_encoding(&self, command: &[u8], patience: Duration) -> Result<(), Missed> {
-        self.learn(ReadLevel::Anywhere, patience).await?;
-        if self.knows(Format::Exact) {
-            return Ok(());
-        }
-        Err(Missed::Final(Error::Refused(format!(
-            "the cluster has the encoding of 0.1.0, which cannot keep the command: {}. Call \
-             `Member::upgrade_encoding`",
-            (self.program.loss)(command)
-        ))))
-    }
-
-    pub(crate) async fn propose(
-        &self,
-        entry: &Entry,
-        stamp: Option<u64>,
-        patience: Duration,
-    ) -> Result<Applied<Effect>, Missed> {
-        // A member of 0.1.0 would stop at a stamp.
-        debug_assert!(stamp.is_none() || self.knows(Format::Timed));
-        let env = &self.link.env;
-        let proposed = pin!(async {
-            on_node!(&self.node, |node| node
-                .propose_anywhere(entry.encode_at(stamp))
-                .await)
-        });
-        // `Env::timeout` reads the clock three times, and tokio only once. The boxes keep rare
-        // paths out of the future of each write.
-        let proposed = if env.has_tokio_timers() {
-            tokio::time::timeout(patience, proposed).await.ok()
-        } else {
-            Box::pin(env.timeout(patience, proposed)).await.ok()
-        };
-        Err(match proposed {
-            Some(Ok(applied)) => return Ok(applied),
-            Some(Err(ProposeFailed::Stopped)) => Missed::Final(Box::pin(self.roster.end()).await),
-            Some(Err(ProposeFailed::TooLarge { limit_bytes, .. })) => {
-                Missed::Final(Error::Refused(format!(
-                    "the command has {} bytes, and the limit is {}. Send a smaller one, or raise \
-                     `raft.max_command_bytes` with `Settings::tune`",
-                    entry.command_bytes(),
-                    limit_bytes.saturating_sub(MAX_HEAD_BYTES)
-                )))
-            }
-            Some(Err(ProposeFailed::NotLeader { .. })) => Missed::NotDone(self.no_leader()),
-            Some(Err(failed)) if failed.is_retryable() => Missed::NotDone(failed.to_string()),
-            Some(Err(_)) | None => self.unanswered(format!(
-                "no majority confirmed the command to {}",
-                self.roster.id()
-            )),
-        })
-    }
-}
-
-impl Route for Local {
-    async fn attempt(&self, entry: &Entry, mut patience: Duration) -> Result<Effect, Missed> {
-        if !self.may_answer(Audience::User) {
-            return Err(self.refusal().await);
-        }
-        let deadline = self.link.env.now().saturating_add(patience);
-        let left = || deadline.since(self.link.env.now());
-        // A session before the first leader's entries would leave a new cluster in format 1.
-        if !self.knows(Format::Released) {
-            Box::pin(self.learn(ReadLevel::Local, patience)).await?;
-            patience = left();
-        }
-        if matches!(entry, Entry::Open { .. }) {
-            self.check_founded().map_err(Missed::NotDone)?;
-        }
-        let is_timed = self.knows(Format::Timed);
-        let stamp = is_timed.then(|| self.calendar.stamp(self)).flatten();
-        let mut since = 0;
-        if let Entry::Write(_, command) = entry {
-            if Encoding::of(&command.bytes) == Encoding::Second && !self.knows(Format::Exact) {
-                Box::pin(self.check_encoding(&command.bytes, patience)).await?;
-                patience = left();
-            }
-            if is_timed && stamp.is_none() {
-                let why = self.roster.hindrance().unwrap_or_else(|| {
-                    format!(
-                        "no other member has told {} the time. Check that a majority of the \
-                         members runs",
-                        self.roster.id()
-                    )
-                });
-                return Err(Missed::NotDone(why));
-            }
-            since = command.since;
-        }
-        let answer = self.propose(entry, stamp, patience).await?.response;
-        // Even if this state has refused the command, the other members may have run it.
-        if !self.may_answer(Audience::User) {
-            return Err(Missed::Unknown(explain_mark(self.roster.id())));
-        }
-        if answer == Effect::Busy {
-            Box::pin(self.learn(ReadLevel::Local, left())).await?;
-        }
-        Ok(self.with_own_version(answer, since))
     }
 }

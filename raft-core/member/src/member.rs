@@ -20,7 +20,7 @@ use crate::entry::{Command, Purpose, SessionLimits};
 use crate::local::{Local, Program};
 use crate::replica::Replica;
 use crate::start::First;
-use crate::writer::read_response;
+use crate::writer::{self, read_response};
 use crate::{Changes, Error, Roster, Settings, Stored, leading, serve};
 
 /// A running member of a cluster, through which your program writes and reads.
@@ -50,7 +50,7 @@ use crate::{Changes, Error, Roster, Settings, Stored, leading, serve};
 /// | to | use |
 /// |---|---|
 /// | start or restart the member | [`start`](Self::start) |
-/// | run a command exactly once | [`write`](Self::write) |
+/// | run a command exactly once | [`write`](Self::write), [`write_many`](Self::write_many) |
 /// | read the state | [`read`](Self::read) |
 /// | answer a readiness probe | [`ready`](Roster::ready) |
 /// | stop at a signal, or stop now | [`run_until`](Roster::run_until), [`shutdown`](Roster::shutdown) |
@@ -131,23 +131,73 @@ impl<A: Stored> Member<A> {
     /// [`Settings::timeout`]. [`Error`] says for each failure whether the
     /// command has run. If you drop the future, the command runs at most once.
     ///
-    /// Concurrent writes run in any order, and share their syncs. If 4,096 are open on this member,
-    /// a further one fails at once.
+    /// Concurrent writes run in any order, and share their syncs. Those with the same timeout
+    /// travel in bundles, which saves processor time, and return when their bundle is applied. If
+    /// 4,096 are open on this member, a further one fails at once.
     ///
     /// The call runs in a `tracing` span `write` at the level `debug`.
     pub fn write(
         &self,
         command: A::Command,
     ) -> impl Future<Output = Result<A::Response, Error>> + Send {
-        let command = Command::of::<A>(&command, Purpose::Write);
-        let token = self.token;
+        let command = self.encode(&command);
         let write = async move {
-            let command = command.map_err(Error::Refused)?;
-            let command = Command { token, ..command };
-            read_response(&self.local.write(command, self.timeout()).await?)
+            read_response(&writer::write(&self.local, command?, self.timeout()).await?)
         };
+        write.instrument(self.write_span())
+    }
+
+    /// Like [`write`](Self::write) for each command, with less work for small ones. Returns one
+    /// result for each command, in their order.
+    ///
+    /// - **It is no transaction.** Each command has its own entry, and can fail while the others
+    ///   run. Other writes and reads can come between them. For all or nothing, put a list into one
+    ///   command.
+    /// - **The commands are proposed in order.** But one that needs a retry, for example after a
+    ///   change of the leader, can run after later ones. So commands that depend on each other, or
+    ///   have [numbers](crate::App::number) of one writer, need separate calls.
+    /// - **Each counts as an open write.** If they do not all fit into the limit of 4,096, none
+    ///   runs: all are [`Error::NotDone`], or [`Error::Refused`] if the call alone exceeds it.
+    ///
+    /// The timeout is that of the whole call. Each 1,024 commands or 1 MiB take a round trip.
+    ///
+    /// ```
+    /// # use quorate_raft::{App, Error, Member, StoreError};
+    /// # #[derive(Default, serde::Deserialize, serde::Serialize)]
+    /// # struct Counter(u64);
+    /// # impl App for Counter {
+    /// #     type Command = u64;
+    /// #     type Response = u64;
+    /// #     fn apply(&mut self, more: u64) -> Result<u64, StoreError> { self.0 += more; Ok(self.0) }
+    /// # }
+    /// # async fn run(counter: Member<Counter>) -> Result<(), Error> {
+    /// for sum in counter.write_many([1, 2, 3]).await {
+    ///     println!("the counter is at {}", sum?);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn write_many(
+        &self,
+        commands: impl IntoIterator<Item = A::Command>,
+    ) -> impl Future<Output = Vec<Result<A::Response, Error>>> + Send {
+        let commands = Vec::from_iter(commands.into_iter().map(|it| self.encode(&it)));
+        let write = async move {
+            let results = writer::write_many(&self.local, commands, self.timeout()).await;
+            results.into_iter().map(|it| read_response(&it?)).collect()
+        };
+        write.instrument(self.write_span())
+    }
+
+    fn encode(&self, command: &A::Command) -> Result<Command, Error> {
+        let command = Command::of::<A>(command, Purpose::Write).map_err(Error::Refused)?;
+        let token = self.token;
+        Ok(Command { token, ..command })
+    }
+
+    fn write_span(&self) -> tracing::Span {
         let group = self.local.link.group.map(|group| group.0);
-        write.instrument(tracing::debug_span!("write", member = self.id().0, group))
+        tracing::debug_span!("write", member = self.id().0, group)
     }
 
     /// Runs `view` on this member's state, when the state is as current as `level` requires. Every
@@ -375,9 +425,9 @@ impl<A: Stored> Member<A> {
                 "this is a single member, and no host of groups. Name no group".to_owned(),
             )),
             Topic::Commands => serve::answer(&self.local, &request).await,
-            Topic::Members => self.local.roster.answer(&request).await,
+            Topic::Members => Box::pin(self.local.roster.answer(&request)).await,
             Topic::Clock => self.local.link.tell_clock(self.id()),
-            Topic::Admin => crate::admin::answer(&self.local, &request).await,
+            Topic::Admin => Box::pin(crate::admin::answer(&self.local, &request)).await,
             Topic::Groups => Err(CallError::Refused(
                 "this is a single member, and no host of groups".to_owned(),
             )),

@@ -1,6 +1,8 @@
 //! The requests of a [`Client`](crate::Client), and how a member answers them. The member makes one
 //! attempt, and the client retries.
 
+mod bundle;
+
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
@@ -13,6 +15,7 @@ use quorate_raft_node::{Index, NodeId, ReadAt, ReadLevel};
 use quorate_tcp::{CallError, Origin};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::bundle::Clients;
 use crate::Error;
 use crate::answer::{Effect, Failure, Outcome};
 use crate::any_node::on_node;
@@ -20,7 +23,7 @@ use crate::audience::Audience;
 use crate::calls::{Boxed, Request, Topic, reply};
 use crate::codec::Encoding;
 use crate::discovery::Card;
-use crate::entry::{Entry, Purpose, Ticket};
+use crate::entry::{Purpose, Ticket};
 use crate::history::Page;
 use crate::leading::caught;
 use crate::local::Local;
@@ -68,6 +71,9 @@ pub(crate) enum Ask {
     Ping,
     /// Like `Card`, with all that a start needs. A member answers it while it loads or waits, too.
     StartCard,
+    /// [Packed](crate::packed) writes. Members of 0.1.2 cannot read this. Without writes, it only
+    /// asks whether the member takes them, and whether the client may move to the leader.
+    Bundle(Bytes),
 }
 
 #[derive(Deserialize, Serialize)]
@@ -91,6 +97,9 @@ pub(crate) enum Reply {
     Unable(String),
     Pong,
     StartCard(Box<machine::Card>),
+    /// The id of the cluster, the address of the leader if that is another member, and the
+    /// [packed](crate::packed) results.
+    Bundle(Option<u128>, Option<String>, Bytes),
 }
 
 pub(crate) fn answer<'a>(
@@ -115,6 +124,9 @@ pub(crate) fn answer<'a>(
                 [None, _] => Err(CallError::NotSent("it has no cluster yet".to_owned()))?,
             }
         }
+        if let Ask::Bundle(writes) = &ask {
+            return reply(&bundle::answer(local, writes).await?);
+        }
         let is_old = pin.is_none();
         let is_write = matches!(ask, Ask::Write { .. });
         let send = |answer| match answer {
@@ -138,27 +150,42 @@ pub(crate) fn answer<'a>(
         // The application's code runs here only before a command is proposed.
         let bytes = match caught(Box::pin(handled)).await {
             Ok(Ok(answer)) => send(answer),
-            Ok(Err(Missed::Unknown(why))) => Err(CallError::Unanswered(why)),
-            Ok(Err(Missed::NotDone(why))) => Err(CallError::NotSent(why)),
             Ok(Err(Missed::Final(Error::Refused(why)))) => send(Reply::Refused(why)),
-            // This member has stopped, but another one may answer.
-            Ok(Err(Missed::Final(error))) => Err(CallError::NotSent(error.to_string())),
+            Ok(Err(missed)) => Err(call_error(missed)),
             Err(panic) => send(Reply::Refused(format!("the program has panicked: {panic}"))),
         }?;
         let limit = MAX_ANSWER_BYTES >> u8::from(is_old);
         if bytes.len() <= limit {
             return Ok(bytes);
         }
-        let why = format!(
-            "the answer has {} bytes, and the limit is {limit}. Ask for less",
-            bytes.len()
-        );
+        let why = too_long(bytes.len(), limit);
         send(if is_write {
             settled(Failure::ResponseNotEncoded(why).into())
         } else {
             Reply::Refused(why)
         })
     })
+}
+
+fn call_error(missed: Missed) -> CallError {
+    match missed {
+        Missed::Unknown(why) => CallError::Unanswered(why),
+        Missed::NotDone(why) => CallError::NotSent(why),
+        // This member has stopped, but another one may answer.
+        Missed::Final(error) => CallError::NotSent(error.to_string()),
+    }
+}
+
+fn too_long(bytes: usize, limit: usize) -> String {
+    format!("the answer has {bytes} bytes, and the limit is {limit}. Ask for less")
+}
+
+/// The client of a stalled follower would wait for its timeout, although other members can answer.
+fn check_stall(local: &Local) -> Result<(), Missed> {
+    match local.roster.stall_of_follower() {
+        Some(stall) => Err(Missed::NotDone(format!("{} {stall}", local.roster.id()))),
+        None => Ok(()),
+    }
 }
 
 /// `encoding` and `begin_within` are those for a query.
@@ -170,22 +197,16 @@ async fn handle(
     begin_within: Option<Duration>,
 ) -> Result<Reply, Missed> {
     let patience = local.link.timeout;
-    // The client may be another program. A command that this member cannot read would stop all
-    // members.
-    let check = |command, purpose| {
-        (local.program.check)(command, purpose).map_err(|why| Missed::Final(Error::Refused(why)))
-    };
-    // The client would wait for its timeout, although other members can answer.
     if matches!(
         ask,
         Ask::Open { .. } | Ask::Write { .. } | Ask::Read { .. } | Ask::Changes { .. }
-    ) && let Some(stall) = local.roster.stall_of_follower()
-    {
-        return Err(Missed::NotDone(format!("{} {stall}", local.roster.id())));
+    ) {
+        check_stall(local)?;
     }
     Ok(match ask {
         Ask::Pinned(..) => Reply::Refused("the request has two pins".to_owned()),
         Ask::BeginWithin(..) => Reply::Refused("the request has a misplaced time limit".to_owned()),
+        Ask::Bundle(_) => unreachable!("a bundle has its own answer"),
         // A query may hang with the disk. A state machine also stalls while a slow query runs.
         Ask::Ping => match local.roster.stall_of_follower() {
             Some(stall @ Condition::DiskStalls) => {
@@ -209,19 +230,21 @@ async fn handle(
         Ask::Write { since, .. } | Ask::Read { since, .. } if since > local.program.version => {
             Reply::TooOld(local.roster.id())
         }
-        Ask::Open { key } => Reply::Answer(local.attempt(&Entry::Open { key }, patience).await?),
+        Ask::Open { key } => Reply::Answer(local.open_session(key, patience).await?),
         Ask::Write {
             ticket,
             since,
             command,
         } => {
-            let mut command = check(command, Purpose::Write)?;
-            command.since = command.since.max(since);
-            let entry = Entry::Write(ticket, command);
-            Reply::Answer(local.attempt(&entry, patience).await?)
+            let write = (ticket, bundle::check(local, since, command)?);
+            let mut effects = local.propose_writes(vec![write], patience).await?;
+            Reply::Answer(effects.remove(0)?)
         }
         Ask::Read { command, .. } => {
-            let command = check(command, Purpose::Read)?.bytes;
+            let command = (local.program.check)(command, Purpose::Read);
+            let command = command
+                .map_err(|why| Missed::Final(Error::Refused(why)))?
+                .bytes;
             let view = Arc::new(move |replica: &Replica, _| query(replica, &command, encoding));
             let read = read_for_client(local, view, begin_within);
             read.await?.map_or_else(|failed| failed, settled)

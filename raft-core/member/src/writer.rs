@@ -1,320 +1,243 @@
-//! Retries a write until it has run once. A [`Member`](crate::Member) and a
-//! [`Client`](crate::Client) differ only in their [`Route`].
+//! The writes of a [`Member`](crate::Member) or a [`Client`](crate::Client), which differ only in
+//! their [`Route`].
 //!
-//! All attempts of a write have the same [`Ticket`], so the [`ControlState`](crate::control) runs
-//! only the first one that arrives. A write gets another ticket only when no attempt with the old
-//! one can still run.
+//! Writes travel in bundles, which share a timer, a stamp and a request. Each command keeps its own
+//! [`Ticket`], entry and result. `bundles` gathers the writes of several callers, `window` numbers
+//! them, and `attempts` retries them until each has run once.
 
-use std::collections::VecDeque;
-use std::sync::Mutex;
+mod attempts;
+mod bundles;
+mod retries;
+mod window;
+
+use std::future::poll_fn;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::Poll;
 use std::time::Duration;
+use std::{iter, mem};
 
 use bytes::Bytes;
-use quorate_clocks::Instant;
 use quorate_raft_node::NodeId;
+use quorate_raft_node::env::Env;
 use serde::de::DeserializeOwned;
+use tokio::runtime::{self, Handle};
 
-use crate::answer::{Effect, Failure, Outcome};
+use self::attempts::{Answer, Write, deliver};
+use self::bundles::{Bundle, Bundles, Caller};
+pub(crate) use self::retries::{Missed, Retries};
+use self::window::Window;
+use crate::answer::{Effect, Failure};
 use crate::calls::Link;
 use crate::control::{MAX_WRITERS, WINDOW};
-use crate::entry::{Command, Entry, Session, Ticket};
+use crate::entry::{Command, Session, Ticket};
 use crate::{Error, codec, lock};
 
 /// Further writes of a handle are refused at once.
 pub(crate) const MAX_OPEN_WRITES: usize = 4_096;
-/// How long the first attempt waits for another process. Each attempt without an answer doubles the
-/// time.
-const FIRST_TIMEOUT: Duration = Duration::from_secs(2);
-const FIRST_PAUSE: Duration = Duration::from_millis(5);
-const MAX_PAUSE: Duration = Duration::from_millis(200);
+/// The limits of each bundle. A larger command travels alone.
+pub(crate) const MAX_BUNDLE_WRITES: usize = 1_024;
+pub(crate) const MAX_BUNDLE_BYTES: usize = 1 << 20;
 
-/// How an entry reaches the log: through the local node, or through a call to a member.
-pub(crate) trait Route: Sync {
-    /// Proposes the entry at most once, and waits for at most `patience`.
-    fn attempt(
+/// One result for each write of an attempt, in their order.
+pub(crate) type Effects = Vec<Result<Effect, Missed>>;
+
+/// How entries reach the log: through the local node, or through a call to a member.
+pub(crate) trait Route: Send + Sync + 'static {
+    fn writer(&self) -> &Writer;
+
+    fn link(&self) -> &Link;
+
+    fn retries(&self, timeout: Duration) -> Retries<'_>;
+
+    /// Whether a round trip is so short that a bundle should wait for the one before it.
+    fn is_near(&self) -> bool;
+
+    /// Proposes a session at most once, and waits for at most `patience`.
+    fn open_session(
         &self,
-        entry: &Entry,
+        key: u64,
         patience: Duration,
     ) -> impl Future<Output = Result<Effect, Missed>> + Send;
-}
 
-/// Why an attempt has no answer.
-pub(crate) enum Missed {
-    /// It had no effect.
-    NotDone(String),
-    /// It may have had its effect.
-    Unknown(String),
-    /// It had no effect, and a retry does not help.
-    Final(Error),
-}
-
-impl Missed {
-    /// For a step that changes nothing.
-    pub(crate) fn without_effect(self) -> Self {
-        match self {
-            Self::Unknown(why) => Self::NotDone(why),
-            other => other,
-        }
-    }
-}
-
-/// The deadline and the pauses of one call.
-pub(crate) struct Retries<'a> {
-    link: &'a Link,
-    timeout: Duration,
-    deadline: Instant,
-    patience: Duration,
-    pause: Duration,
-    /// Whether an earlier attempt may have run, or may still run.
-    is_in_doubt: bool,
-}
-
-impl<'a> Retries<'a> {
-    pub(crate) fn within(link: &'a Link, timeout: Duration) -> Self {
-        Self {
-            link,
-            timeout,
-            deadline: link.env.now().saturating_add(timeout),
-            patience: FIRST_TIMEOUT,
-            pause: FIRST_PAUSE,
-            is_in_doubt: false,
-        }
-    }
-
-    /// For calls to the node in this process, whose attempts wait until the deadline. The node
-    /// fails an attempt itself if a retry can help. Otherwise, a copy would only queue behind the
-    /// first.
-    pub(crate) fn local(link: &'a Link, timeout: Duration) -> Self {
-        Self {
-            patience: timeout,
-            ..Self::within(link, timeout)
-        }
-    }
-
-    pub(crate) const fn deadline(&self) -> Instant {
-        self.deadline
-    }
-
-    /// Repeats a call whose effect does not matter if its answer is lost.
-    pub(crate) async fn repeat<T, F: Future<Output = Result<T, Missed>>>(
-        &mut self,
-        mut attempt: impl FnMut(Duration) -> F,
-    ) -> Result<T, Error> {
-        loop {
-            match attempt(self.patience()).await {
-                Ok(done) => return Ok(done),
-                Err(Missed::Final(error)) => return Err(error),
-                Err(Missed::NotDone(why)) => self.pause(why).await?,
-                Err(Missed::Unknown(why)) => {
-                    self.patience = self.patience.saturating_mul(2);
-                    self.pause(why).await?;
-                }
-            }
-        }
-    }
-
-    fn patience(&self) -> Duration {
-        self.patience.min(self.deadline.since(self.link.env.now()))
-    }
-
-    /// Fails if no time is left for another attempt.
-    async fn pause(&mut self, why: String) -> Result<(), Error> {
-        let env = &self.link.env;
-        if self.deadline.since(env.now()) <= self.pause {
-            return Err(self.given_up(why));
-        }
-        env.sleep(self.pause).await;
-        self.pause = MAX_PAUSE.min(self.pause * 2);
-        Ok(())
-    }
-
-    fn given_up(&self, why: String) -> Error {
-        let why = format!("gave up after {:?}; last, {why}", self.timeout);
-        Error::unfinished(self.is_in_doubt, why)
-    }
+    /// Likewise proposes each write. The outer error is that of all writes.
+    fn attempt(
+        self: &Arc<Self>,
+        writes: Vec<(Ticket, Command)>,
+        patience: Duration,
+    ) -> impl Future<Output = Result<Effects, Missed>> + Send;
 }
 
 /// The session of a handle, and its open writes.
 #[derive(Default)]
 pub(crate) struct Writer {
-    state: Mutex<State>,
-    /// Lets one caller open the session for all.
+    open_writes: AtomicUsize,
+    bundles: Arc<Bundles<Terms, Write>>,
+    window: Window<WINDOW>,
+    session: Mutex<Option<Session>>,
+    /// Lets one bundle open the session for all.
     opening: tokio::sync::Mutex<()>,
 }
 
-#[derive(Default)]
-struct State {
-    session: Option<Session>,
-    /// The next sequence number. It does not restart in a new session.
-    next: u64,
-    /// The numbers of the unfinished writes, in ascending order.
-    open: VecDeque<u64>,
+/// What the callers of one bundle have in common.
+#[derive(PartialEq)]
+struct Terms {
+    timeout: Duration,
+    /// It runs the task of the bundle. Another runtime may be idle, blocked or gone.
+    runtime: Option<runtime::Id>,
 }
 
-/// The number of an open write. A drop acknowledges it, also if the caller drops the future.
-struct Sequence<'a> {
+/// Counts the writes of one call as open.
+struct Admission<'a> {
     writer: &'a Writer,
-    number: u64,
+    count: usize,
+    /// The writes that were open before.
+    others: usize,
 }
 
-impl Drop for Sequence<'_> {
+impl Drop for Admission<'_> {
     fn drop(&mut self) {
-        let open = &mut lock(&self.writer.state).open;
-        debug_assert!(open.binary_search(&self.number).is_ok());
-        if let Ok(at) = open.binary_search(&self.number) {
-            open.remove(at);
-        }
+        (self.writer.open_writes).fetch_sub(self.count, Ordering::Relaxed);
     }
 }
 
 impl Writer {
-    /// Returns the encoded response.
-    pub(crate) async fn write(
-        &self,
-        mut retries: Retries<'_>,
-        route: &impl Route,
-        command: Command,
-    ) -> Result<Bytes, Error> {
-        debug_assert!(command.stamp.is_none(), "each attempt has its own stamp");
-        let mut silent = Vec::new();
-        loop {
-            let outcome = match self.settle(route, &command, &mut retries).await {
-                Err(Error::NotDone(_)) if !silent.is_empty() => Err(Error::NeedsUpgrade(silent))?,
-                settled => settled?,
-            };
-            let older = match outcome.open().map_err(Error::Unknown)? {
-                Ok(response) => return Ok(response),
-                // The members announce their versions within a second after a start or an election.
-                Err(Failure::NeedsUpgrade(older)) if older.iter().all(|(_, told)| *told == 0) => {
-                    older
-                }
-                Err(failure) => return Err(error_of(failure)),
-            };
-            // The session has recorded the refusal, so no attempt of that number can run.
-            retries.is_in_doubt = false;
-            silent = ids(&older);
-            let why = "the members have not announced their versions".to_owned();
-            match retries.pause(why).await {
-                Err(_) if !silent.is_empty() => return Err(Error::NeedsUpgrade(silent)),
-                paused => paused?,
-            }
-        }
-    }
-
-    /// Sends a command under one sequence number until the control state has settled it.
-    ///
-    /// Invariant: once an attempt may have run (`is_in_doubt`), every retry has the same session
-    /// and number, and a failure is [`Error::Unknown`] (thesis §6.3).
-    async fn settle(
-        &self,
-        route: &impl Route,
-        command: &Command,
-        retries: &mut Retries<'_>,
-    ) -> Result<Outcome, Error> {
-        debug_assert!(!retries.is_in_doubt, "a new number could run it twice");
-        // The number stays open until `sequence` is dropped. Until then, no other write of this
-        // handle acknowledges it, so the session keeps its outcome for a retry.
-        let (sequence, known) = self.begin()?;
-        let mut session = match known {
-            Some(session) => session,
-            None => Box::pin(self.open(route, retries)).await?,
-        };
-        loop {
-            // Each attempt acknowledges all numbers below `first_open`, and the session drops their
-            // outcomes.
-            let first_open = lock(&self.state)
-                .open
-                .front()
-                .map_or(sequence.number, |first| *first);
-            // The session would refuse a number this far ahead.
-            if sequence.number - first_open >= WINDOW {
-                let why = "an earlier write was still open".to_owned();
-                retries.pause(why).await?;
-                continue;
-            }
-            let ticket = Ticket {
-                session,
-                sequence: sequence.number,
-                first_open,
-            };
-            let entry = Entry::Write(ticket, command.clone());
-            let why = match route.attempt(&entry, retries.patience()).await {
-                Ok(Effect::Settled(outcome)) => return Ok(outcome),
-                // Forget the session, unless another write has already replaced it.
-                Ok(Effect::NoSession) => {
-                    lock(&self.state)
-                        .session
-                        .take_if(|current| *current == session);
-                    // Only the old session knew whether an earlier attempt has run. In a new
-                    // session, the command could run again.
-                    if retries.is_in_doubt {
-                        let why = "an answer was lost, and the session has ended since";
-                        return Err(Error::Unknown(why.to_owned()));
-                    }
-                    // Pause first, or other writers could push the new session out meanwhile.
-                    retries.pause("the session had ended".to_owned()).await?;
-                    session = Box::pin(self.open(route, retries)).await?;
-                    continue;
-                }
-                Ok(Effect::Busy | Effect::Number(_)) => "the sessions had no room".to_owned(),
-                Err(Missed::NotDone(why)) => why,
-                Err(Missed::Unknown(why)) => {
-                    // The entry may still be committed, also after later attempts were refused. So
-                    // the doubt stays until the session answers with an outcome.
-                    retries.is_in_doubt = true;
-                    retries.patience = retries.patience.saturating_mul(2);
-                    why
-                }
-                Err(Missed::Final(error)) if retries.is_in_doubt => {
-                    return Err(Error::Unknown(format!("an answer was lost; then, {error}")));
-                }
-                Err(Missed::Final(error)) => return Err(error),
-            };
-            retries.pause(why).await?;
-        }
-    }
-
-    fn begin(&self) -> Result<(Sequence<'_>, Option<Session>), Error> {
-        let mut state = lock(&self.state);
-        if state.open.len() >= MAX_OPEN_WRITES {
-            return Err(Error::NotDone(format!(
-                "{MAX_OPEN_WRITES} writes are open, which is the limit. Retry later"
+    fn admit(&self, count: usize) -> Result<Admission<'_>, Error> {
+        if count > MAX_OPEN_WRITES {
+            return Err(Error::Refused(format!(
+                "the call has {count} commands, and the limit is {MAX_OPEN_WRITES}. Split it"
             )));
         }
-        let number = state.next;
-        state.next += 1;
-        state.open.push_back(number);
-        Ok((
-            Sequence {
+        let add = |open| Some(open + count).filter(|sum| *sum <= MAX_OPEN_WRITES);
+        match (self.open_writes).fetch_update(Ordering::Relaxed, Ordering::Relaxed, add) {
+            Ok(others) => Ok(Admission {
                 writer: self,
-                number,
-            },
-            state.session,
-        ))
-    }
-
-    /// Opens a session, unless another caller has done so meanwhile. If the answer is lost, the
-    /// retry opens a second session, and the first one expires.
-    async fn open(&self, route: &impl Route, retries: &mut Retries<'_>) -> Result<Session, Error> {
-        debug_assert!(!retries.is_in_doubt, "a new session could run it twice");
-        let env = &retries.link.env;
-        let Ok(_turn) = env.timeout_at(retries.deadline, self.opening.lock()).await else {
-            return Err(retries.given_up("no majority had answered".to_owned()));
-        };
-        if let Some(session) = lock(&self.state).session {
-            return Ok(session);
+                count,
+                others,
+            }),
+            Err(open) => Err(Error::NotDone(format!(
+                "{open} writes are open, and the limit is {MAX_OPEN_WRITES}. Retry later"
+            ))),
         }
-        let key = env.files().random();
-        let entry = &Entry::Open { key };
-        let id = retries.repeat(|patience| async move {
-            match route.attempt(entry, patience).await? {
-                Effect::Number(id) => Ok(id),
-                _ => Err(Missed::NotDone("the sessions had no room".to_owned())),
-            }
-        });
-        let id = id.await?;
-        Ok(*lock(&self.state).session.insert(Session { id, key }))
     }
+}
+
+/// Returns the encoded response.
+pub(crate) async fn write(
+    route: &Arc<impl Route>,
+    command: Command,
+    timeout: Duration,
+) -> Result<Bytes, Error> {
+    let admission = route.writer().admit(1)?;
+    let bytes = command.bytes.len();
+    let (write, answer) = Write::new(command);
+    let _caller = send(route, &admission, iter::once(write), bytes, timeout).await;
+    receive(answer).await
+}
+
+/// A command that is an error keeps it as its result.
+pub(crate) async fn write_many(
+    route: &Arc<impl Route>,
+    commands: Vec<Result<Command, Error>>,
+    timeout: Duration,
+) -> Vec<Result<Bytes, Error>> {
+    let admission = match route.writer().admit(commands.len()) {
+        Ok(admission) => admission,
+        Err(error) => {
+            let fail = |command: Result<_, _>| command.and_then(|_| Err(error.clone()));
+            return commands.into_iter().map(fail).collect();
+        }
+    };
+    let bytes = commands.iter().flatten().map(|it| it.bytes.len()).sum();
+    let mut writes = Vec::with_capacity(commands.len());
+    let answers = Vec::from_iter(commands.into_iter().map(|command| {
+        let (write, answer) = Write::new(command?);
+        writes.push(write);
+        Ok(answer)
+    }));
+    let _caller = send(route, &admission, writes.into_iter(), bytes, timeout).await;
+    let mut results = Vec::with_capacity(answers.len());
+    for answer in answers {
+        results.push(async { receive(answer?).await }.await);
+    }
+    results
+}
+
+/// Adds the writes to a shared bundle, or delivers them in bundles of their own. Keep the result
+/// until their answers have arrived.
+///
+/// A shared bundle has its own task, so that no caller depends on another one being polled.
+async fn send(
+    route: &Arc<impl Route>,
+    admission: &Admission<'_>,
+    mut writes: impl ExactSizeIterator<Item = Write>,
+    bytes: usize,
+    timeout: Duration,
+) -> Option<Caller> {
+    let env = &route.link().env;
+    if admission.others + 1 >= env.limits().many_callers as usize {
+        let runtime = env.has_tokio_timers().then(Handle::current);
+        let terms = Terms {
+            timeout,
+            runtime: runtime.as_ref().map(Handle::id),
+        };
+        if let Some((caller, begun)) = route.writer().bundles.join(terms, &mut writes, bytes) {
+            if let Some(bundle) = begun {
+                let task = Box::pin(carry(Arc::clone(route), bundle, timeout));
+                match runtime {
+                    Some(runtime) => drop(runtime.spawn(task)),
+                    None => env.spawn(task),
+                }
+            }
+            return Some(caller);
+        }
+    }
+    Box::pin(deliver(route, writes.collect(), timeout)).await;
+    None
+}
+
+/// The task of a shared bundle. It ends with its last caller.
+async fn carry(route: Arc<impl Route>, mut bundle: Bundle<Terms, Write>, timeout: Duration) {
+    let env = &route.link().env;
+    let before = bundle.before.take().filter(|_| route.is_near());
+    let wait = async {
+        // Answered callers return one by one. Without this wait, they would split into groups, each
+        // with its own sync.
+        if let Some(before) = before {
+            let limit = env.limits().max_hold.min(timeout / 16);
+            let _ = env.timeout(limit, before.closed()).await;
+        }
+        let_others_run(&**env).await;
+    };
+    let writes = bundle.gather(wait).await;
+    tokio::select! {
+        biased;
+        () = deliver(&route, writes, timeout) => {}
+        () = bundle.callers.closed() => {}
+    }
+}
+
+async fn let_others_run(env: &dyn Env) {
+    if env.has_tokio_timers() {
+        return tokio::task::yield_now().await;
+    }
+    // A simulation may run inside a runtime, which would keep the waker of `yield_now`.
+    let mut has_yielded = false;
+    poll_fn(|cx| {
+        if mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}
+
+async fn receive(answer: Answer) -> Result<Bytes, Error> {
+    answer.await.unwrap_or_else(|_| {
+        let why = "the task that sent the command has panicked, or its runtime has shut down";
+        Err(Error::Unknown(why.to_owned()))
+    })
 }
 
 pub(crate) fn read_response<R: DeserializeOwned>(response: &[u8]) -> Result<R, Error> {

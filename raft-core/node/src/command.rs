@@ -58,6 +58,9 @@ pub(crate) enum Command<S: Replicated> {
     ProposeMany {
         proposals: Vec<(Bytes, Reply<S::Response>)>,
     },
+    ProposeEach {
+        proposals: Vec<(Bytes, Reply<S::Response>)>,
+    },
     ProposeInTerm {
         term: Term,
         command: Bytes,
@@ -128,11 +131,16 @@ impl Kind {
 
 impl<S: Replicated> Command<S> {
     /// The kind and the size of a call that can wait for others.
-    pub(crate) const fn for_batch(&self) -> Option<(Kind, usize)> {
+    pub(crate) fn for_batch(&self) -> Option<(Kind, usize)> {
         match self {
             Self::Propose { command, .. }
             | Self::ProposeInTerm { command, .. }
             | Self::ProposeAnywhere { command, .. } => Some((Kind::Proposals, command.len())),
+            // Hundreds of commands fill a batch, however short they are.
+            Self::ProposeEach { proposals } => {
+                let bytes = proposals.iter().map(|(command, _)| command.len().max(512));
+                Some((Kind::Proposals, bytes.sum()))
+            }
             Self::Read {
                 level: ReadLevel::Linearizable | ReadLevel::Anywhere,
                 ..

@@ -1,14 +1,19 @@
 //! Several proposals in one call.
 
+use std::future::pending;
 use std::mem;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use crate::command::{Command, Outcome, Reply};
+use crate::inbox::Inbox;
 use crate::work::lock;
 use crate::{Applied, Node, ProposeFailed, Replicated};
+
+type Proposals<R> = Vec<(Bytes, Reply<R>)>;
 
 /// Collects the outcomes of one call. The caller gets them when the last [`Reply`] is gone.
 pub(crate) struct Outcomes<R> {
@@ -55,21 +60,60 @@ impl<S: Replicated> Node<S> {
         commands: Vec<Bytes>,
     ) -> impl Future<Output = Vec<Result<Applied<S::Response>, ProposeFailed>>> + Send + use<S>
     {
-        let inbox = self.inbox();
-        async move {
-            let count = commands.len();
-            let (caller, answer) = oneshot::channel();
-            let all = |failed: ProposeFailed| (0..count).map(|_| Err(failed.clone())).collect();
-            let outcomes = Arc::new(Outcomes {
-                all: Mutex::new(all(ProposeFailed::Unknown)),
-                caller: Some(caller),
-            });
-            let replies = (0..count).map(move |at| Reply::OfMany(Arc::clone(&outcomes), at));
-            let proposals = commands.into_iter().zip(replies).collect();
-            match inbox.send(Command::ProposeMany { proposals }).await {
-                Ok(_) => answer.await.expect("dropped outcomes are sent"),
-                Err(_) => all(ProposeFailed::Stopped),
-            }
+        let call = |proposals| Command::ProposeMany { proposals };
+        propose_all(self.inbox(), commands, call, pending())
+    }
+
+    /// Like [`propose_anywhere`](Self::propose_anywhere) for each command, in one call. The refusal
+    /// of one command does not concern the later ones. After `expired`, the missing results are
+    /// [`Unknown`](ProposeFailed::Unknown).
+    #[doc(hidden)]
+    pub async fn propose_each(
+        &self,
+        commands: Vec<Bytes>,
+        expired: impl Future<Output = ()>,
+    ) -> Vec<Result<Applied<S::Response>, ProposeFailed>> {
+        let call = |proposals| Command::ProposeEach { proposals };
+        propose_all(self.inbox(), commands, call, expired).await
+    }
+
+    /// Whether a round trip is so short that calls wait for the batch before them.
+    #[doc(hidden)]
+    pub fn is_near(&self) -> bool {
+        self.inbox().published.is_near.load(Ordering::Relaxed)
+    }
+}
+
+async fn propose_all<S: Replicated>(
+    inbox: Arc<Inbox<S>>,
+    commands: Vec<Bytes>,
+    call: fn(Proposals<S::Response>) -> Command<S>,
+    expired: impl Future<Output = ()>,
+) -> Vec<Outcome<S::Response>> {
+    let count = commands.len();
+    let (caller, answer) = oneshot::channel();
+    let all = |failed: ProposeFailed| (0..count).map(|_| Err(failed.clone())).collect();
+    let outcomes = Arc::new(Outcomes {
+        all: Mutex::new(all(ProposeFailed::Unknown)),
+        caller: Some(caller),
+    });
+    let so_far = Arc::downgrade(&outcomes);
+    let replies = (0..count).map(move |at| Reply::OfMany(Arc::clone(&outcomes), at));
+    let proposals = commands.into_iter().zip(replies).collect();
+    let complete = async {
+        let Ok(_caller) = inbox.send(call(proposals)).await else {
+            return all(ProposeFailed::Stopped);
+        };
+        let outcomes = answer.await.expect("dropped outcomes are sent");
+        inbox.send_responses();
+        outcomes
+    };
+    tokio::select! {
+        biased;
+        outcomes = complete => outcomes,
+        // Without a reply left, the complete outcomes are on their way.
+        Some(so_far) = async { expired.await; so_far.upgrade() } => {
+            mem::replace(&mut *lock(&so_far.all), all(ProposeFailed::Unknown))
         }
     }
 }

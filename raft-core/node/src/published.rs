@@ -22,6 +22,8 @@ pub(crate) struct Published {
     ended: Notify,
     /// Outside the lock, because each call of a client reads it.
     may_answer: AtomicBool,
+    /// Whether calls may [wait for each other](crate::group_commit).
+    pub(crate) is_near: AtomicBool,
 }
 
 struct State {
@@ -75,6 +77,7 @@ impl Published {
             reached: Notify::new(),
             ended: Notify::new(),
             may_answer: AtomicBool::new(true),
+            is_near: AtomicBool::new(false),
         }
     }
 }

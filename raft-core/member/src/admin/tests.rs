@@ -7,7 +7,6 @@ use crate::calls::{Boxed, Calls};
 use crate::entry::{Entry, SessionLimits};
 use crate::start::machine::InitRequest;
 use crate::tests::Counter;
-use crate::writer::Route;
 use crate::{Member, Settings, codec, serve};
 
 #[tokio::test]
@@ -22,7 +21,7 @@ async fn a_member_whose_calendar_is_behind_the_tokens_refuses_a_recovery() {
     let floor = u64::MAX / 2;
     let limits = SessionLimits::default();
     let lead = Entry::Lead { floor, limits };
-    assert!(member.local().attempt(&lead, RECOVERY).await.is_ok());
+    assert!(member.local().propose(&lead, RECOVERY).await.is_ok());
     let admin = Admin::new(ClientSettings::new([address])).unwrap();
     let why = admin.recover(None).await.unwrap_err().to_string();
     assert!(why.contains("tokens could repeat"), "{why}");

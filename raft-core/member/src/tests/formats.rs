@@ -18,7 +18,7 @@ use crate::serve::{Ask, Reply};
 use crate::{GroupId, Index, NodeId};
 
 /// One line for each item: words as text, and other bytes as hex.
-fn show(items: impl IntoIterator<Item: AsRef<[u8]>>) -> String {
+pub(super) fn show(items: impl IntoIterator<Item: AsRef<[u8]>>) -> String {
     let is_letter = |byte: &u8| byte.is_ascii_alphabetic() || *byte == b'_';
     let line = |bytes: &[u8]| {
         let runs = bytes.chunk_by(|a, b| is_letter(a) == is_letter(b));

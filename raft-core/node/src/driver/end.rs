@@ -122,7 +122,7 @@ impl<S: Replicated> Driver<'_, S> {
                 | Command::ProposeAnywhere { reply, .. } => {
                     reply.send(Err(refusal.clone()));
                 }
-                Command::ProposeMany { proposals } => {
+                Command::ProposeMany { proposals } | Command::ProposeEach { proposals } => {
                     for (_, reply) in proposals {
                         reply.send(Err(refusal.clone()));
                     }

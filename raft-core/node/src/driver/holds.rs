@@ -1,5 +1,6 @@
 //! Decides whether calls may [wait for each other](crate::group_commit), and ends their wait.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use quorate_clocks::Instant;
@@ -37,13 +38,20 @@ impl<S: Replicated> Driver<'_, S> {
     pub(super) fn note_round_trip(&mut self, asked_at: Instant) {
         if self.now.since(asked_at) < self.common.limits.near {
             self.member.holds.near_until = Some(self.now + NEAR_FOR);
+            self.member.inbox.0.published.is_near.store(true, Relaxed);
         }
     }
 
     /// Begins a turn. `begun` are the holds that the inbox has just begun.
     pub(super) fn time_holds(&mut self, begun: [bool; 2]) {
         let holds = &mut self.member.holds;
-        holds.near_until.take_if(|until| *until <= self.now);
+        if holds
+            .near_until
+            .take_if(|until| *until <= self.now)
+            .is_some()
+        {
+            self.member.inbox.0.published.is_near.store(false, Relaxed);
+        }
         for kind in Kind::ALL {
             let until = &mut holds.until[kind as usize];
             if begun[kind as usize] {

@@ -136,6 +136,11 @@ impl<S: Replicated> Driver<'_, S> {
             match command {
                 Command::Propose { command, reply } => self.propose(command, reply),
                 Command::ProposeMany { proposals } => self.propose_many(proposals),
+                Command::ProposeEach { proposals } => {
+                    for (command, reply) in proposals {
+                        self.propose_anywhere(command, reply);
+                    }
+                }
                 Command::ProposeInTerm {
                     term,
                     command,

@@ -1,0 +1,184 @@
+//! Sends a bundle of writes as one request, to the leader if possible.
+
+use std::mem;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_clocks::Instant;
+
+use super::{Known, OTHER_ANSWER, REFRESH, REFRESH_TIMEOUT, Remote};
+use crate::answer::Effect;
+use crate::calls::Link;
+use crate::entry::{Command, Ticket};
+use crate::packed::{Receipt, pack_writes, unpack_receipts};
+use crate::serve::{Ask, Reply};
+use crate::start::peers::join_all;
+use crate::writer::{Effects, Missed, Retries, Route, Writer};
+use crate::{Error, lock};
+
+impl Known {
+    fn address_for_writes(&self) -> String {
+        self.leader.as_ref().unwrap_or(&self.addresses[0]).clone()
+    }
+}
+
+impl Route for Remote {
+    fn writer(&self) -> &Writer {
+        &self.writer
+    }
+
+    fn link(&self) -> &Link {
+        &self.link
+    }
+
+    fn retries(&self, timeout: Duration) -> Retries<'_> {
+        Retries::within(&self.link, timeout)
+    }
+
+    /// The member lets the requests of all its clients wait for each other.
+    fn is_near(&self) -> bool {
+        false
+    }
+
+    async fn open_session(&self, key: u64, patience: Duration) -> Result<Effect, Missed> {
+        let address = lock(&self.known).address_for_writes();
+        self.propose(&address, Ask::Open { key }, patience).await
+    }
+
+    async fn attempt(
+        self: &Arc<Self>,
+        writes: Vec<(Ticket, Command)>,
+        patience: Duration,
+    ) -> Result<Effects, Missed> {
+        let deadline = self.link.env.now().saturating_add(patience);
+        let address = lock(&self.known).address_for_writes();
+        if lock(&self.known).member_without_bundles.as_ref() != Some(&address) {
+            let ask = Ask::Bundle(pack_writes(&writes));
+            match self.ask(&address, &ask, patience, None).await? {
+                Reply::Bundle(_, leader, receipts) => {
+                    let receipts = unpack_receipts(&receipts, writes.len());
+                    let mut receipts = receipts.ok_or_else(other_answer)?;
+                    if receipts.contains(&Receipt::Unsent) {
+                        Box::pin(self.fetch(&address, &writes, &mut receipts, deadline)).await;
+                    }
+                    if let Some(leader) = leader {
+                        self.probe(&address, leader);
+                    }
+                    let effects = receipts.into_iter().map(|it| self.effect_of(it, &address));
+                    return Ok(effects.collect());
+                }
+                Reply::Unable(_) => {}
+                _ => return Err(other_answer()),
+            }
+        }
+        let patience = deadline.since(self.link.env.now());
+        let calls = Vec::from_iter(writes.into_iter().map(|(ticket, command)| {
+            let ask = Ask::Write {
+                ticket,
+                since: command.since,
+                command: command.bytes,
+            };
+            self.propose(&address, ask, patience)
+        }));
+        Ok(join_all(calls).await)
+    }
+}
+
+impl Remote {
+    /// Sends a request with one entry, which each release reads.
+    async fn propose(&self, address: &str, ask: Ask, patience: Duration) -> Result<Effect, Missed> {
+        match self.ask(address, &ask, patience, None).await? {
+            Reply::Answer(answer) => Ok(answer),
+            _ => Err(other_answer()),
+        }
+    }
+
+    /// Asks the same member for the outcomes that did not fit into its answer. `None` if some stay
+    /// [unsent](Receipt::Unsent).
+    async fn fetch(
+        &self,
+        address: &str,
+        writes: &[(Ticket, Command)],
+        receipts: &mut [Receipt],
+        deadline: Instant,
+    ) -> Option<()> {
+        let mut before = usize::MAX;
+        loop {
+            let all = writes.iter().cloned().zip(&mut *receipts);
+            let (mut asked, places): (Vec<_>, Vec<_>) =
+                all.filter(|(_, it)| **it == Receipt::Unsent).unzip();
+            if asked.is_empty() {
+                return Some(());
+            }
+            // An outcome that exceeds a page comes only alone.
+            if mem::replace(&mut before, asked.len()) == asked.len() {
+                asked.truncate(1);
+            }
+            let left = Some(deadline.since(self.link.env.now())).filter(|it| !it.is_zero())?;
+            let ask = Ask::Bundle(pack_writes(&asked));
+            let Ok(Reply::Bundle(.., page)) = self.call(address, &ask, left, None).await else {
+                return None;
+            };
+            let mut has_failed = false;
+            for (place, receipt) in places.into_iter().zip(unpack_receipts(&page, asked.len())?) {
+                match receipt {
+                    Receipt::Effect(Effect::Settled(_)) | Receipt::Unsent => *place = receipt,
+                    // The command has run, whatever this request says.
+                    _ => has_failed = true,
+                }
+            }
+            if has_failed {
+                return None;
+            }
+        }
+    }
+
+    /// After a failure that another member may not have, the next attempt asks another one.
+    fn effect_of(&self, receipt: Receipt, address: &str) -> Result<Effect, Missed> {
+        let missed = match receipt {
+            Receipt::Effect(effect) => return Ok(effect),
+            Receipt::Refused(why) => return Err(Missed::Final(Error::Refused(why))),
+            Receipt::Unsent => {
+                let why = format!("{address} had more responses than fit into one answer");
+                return Err(Missed::Unknown(why));
+            }
+            Receipt::NotDone(why) => Missed::NotDone(format!("{address}: {why}")),
+            Receipt::Unknown(why) => Missed::Unknown(format!("{address}: {why}")),
+            Receipt::TooOld(older) => Missed::Final(Error::NeedsUpgrade(older)),
+        };
+        lock(&self.known).leave(address);
+        Err(missed)
+    }
+
+    /// A client may be unable to reach the address that the members use. So no write goes there
+    /// before an empty bundle has been answered, and none waits for that. The follower is asked
+    /// first, because even that call takes one of the leader's connections.
+    fn probe(self: &Arc<Self>, follower: &str, leader: String) {
+        let now = self.link.env.now();
+        {
+            let probed = &mut lock(&self.known).probed;
+            if matches!(probed, Some((last, at)) if *last == leader && now.since(*at) < REFRESH) {
+                return;
+            }
+            *probed = Some((leader, now));
+        }
+        let follower = follower.to_owned();
+        let remote = Arc::clone(self);
+        self.link.env.spawn(Box::pin(async move {
+            let ask = Ask::Bundle(Bytes::new());
+            let reply = remote.call(&follower, &ask, REFRESH_TIMEOUT, None).await;
+            let Ok(Reply::Bundle(_, Some(leader), _)) = reply else {
+                return;
+            };
+            let reply = remote.call(&leader, &ask, REFRESH_TIMEOUT, None).await;
+            if let Ok(Reply::Bundle(..)) = reply {
+                lock(&remote.known).leader = Some(leader);
+            }
+        }));
+    }
+}
+
+fn other_answer() -> Missed {
+    Missed::Unknown(OTHER_ANSWER.to_owned())
+}

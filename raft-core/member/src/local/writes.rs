@@ -1,0 +1,212 @@
+//! One attempt to propose entries through the node in this process.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_raft_node::{Applied, ProposeFailed, ReadLevel};
+
+use super::Local;
+use crate::Error;
+use crate::answer::{Effect, Failure};
+use crate::any_node::on_node;
+use crate::audience::{Audience, explain_mark};
+use crate::calls::Link;
+use crate::codec::Encoding;
+use crate::entry::{Command, Entry, MAX_HEAD_BYTES, Ticket};
+use crate::format::Format;
+use crate::writer::{Effects, Missed, Retries, Route, Writer};
+
+impl Route for Local {
+    fn writer(&self) -> &Writer {
+        &self.writer
+    }
+
+    fn link(&self) -> &Link {
+        &self.link
+    }
+
+    fn retries(&self, timeout: Duration) -> Retries<'_> {
+        Retries::local(&self.link, timeout)
+    }
+
+    fn is_near(&self) -> bool {
+        on_node!(&self.node, |node| node.is_near())
+    }
+
+    async fn open_session(&self, key: u64, mut patience: Duration) -> Result<Effect, Missed> {
+        self.prepare(&mut patience).await?;
+        self.check_founded().map_err(Missed::NotDone)?;
+        // The first write needs a stamp, so the survey begins now.
+        let _ = self.stamp();
+        let applied = self.propose(&Entry::Open { key }, patience).await?;
+        self.check_mark().map(|()| applied.response)
+    }
+
+    fn attempt(
+        self: &Arc<Self>,
+        writes: Vec<(Ticket, Command)>,
+        patience: Duration,
+    ) -> impl Future<Output = Result<Effects, Missed>> + Send {
+        self.propose_writes(writes, patience)
+    }
+}
+
+impl Local {
+    /// Proposes each write once. The outer error is that of all writes.
+    pub(crate) async fn propose_writes(
+        &self,
+        writes: Vec<(Ticket, Command)>,
+        mut patience: Duration,
+    ) -> Result<Effects, Missed> {
+        let deadline = self.link.env.now().saturating_add(patience);
+        self.prepare(&mut patience).await?;
+        let mut learnt = Ok(());
+        if writes.iter().any(|(_, it)| !self.can_keep(it)) {
+            learnt = self.learn_within(ReadLevel::Anywhere, &mut patience).await;
+        }
+        let stamp = self.stamp()?;
+        let mut entries = Vec::with_capacity(writes.len());
+        let admitted = Vec::from_iter(writes.into_iter().map(|(ticket, command)| {
+            if !self.can_keep(&command) {
+                learnt.clone()?;
+                return Err(self.refuse_encoding(&command));
+            }
+            let known = (command.since, command.bytes.len());
+            entries.push(Entry::Write(ticket, Command { stamp, ..command }));
+            Ok(known)
+        }));
+        let encoded = Entry::encode_all(&entries);
+        drop(entries);
+        let expired = self.link.env.sleep_until(deadline);
+        let results = on_node!(&self.node, |node| node.propose_each(encoded, expired).await);
+        let mut results = results.into_iter();
+        self.check_mark()?;
+        let mut effects = Vec::with_capacity(admitted.len());
+        for write in admitted {
+            effects.push(match write {
+                Ok((since, bytes)) => match results.next().expect("each entry has a result") {
+                    Ok(applied) => Ok(self.with_own_version(applied.response, since)),
+                    Err(failed) => Err(Box::pin(self.missed_write(failed, bytes)).await),
+                },
+                Err(refused) => Err(refused),
+            });
+        }
+        // The format may have changed. Other writes have run, so a failure must not hide them.
+        if effects.iter().any(|it| matches!(it, Ok(Effect::Busy))) {
+            let mut left = deadline.since(self.link.env.now());
+            let _ = self.learn_within(ReadLevel::Local, &mut left).await;
+        }
+        Ok(effects)
+    }
+
+    /// For an entry without a command.
+    pub(crate) async fn propose(
+        &self,
+        entry: &Entry,
+        patience: Duration,
+    ) -> Result<Applied<Effect>, Missed> {
+        let entry = entry.encode();
+        let proposed = async { on_node!(&self.node, |node| node.propose_anywhere(entry).await) };
+        let proposed = self.link.env.timeout(patience, proposed).await;
+        match proposed.unwrap_or(Err(ProposeFailed::Unknown)) {
+            Ok(applied) => Ok(applied),
+            Err(failed) => Err(self.missed_write(failed, 0).await),
+        }
+    }
+
+    async fn prepare(&self, patience: &mut Duration) -> Result<(), Missed> {
+        if !self.may_answer(Audience::User) {
+            return Err(self.refusal().await);
+        }
+        // A session before the first leader's entries would leave a new cluster in format 1.
+        if !self.knows(Format::Released) {
+            self.learn_within(ReadLevel::Local, patience).await?;
+        }
+        Ok(())
+    }
+
+    /// Subtracts the time that it takes. The box keeps this rare path out of each write's future.
+    async fn learn_within(&self, level: ReadLevel, patience: &mut Duration) -> Result<(), Missed> {
+        let deadline = self.link.env.now().saturating_add(*patience);
+        Box::pin(self.learn(level, *patience)).await?;
+        *patience = deadline.since(self.link.env.now());
+        Ok(())
+    }
+
+    /// `None` in format 1, because a member of 0.1.0 would stop at a stamp.
+    fn stamp(&self) -> Result<Option<u64>, Missed> {
+        if !self.knows(Format::Timed) {
+            return Ok(None);
+        }
+        self.calendar.stamp(self).map(Some).ok_or_else(|| {
+            Missed::NotDone(self.roster.hindrance().unwrap_or_else(|| {
+                format!(
+                    "no other member has told {} the time. Check that a majority of the members \
+                     runs",
+                    self.roster.id()
+                )
+            }))
+        })
+    }
+
+    fn can_keep(&self, command: &Command) -> bool {
+        Encoding::of(&command.bytes) == Encoding::First || self.knows(Format::Exact)
+    }
+
+    fn refuse_encoding(&self, command: &Command) -> Missed {
+        Missed::Final(Error::Refused(format!(
+            "the cluster has the encoding of 0.1.0, which cannot keep the command: {}. Call \
+             `Member::upgrade_encoding`",
+            (self.program.loss)(&command.bytes)
+        )))
+    }
+
+    /// Even if a marked state has refused a command, the other members may have run it.
+    fn check_mark(&self) -> Result<(), Missed> {
+        if self.may_answer(Audience::User) {
+            return Ok(());
+        }
+        Err(Missed::Unknown(explain_mark(self.roster.id())))
+    }
+
+    async fn missed_write(&self, failed: ProposeFailed, command_bytes: usize) -> Missed {
+        match failed {
+            ProposeFailed::Stopped => Missed::Final(self.roster.end().await),
+            ProposeFailed::TooLarge { limit_bytes, .. } => Missed::Final(Error::Refused(format!(
+                "the command has {command_bytes} bytes, and the limit is {}. Send a smaller one, \
+                 or raise `raft.max_command_bytes` with `Settings::tune`",
+                limit_bytes.saturating_sub(MAX_HEAD_BYTES)
+            ))),
+            ProposeFailed::NotLeader { .. } => Missed::NotDone(self.no_leader()),
+            failed if failed.is_retryable() => Missed::NotDone(failed.to_string()),
+            _ => self.unanswered(format!(
+                "no majority confirmed the command to {}",
+                self.roster.id()
+            )),
+        }
+    }
+
+    /// Corrects what a refusal says about this member: the leader's list of versions can be
+    /// outdated, and is empty while all members hold their version. An empty list makes the writer
+    /// retry.
+    fn with_own_version(&self, answer: Effect, since: u32) -> Effect {
+        if let Effect::Settled(outcome) = &answer
+            && !outcome.is_response()
+            && let Ok(Err(Failure::NeedsUpgrade(mut older))) = outcome.open()
+        {
+            let me = self.roster.id();
+            let own = self.announced_version();
+            match (older.iter().any(|(id, _)| *id == me), own < since) {
+                (true, false) => older.clear(),
+                (false, true) if older.is_empty() => {
+                    let members = self.roster.status().raft.membership;
+                    older.extend(members.members().iter().map(|id| (*id, own)));
+                }
+                (false, true) => older.push((me, own)),
+                _ => {}
+            }
+            return Effect::Settled(Failure::NeedsUpgrade(older).into());
+        }
+        answer
+    }
+}

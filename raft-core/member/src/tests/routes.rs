@@ -1,0 +1,193 @@
+//! Where a client sends its writes, and in which form.
+
+use std::mem;
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+use super::packed::pack;
+use super::*;
+use crate::calls::{Request, answer, reply};
+use crate::client::client;
+use crate::packed::{Receipt, unpack_writes};
+use crate::serve::{Ask, Reply};
+use crate::{Client, lock};
+
+const CLUSTER: u128 = 9;
+const N1: &str = "n1:1";
+const N2: &str = "n2:1";
+const N3: &str = "n3:1";
+const ROUND_TRIP: Duration = Duration::from_millis(1);
+
+#[derive(Clone, Copy, PartialEq)]
+enum Release {
+    /// 0.1.0
+    WithoutPins,
+    /// 0.1.1 and 0.1.2
+    WithoutBundles,
+    Current,
+}
+
+/// Members with one ledger.
+struct Members {
+    ledger: Ledger,
+    leader: &'static str,
+    release_of_n2: Release,
+    /// Calls to this address hang.
+    unreachable: Option<&'static str>,
+    loses_answer: bool,
+    outcomes_in_answer: usize,
+    /// The address and the tickets of each request with writes that was read.
+    requests: Vec<(String, Vec<Ticket>)>,
+    /// The calls that have hung, or were too new.
+    wasted_calls: usize,
+}
+
+impl Calls for Mutex<Members> {
+    fn call<'a>(&'a self, to: &'a str, request: Bytes) -> Boxed<'a, Result<Bytes, CallError>> {
+        Box::pin(async move {
+            sleep(ROUND_TRIP).await;
+            if lock(self).unreachable == Some(to) {
+                lock(self).wasted_calls += 1;
+                std::future::pending().await
+            }
+            let handle = |request| async move { reply(&lock(self).answer(to, &request)?) };
+            Ok(answer(quorate_tcp::Origin::Client, request, handle).await)
+        })
+    }
+}
+
+impl Members {
+    fn answer(&mut self, to: &str, request: &Request) -> Result<Reply, CallError> {
+        let (pin, ask) = match request.body()? {
+            Ask::Pinned(pin, ask) => (Some(pin), *ask),
+            ask => (None, ask),
+        };
+        let is = |release| to == N2 && self.release_of_n2 == release;
+        let reads_pins = !is(Release::WithoutPins);
+        let reads_bundles = reads_pins && !is(Release::WithoutBundles);
+        if pin.is_some() && !reads_pins || matches!(ask, Ask::Bundle(_)) && !reads_bundles {
+            self.wasted_calls += 1;
+            return Err(request.body::<bool>().unwrap_err());
+        }
+        if reads_pins && matches!(ask, Ask::Write { .. } | Ask::Bundle(_)) {
+            assert_eq!(pin, Some(Some(CLUSTER)));
+        }
+        let effect = match ask {
+            Ask::Members => return Ok(Reply::Members([N1, N2, N3].map(String::from).into())),
+            Ask::Bundle(writes) => return self.answer_bundle(to, &writes),
+            Ask::Open { key } => self.ledger.apply(&Entry::Open { key }),
+            Ask::Write { ticket, .. } => self.run(to, vec![ticket]).remove(0),
+            _ => unreachable!("the client only writes"),
+        };
+        Ok(match pin {
+            Some(_) => Reply::Pinned(CLUSTER, effect),
+            None => Reply::Answer(effect),
+        })
+    }
+
+    fn answer_bundle(&mut self, to: &str, writes: &Bytes) -> Result<Reply, CallError> {
+        let writes = unpack_writes(writes).unwrap();
+        let effects = self.run(to, writes.iter().map(|(ticket, ..)| *ticket).collect());
+        if mem::take(&mut self.loses_answer) {
+            return Err(CallError::Unanswered("the answer is lost".to_owned()));
+        }
+        let sent = effects.into_iter().take(self.outcomes_in_answer);
+        let mut receipts = Vec::from_iter(sent.map(Receipt::Effect));
+        receipts.resize_with(writes.len(), || Receipt::Unsent);
+        let leader = (to != self.leader).then(|| self.leader.to_owned());
+        Ok(Reply::Bundle(Some(CLUSTER), leader, pack(receipts)))
+    }
+
+    fn run(&mut self, to: &str, tickets: Vec<Ticket>) -> Vec<Effect> {
+        if !tickets.is_empty() {
+            self.requests.push((to.to_owned(), tickets.clone()));
+        }
+        let entries = tickets.into_iter().map(|it| Entry::Write(it, plain()));
+        entries.map(|entry| self.ledger.apply(&entry)).collect()
+    }
+
+    fn addresses(&self) -> Vec<&str> {
+        self.requests.iter().map(|(to, _)| &to[..]).collect()
+    }
+}
+
+/// The client begins with n1, and n2 leads.
+fn start() -> (Arc<Mutex<Members>>, Client<Counter>) {
+    let members = Arc::new(Mutex::new(Members {
+        ledger: Ledger::new(),
+        leader: N2,
+        release_of_n2: Release::Current,
+        unreachable: None,
+        loses_answer: false,
+        outcomes_in_answer: usize::MAX,
+        requests: Vec::new(),
+        wasted_calls: 0,
+    }));
+    let mut link = link();
+    link.calls = members.clone();
+    (members, client(vec![N1.to_owned()], link))
+}
+
+/// Must not wait for any timeout. Afterwards, the client has time to look for the leader.
+async fn write_three(client: &Client<Counter>) -> Vec<u64> {
+    let results = timeout(100 * ROUND_TRIP, client.write_many([5; 3])).await;
+    sleep(10 * ROUND_TRIP).await;
+    results.unwrap().into_iter().map(Result::unwrap).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_older_member_gets_each_write_of_a_retry_alone_with_its_ticket() {
+    for release in [Release::WithoutBundles, Release::WithoutPins] {
+        let (members, client) = start();
+        lock(&members).release_of_n2 = release;
+        lock(&members).loses_answer = true;
+        assert_eq!(write_three(&client).await, [1, 2, 3]);
+        assert_eq!(lock(&members).addresses(), [N1, N2, N2, N2]);
+        let requests = mem::take(&mut lock(&members).requests);
+        let tickets = Vec::from_iter(requests.into_iter().flat_map(|(_, tickets)| tickets));
+        assert_eq!(tickets[..3], tickets[3..]);
+
+        lock(&members).wasted_calls = 0;
+        assert_eq!(write_three(&client).await, [4, 5, 6]);
+        assert_eq!(lock(&members).wasted_calls, 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn writes_follow_the_leader_until_it_is_unreachable() {
+    let (members, client) = start();
+    for leader in [N2, N2, N3, N3, N2, N2] {
+        lock(&members).leader = leader;
+        write_three(&client).await;
+    }
+    lock(&members).unreachable = Some(N2);
+    assert_eq!(client.write(5).await.unwrap(), 19);
+    write_three(&client).await;
+    assert_eq!(lock(&members).addresses(), [N1, N2, N2, N3, N3, N2, N1, N1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn writes_stay_with_a_follower_if_the_leader_is_unreachable_or_older() {
+    for unreachable in [Some(N2), None] {
+        let (members, client) = start();
+        lock(&members).unreachable = unreachable;
+        lock(&members).release_of_n2 = Release::WithoutBundles;
+        for _ in 0..3 {
+            write_three(&client).await;
+            sleep(Duration::from_secs(1)).await;
+        }
+        assert_eq!(lock(&members).addresses(), [N1; 3]);
+        assert_eq!(lock(&members).wasted_calls, 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn unsent_outcomes_are_fetched_from_their_member_although_the_leader_is_found_meanwhile() {
+    let (members, client) = start();
+    lock(&members).outcomes_in_answer = 1;
+    client.write(5).await.unwrap();
+    assert_eq!(write_three(&client).await, [2, 3, 4]);
+    client.write(5).await.unwrap();
+    assert_eq!(lock(&members).addresses(), [N1, N1, N1, N1, N2]);
+}

@@ -1,0 +1,148 @@
+//! Gathers the writes of several callers into bundles.
+
+use std::sync::Arc;
+
+use tokio::sync::{oneshot, watch};
+
+use super::{Mutex, lock};
+
+/// A bundle of this size leaves at once, so that the stages of Raft work side by side. A follower
+/// forwards this many commands in one round trip.
+pub(super) const FULL_WRITES: usize = 256;
+const FULL_BYTES: usize = 128 << 10;
+/// Maximum number of bundles that fill at once, each for other terms.
+const MAX_FILLING: usize = 8;
+
+/// Each caller of a bundle holds one until it returns or gives up. No value is ever sent.
+pub(super) type Caller = watch::Receiver<()>;
+/// Closes when all callers of a bundle are gone.
+pub(super) type Callers = watch::Sender<()>;
+
+/// Only writes `W` with equal terms `T` share a bundle.
+pub(super) struct Bundles<T, W>(Mutex<State<T, W>>);
+
+struct State<T, W> {
+    filling: Vec<Filling<T, W>>,
+    /// Of the last bundle that has left.
+    newest: Option<Callers>,
+}
+
+struct Filling<T, W> {
+    terms: T,
+    writes: Vec<W>,
+    bytes: usize,
+    callers: Callers,
+    task: oneshot::Sender<Vec<W>>,
+}
+
+/// The side of the task that sends a bundle. Dropping it drops the writes that it has not taken.
+pub(super) struct Bundle<T, W> {
+    bundles: Arc<Bundles<T, W>>,
+    writes: oneshot::Receiver<Vec<W>>,
+    pub(super) callers: Callers,
+    /// The callers of the bundle that had last left when this one began.
+    pub(super) before: Option<Callers>,
+}
+
+impl<T, W> Default for Bundles<T, W> {
+    fn default() -> Self {
+        Self(Mutex::new(State {
+            filling: Vec::new(),
+            newest: None,
+        }))
+    }
+}
+
+impl<T: PartialEq, W> Bundles<T, W> {
+    /// Takes all `writes`, or returns `None` if they should travel alone. The caller that begins a
+    /// bundle gets it, and must start its task.
+    pub(super) fn join(
+        self: &Arc<Self>,
+        terms: T,
+        writes: &mut impl ExactSizeIterator<Item = W>,
+        bytes: usize,
+    ) -> Option<(Caller, Option<Bundle<T, W>>)> {
+        if writes.len() >= FULL_WRITES / 2 || bytes >= FULL_BYTES / 2 {
+            return None;
+        }
+        let mut state = lock(&self.0);
+        let (at, begun) = match state.filling.iter().position(|it| it.terms == terms) {
+            Some(at) => (at, None),
+            None if state.filling.len() == MAX_FILLING => return None,
+            None => (state.filling.len(), Some(self.begin(&mut state, terms))),
+        };
+        let filling = &mut state.filling[at];
+        let caller = filling.callers.subscribe();
+        filling.writes.extend(writes);
+        filling.bytes += bytes;
+        if filling.writes.len() >= FULL_WRITES || filling.bytes >= FULL_BYTES {
+            let full = state.remove(at);
+            drop(state);
+            full.leave();
+        }
+        Some((caller, begun))
+    }
+
+    fn begin(self: &Arc<Self>, state: &mut State<T, W>, terms: T) -> Bundle<T, W> {
+        let (task, writes) = oneshot::channel();
+        let callers = Callers::new(());
+        state.filling.push(Filling {
+            terms,
+            writes: Vec::new(),
+            bytes: 0,
+            callers: callers.clone(),
+            task,
+        });
+        Bundle {
+            bundles: Arc::clone(self),
+            writes,
+            before: state.newest.clone(),
+            callers,
+        }
+    }
+}
+
+impl<T, W> State<T, W> {
+    fn remove(&mut self, at: usize) -> Filling<T, W> {
+        self.newest = Some(self.filling[at].callers.clone());
+        self.filling.remove(at)
+    }
+}
+
+impl<T, W> Filling<T, W> {
+    fn leave(self) {
+        // Fails if the task was dropped.
+        let _ = self.task.send(self.writes);
+    }
+}
+
+impl<T, W> Bundle<T, W> {
+    /// Returns the writes when the bundle is full, or after `wait`. Call it once.
+    pub(super) async fn gather(&mut self, wait: impl Future<Output = ()>) -> Vec<W> {
+        let writes = tokio::select! {
+            biased;
+            full = &mut self.writes => full,
+            () = wait => {
+                self.close();
+                (&mut self.writes).await
+            }
+        };
+        writes.expect("whoever removes a bundle sends its writes")
+    }
+
+    fn close(&self) {
+        let mut state = lock(&self.bundles.0);
+        let is_own = |it: &Filling<T, W>| it.callers.same_channel(&self.callers);
+        if let Some(at) = state.filling.iter().position(is_own) {
+            let own = state.remove(at);
+            drop(state);
+            own.leave();
+        }
+    }
+}
+
+impl<T, W> Drop for Bundle<T, W> {
+    fn drop(&mut self) {
+        self.close();
+    }
+}
