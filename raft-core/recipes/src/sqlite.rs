@@ -8,9 +8,13 @@ use rusqlite::{Connection, Params};
 
 /// With these settings, a crash can lose the newest transactions. Then the member applies their
 /// commands again.
+///
+/// All commands wait while SQLite runs a checkpoint. With 100 pages instead of the default 1,000,
+/// these pauses are shorter, at the cost of more syncs.
 const OPEN: &str = "
     PRAGMA journal_mode = WAL;
     PRAGMA synchronous = NORMAL;
+    PRAGMA wal_autocheckpoint = 100;
     CREATE TABLE IF NOT EXISTS notes (number INTEGER PRIMARY KEY, bytes BLOB NOT NULL);
 ";
 

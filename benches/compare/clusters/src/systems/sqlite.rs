@@ -16,9 +16,6 @@ pub const CREATE: &str = "CREATE TABLE IF NOT EXISTS pairs (key INTEGER PRIMARY 
 pub const PUT: &str = "INSERT INTO pairs VALUES (?1, ?2) ON CONFLICT DO UPDATE SET value = ?2";
 pub const GET: &str = "SELECT value FROM pairs WHERE key = ?1";
 
-/// As frequent as those of hiqlite.
-const CHECKPOINTS: &str = "PRAGMA wal_autocheckpoint = 4000";
-
 pub struct Table(Database);
 
 impl App for Table {
@@ -40,8 +37,7 @@ impl State for Table {
 
 impl Stored for Table {
     fn open(directory: &Path) -> Result<Self, StoreError> {
-        let schema = format!("{CHECKPOINTS}; {CREATE}");
-        Database::open(directory.join("pairs.db"), &schema).map(Self)
+        Database::open(directory.join("pairs.db"), CREATE).map(Self)
     }
 
     fn notes(&self) -> Result<Vec<Vec<u8>>, StoreError> {
