@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::ops::Range;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,13 +14,34 @@ use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
 use crate::disk::Disk;
-use crate::load::{self, Call, FILL, KEYS, Order, Outcome, Pace};
-use crate::node::{Addresses, Place};
+use crate::load::{self, Call, ENDLESS, FILL, KEYS, Order, Outcome, Pace};
+use crate::node::{Addresses, Part, Place};
 use crate::systems::{System, etcd, service};
 use crate::{Arguments, delay, wire};
 
 /// After this time, a step fails.
 pub const PATIENCE: Duration = Duration::from_secs(120);
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Setup {
+    /// A state of 100 MB.
+    Large,
+    /// A state of 1,000 tiny values.
+    Small,
+    /// A round trip of 20 ms between the nodes.
+    Far,
+    /// Each process has a whole cluster, on another number of threads.
+    InMemory,
+}
+
+/// Where the callers of a run are.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Origin {
+    Leader,
+    Follower,
+    /// This many `Client`s in a fourth process.
+    Clients(usize),
+}
 
 /// Is killed when it is dropped.
 pub struct Process(pub Child);
@@ -43,28 +65,23 @@ pub struct Node {
     command: Command,
     pub process: Process,
     callers: Callers,
+    empty_writes: u64,
 }
 
 impl Node {
-    fn start(place: Place, arguments: &Arguments) -> Result<Self> {
-        let this = std::env::current_exe()?;
+    fn start(place: Place, program: &Path) -> Result<Self> {
         let clients = place.own().clients;
         let (mut command, callers) = match place.system {
-            System::Service => {
-                let beside = this.with_file_name("quorate");
-                let command =
-                    service::command(arguments.quorate.as_ref().unwrap_or(&beside), &place);
-                (
-                    command,
-                    Callers::Service(service::Client::new(clients).into()),
-                )
-            }
+            System::Service => (
+                service::command(program, &place),
+                Callers::Service(service::Client::new(clients).into()),
+            ),
             System::Etcd => (
                 etcd::command(&place),
                 Callers::Etcd(etcd::Client::new(clients).into()),
             ),
             _ => {
-                let mut command = Command::new(this);
+                let mut command = Command::new(program);
                 command.arg("--node").arg(serde_json::to_string(&place)?);
                 (command, Callers::Inside)
             }
@@ -82,6 +99,7 @@ impl Node {
             command,
             process: Process(process),
             callers,
+            empty_writes: 0,
         })
     }
 
@@ -148,14 +166,17 @@ pub struct Cluster {
     pub nodes: Vec<Node>,
     /// The most anonymous memory that a node has had during a run.
     pub peak_kib: u64,
+    program: PathBuf,
     next_number: u64,
     disk: Disk,
     _data: TempDir,
 }
 
 impl Cluster {
-    /// Returns when all nodes have applied a first write.
-    pub async fn start(system: System, is_far: bool, arguments: &Arguments) -> Result<Self> {
+    /// Returns when all nodes have applied a first write, except in memory.
+    pub async fn start(system: System, setup: Setup, arguments: &Arguments) -> Result<Self> {
+        let is_far = setup == Setup::Far;
+        let program = program(system, arguments)?;
         // The temporary folder is often in memory.
         let beside = std::env::current_exe()?.with_file_name("");
         let data = tempfile::tempdir_in(arguments.folder.as_ref().unwrap_or(&beside))?;
@@ -180,25 +201,33 @@ impl Cluster {
         let all = [addresses()?, addresses()?, addresses()?];
         let nodes = (1..=3_u64).map(|id| {
             let folder = data.path().join(id.to_string());
-            Node::start(
-                Place {
-                    system,
-                    id,
-                    folder,
-                    all,
-                },
-                arguments,
-            )
+            let part = if setup == Setup::InMemory {
+                Part::InMemory(id as usize - 1)
+            } else {
+                Part::Node
+            };
+            let place = Place {
+                system: system.kind(),
+                part,
+                id,
+                folder,
+                all,
+            };
+            Node::start(place, &program)
         });
         let nodes = nodes.collect::<Result<_>>()?;
         let mut cluster = Self {
             system,
             nodes,
             peak_kib: 0,
+            program,
             next_number: KEYS,
             disk,
             _data: data,
         };
+        if setup == Setup::InMemory {
+            return Ok(cluster);
+        }
         let numbers = cluster.numbers(1);
         let write = Order::Run(Call::Write, numbers.clone(), Pace::Callers(1, PATIENCE));
         cluster.nodes[cluster.leader().await?].insist(write).await?;
@@ -229,12 +258,27 @@ impl Cluster {
 
     /// Makes at most `count` calls on the leader, and checks that the writes have arrived.
     pub async fn run(&mut self, call: Call, count: u64, pace: Pace) -> Result<Outcome> {
+        self.run_from(Origin::Leader, call, count, pace).await
+    }
+
+    pub async fn run_from(
+        &mut self,
+        origin: Origin,
+        call: Call,
+        count: u64,
+        pace: Pace,
+    ) -> Result<Outcome> {
+        let leader = self.leader().await?;
         let numbers = self.numbers(count);
-        let leader = &self.nodes[self.leader().await?];
+        let caller = match origin {
+            Origin::Leader => &self.nodes[leader],
+            Origin::Follower => &self.nodes[(leader + 1) % self.nodes.len()],
+            Origin::Clients(clients) => &self.start_clients(leader, clients, call).await?,
+        };
         self.disk.settle().await?;
         let ticks = self.ticks();
         let flushes = self.disk.flushes();
-        let mut running = Box::pin(leader.ask(Order::Run(call, numbers.clone(), pace)));
+        let mut running = Box::pin(caller.ask(Order::Run(call, numbers.clone(), pace)));
         let mut outcome = loop {
             let sizes = self.nodes.iter().filter_map(Node::anonymous_kib);
             self.peak_kib = sizes.fold(self.peak_kib, u64::max);
@@ -249,6 +293,34 @@ impl Cluster {
         outcome.processor_seconds = self.ticks().saturating_sub(ticks) as f64 / 100.0;
         outcome.flushes = flushes.and_then(|before| Some(self.disk.flushes()? - before));
         Ok(outcome)
+    }
+
+    /// Returns when the clients have opened their connections and sessions.
+    async fn start_clients(&self, leader: usize, count: usize, call: Call) -> Result<Node> {
+        let mut place = self.nodes[leader].place.clone();
+        place.part = Part::Clients(count);
+        place.folder.set_file_name("clients");
+        place.all[leader].orders = free_address();
+        let clients = Node::start(place, &self.program)?;
+        let pace = Pace::Callers(count as u64, Duration::from_millis(200));
+        // The numbers of all runs are higher.
+        clients.insist(Order::Run(call, 0..KEYS, pace)).await?;
+        Ok(clients)
+    }
+
+    /// Makes empty writes in one process after the other, and returns the rate of each.
+    pub async fn run_in_memory(&mut self, pace: Pace) -> Result<Vec<f64>> {
+        let call = Call::EmptyWrite;
+        let mut rates = Vec::new();
+        for node in &mut self.nodes {
+            node.insist(Order::Lead).await?;
+            let outcome = node.ask(Order::Run(call, 0..ENDLESS, pace)).await?;
+            node.empty_writes += outcome.calls;
+            node.insist(Order::Check(call, 0..node.empty_writes))
+                .await?;
+            rates.push(outcome.rate());
+        }
+        Ok(rates)
     }
 
     fn ticks(&self) -> u64 {
@@ -271,5 +343,18 @@ impl Cluster {
             }
         }
         Ok(())
+    }
+}
+
+/// The program that runs the nodes of any system but etcd.
+fn program(system: System, arguments: &Arguments) -> Result<PathBuf> {
+    let this = std::env::current_exe()?;
+    if system.is_baseline() {
+        arguments.baseline.clone().context("--baseline is missing")
+    } else if system == System::Service {
+        let beside = this.with_file_name("quorate");
+        Ok(arguments.quorate.clone().unwrap_or(beside))
+    } else {
+        Ok(this)
     }
 }

@@ -8,7 +8,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use futures_util::future::try_join_all;
 use quorate_clocks::SplitMix64;
 use serde::{Deserialize, Serialize};
@@ -19,10 +19,14 @@ use crate::systems::Store;
 
 pub const KEYS: u64 = 100_000;
 pub const SMALL: usize = 1_000;
+const TINY: usize = 16;
+const TINY_KEYS: u64 = 1_000;
 const LARGE: usize = 64 << 10;
 const LARGE_KEYS: u64 = 256;
 /// The keys that [`Call::Fill`] writes.
 pub const FILL: u64 = 100;
+/// A number of calls that no run reaches before its time is over.
+pub const ENDLESS: u64 = 1 << 32;
 /// At a fixed rate, further calls wait. That counts as latency.
 const MAX_OPEN: usize = 1_024;
 
@@ -30,6 +34,9 @@ const MAX_OPEN: usize = 1_024;
 pub enum Call {
     Fill,
     Write,
+    TinyWrite,
+    /// For a cluster in memory, which only counts its commands.
+    EmptyWrite,
     LargeWrite,
     Read,
 }
@@ -38,6 +45,12 @@ pub enum Call {
 pub enum Pace {
     /// Each caller has one call at a time, until the time is over.
     Callers(u64, Duration),
+    /// The same with `size` writes at a time, each of which counts as a call.
+    Batches {
+        callers: u64,
+        size: u64,
+        span: Duration,
+    },
     /// Calls are due at a fixed rate, whether or not earlier ones have returned.
     PerSecond(u64),
 }
@@ -64,12 +77,19 @@ pub struct Outcome {
     pub flushes: Option<u64>,
 }
 
+impl Outcome {
+    pub fn rate(&self) -> f64 {
+        self.calls as f64 / self.seconds
+    }
+}
+
 impl Call {
     fn key(self, number: u64) -> u64 {
         match self {
-            Self::Fill => number,
+            Self::Fill | Self::EmptyWrite => number,
             // A prime visits all keys before it repeats one.
             Self::Write | Self::Read => number * 7_919 % KEYS,
+            Self::TinyWrite => number * 7_919 % TINY_KEYS,
             Self::LargeWrite => KEYS + number % LARGE_KEYS,
         }
     }
@@ -79,22 +99,28 @@ impl Call {
             let mut random = SplitMix64::new(1);
             (0..LARGE).map(|_| random.below(256) as u8).collect()
         });
-        let size = if self == Self::LargeWrite {
-            LARGE
-        } else {
-            SMALL
+        let size = match self {
+            Self::EmptyWrite => return Bytes::new(),
+            Self::TinyWrite => TINY,
+            Self::Fill | Self::Write | Self::Read => SMALL,
+            Self::LargeWrite => LARGE,
         };
         [&number.to_le_bytes(), &NOISE[8..size]].concat().into()
+    }
+
+    async fn make_many(self, store: &impl Store, numbers: Range<u64>) -> Result<()> {
+        let pairs = numbers.map(|number| (self.key(number), self.value(number)));
+        store.put_many(pairs.collect()).await
     }
 
     async fn make(self, store: &impl Store, number: u64) -> Result<()> {
         let key = self.key(number);
         match self {
-            Self::Write | Self::LargeWrite => store.put(key, self.value(number)).await,
+            Self::Write | Self::TinyWrite | Self::EmptyWrite | Self::LargeWrite => {
+                store.put(key, self.value(number)).await
+            }
             Self::Fill => {
-                let keys = number * FILL..(number + 1) * FILL;
-                store
-                    .fill(keys.map(|key| (key, self.value(key))).collect())
+                self.make_many(store, number * FILL..(number + 1) * FILL)
                     .await
             }
             Self::Read => {
@@ -114,11 +140,36 @@ pub async fn execute(store: &Arc<impl Store>, order: Order) -> Result<Outcome> {
     match order {
         Order::Lead => ensure!(store.leads().await?, "the node is not the leader"),
         Order::Run(call, numbers, Pace::Callers(callers, span)) => {
-            outcome.calls = in_turn(store, call, numbers, callers, started + span).await?;
+            outcome.calls = in_turn(store, call, numbers, callers, 1, started + span).await?;
+        }
+        Order::Run(
+            call,
+            numbers,
+            Pace::Batches {
+                callers,
+                size,
+                span,
+            },
+        ) => {
+            outcome.calls = in_turn(store, call, numbers, callers, size, started + span).await?;
         }
         Order::Run(call, numbers, Pace::PerSecond(rate)) => {
             outcome.latencies = at_rate(Arc::clone(store), call, numbers, rate).await?;
             outcome.calls = outcome.latencies.len() as u64;
+        }
+        Order::Check(Call::EmptyWrite, numbers) => {
+            let applied = store.get(0, false).await?.try_get_u64_le()?;
+            ensure!(applied >= numbers.end, "write {applied} is missing");
+        }
+        Order::Check(call @ Call::TinyWrite, numbers) => {
+            // Concurrent writes share keys, so any write of this run can be the last to its key.
+            for key in numbers.clone().rev().take(16).map(|it| call.key(it)) {
+                let found = store.get(key, false).await?.try_get_u64_le()?;
+                ensure!(
+                    numbers.contains(&found) && call.key(found) == key,
+                    "the writes to key {key} are missing"
+                );
+            }
         }
         Order::Check(call, numbers) => {
             // Older writes may have been overwritten.
@@ -144,6 +195,7 @@ async fn in_turn(
     call: Call,
     numbers: Range<u64>,
     callers: u64,
+    batch: u64,
     end: Instant,
 ) -> Result<u64> {
     let next = Arc::new(AtomicU64::new(numbers.start));
@@ -154,12 +206,16 @@ async fn in_turn(
         tasks.spawn(async move {
             let mut calls = 0;
             while Instant::now() < end {
-                let number = next.fetch_add(1, Ordering::Relaxed);
-                if number >= numbers.end {
+                let number = next.fetch_add(batch, Ordering::Relaxed);
+                if number + batch > numbers.end {
                     break;
                 }
-                call.make(&*store, number).await?;
-                calls += 1;
+                if batch == 1 {
+                    call.make(&*store, number).await?;
+                } else {
+                    call.make_many(&*store, number..number + batch).await?;
+                }
+                calls += batch;
             }
             Ok(calls)
         });

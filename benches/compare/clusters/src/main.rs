@@ -1,4 +1,4 @@
-//! Compares clusters of three processes, with TCP, real syncs and a state of 100 MB.
+//! Compares clusters of three processes, with TCP and real syncs, and clusters in memory.
 #![allow(
     clippy::disallowed_methods,
     clippy::disallowed_types,
@@ -22,6 +22,7 @@ use anyhow::Result;
 use clap::Parser;
 use tokio::runtime::Builder;
 
+use plan::Rows;
 use systems::System;
 
 /// The allocator of `quorate serve`, for all libraries.
@@ -38,9 +39,15 @@ struct Arguments {
     /// Runs of each system in each row
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     runs: u32,
-    /// Measure only the rates of small values, for a profiler
+    /// Measure only these groups of rows, separated by commas
+    #[arg(long, value_delimiter = ',')]
+    rows: Vec<Rows>,
+    /// The same as `--rows rates`
     #[arg(long)]
     rates: bool,
+    /// Another build of this program, whose `Member`, `Client` and `Node` also take turns
+    #[arg(long, value_name = "FILE")]
+    baseline: Option<PathBuf>,
     /// The program `quorate`. Default: beside this one
     #[arg(long, value_name = "FILE")]
     quorate: Option<PathBuf>,
@@ -56,11 +63,13 @@ struct Arguments {
 }
 
 fn main() -> Result<()> {
-    let arguments = Arguments::parse();
+    let mut arguments = Arguments::parse();
     if let Some(place) = &arguments.node {
         return node::run(serde_json::from_str(place)?);
     }
+    if arguments.rates {
+        arguments.rows.push(Rows::Rates);
+    }
     let runtime = Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(plan::compare(&arguments));
-    Ok(())
+    runtime.block_on(plan::compare(&arguments))
 }

@@ -8,9 +8,9 @@ use anyhow::{Result, bail};
 use futures_util::SinkExt;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
-use tokio::runtime::Runtime;
+use tokio::runtime::{Builder, Runtime};
 
-use crate::systems::{Store, System, floor, hiqlite, member, open_raft, sqlite};
+use crate::systems::{Store, System, clients, floor, hiqlite, member, memory, open_raft, sqlite};
 use crate::{load, wire};
 
 /// All are on loopback.
@@ -24,10 +24,22 @@ pub struct Addresses {
     pub orders: SocketAddr,
 }
 
+/// What a process runs.
+#[derive(Clone, Copy, Deserialize, Serialize)]
+pub enum Part {
+    Node,
+    /// This many clients, which call the node [`Place::id`] first.
+    Clients(usize),
+    /// A whole cluster, on this many threads beside the one of the callers. With 0, it shares that
+    /// thread.
+    InMemory(usize),
+}
+
 /// A node's place in its cluster.
 #[derive(Clone, Deserialize, Serialize)]
 pub struct Place {
     pub system: System,
+    pub part: Part,
     /// From 1.
     pub id: u64,
     pub folder: PathBuf,
@@ -47,16 +59,52 @@ impl Place {
 pub fn run(place: Place) -> Result<()> {
     std::fs::create_dir_all(&place.folder)?;
     let orders = place.own().orders;
-    Runtime::new()?.block_on(async {
-        match place.system {
-            System::Member => obey(member::start::<member::Map>(&place).await?, orders).await,
-            System::Sqlite => obey(member::start::<sqlite::Table>(&place).await?, orders).await,
-            System::Openraft => obey(open_raft::start(&place).await?, orders).await,
-            System::Hiqlite => obey(hiqlite::start(&place).await?, orders).await,
-            System::Floor | System::FloorWithState => obey(floor::start(&place)?, orders).await,
-            System::Service | System::Etcd => bail!("a service has a program of its own"),
-        }
-    })
+    match place.part {
+        Part::Node => Runtime::new()?.block_on(one_node(&place)),
+        Part::Clients(count) => Runtime::new()?.block_on(async {
+            if count == 1 {
+                obey(clients::connect(&place)?, orders).await
+            } else {
+                obey(clients::Pool::new(&place, count)?, orders).await
+            }
+        }),
+        Part::InMemory(threads) => in_memory(&place, threads),
+    }
+}
+
+async fn one_node(place: &Place) -> Result<()> {
+    let orders = place.own().orders;
+    match place.system {
+        System::Member => obey(member::start::<member::Map>(place).await?, orders).await,
+        System::Sqlite => obey(member::start::<sqlite::Table>(place).await?, orders).await,
+        System::Openraft => obey(open_raft::start(place).await?, orders).await,
+        System::Hiqlite => obey(hiqlite::start(place).await?, orders).await,
+        System::Floor | System::FloorWithState => obey(floor::start(place)?, orders).await,
+        other => bail!("this program runs no single node of {}", other.name()),
+    }
+}
+
+fn in_memory(place: &Place, threads: usize) -> Result<()> {
+    let runtime = |threads| {
+        Builder::new_multi_thread()
+            .worker_threads(threads)
+            .enable_all()
+            .build()
+    };
+    let callers = runtime(1)?;
+    let servers = if threads == 0 {
+        &callers
+    } else {
+        &runtime(threads)?
+    };
+    let orders = place.own().orders;
+    if place.system == System::Node {
+        let nodes = servers.block_on(async { memory::start(&place.folder) })?;
+        callers.block_on(obey(nodes, orders))
+    } else {
+        let nodes = servers.block_on(open_raft::memory::start())?;
+        callers.block_on(obey(nodes, orders))
+    }
 }
 
 async fn obey(store: impl Store, address: SocketAddr) -> Result<()> {

@@ -1,5 +1,6 @@
 //! Lets some clusters take turns, and prints their rows.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use anyhow::{Error, Result};
@@ -13,12 +14,22 @@ use crate::systems::System;
 /// The result of each run of each system. `None` if the system has failed.
 pub type Runs<T> = Vec<(System, Option<Vec<T>>)>;
 
+pub type Failures = RefCell<BTreeMap<&'static str, String>>;
+
 pub const RATE: &str = "/s";
 
 pub struct Table<'a> {
     pub arguments: &'a Arguments,
+    /// The systems without a result, each with its first such row.
+    pub failures: &'a Failures,
     /// `None` if the cluster did not start.
     pub clusters: Vec<(System, Option<Cluster>)>,
+}
+
+pub fn median(figures: impl Iterator<Item = f64>) -> f64 {
+    let mut all: Vec<_> = figures.collect();
+    all.sort_unstable_by(f64::total_cmp);
+    all[all.len() / 2].midpoint(all[(all.len() - 1) / 2])
 }
 
 pub fn warn(system: System, error: &Error) {
@@ -61,6 +72,13 @@ impl Table<'_> {
         all
     }
 
+    pub fn fail(&self, system: System, row: &str) {
+        let mut failures = self.failures.borrow_mut();
+        failures
+            .entry(system.name())
+            .or_insert_with(|| row.to_owned());
+    }
+
     /// Prints a row. `figure` summarises some runs, and `at` makes the row a point of the curves.
     pub fn show<T>(
         &self,
@@ -84,13 +102,17 @@ impl Table<'_> {
                     each.sort_unstable_by(f64::total_cmp);
                     let min = each[0].min(all);
                     let max = each[each.len() - 1].max(all);
-                    let median = each[each.len() / 2].midpoint(each[(each.len() - 1) / 2]);
+                    let median = median(each.into_iter());
                     systems.push(json!({ "name": name, "median": all, "min": min, "max": max }));
                     text += &format!(
                         "\n  {name:<26} {all:>10.2}  {min:.2}-{max:.2}, median {median:.2}"
                     );
                 }
                 other => {
+                    // A rival's long gap is a result.
+                    if other.is_none() || system.is_ours() {
+                        self.fail(*system, title);
+                    }
                     let why = other.map_or_else(
                         || "failed".to_owned(),
                         |_| format!("over {} s", MAX_GAP.as_secs()),

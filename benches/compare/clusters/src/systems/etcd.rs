@@ -104,7 +104,7 @@ impl Store for Client {
         find(find(self.call("KV/Range", &request).await?, 2)?, 5)
     }
 
-    async fn fill(&self, pairs: Vec<(u64, Bytes)>) -> Result<()> {
+    async fn put_many(&self, pairs: Vec<(u64, Bytes)>) -> Result<()> {
         let puts: Vec<_> = pairs
             .iter()
             .map(|(key, value)| field(2, &field(2, &put(*key, value))))

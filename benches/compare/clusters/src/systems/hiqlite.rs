@@ -63,7 +63,7 @@ impl Store for Client {
         Ok(row.try_get::<Vec<u8>>("value")?.into())
     }
 
-    async fn fill(&self, pairs: Vec<(u64, Bytes)>) -> Result<()> {
+    async fn put_many(&self, pairs: Vec<(u64, Bytes)>) -> Result<()> {
         let puts: Vec<_> = pairs
             .into_iter()
             .map(|(key, value)| (PUT.to_owned(), row(key, value)))

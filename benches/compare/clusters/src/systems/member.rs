@@ -2,7 +2,8 @@
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use quorate_raft::{App, Member, NodeId, ReadLevel, Role, Settings, StoreError, Stored};
+use futures_util::future::join_all;
+use quorate_raft::{App, Error, Member, NodeId, ReadLevel, Role, Settings, StoreError, Stored};
 use serde::{Deserialize, Serialize};
 
 use super::Store;
@@ -44,6 +45,13 @@ pub async fn start<S: State>(place: &Place) -> Result<Member<S>> {
     Ok(Member::start(settings).await?)
 }
 
+async fn write_many<S: State>(
+    member: &Member<S>,
+    pairs: Vec<(u64, Bytes)>,
+) -> Vec<Result<(), Error>> {
+    join_all(pairs.into_iter().map(|pair| member.write(pair))).await
+}
+
 impl<S: State> Store for Member<S> {
     async fn leads(&self) -> Result<bool> {
         Ok(self.status().raft.role == Role::Leader)
@@ -51,6 +59,11 @@ impl<S: State> Store for Member<S> {
 
     async fn put(&self, key: u64, value: Bytes) -> Result<()> {
         Ok(self.write((key, value)).await?)
+    }
+
+    async fn put_many(&self, pairs: Vec<(u64, Bytes)>) -> Result<()> {
+        let results = write_many(self, pairs).await;
+        Ok(results.into_iter().collect::<Result<(), _>>()?)
     }
 
     async fn get(&self, key: u64, is_linearizable: bool) -> Result<Bytes> {

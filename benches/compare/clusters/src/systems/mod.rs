@@ -1,9 +1,11 @@
 //! A map from numbers to bytes in each system.
 
+pub mod clients;
 pub mod etcd;
 pub mod floor;
 pub mod hiqlite;
 pub mod member;
+pub mod memory;
 pub mod open_raft;
 pub mod service;
 pub mod sqlite;
@@ -27,16 +29,44 @@ pub enum System {
     Hiqlite,
     Service,
     Etcd,
+    Node,
+    #[value(skip)]
+    MemberBaseline,
+    #[value(skip)]
+    SqliteBaseline,
+    #[value(skip)]
+    NodeBaseline,
 }
 
 impl System {
+    /// The system itself, or the one of which it is a baseline.
+    pub fn kind(self) -> Self {
+        match self {
+            Self::MemberBaseline => Self::Member,
+            Self::SqliteBaseline => Self::Sqlite,
+            Self::NodeBaseline => Self::Node,
+            other => other,
+        }
+    }
+
+    pub fn is_baseline(self) -> bool {
+        self.kind() != self
+    }
+
+    pub fn is_ours(self) -> bool {
+        matches!(
+            self,
+            Self::Member | Self::Sqlite | Self::Service | Self::Node
+        )
+    }
+
     /// A floor only writes.
     pub fn is_floor(self) -> bool {
         matches!(self, Self::Floor | Self::FloorWithState)
     }
 
     pub fn has_sqlite(self) -> bool {
-        matches!(self, Self::Sqlite | Self::Hiqlite)
+        matches!(self.kind(), Self::Sqlite | Self::Hiqlite)
     }
 
     pub fn name(self) -> &'static str {
@@ -49,6 +79,8 @@ impl System {
             Self::Hiqlite => "hiqlite",
             Self::Service => "quorate serve",
             Self::Etcd => "etcd",
+            Self::Node => "quorate Node",
+            Self::MemberBaseline | Self::SqliteBaseline | Self::NodeBaseline => "baseline",
         }
     }
 }
@@ -63,8 +95,8 @@ pub trait Store: Send + Sync + 'static {
     /// Fails if the key is missing. A read that is not linearizable sees this node's own state.
     fn get(&self, key: u64, is_linearizable: bool) -> impl Future<Output = Result<Bytes>> + Send;
 
-    /// Writes a part of the first state, which is not measured.
-    fn fill(&self, pairs: Vec<(u64, Bytes)>) -> impl Future<Output = Result<()>> + Send {
+    /// Writes all pairs, with the system's call for batches if it has one.
+    fn put_many(&self, pairs: Vec<(u64, Bytes)>) -> impl Future<Output = Result<()>> + Send {
         let puts = try_join_all(pairs.into_iter().map(|(key, value)| self.put(key, value)));
         async { puts.await.map(drop) }
     }

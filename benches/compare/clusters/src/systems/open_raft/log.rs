@@ -45,10 +45,11 @@ impl Content {
     }
 }
 
-#[derive(Clone)]
+/// The default is only in memory.
+#[derive(Clone, Default)]
 pub struct Log {
     content: Arc<Mutex<Content>>,
-    disk: Sender<disk::Write>,
+    disk: Option<Sender<disk::Write>>,
 }
 
 impl Log {
@@ -56,13 +57,21 @@ impl Log {
         let mut content = Content::default();
         let disk = disk::open(folder, |record| content.change(record))?;
         let content = Arc::new(Mutex::new(content));
-        Ok(Self { content, disk })
+        Ok(Self {
+            content,
+            disk: Some(disk),
+        })
     }
 
     fn write(&self, record: Record, synced: impl FnOnce() + Send + 'static) -> io::Result<()> {
+        let Some(disk) = &self.disk else {
+            self.content.lock().unwrap().change(record);
+            synced();
+            return Ok(());
+        };
         self.content.lock().unwrap().change(record.clone());
         let ended = |_| io::Error::other("the log's thread has ended");
-        self.disk.send((record, Box::new(synced))).map_err(ended)
+        disk.send((record, Box::new(synced))).map_err(ended)
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod disk;
 mod log;
+pub mod memory;
 mod network;
 mod state;
 
@@ -11,6 +12,9 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use bytes::Bytes;
+use futures_util::TryStreamExt;
+use openraft::raft::WriteOption;
+use openraft::storage::RaftStateMachine;
 use openraft::{Config, EmptyNode, ReadPolicy, SnapshotPolicy};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
@@ -77,6 +81,18 @@ pub async fn start(place: &Place) -> Result<OpenRaft> {
     Ok(OpenRaft { raft, machine })
 }
 
+async fn write_many(
+    raft: &openraft::Raft<Types, impl RaftStateMachine<Types>>,
+    pairs: Vec<(u64, Bytes)>,
+) -> Result<()> {
+    let puts = pairs.into_iter().map(|(key, value)| Put(key, value));
+    let mut results = raft.client_write_many(puts, WriteOption::default()).await?;
+    while let Some(result) = results.try_next().await? {
+        result?;
+    }
+    Ok(())
+}
+
 impl Store for OpenRaft {
     async fn leads(&self) -> Result<bool> {
         Ok(self.raft.is_leader())
@@ -85,6 +101,10 @@ impl Store for OpenRaft {
     async fn put(&self, key: u64, value: Bytes) -> Result<()> {
         self.raft.client_write(Put(key, value)).await?;
         Ok(())
+    }
+
+    async fn put_many(&self, pairs: Vec<(u64, Bytes)>) -> Result<()> {
+        write_many(&self.raft, pairs).await
     }
 
     async fn get(&self, key: u64, is_linearizable: bool) -> Result<Bytes> {

@@ -26,8 +26,8 @@ use super::{LogId, Meta, Raft, Snapshot, Types, Vote};
 use crate::node::Place;
 use crate::wire::{self, Connection, encode};
 
-type Append = AppendEntriesRequest<Types>;
-type Sent<T> = Result<T, RPCError<Types>>;
+pub type Append = AppendEntriesRequest<Types>;
+pub type Sent<T> = Result<T, RPCError<Types>>;
 
 /// The first message of a connection.
 #[derive(Deserialize, Serialize)]
@@ -106,7 +106,7 @@ pub struct Link {
     unanswered: usize,
 }
 
-fn failed(error: impl ToString) -> RPCError<Types> {
+pub fn failed(error: impl ToString) -> RPCError<Types> {
     Unreachable::from_string(error.to_string()).into()
 }
 

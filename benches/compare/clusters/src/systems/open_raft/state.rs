@@ -93,7 +93,8 @@ impl RaftStateMachine<Types> for Machine {
             match entry.payload {
                 EntryPayload::Blank => {}
                 EntryPayload::Normal(Put(key, value)) => {
-                    self.bytes_since_snapshot += value.len();
+                    // Tiny values count as small ones, or the log would grow very long.
+                    self.bytes_since_snapshot += value.len().max(SMALL);
                     map.0.insert(key, value);
                 }
                 EntryPayload::Membership(members) => {

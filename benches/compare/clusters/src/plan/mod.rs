@@ -1,24 +1,48 @@
 //! The rows of the comparison.
 
+mod latency;
+mod small;
+
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
-use crate::cluster::{Cluster, PATIENCE};
-use crate::load::{Call, Outcome, Pace};
+use crate::cluster::{Cluster, PATIENCE, Setup};
+use crate::load::{Call, ENDLESS, Outcome, Pace};
 use crate::systems::{System, WRITES_PER_SNAPSHOT};
-use crate::table::{RATE, Runs, Table, warn};
+use crate::table::{Failures, RATE, Runs, Table, warn};
 use crate::{Arguments, faults};
+use latency::{at_rate, percentile};
+
+/// A group of rows.
+#[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
+pub enum Rows {
+    /// Writes and reads of 1,000 bytes, and the peak of memory
+    Rates,
+    /// Latencies at fixed rates
+    Latency,
+    /// A killed leader, a restart and a hanging disk
+    Faults,
+    /// Writes of 64 KiB
+    Large,
+    /// A round trip of 20 ms
+    Far,
+    /// Writes of 16 bytes, also in batches, on a follower and from clients
+    Small,
+    /// Empty writes, with the log and the network in memory
+    Memory,
+}
 
 /// The systems that take turns, with Quorate first.
 const MATCHES: [&[System]; 3] = [
     &[
         System::Member,
         System::Openraft,
+        System::MemberBaseline,
         System::Floor,
         System::FloorWithState,
     ],
-    &[System::Sqlite, System::Hiqlite],
+    &[System::Sqlite, System::Hiqlite, System::SqliteBaseline],
     &[System::Service, System::Etcd],
 ];
 
@@ -87,52 +111,96 @@ const LONG_LINK: Rate = Rate {
     sqlite_count: 2_000,
 };
 
-pub async fn compare(arguments: &Arguments) {
+/// Measures all wanted rows, and then fails if a system has failed in one.
+pub async fn compare(arguments: &Arguments) -> Result<()> {
+    let wants = |rows| arguments.rows.is_empty() || arguments.rows.contains(&rows);
+    let failures = Failures::default();
+    let start = async |systems: &[System], setup| Table {
+        arguments,
+        failures: &failures,
+        clusters: start_all(systems, setup, arguments).await,
+    };
     for systems in MATCHES {
-        let mut table = start(systems, false, arguments).await;
-        small_values(&mut table).await;
-        if arguments.rates {
-            continue;
+        let with_state = [Rows::Rates, Rows::Latency, Rows::Faults, Rows::Large];
+        if with_state.into_iter().any(wants) {
+            large_state(&mut start(systems, Setup::Large).await, wants).await;
         }
-        latencies(&mut table).await;
-        kills(&mut table).await;
-        rate(&mut table, &LARGE_VALUES).await;
-        let gaps = table.measure(arguments.runs, has_raft, faults::hang).await;
+        if wants(Rows::Far) {
+            long_links(&mut start(systems, Setup::Far).await).await;
+        }
+    }
+    if wants(Rows::Small) {
+        let systems = [System::Member, System::Openraft, System::MemberBaseline];
+        small::on_disk(&mut start(&systems, Setup::Small).await).await;
+    }
+    if wants(Rows::Memory) {
+        let systems = [System::Node, System::Openraft, System::NodeBaseline];
+        small::in_memory(&mut start(&systems, Setup::InMemory).await).await;
+    }
+    let failures = failures.take().into_iter();
+    let failures = Vec::from_iter(failures.map(|(name, row)| format!("{name} failed in {row:?}")));
+    ensure!(failures.is_empty(), "{}", failures.join("; "));
+    Ok(())
+}
+
+async fn large_state(table: &mut Table<'_>, wants: impl Fn(Rows) -> bool) {
+    if wants(Rows::Rates) {
+        small_values(table).await;
+    }
+    if wants(Rows::Latency) {
+        latency::measure(table).await;
+    }
+    if wants(Rows::Faults) {
+        kills(table).await;
+    }
+    if wants(Rows::Large) {
+        rate(table, &LARGE_VALUES).await;
+    }
+    if wants(Rows::Faults) {
+        let gaps = table
+            .measure(table.arguments.runs, has_raft, faults::hang)
+            .await;
         let title = "gap after the leader's disk hangs";
         table.show(title, "ms", None, &gaps, |gaps| mean(gaps, |gap| *gap));
-        drop(table);
-        long_links(&mut start(systems, true, arguments).await).await;
     }
 }
 
-async fn start<'a>(systems: &[System], is_far: bool, arguments: &'a Arguments) -> Table<'a> {
+async fn start_all(
+    systems: &[System],
+    setup: Setup,
+    arguments: &Arguments,
+) -> Vec<(System, Option<Cluster>)> {
     let mut clusters = Vec::new();
     for &system in systems {
-        if arguments.only.is_empty() || arguments.only.contains(&system) {
-            let cluster = warm_cluster(system, is_far, arguments).await;
+        let is_wanted = arguments.only.is_empty() || arguments.only.contains(&system.kind());
+        if is_wanted && (arguments.baseline.is_some() || !system.is_baseline()) {
+            let cluster = warm_cluster(system, setup, arguments).await;
             clusters.push((
                 system,
                 cluster.inspect_err(|error| warn(system, error)).ok(),
             ));
         }
     }
-    Table {
-        arguments,
-        clusters,
-    }
+    clusters
 }
 
-async fn warm_cluster(system: System, is_far: bool, arguments: &Arguments) -> Result<Cluster> {
-    let mut cluster = Cluster::start(system, is_far, arguments).await?;
-    if !is_far {
-        cluster.fill().await?;
-    }
+async fn warm_cluster(system: System, setup: Setup, arguments: &Arguments) -> Result<Cluster> {
+    let mut cluster = Cluster::start(system, setup, arguments).await?;
     // Opens the connections of the callers. After a first snapshot, logs also reuse their files.
-    let pace = Pace::Callers(
-        1_024,
-        Duration::from_millis(if is_far { 100 } else { 4_000 }),
-    );
-    if let Err(error) = cluster.run(Call::Write, 110_000, pace).await {
+    let pace = |millis| Pace::Callers(1_024, Duration::from_millis(millis));
+    let error = match setup {
+        Setup::Large => {
+            cluster.fill().await?;
+            cluster.run(Call::Write, 110_000, pace(4_000)).await.err()
+        }
+        Setup::Small => cluster
+            .run(Call::TinyWrite, ENDLESS, pace(5_000))
+            .await
+            .err(),
+        Setup::Far => cluster.run(Call::Write, 110_000, pace(100)).await.err(),
+        Setup::InMemory => cluster.run_in_memory(pace(200)).await.err(),
+    };
+    if let Some(error) = error {
         warn(system, &error);
     }
     Ok(cluster)
@@ -167,13 +235,13 @@ async fn rate(table: &mut Table<'_>, row: &Rate) {
     };
     let runs = table.measure(table.arguments.runs, is_wanted, run).await;
     let calls = |runs: &[Outcome]| mean(runs, |run| run.calls as f64);
-    table.show(row.title, RATE, None, &runs, |runs| {
+    let is_service = matches!(runs.first(), Some((System::Service | System::Etcd, _)));
+    let read = if is_service { "GET" } else { "read_inline" };
+    let title = row.title.replace("reads", &format!("reads (`{read}`)"));
+    table.show(&title, RATE, None, &runs, |runs| {
         calls(runs) / mean(runs, |run| run.seconds)
     });
-    let title = format!("{}: processor time of a call", row.title);
-    table.show(&title, "µs", None, &runs, |runs| {
-        1e6 * mean(runs, |run| run.processor_seconds) / calls(runs)
-    });
+    show_processor_time(table, row.title, &runs);
     let mut all = runs.iter().flat_map(|(_, runs)| runs).flatten();
     if row.call != Call::Read && all.all(|run| run.flushes.is_some()) {
         let title = format!("{}: flushes of the disk for 1,000 calls", row.title);
@@ -183,34 +251,11 @@ async fn rate(table: &mut Table<'_>, row: &Rate) {
     }
 }
 
-async fn latencies(table: &mut Table<'_>) {
-    let runs = at_rate(table, 1_000, 2 * table.arguments.runs, &[]).await;
-    for percent in [50.0, 99.0, 99.9] {
-        let title = format!("p{percent} at 1,000 writes a second");
-        table.show(&title, "ms", None, &runs, |runs| percentile(runs, percent));
-    }
-    let mut overloaded = Vec::new();
-    for rate in (0..8).map(|step| 500 << step) {
-        let runs = at_rate(table, rate, 1, &overloaded).await;
-        let title = format!("curve: p99 with a load of {rate}");
-        table.show(&title, "ms", Some(rate), &runs, |runs| {
-            percentile(runs, 99.0)
-        });
-        for (system, runs) in runs {
-            if runs.is_none_or(|runs| percentile(&runs, 50.0) > 50.0) {
-                overloaded.push(system);
-            }
-        }
-    }
-}
-
-/// Each run takes a second.
-async fn at_rate(table: &mut Table<'_>, rate: u64, runs: u32, except: &[System]) -> Runs<Outcome> {
-    let run =
-        async |cluster: &mut Cluster| cluster.run(Call::Write, rate, Pace::PerSecond(rate)).await;
-    table
-        .measure(runs, |system| !except.contains(&system), run)
-        .await
+fn show_processor_time(table: &Table<'_>, title: &str, runs: &Runs<Outcome>) {
+    let title = format!("{title}: processor time of a call");
+    table.show(&title, "µs", None, runs, |runs| {
+        1e6 * mean(runs, |run| run.processor_seconds) / mean(runs, |run| run.calls as f64)
+    });
 }
 
 async fn kills(table: &mut Table<'_>) {
@@ -235,7 +280,7 @@ async fn kills(table: &mut Table<'_>) {
 }
 
 async fn long_links(table: &mut Table<'_>) {
-    let runs = at_rate(table, 1_000, table.arguments.runs, &[]).await;
+    let runs = at_rate(table, 1_000, table.arguments.runs, |_| true).await;
     let title = "round trip of 20 ms: p99 at 1,000 writes a second";
     table.show(title, "ms", None, &runs, |runs| percentile(runs, 99.0));
     rate(table, &LONG_LINK).await;
@@ -243,14 +288,4 @@ async fn long_links(table: &mut Table<'_>) {
 
 fn mean<T>(runs: &[T], figure: impl Fn(&T) -> f64) -> f64 {
     runs.iter().map(figure).sum::<f64>() / runs.len() as f64
-}
-
-fn percentile(runs: &[Outcome], percent: f64) -> f64 {
-    let mut all: Vec<_> = runs
-        .iter()
-        .flat_map(|run| &run.latencies)
-        .copied()
-        .collect();
-    all.sort_unstable_by(f64::total_cmp);
-    all[((all.len() - 1) as f64 * percent / 100.0) as usize]
 }
