@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use super::programs::command_line;
 use super::results::Results;
+use super::sections::Section;
 use crate::output::{Row, number, times};
 
 #[derive(Clone, Copy, PartialEq)]
@@ -23,8 +24,8 @@ const COSTS: [(&str, &str); 2] = [
 pub(super) fn tables(results: &Results, extent: Extent) -> String {
     let machine = &results.machine;
     let mut out = wrapped(&format!(
-        "Measured on {} ({}). The figures are medians. A ratio in brackets says how many times \
-         better Quorate is, so a rival is ahead below 1×.",
+        "Measured on {} ({}), unless a table names another processor. The figures are medians. A \
+         ratio in brackets says how many times better Quorate is, so a rival is ahead below 1×.",
         machine.processor, machine.details
     ));
     let _ = write!(
@@ -44,11 +45,7 @@ pub(super) fn tables(results: &Results, extent: Extent) -> String {
         if let Some(error) = &comparison.error {
             let _ = writeln!(out, "\nNot measured: {error}");
         }
-        let is_shown = |row: &&Row| {
-            let mut texts = section.in_summary.iter();
-            let is_cost = COSTS.iter().any(|(end, _)| row.title.ends_with(end));
-            extent == Extent::Full || (!is_cost && texts.any(|text| row.title.contains(text)))
-        };
+        let is_shown = |row: &&Row| extent == Extent::Full || is_in_summary(section, row);
         let rows: Vec<_> = comparison.rows.iter().filter(is_shown).collect();
         for comparable in by_variant(&rows) {
             out.push('\n');
@@ -66,6 +63,12 @@ pub(super) fn tables(results: &Results, extent: Extent) -> String {
     let versions = wrapped(&machine.versions.join(", "));
     let _ = writeln!(out, "\n## Versions\n\n{versions}.");
     out
+}
+
+pub(super) fn is_in_summary(section: &Section, row: &Row) -> bool {
+    let mut texts = section.in_summary.iter();
+    let is_cost = COSTS.iter().any(|(end, _)| row.title.ends_with(end));
+    !is_cost && texts.any(|text| row.title.contains(text))
 }
 
 /// A table for each of [`COSTS`], in which each variant of Quorate is followed by its rivals.

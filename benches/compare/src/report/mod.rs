@@ -3,6 +3,7 @@
 mod curves;
 mod machine;
 mod markdown;
+mod pages;
 mod programs;
 mod results;
 mod sections;
@@ -42,12 +43,19 @@ pub(crate) struct Arguments {
     /// again
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
+    /// Measure nothing, and copy this output of `quorate-compare-clusters --json` into the pages of
+    /// the repository. Run it in the repository's root, on the machine that has measured
+    #[arg(long, value_name = "FILE", exclusive = true)]
+    clusters: Option<PathBuf>,
     /// Where to write the report
     #[arg(long, value_name = "FOLDER", default_value = "target/comparison")]
     folder: PathBuf,
 }
 
 pub(crate) fn report(arguments: &Arguments) {
+    if let Some(file) = &arguments.clusters {
+        return pages::update(file).unwrap_or_else(|error| exit_with(&error));
+    }
     let folder = &arguments.folder;
     let cannot_write = |error| format!("cannot write to {}: {error}", folder.display());
     // Fail before the measurements, not after them.
@@ -75,6 +83,11 @@ pub(crate) fn report(arguments: &Arguments) {
         .comparisons
         .extend(measure(&wanted, arguments.quick));
     write(arguments, &results).unwrap_or_else(|error| exit_with(&cannot_write(error)));
+    let failed = results.comparisons.iter().filter(|it| it.error.is_some());
+    let failed = Vec::from_iter(failed.map(|it| it.name.as_str()));
+    if !failed.is_empty() {
+        exit_with(&format!("these comparisons failed: {}", failed.join(", ")));
+    }
 }
 
 fn measure(sections: &[&Section], is_quick: bool) -> Vec<Comparison> {
@@ -94,10 +107,10 @@ fn measure(sections: &[&Section], is_quick: bool) -> Vec<Comparison> {
     for section in sections {
         begin(format!("measuring {}", section.name));
         let mut rows = Vec::new();
-        let measured = section.builds.iter().try_for_each(|&build| {
-            rows.extend(programs.run(section, build, is_quick)?);
-            Ok(())
-        });
+        let measured = section
+            .builds
+            .iter()
+            .try_for_each(|&build| programs.run(section, build, is_quick, &mut rows));
         if let Err(error) = &measured {
             progress.suspend(|| eprintln!("warning: {} is not measured: {error}", section.name));
         }

@@ -94,13 +94,15 @@ impl Programs {
         Self(programs)
     }
 
-    /// Measures a section that was passed to [`build`](Self::build).
+    /// Measures a section that was passed to [`build`](Self::build). A program that fails can
+    /// still add rows.
     pub(super) fn run(
         &self,
         section: &Section,
         build: Build,
         is_quick: bool,
-    ) -> Result<Vec<Row>, String> {
+        rows: &mut Vec<Row>,
+    ) -> Result<(), String> {
         if section.program == Program::Clusters {
             self.0[&Target::SERVICE].clone()?;
         }
@@ -111,23 +113,26 @@ impl Programs {
             .args(arguments.split_whitespace())
             .output()
             .map_err(|error| format!("cannot start {}: {error}", target.name))?;
-        if !output.status.success() {
-            return Err(failure(&format!("{} {arguments}", target.name), &output));
-        }
         // Says why single systems have failed.
         eprint!("{}", String::from_utf8_lossy(&output.stderr));
-        let output = String::from_utf8_lossy(&output.stdout);
-        let mut rows = Vec::new();
-        for line in output.lines().filter(|line| line.starts_with('{')) {
-            let mut row: Row =
-                serde_json::from_str(line).map_err(|error| format!("{error}: {line}"))?;
+        for mut row in parse(&String::from_utf8_lossy(&output.stdout))? {
             row.is_tuned = build == Build::Tuned;
             if build != Build::Counting || row.unit == "bytes" {
                 rows.push(row);
             }
         }
-        Ok(rows)
+        if !output.status.success() {
+            return Err(failure(&format!("{} {arguments}", target.name), &output));
+        }
+        Ok(())
     }
+}
+
+/// The rows that a program has printed with `--json`.
+pub(super) fn parse(output: &str) -> Result<Vec<Row>, String> {
+    let lines = output.lines().filter(|line| line.starts_with('{'));
+    let row = |line| serde_json::from_str(line).map_err(|error| format!("{error}: {line}"));
+    lines.map(row).collect()
 }
 
 /// The command that prints the results of a section as text.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::machine::Machine;
-use super::sections::{SECTIONS, Section};
+use super::sections::{CLUSTERS, SECTIONS, Section};
 use crate::output::{Row, times};
 
 /// A rival counts as ahead if it is this many times better. Smaller differences change from run to
@@ -40,12 +40,19 @@ impl Results {
 
     /// Says in how many rows a rival is ahead.
     pub(super) fn score(&self) -> String {
-        let rows = self.sections().flat_map(|(_, comparison)| &comparison.rows);
-        let contested: Vec<_> = rows.filter(|row| row.best_rival().is_some()).collect();
-        let lost = contested.iter().filter_map(|row| loss(row)).count();
+        let share = |of_clusters: bool| {
+            let sections = self
+                .sections()
+                .filter(|(section, _)| (section.name == CLUSTERS) == of_clusters);
+            let rows = sections.flat_map(|(_, comparison)| &comparison.rows);
+            let contested: Vec<_> = rows.filter(|row| row.best_rival().is_some()).collect();
+            let lost = contested.iter().filter_map(|row| loss(row)).count();
+            format!("{lost} of {}", contested.len())
+        };
         format!(
-            "A rival is more than 5 % ahead in {lost} of {} measurements.",
-            contested.len()
+            "A rival is more than 5 % ahead in {} measurements of clusters, and in {} others.",
+            share(true),
+            share(false)
         )
     }
 

@@ -67,16 +67,19 @@ const USUAL: Section = Section {
 const BOTH_PROFILES: &[Build] = &[Build::Untuned, Build::Tuned];
 const WITH_MEMORY: &[Build] = &[Build::Untuned, Build::Counting];
 
+pub(super) const CLUSTERS: &str = "clusters";
+
 pub(super) const SECTIONS: &[Section] = &[
     Section {
-        name: "clusters",
+        name: CLUSTERS,
         title: "Clusters of three processes",
         about: "Three processes talk over TCP, and a majority fsyncs each write. Only the systems \
                 of one table are comparable. The state has 100,000 values of 1,000 bytes, in \
-                memory except with SQLite, hiqlite and etcd. A leader with its state on disk waits \
-                for that disk, so a hang pauses it longer. `Member` reads with `read_inline`; \
-                `read` adds a thread switch. `benches/DETAILS.md` has the settings, processor \
-                times and flushes.",
+                memory except with SQLite, hiqlite and etcd. Writes of 16 bytes go to 1,000 keys. \
+                `Node` in memory is one process without TCP or disk. A leader with its state on \
+                disk waits for that disk, so a hang pauses it longer. Our SQLite has smaller \
+                checkpoints than hiqlite's. `benches/DETAILS.md` has the settings, processor times \
+                and flushes.",
         obstacle: "Quorate has threads of its own for Raft and for the state, and each call \
                    crosses them. `Member` also runs each write exactly once, and by default reads \
                    each snapshot back into a second state.",
