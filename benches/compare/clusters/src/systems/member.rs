@@ -2,8 +2,7 @@
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use futures_util::future::join_all;
-use quorate_raft::{App, Error, Member, NodeId, ReadLevel, Role, Settings, StoreError, Stored};
+use quorate_raft::{App, Member, NodeId, ReadLevel, Role, Settings, StoreError, Stored};
 use serde::{Deserialize, Serialize};
 
 use super::Store;
@@ -45,13 +44,6 @@ pub async fn start<S: State>(place: &Place) -> Result<Member<S>> {
     Ok(Member::start(settings).await?)
 }
 
-async fn write_many<S: State>(
-    member: &Member<S>,
-    pairs: Vec<(u64, Bytes)>,
-) -> Vec<Result<(), Error>> {
-    join_all(pairs.into_iter().map(|pair| member.write(pair))).await
-}
-
 impl<S: State> Store for Member<S> {
     async fn leads(&self) -> Result<bool> {
         Ok(self.status().raft.role == Role::Leader)
@@ -62,7 +54,7 @@ impl<S: State> Store for Member<S> {
     }
 
     async fn put_many(&self, pairs: Vec<(u64, Bytes)>) -> Result<()> {
-        let results = write_many(self, pairs).await;
+        let results = self.write_many(pairs).await;
         Ok(results.into_iter().collect::<Result<(), _>>()?)
     }
 
