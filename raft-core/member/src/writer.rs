@@ -210,11 +210,8 @@ async fn carry(route: Arc<impl Route>, mut bundle: Bundle<Terms, Write>, timeout
         let_others_run(&**env).await;
     };
     let writes = bundle.gather(wait).await;
-    tokio::select! {
-        biased;
-        () = deliver(&route, writes, timeout) => {}
-        () = bundle.callers.closed() => {}
-    }
+    let task = async move { deliver(&route, writes, timeout).await };
+    bundle.deliver(Box::pin(task)).await;
 }
 
 async fn let_others_run(env: &dyn Env) {

@@ -1,6 +1,9 @@
 //! Gathers the writes of several callers into bundles.
 
-use std::sync::Arc;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::{Arc, Weak};
+use std::task::Poll;
 
 use tokio::sync::{oneshot, watch};
 
@@ -13,10 +16,19 @@ const FULL_BYTES: usize = 128 << 10;
 /// Maximum number of bundles that fill at once, each for other terms.
 const MAX_FILLING: usize = 8;
 
-/// Each caller of a bundle holds one until it returns or gives up. No value is ever sent.
-pub(super) type Caller = watch::Receiver<()>;
-/// Closes when all callers of a bundle are gone.
+/// Each caller of a bundle holds one until it returns or gives up.
+pub(super) struct Caller {
+    _delivery: Arc<Delivery>,
+    _presence: watch::Receiver<()>,
+}
+
+/// Closes when all callers of a bundle are gone. No value is ever sent.
 pub(super) type Callers = watch::Sender<()>;
+
+/// The future that sends a bundle. Its callers own it, because the runtime of its task may stay
+/// idle after they have given up. Its sequence numbers would then block the window for all threads.
+type Delivery = Mutex<Option<Task>>;
+type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Only writes `W` with equal terms `T` share a bundle.
 pub(super) struct Bundles<T, W>(Mutex<State<T, W>>);
@@ -32,14 +44,16 @@ struct Filling<T, W> {
     writes: Vec<W>,
     bytes: usize,
     callers: Callers,
+    delivery: Arc<Delivery>,
     task: oneshot::Sender<Vec<W>>,
 }
 
-/// The side of the task that sends a bundle. Dropping it drops the writes that it has not taken.
+/// The side of the task that sends a bundle. Dropping it drops the writes and their delivery.
 pub(super) struct Bundle<T, W> {
     bundles: Arc<Bundles<T, W>>,
     writes: oneshot::Receiver<Vec<W>>,
-    pub(super) callers: Callers,
+    callers: Callers,
+    delivery: Weak<Delivery>,
     /// The callers of the bundle that had last left when this one began.
     pub(super) before: Option<Callers>,
 }
@@ -72,7 +86,10 @@ impl<T: PartialEq, W> Bundles<T, W> {
             None => (state.filling.len(), Some(self.begin(&mut state, terms))),
         };
         let filling = &mut state.filling[at];
-        let caller = filling.callers.subscribe();
+        let caller = Caller {
+            _delivery: Arc::clone(&filling.delivery),
+            _presence: filling.callers.subscribe(),
+        };
         filling.writes.extend(writes);
         filling.bytes += bytes;
         if filling.writes.len() >= FULL_WRITES || filling.bytes >= FULL_BYTES {
@@ -86,11 +103,13 @@ impl<T: PartialEq, W> Bundles<T, W> {
     fn begin(self: &Arc<Self>, state: &mut State<T, W>, terms: T) -> Bundle<T, W> {
         let (task, writes) = oneshot::channel();
         let callers = Callers::new(());
+        let delivery = Arc::new(Mutex::new(None));
         state.filling.push(Filling {
             terms,
             writes: Vec::new(),
             bytes: 0,
             callers: callers.clone(),
+            delivery: Arc::clone(&delivery),
             task,
         });
         Bundle {
@@ -98,6 +117,7 @@ impl<T: PartialEq, W> Bundles<T, W> {
             writes,
             before: state.newest.clone(),
             callers,
+            delivery: Arc::downgrade(&delivery),
         }
     }
 }
@@ -130,6 +150,24 @@ impl<T, W> Bundle<T, W> {
         writes.expect("whoever removes a bundle sends its writes")
     }
 
+    /// Polls `task` until it ends, or until the last caller has dropped it.
+    pub(super) async fn deliver(self, task: Task) {
+        let mut first = Some(task);
+        let delivered = poll_fn(|cx| {
+            let Some(delivery) = self.delivery.upgrade() else {
+                return Poll::Ready(());
+            };
+            let mut task = lock(&delivery);
+            let task = task.get_or_insert_with(|| first.take().expect("only a drop removes it"));
+            task.as_mut().poll(cx)
+        });
+        tokio::select! {
+            biased;
+            () = delivered => {}
+            () = self.callers.closed() => {}
+        }
+    }
+
     fn close(&self) {
         let mut state = lock(&self.bundles.0);
         let is_own = |it: &Filling<T, W>| it.callers.same_channel(&self.callers);
@@ -144,5 +182,8 @@ impl<T, W> Bundle<T, W> {
 impl<T, W> Drop for Bundle<T, W> {
     fn drop(&mut self) {
         self.close();
+        if let Some(delivery) = self.delivery.upgrade() {
+            *lock(&delivery) = None;
+        }
     }
 }

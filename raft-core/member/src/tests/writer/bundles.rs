@@ -132,6 +132,15 @@ fn a_write_does_not_join_a_bundle_on_the_idle_runtime_of_another_thread() {
 }
 
 #[test]
+fn a_cancelled_write_releases_its_number_although_its_runtime_is_idle() {
+    let script = Script::sharing(&[Hang]);
+    let idle = runtime();
+    idle.block_on(async { timeout(SECOND, script.write()).await.unwrap_err() });
+    assert_eq!(runtime().block_on(script.write()).unwrap(), 1);
+    assert_eq!(script.sent()[1].first_open, 1);
+}
+
+#[test]
 fn a_write_is_unknown_when_the_runtime_of_its_bundle_shuts_down() {
     let script = Script::sharing(&[Hang]);
     let mut write = Box::pin(script.write());
