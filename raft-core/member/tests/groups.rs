@@ -51,6 +51,20 @@ async fn a_large_first_state_moves_away_and_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_group_and_its_client_write_many_commands() {
+    let hosts = Hosts::start(1).await;
+    let created = hosts.host(1).create(GROUP, &FIRST[..1], Lines::default());
+    let member = created.await.unwrap();
+    let client = hosts.client().group(GROUP);
+    let commands = |lines: [&str; 2]| lines.map(|line| (0, line.to_owned()));
+    let mut results = member.write_many(commands(["a", "b"])).await;
+    results.extend(client.write_many(commands(["c", "d"])).await);
+    let counts = Vec::from_iter(results.into_iter().map(Result::unwrap));
+    assert_eq!(counts, [1, 2, 3, 4].map(Some));
+    assert_eq!(lines(&member).await, ["a", "b", "c", "d"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_creation_and_a_move_go_on_after_a_restart() {
     let mut hosts = Hosts::<Sum>::start(4).await;
     let first = tempdir().unwrap();

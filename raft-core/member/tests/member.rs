@@ -5,6 +5,7 @@ mod admin;
 mod agreement;
 mod apps;
 mod backups;
+mod bundles;
 mod calls;
 mod certificates;
 mod clients;

@@ -97,6 +97,9 @@ pub(super) async fn answer(local: &Local, packed: &Bytes) -> Result<Reply, CallE
     let effects = propose(local, writes).await;
     let receipts = pack(local, &keys, effects.into_iter().map(receipt));
     let names_leader = if keys.is_empty() {
+        // The client may move its writes here, and would leave again if the first one failed.
+        let ready = Box::pin(local.await_stamp()).await;
+        ready.map_err(|error| CallError::NotSent(error.to_string()))?;
         let sessions = local.read_once(ReadLevel::Local, |it, _| it.control.sessions());
         (Box::pin(sessions).await).is_ok_and(|count| count <= MAX_SESSIONS_AT_LEADER)
     } else {
