@@ -256,10 +256,15 @@ fn twins_keep_their_distance() {
 #[test]
 fn ledgers_apply_each_command_once() {
     let paths = [
+        "a bundle finds its session ended",
+        "a bundle in doubt loses its session",
+        "a bundle runs without its large command",
+        "a call ends with a part of its commands",
         "a caller drops its future",
         "a member learns of its removal",
         "a member shuts down",
         "a note replaces the others",
+        "a part of a bundle runs in a retry",
         "a read is answered",
         "a request is lost",
         "a start replays notes",
@@ -270,6 +275,7 @@ fn ledgers_apply_each_command_once() {
         "a write needs an upgrade",
         "a writer repeats a command that has run",
         "an answer is lost",
+        "several callers share a request",
         "the outcome of a write is unknown",
         "the power fails",
     ];

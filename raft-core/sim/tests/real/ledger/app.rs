@@ -49,6 +49,8 @@ pub(super) enum Command<R> {
     Count,
     /// [`App::check`] refuses it.
     Bad,
+    /// The node refuses it, because each `()` takes a byte in the entry.
+    Large([[(); 32]; 12]),
 }
 
 #[derive(Clone, Copy, Deserialize, Serialize)]
@@ -90,7 +92,7 @@ macro_rules! ledger {
                 let entry = match command {
                     Command::Add(entry) => entry,
                     Command::Count => return Ok(self.count + u64::from(self.flaw.get())),
-                    Command::Bad => panic!("a refused command is in the log"),
+                    Command::Bad | Command::Large(_) => panic!("a refused command is in the log"),
                 };
                 assert!(Self::since(&command) <= self.version, "a migration is missing");
                 self.count += 1;
@@ -124,7 +126,7 @@ macro_rules! ledger {
             fn number(command: &Command<R>) -> Option<(u64, u64)> {
                 match command {
                     Command::Add(entry) => entry.number,
-                    Command::Count | Command::Bad => None,
+                    Command::Count | Command::Bad | Command::Large(_) => None,
                 }
             }
         }

@@ -13,7 +13,7 @@ use super::record::{check, with};
 use super::{JOINER, Setup};
 
 /// Runs a caller, who may give up. Otherwise it must end after the faults have.
-fn begin(computer: &Computer, caller: Task) {
+pub(super) fn begin(computer: &Computer, caller: Task) {
     let own = computer.clone();
     with(|record| *record.waiting.entry(own.id()).or_default() += 1);
     computer.spawn(async move {
@@ -55,7 +55,7 @@ pub(super) async fn judge(
     judge_result(computer, id, seen, &result);
 }
 
-fn judge_result(computer: &Computer, id: u64, seen: u64, result: &Result<u64, Error>) {
+pub(super) fn judge_result(computer: &Computer, id: u64, seen: u64, result: &Result<u64, Error>) {
     // What a dead process sees reaches nobody.
     if computer.is_dead() {
         return;
@@ -180,10 +180,16 @@ pub(super) fn judge_change<A: Ledger>(computer: &Computer, place: &mut u64, chan
 }
 
 pub(super) fn new_client<A: Ledger>(computer: &Computer, setup: &Setup) -> Client<A> {
+    let addresses = addresses(computer, setup);
+    seam::client(addresses, setup.ports.link(computer, setup.timeout))
+}
+
+/// Begins with a random founder.
+pub(super) fn addresses(computer: &Computer, setup: &Setup) -> Vec<String> {
     let ids = (1..=setup.founders).map(NodeId).chain([JOINER]);
     let mut addresses = Vec::from_iter(ids.map(Ports::address));
     addresses.rotate_left(computer.below(setup.founders) as usize);
-    seam::client(addresses, setup.ports.link(computer, setup.timeout))
+    addresses
 }
 
 /// A process outside of the cluster that writes and reads, and sometimes restarts.

@@ -5,6 +5,7 @@
 //! after a refusal, or with an old token. No subscriber misses a command unnoticed.
 
 mod app;
+mod bursts;
 mod callers;
 mod operations;
 mod program;
@@ -78,6 +79,10 @@ fn run<Old: Ledger, New: Ledger>(
     let outside = lab.outside();
     with(|record| record.computers.insert(outside.id(), outside.clone()));
     outside.spawn(callers::client::<New>(outside.clone(), Arc::clone(&setup)));
+    outside.spawn(bursts::on_client::<New>(
+        outside.clone(),
+        Arc::clone(&setup),
+    ));
     outside.spawn(callers::writer::<New>(
         outside.clone(),
         Arc::clone(&setup),

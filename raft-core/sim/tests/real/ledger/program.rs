@@ -12,7 +12,7 @@ use quorate_raft_sim::real::{Computer, Network, Ports, Program};
 
 use super::app::{Ledger, directory};
 use super::record::{check, with};
-use super::{JOINER, Setup, callers};
+use super::{JOINER, Setup, bursts, callers};
 
 pub(super) struct Members<Old, New> {
     pub(super) setup: Arc<Setup>,
@@ -159,6 +159,11 @@ async fn attend<A: Ledger>(
     let handle = member.clone();
     computer.spawn(callers::follow(own.clone(), handle.clone()));
     computer.spawn(callers::on_member(
+        own.clone(),
+        handle.clone(),
+        Arc::clone(setup),
+    ));
+    computer.spawn(bursts::on_member(
         own.clone(),
         handle.clone(),
         Arc::clone(setup),
