@@ -152,7 +152,11 @@ impl Local {
     /// A member that has not written for a while must first ask the others for the time.
     pub(crate) async fn await_stamp(&self) -> Result<(), Error> {
         let mut retries = self.retries(Duration::from_secs(1));
-        retries.repeat(|_| async { self.stamp().map(drop) }).await
+        let attempt = |mut patience| async move {
+            self.prepare(&mut patience).await?;
+            self.stamp().map(drop)
+        };
+        retries.repeat(attempt).await
     }
 
     fn can_keep(&self, command: &Command) -> bool {
