@@ -47,7 +47,7 @@ impl Outcome {
         let mut bytes = codec::buffer();
         bytes.push(0);
         match codec::write_readable(encoding, &mut bytes, response) {
-            Ok(()) => Self(codec::freeze(bytes)),
+            Ok(()) => Self(codec::freeze_outcome(bytes)),
             // All members would fail alike, so this must not stop them.
             Err(error) => Failure::ResponseNotEncoded(error).into(),
         }

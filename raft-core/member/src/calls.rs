@@ -23,6 +23,8 @@ use serde::de::DeserializeOwned;
 use crate::codec;
 
 const FORMAT: u8 = 1;
+/// Enough for the request or the answer of one small write.
+const USUAL_BYTES: usize = 128;
 /// The requests of this crate are flat.
 const MAX_DEPTH: usize = 16;
 /// How long the lookup of a name may take. A resolver asks its second server after 5 s.
@@ -190,7 +192,8 @@ impl Link {
         request: &Q,
         patience: Duration,
     ) -> impl Future<Output = Result<R, CallError>> + Send + use<'a, Q, R> {
-        let mut head = vec![FORMAT, topic as u8, self.group.is_some().into()];
+        let mut head = Vec::with_capacity(USUAL_BYTES);
+        head.extend([FORMAT, topic as u8, self.group.is_some().into()]);
         head.extend(self.group.iter().flat_map(|group| group.0.to_le_bytes()));
         let request = codec::write_own(head, request).into();
         async move {
@@ -281,5 +284,7 @@ pub(crate) async fn answer<F: Future<Output = Result<Bytes, CallError>>>(
 }
 
 pub(crate) fn reply(body: &impl Serialize) -> Result<Bytes, CallError> {
-    Ok(codec::write_own(vec![0], body).into())
+    let mut head = Vec::with_capacity(USUAL_BYTES);
+    head.push(0);
+    Ok(codec::write_own(head, body).into())
 }

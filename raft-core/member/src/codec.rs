@@ -75,6 +75,25 @@ pub(crate) fn buffer() -> Vec<u8> {
     buffer
 }
 
+/// Like [`freeze`], for an [outcome](crate::answer::Outcome). A response of one byte, such as `()`,
+/// `None` or a bool, needs no count of references, which each member would update four times.
+pub(crate) fn freeze_outcome(value: Vec<u8>) -> Bytes {
+    static SHORTEST: [[u8; 3]; 256] = {
+        let mut all = [[0, MARK, 0]; 256];
+        let mut byte = 0;
+        while byte < all.len() {
+            all[byte][2] = byte as u8;
+            byte += 1;
+        }
+        all
+    };
+    let [0, MARK, byte] = value[..] else {
+        return freeze(value);
+    };
+    let _ = SPARE.try_with(|spare| spare.set(value));
+    Bytes::from_static(&SHORTEST[usize::from(byte)])
+}
+
 /// Like `Bytes::from`, which keeps two allocations for each value. Short values of one thread share
 /// theirs.
 pub(crate) fn freeze(value: Vec<u8>) -> Bytes {

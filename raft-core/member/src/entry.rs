@@ -190,11 +190,11 @@ impl Entry {
         codec::freeze(self.append_to(codec::buffer()))
     }
 
-    /// The results share one buffer.
-    pub(crate) fn encode_all(entries: &[Self]) -> Vec<Bytes> {
+    /// The results share one buffer, which begins with this capacity.
+    pub(crate) fn encode_all(entries: impl Iterator<Item = Self>, capacity: usize) -> Vec<Bytes> {
         let mut out = codec::buffer();
-        out.reserve(entries.iter().map(|it| 40 + it.command_bytes()).sum());
-        let mut ranges = Vec::with_capacity(entries.len());
+        out.reserve(capacity);
+        let mut ranges = Vec::with_capacity(entries.size_hint().1.unwrap_or(0));
         for entry in entries {
             let start = out.len();
             out = entry.append_to(out);

@@ -28,7 +28,7 @@ use self::bundles::{Bundle, Bundles, Caller};
 pub(crate) use self::retries::{Missed, Retries};
 use self::window::Window;
 use crate::answer::{Effect, Failure};
-use crate::calls::Link;
+use crate::calls::{Boxed, Link};
 use crate::control::{MAX_WRITERS, WINDOW};
 use crate::entry::{Command, Session, Ticket};
 use crate::{Error, codec, lock};
@@ -129,9 +129,16 @@ pub(crate) async fn write(
     timeout: Duration,
 ) -> Result<Bytes, Error> {
     let admission = route.writer().admit(1)?;
-    let bytes = command.bytes.len();
-    let (write, answer) = Write::new(command);
-    let _caller = send(route, &admission, iter::once(write), bytes, timeout).await;
+    // The block keeps the write out of this future, of which thousands are open.
+    let (mut sent, answer) = {
+        let bytes = command.bytes.len();
+        let (write, answer) = Write::new(command);
+        (
+            send(route, &admission, iter::once(write), bytes, timeout),
+            answer,
+        )
+    };
+    sent.drive().await;
     receive(answer).await
 }
 
@@ -155,7 +162,8 @@ pub(crate) async fn write_many(
         writes.push(write);
         Ok(answer)
     }));
-    let _caller = send(route, &admission, writes.into_iter(), bytes, timeout).await;
+    let mut sent = send(route, &admission, writes.into_iter(), bytes, timeout);
+    sent.drive().await;
     let mut results = Vec::with_capacity(answers.len());
     for answer in answers {
         results.push(async { receive(answer?).await }.await);
@@ -163,17 +171,31 @@ pub(crate) async fn write_many(
     results
 }
 
-/// Adds the writes to a shared bundle, or delivers them in bundles of their own. Keep the result
-/// until their answers have arrived.
-///
-/// A shared bundle has its own task, so that no caller depends on another one being polled.
-async fn send(
-    route: &Arc<impl Route>,
+/// Writes on their way. Keep it until their answers have arrived.
+enum Sent<'a> {
+    /// A shared bundle has its own task, so that no caller depends on another one being polled.
+    Shared {
+        _caller: Caller,
+    },
+    Alone(Boxed<'a, ()>),
+}
+
+impl Sent<'_> {
+    async fn drive(&mut self) {
+        if let Self::Alone(delivery) = self {
+            delivery.await;
+        }
+    }
+}
+
+/// Adds the writes to a shared bundle, or gives them bundles of their own.
+fn send<'a>(
+    route: &'a Arc<impl Route>,
     admission: &Admission<'_>,
     mut writes: impl ExactSizeIterator<Item = Write>,
     bytes: usize,
     timeout: Duration,
-) -> Option<Caller> {
+) -> Sent<'a> {
     let env = &route.link().env;
     if admission.others + 1 >= env.limits().many_callers as usize {
         let runtime = env.has_tokio_timers().then(Handle::current);
@@ -189,11 +211,10 @@ async fn send(
                     None => env.spawn(task),
                 }
             }
-            return Some(caller);
+            return Sent::Shared { _caller: caller };
         }
     }
-    Box::pin(deliver(route, writes.collect(), timeout)).await;
-    None
+    Sent::Alone(Box::pin(deliver(route, writes.collect(), timeout)))
 }
 
 /// The task of a shared bundle. It ends with its last caller.

@@ -159,7 +159,7 @@ fn visit_scalar<'de, V: Visitor<'de>>(head: Head<'_>, visitor: V) -> Read<V::Val
 }
 
 impl<'de> Decoder<'de> {
-    /// Small numbers, names and structs take the short way.
+    /// Small numbers, names, structs, tuples and bytes take the short way.
     #[inline]
     fn head(&mut self) -> Read<Head<'de>> {
         let (head, rest) = match *self.rest {
@@ -169,6 +169,15 @@ impl<'de> Decoder<'de> {
                 (Head::Text(text), rest)
             }
             [marker @ 0x80..=0x8f, ref rest @ ..] => (Head::Map((marker & 15).into()), rest),
+            [marker @ 0x90..=0x9f, ref rest @ ..] => (Head::List((marker & 15).into()), rest),
+            [0xcd, high, low, ref rest @ ..] => (
+                Head::Scalar(0xcd, u16::from_be_bytes([high, low]).into()),
+                rest,
+            ),
+            [0xc4, length, ref rest @ ..] if rest.len() >= usize::from(length) => {
+                let (bytes, rest) = rest.split_at(length.into());
+                (Head::Bytes(bytes), rest)
+            }
             _ => return self.any_head(),
         };
         self.rest = rest;

@@ -65,18 +65,18 @@ impl Local {
             learnt = self.learn_within(ReadLevel::Anywhere, &mut patience).await;
         }
         let stamp = self.stamp()?;
-        let mut entries = Vec::with_capacity(writes.len());
-        let admitted = Vec::from_iter(writes.into_iter().map(|(ticket, command)| {
-            if !self.can_keep(&command) {
+        let admitted = Vec::from_iter(writes.iter().map(|(_, command)| {
+            if !self.can_keep(command) {
                 learnt.clone()?;
-                return Err(self.refuse_encoding(&command));
+                return Err(self.refuse_encoding(command));
             }
-            let known = (command.since, command.bytes.len());
-            entries.push(Entry::Write(ticket, Command { stamp, ..command }));
-            Ok(known)
+            Ok((command.since, command.bytes.len()))
         }));
-        let encoded = Entry::encode_all(&entries);
-        drop(entries);
+        let capacity = admitted.iter().flatten().map(|(_, bytes)| 40 + bytes).sum();
+        let entries = writes.into_iter().zip(&admitted).filter(|it| it.1.is_ok());
+        let entries =
+            entries.map(|((ticket, it), _)| Entry::Write(ticket, Command { stamp, ..it }));
+        let encoded = Entry::encode_all(entries, capacity);
         let expired = self.link.env.sleep_until(deadline);
         let results = on_node!(&self.node, |node| node.propose_each(encoded, expired).await);
         let mut results = results.into_iter();

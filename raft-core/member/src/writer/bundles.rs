@@ -37,6 +37,7 @@ struct State<T, W> {
     filling: Vec<Filling<T, W>>,
     /// Of the last bundle that has left.
     newest: Option<Callers>,
+    newest_len: usize,
 }
 
 struct Filling<T, W> {
@@ -63,6 +64,7 @@ impl<T, W> Default for Bundles<T, W> {
         Self(Mutex::new(State {
             filling: Vec::new(),
             newest: None,
+            newest_len: 0,
         }))
     }
 }
@@ -106,7 +108,7 @@ impl<T: PartialEq, W> Bundles<T, W> {
         let delivery = Arc::new(Mutex::new(None));
         state.filling.push(Filling {
             terms,
-            writes: Vec::new(),
+            writes: Vec::with_capacity(state.newest_len),
             bytes: 0,
             callers: callers.clone(),
             delivery: Arc::clone(&delivery),
@@ -125,6 +127,7 @@ impl<T: PartialEq, W> Bundles<T, W> {
 impl<T, W> State<T, W> {
     fn remove(&mut self, at: usize) -> Filling<T, W> {
         self.newest = Some(self.filling[at].callers.clone());
+        self.newest_len = self.filling[at].writes.len();
         self.filling.remove(at)
     }
 }
