@@ -64,7 +64,7 @@ pub(crate) trait Route: Send + Sync + 'static {
     fn attempt(
         self: &Arc<Self>,
         writes: Vec<(Ticket, Command)>,
-        patience: Duration,
+        retries: &Retries<'_>,
     ) -> impl Future<Output = Result<Effects, Missed>> + Send;
 }
 

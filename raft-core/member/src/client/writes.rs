@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_clocks::Instant;
 
 use super::{Known, OTHER_ANSWER, REFRESH, REFRESH_TIMEOUT, Remote};
 use crate::answer::Effect;
@@ -49,8 +48,9 @@ impl Route for Remote {
     async fn attempt(
         self: &Arc<Self>,
         writes: Vec<(Ticket, Command)>,
-        patience: Duration,
+        retries: &Retries<'_>,
     ) -> Result<Effects, Missed> {
+        let patience = retries.patience();
         let deadline = self.link.env.now().saturating_add(patience);
         let address = lock(&self.known).address_for_writes();
         if lock(&self.known).member_without_bundles.as_ref() != Some(&address) {
@@ -60,7 +60,7 @@ impl Route for Remote {
                     let receipts = unpack_receipts(&receipts, writes.len());
                     let mut receipts = receipts.ok_or_else(other_answer)?;
                     if receipts.contains(&Receipt::Unsent) {
-                        Box::pin(self.fetch(&address, &writes, &mut receipts, deadline)).await;
+                        Box::pin(self.fetch(&address, &writes, &mut receipts, retries)).await;
                     }
                     if let Some(leader) = leader {
                         self.probe(&address, leader);
@@ -95,13 +95,13 @@ impl Remote {
     }
 
     /// Asks the same member for the outcomes that did not fit into its answer. `None` if some stay
-    /// [unsent](Receipt::Unsent).
+    /// [unsent](Receipt::Unsent). Each page has the time of an attempt.
     async fn fetch(
         &self,
         address: &str,
         writes: &[(Ticket, Command)],
         receipts: &mut [Receipt],
-        deadline: Instant,
+        retries: &Retries<'_>,
     ) -> Option<()> {
         let mut before = usize::MAX;
         loop {
@@ -115,7 +115,7 @@ impl Remote {
             if mem::replace(&mut before, asked.len()) == asked.len() {
                 asked.truncate(1);
             }
-            let left = Some(deadline.since(self.link.env.now())).filter(|it| !it.is_zero())?;
+            let left = Some(retries.patience()).filter(|it| !it.is_zero())?;
             let ask = Ask::Bundle(pack_writes(&asked));
             let Ok(Reply::Bundle(.., page)) = self.call(address, &ask, left, None).await else {
                 return None;

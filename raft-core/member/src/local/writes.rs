@@ -45,9 +45,9 @@ impl Route for Local {
     fn attempt(
         self: &Arc<Self>,
         writes: Vec<(Ticket, Command)>,
-        patience: Duration,
+        retries: &Retries<'_>,
     ) -> impl Future<Output = Result<Effects, Missed>> + Send {
-        self.propose_writes(writes, patience)
+        self.propose_writes(writes, retries.patience())
     }
 }
 

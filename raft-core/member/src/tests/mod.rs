@@ -1,5 +1,6 @@
 //! The parts of a member. Only [`running`] starts nodes.
 
+mod bundles;
 mod changes;
 mod control;
 mod format_2;

@@ -174,7 +174,7 @@ impl<R: Route> Delivery<'_, R> {
             };
             (ticket, write.command.clone())
         }));
-        let effects = self.route.attempt(writes, self.retries.patience()).await;
+        let effects = self.route.attempt(writes, &self.retries).await;
         effects.unwrap_or_else(|missed| vec![Err(missed); self.open.len()])
     }
 

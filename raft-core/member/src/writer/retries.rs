@@ -89,7 +89,7 @@ impl<'a> Retries<'a> {
         }
     }
 
-    pub(super) fn patience(&self) -> Duration {
+    pub(crate) fn patience(&self) -> Duration {
         self.patience.min(self.deadline.since(self.link.env.now()))
     }
 

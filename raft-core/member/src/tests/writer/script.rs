@@ -138,8 +138,9 @@ impl Route for Script {
     async fn attempt(
         self: &Arc<Self>,
         writes: Vec<(Ticket, Command)>,
-        patience: Duration,
+        retries: &Retries<'_>,
     ) -> Result<Effects, Missed> {
+        let patience = retries.patience();
         lock(&self.attempts).push(writes.iter().map(|(ticket, _)| *ticket).collect());
         let no_answer = || Missed::Unknown("no answer".to_owned());
         let mut effects = Vec::new();
