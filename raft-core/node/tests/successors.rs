@@ -192,7 +192,10 @@ async fn copying(copies: &Arc<Copies>, stall_millis: u64) -> (Cluster<Durable<Sl
             ))
         })
     };
-    let mut cluster = Cluster::of(3, Box::new(adjust), Box::new(state));
+    // One slow sync would move the leadership for good, so the files are in memory if possible.
+    let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
+    let directory = directory.unwrap();
+    let mut cluster = Cluster::in_directory(directory, 3, Box::new(adjust), Box::new(state));
     cluster.elect().await;
     level(&cluster).await;
     cluster.stop_node(1).await;

@@ -6,15 +6,15 @@ use std::future::pending;
 use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
-use quorate_test_kit::{PATIENCE, free_address, soon, until};
+use quorate_test_kit::{PATIENCE, eventually, free_address, soon, until};
 use serde::{Deserialize, Serialize};
 use tempfile::tempdir;
 use tokio::sync::{mpsc, oneshot};
 
 use super::running::founders;
 use crate::{
-    Admin, App, Client, ClientSettings, Error, Handles, Index, Member, NodeId, ReadLevel, Settings,
-    StoreError,
+    Admin, App, Client, ClientSettings, Error, Handles, Index, Member, NodeId, ReadLevel, Role,
+    Settings, StoreError,
 };
 
 /// A member with a `u64` among its handles adds that to each response.
@@ -193,7 +193,8 @@ async fn clients_get_only_right_answers_during_a_rollout_with_a_marked_member() 
     // A new client asks the marked member first.
     let addresses = reaching(&members);
     let client = || Client::<Sum>::new(addresses.clone()).unwrap();
-    members[0].transfer(Some(NodeId(2))).await.unwrap();
+    let transfer = async || members[0].transfer(Some(NodeId(2))).await.ok();
+    eventually("a transfer", transfer).await;
     // The history of each member begins at its first change.
     members[0].write(0).await.unwrap();
     let mut feed = client().changes_after(None).await.unwrap();
@@ -203,12 +204,20 @@ async fn clients_get_only_right_answers_during_a_rollout_with_a_marked_member() 
     assert_eq!(feed.next().await.unwrap().response, 1);
     assert_eq!(client().changes(0).await.unwrap().0, 1);
 
-    let lists_it = |member: &Member<Sum>| !member.status().diverged.is_empty();
-    until("a leader that knows the mark", || {
-        members[1..].iter().any(lists_it)
+    let informed_term = || {
+        let mut statuses = members[1..].iter().map(|it| it.status());
+        let leader = statuses.find(|it| it.raft.role == Role::Leader && !it.diverged.is_empty());
+        leader.map(|it| it.raft.term)
+    };
+    let refused = eventually("the answer of a leader that knows the mark", async || {
+        let term = informed_term()?;
+        match members[0].transfer(Some(NodeId(1))).await {
+            Err(Error::NotDone(_) | Error::Unknown(_)) => None,
+            // A new leader may not know the mark yet.
+            answer => (informed_term() == Some(term)).then_some(answer),
+        }
     })
     .await;
-    let refused = members[0].transfer(Some(NodeId(1))).await;
     let is_clear = matches!(&refused, Err(Error::Refused(why)) if why.contains("different data"));
     assert!(is_clear, "{refused:?}");
 
@@ -222,7 +231,7 @@ async fn clients_get_only_right_answers_during_a_rollout_with_a_marked_member() 
         tokio::join!(member.shutdown(), add()).0.unwrap();
         add().await;
         (*member, ()) = tokio::join!(start(settings), add());
-        member.leader().await.unwrap();
+        eventually("a leader", async || member.leader().await.ok()).await;
     }
     assert_gives_no_answer(&members[0]).await;
     members[0].change(None, Some(NodeId(1))).await.unwrap();

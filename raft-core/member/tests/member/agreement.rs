@@ -189,8 +189,12 @@ async fn a_mark_outlasts_restarts_and_elections_and_prevents_backups_until_it_is
     let (even, odd) = start().await;
     assert_eq!(odd.status().diverged.len(), 1, "before its first turn");
     for leader in &even {
-        leader.transfer(Some(leader.id())).await.unwrap();
-        lists(leader, &[3]).await;
+        eventually("a new leader that lists the mark", async || {
+            leader.transfer(Some(leader.id())).await.ok()?;
+            let listed = leader.status().diverged.into_iter().map(|(id, _)| id);
+            listed.eq([odd.id()]).then_some(())
+        })
+        .await;
     }
     let file = cluster.directory.path().join("backup");
     for refused in [odd.backup(&file).await, odd.backup_stale(&file).await] {
@@ -250,7 +254,8 @@ async fn a_leader_that_the_responses_of_the_others_outvote_marks_itself_and_hand
     let even: [Even; 2] = [cluster.start(1).await, cluster.start(2).await];
     let odd: Odd = cluster.start(3).await;
     odd.write(Do::SetBonus).await.unwrap();
-    odd.transfer(Some(odd.id())).await.unwrap();
+    let transfer = async || odd.transfer(Some(odd.id())).await.ok();
+    eventually("a transfer", transfer).await;
     odd.write(Do::ShowBonus).await.unwrap();
     assert_eq!(compare_at(&odd).await, [odd.id()]);
     lists(&even[leader(&even).await], &[3]).await;

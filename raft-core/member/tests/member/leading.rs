@@ -181,7 +181,8 @@ async fn a_task_whose_destructor_panics_starts_again_in_the_next_term() {
     for _ in 0..3 {
         let leader = soon("a task", leaders.recv()).await.unwrap();
         let other = NodeId(3 - leader.id().0);
-        leader.transfer(Some(other)).await.unwrap();
+        let transfer = async || leader.transfer(Some(other)).await.ok();
+        eventually("a transfer", transfer).await;
     }
 }
 

@@ -69,9 +69,18 @@ impl<S: Replicated> Cluster<S> {
         adjust: Box<dyn Fn(&mut NodeOptions)>,
         state: Box<dyn Fn(usize) -> S>,
     ) -> Self {
+        Self::in_directory(tempfile::tempdir().unwrap(), size, adjust, state)
+    }
+
+    pub(crate) fn in_directory(
+        directory: TempDir,
+        size: usize,
+        adjust: Box<dyn Fn(&mut NodeOptions)>,
+        state: Box<dyn Fn(usize) -> S>,
+    ) -> Self {
         let control = Memory::mesh((0..=size as u64).map(NodeId), 1_024).remove(size);
         let mut cluster = Self {
-            directory: tempfile::tempdir().unwrap(),
+            directory,
             control,
             nodes: (0..size).map(|_| None).collect(),
             switches: (0..size).map(|_| Switch::default()).collect(),

@@ -207,7 +207,7 @@ async fn a_command_runs_while_its_lease_is_held() {
 #[ignore = "slow"]
 async fn a_cluster_without_one_node_is_shown_and_written() {
     let dir = directory();
-    // The leader needs an election timeout to notice the stop, and `status` gives it two seconds.
+    // The leader needs an election timeout to notice the stop.
     let mut nodes = three(dir.path(), |options| options.election_timeout /= 2).await;
     let stopped = nodes.remove(0);
     let id = stopped.id();
@@ -217,20 +217,22 @@ async fn a_cluster_without_one_node_is_shown_and_written() {
     let servers = format!("{address},{}", nodes[0].http.address());
     let written = quorate(&servers, &["kv", "put", "a", "1"]).output().await;
     assert!(written.as_ref().unwrap().status.success(), "{written:?}");
-    let status = run(&nodes[0], &["status"]).await;
-    assert_eq!(status.status.code(), Some(4), "{status:?}");
-    let status = String::from_utf8(status.stdout).unwrap();
-    assert!(status.contains(&format!("node {id} is silent")), "{status}");
-    let metrics = nodes[0].http.get("/metrics").await;
-    assert!(metrics.text().contains("\nquorate_silent_voters 1\n"));
-    let leader = nodes[0].http.status().await.leader.unwrap();
-    assert!(
-        status.contains(&format!("\nNode {leader} leads")),
-        "{status}"
-    );
+    let status = eventually("a leader that reports the silent node", async || {
+        settled(&mut nodes).await;
+        let output = run(&nodes[0], &["status"]).await;
+        println!("{output:?}");
+        let status = String::from_utf8(output.stdout).unwrap();
+        let metrics = nodes[0].http.get("/metrics").await;
+        let is_reported = output.status.code() == Some(4)
+            && status.contains(&format!("node {id} is silent"))
+            && status.contains(&format!("\nNode {} leads", nodes[0].id()))
+            && status.contains("all entries are committed")
+            && metrics.text().contains("\nquorate_silent_voters 1\n");
+        is_reported.then_some(status)
+    })
+    .await;
     let row = status.lines().find(|line| line.contains(&address)).unwrap();
     assert!(row.ends_with("does not answer"), "{status}");
-    assert!(status.contains("all entries are committed"), "{status}");
 }
 
 #[tokio::test]

@@ -94,8 +94,15 @@ async fn an_operator_changes_the_members_and_finds_a_difference() {
     let dir = directory();
     let (members, address) = found(dir.path(), 3, |_| {}).await;
     let run = |line| quorate(line, &address);
-    shows(run("members transfer 2 --raft @"), 0, "leads").await;
-    shows(run("status --raft @"), 0, "Node 2 leads the cluster bank").await;
+    // An election can undo a transfer.
+    eventually("node 2 as the leader", async || {
+        shows(run("members transfer 2 --raft @"), 0, "leads").await;
+        let status = shows(run("status --raft @"), 0, "leads the cluster bank").await;
+        status
+            .contains("Node 2 leads the cluster bank")
+            .then_some(())
+    })
+    .await;
     shows(run("members --raft @ upgrade-encoding"), 0, "leads").await;
     shows(
         run("status --raft @"),
@@ -106,9 +113,15 @@ async fn an_operator_changes_the_members_and_finds_a_difference() {
     shows(run("members verify --raft @"), 0, "the same state").await;
 
     shows(run("status --raft @"), 0, "Failure tolerance: 1").await;
-    for (member, tolerance) in members.iter().zip([None, Some(1), None]) {
-        assert_eq!(member.verdict().await.unwrap().failure_tolerance, tolerance);
-    }
+    eventually("a tolerance only at the leader", async || {
+        members[1].transfer(Some(NodeId(2))).await.ok()?;
+        let mut tolerances = Vec::new();
+        for member in &members {
+            tolerances.push(member.verdict().await.unwrap().failure_tolerance);
+        }
+        (tolerances == [None, Some(1), None]).then_some(())
+    })
+    .await;
 
     members[2].shutdown().await.unwrap();
     shows(run("members --raft @"), 0, "does not answer").await;

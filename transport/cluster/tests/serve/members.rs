@@ -329,10 +329,12 @@ async fn a_recovery_keeps_the_writes_of_every_survivor() {
     let start = |id| cluster.start_founder(id, &ids, &SEAT_ALL);
     let [one, two, three, four, five] = ids.map(start);
     put(&[&one, &two, &three, &four, &five], "1").await;
+    for node in [&one, &two, &three, &four, &five] {
+        node.has_applied("1").await;
+    }
     let recover = ["recover", "--accept-data-loss"];
     let without = |lost| [&recover[..], &["--lost", lost]].concat();
     cluster.is_refused(5, &without("9"), "a majority");
-    five.has_applied("1").await;
     drop(five);
     put(&[&one, &two, &three, &four], "2").await;
     four.has_applied("2").await;

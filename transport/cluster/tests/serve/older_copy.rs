@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use quorate::api::ProblemKind;
-use quorate_test_kit::until;
+use quorate_test_kit::{eventually, until};
 
 use super::processes::{Cluster, Node, get, put, quorate};
 
@@ -40,12 +40,19 @@ async fn copy_beside_lagging_node(cluster: &Cluster) -> [Node; 2] {
 async fn an_older_copy_loses_no_write_and_is_repaired() {
     let cluster = Cluster::new();
     let [copy, lagging] = copy_beside_lagging_node(&cluster).await;
-    let answer = copy.http.get("/readyz").await;
-    let problem = answer.problem(ProblemKind::NotReady);
-    assert!(problem.detail.contains("older copy"), "{problem:?}");
-    let status = quorate(&["status", "--server", &cluster.http(3)]).output();
-    let status = String::from_utf8(status.unwrap().stdout).unwrap();
-    assert!(status.contains("node 2 runs on an older copy"), "{status}");
+    eventually("the older copy in /readyz", async || {
+        let answer = copy.http.get("/readyz").await;
+        let problem = answer.problem(ProblemKind::NotReady);
+        problem.detail.contains("older copy").then_some(())
+    })
+    .await;
+    until("the older copy in the status", || {
+        let status = quorate(&["status", "--server", &cluster.http(3)]).output();
+        let status = String::from_utf8(status.unwrap().stdout).unwrap();
+        println!("{status}");
+        status.contains("node 2 runs on an older copy")
+    })
+    .await;
 
     let first = cluster.start(1, &[]);
     copy.http.ready().await;
@@ -58,15 +65,24 @@ async fn an_older_copy_loses_no_write_and_is_repaired() {
 async fn the_plan_offers_a_recovery_beside_an_older_copy() {
     let cluster = Cluster::new();
     let [copy, lagging] = copy_beside_lagging_node(&cluster).await;
-    let plan = quorate(&["members", "recover", "--server", &cluster.http(3)]).output();
-    let plan = plan.unwrap();
-    let plan = String::from_utf8([plan.stdout, plan.stderr].concat()).unwrap();
-    let command = plan
-        .lines()
-        .find_map(|it| it.trim().strip_prefix("quorate "));
-    let arguments = Vec::from_iter(command.expect(&plan).split(' '));
-    let recovered = quorate(&arguments).output().unwrap();
-    assert!(recovered.status.success(), "{plan}\n{recovered:?}");
+    let command = eventually("a plan that gives up only node 1", async || {
+        let plan = quorate(&["members", "recover", "--server", &cluster.http(3)]).output();
+        let plan = plan.unwrap();
+        let plan = String::from_utf8([plan.stdout, plan.stderr].concat()).unwrap();
+        println!("{plan}");
+        let command = plan
+            .lines()
+            .find_map(|it| it.trim().strip_prefix("quorate "))?;
+        command.contains("--lost 1 ").then(|| command.to_owned())
+    })
+    .await;
+    let arguments = Vec::from_iter(command.split(' '));
+    until("the recovery", || {
+        let recovered = quorate(&arguments).output().unwrap();
+        println!("{recovered:?}");
+        recovered.status.success()
+    })
+    .await;
     put(&[&copy, &lagging], "later").await;
     copy.http.ready().await;
 }

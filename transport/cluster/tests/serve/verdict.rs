@@ -191,11 +191,20 @@ async fn a_stuck_replacement_and_a_recovery_need_attention_until_a_voter_joins()
 async fn the_verdict_names_the_way_out_for_a_marked_leader() {
     let mut scene = Scene::healthy(3).await;
     scene.mark(1);
+    let last = scene.nodes[&2].http.status().await.last;
     scene.kill(2);
     // Node 1 takes snapshots, and drops the entries that node 2 lacks.
-    for _ in 0..80 {
+    for _ in 0..60 {
         scene.write().await;
     }
+    eventually("a snapshot far beyond the log of node 2", async || {
+        scene.write().await;
+        let metrics = scene.nodes[&1].http.get("/metrics").await;
+        let (_, rest) = metrics.text().split_once("\nquorate_snapshot_index ")?;
+        let index: u64 = rest.lines().next()?.parse().unwrap();
+        (index > last + 40).then_some(())
+    })
+    .await;
     scene.kill(3);
     scene.start(2);
     let warnings = [

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::sync::LazyLock;
 use std::{env, fs};
 
-use quorate_test_kit::{Signal, block_for, eventually};
+use quorate_test_kit::{Signal, block_for, block_until, eventually};
 use tokio::net::TcpStream;
 
 use super::{Cluster, REPLICA, entry, prefix, put};
@@ -55,6 +55,12 @@ impl Cluster {
     fn succeeds(&self, id: usize, arguments: &str) {
         let (code, text) = self.quorate(id, arguments);
         assert_eq!(code, Some(0), "{text}");
+    }
+
+    /// Repeats a command that an election or a timeout can fail.
+    #[track_caller]
+    fn await_success(&self, id: usize, arguments: &str) {
+        block_until(arguments, || self.quorate(id, arguments).0 == Some(0));
     }
 
     /// Waits until `status` at a member exits with `code`, and shows just these members as silent.
@@ -118,8 +124,11 @@ async fn the_command_restores_a_backup_and_changes_the_members() {
     assert!(refusal.contains("Send the request to n1"), "{refusal}");
     cluster.succeeds(1, "init --nodes 3 --from monday");
     cluster.assert_colour(REPLICA, "red").await;
+    cluster.await_status(2, 0, &[]);
 
-    for change in ["clear-diverged 3", "transfer 3", "promote 4", "remove 1"] {
+    cluster.succeeds(2, "members clear-diverged 3");
+    cluster.await_success(2, "members transfer 3");
+    for change in ["promote 4", "remove 1"] {
         cluster.succeeds(2, &format!("members {change}"));
     }
     cluster.has_roles("n2 voter\nn3 voter\nn4 voter\n").await;
@@ -143,7 +152,7 @@ async fn the_command_recovers_from_a_lost_majority() {
     });
     cluster.start(REPLICA);
     cluster.await_status(REPLICA, 1, &[1, 2]);
-    cluster.succeeds(REPLICA, "backup --allow-stale --timeout 3 rescue");
+    cluster.await_success(REPLICA, "backup --allow-stale --timeout 3 rescue");
 
     block_for("a plan for the other survivor", || {
         let (_, plan) = cluster.quorate(REPLICA, "members recover");
