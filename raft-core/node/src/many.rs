@@ -1,9 +1,11 @@
 //! Several proposals in one call.
 
-use std::future::pending;
+use std::future::{pending, poll_fn};
 use std::mem;
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
+use std::task::Poll;
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
@@ -108,12 +110,19 @@ async fn propose_all<S: Replicated>(
         inbox.send_responses();
         outcomes
     };
-    tokio::select! {
-        biased;
-        outcomes = complete => outcomes,
+    let partial = async {
+        expired.await;
         // Without a reply left, the complete outcomes are on their way.
-        Some(so_far) = async { expired.await; so_far.upgrade() } => {
-            mem::replace(&mut *lock(&so_far.all), all(ProposeFailed::Unknown))
-        }
-    }
+        let Some(so_far) = so_far.upgrade() else {
+            return pending().await;
+        };
+        mem::replace(&mut *lock(&so_far.all), all(ProposeFailed::Unknown))
+    };
+    let mut complete = pin!(complete);
+    let mut partial = pin!(partial);
+    poll_fn(|cx| match complete.as_mut().poll(cx) {
+        Poll::Pending => partial.as_mut().poll(cx),
+        ready @ Poll::Ready(_) => ready,
+    })
+    .await
 }
