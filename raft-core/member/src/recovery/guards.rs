@@ -45,6 +45,15 @@ pub enum Refusal {
          state of {member}. To give that state up, stop {member}"
     )]
     NobodyCanLead { member: NodeId, last: Index },
+    #[error(
+        "{member} has the longest log, but has lost its file `disk`. The members with an intact \
+         file ignore its recovery. Stop {}, and ask for the plan again",
+        names(.admitted)
+    )]
+    DiskIsUnknown {
+        member: NodeId,
+        admitted: Vec<NodeId>,
+    },
     #[error("{0} may have data, but sends no report. When it has started, ask it for the plan")]
     NoReport(NodeId),
     #[error(
@@ -98,6 +107,7 @@ impl Refusal {
             | Self::MarkedStateIsAhead(member) => Some(*member),
             Self::SoundIsBehind { marked, .. } => Some(*marked),
             Self::QuorumIsBehind { lagging, .. } => lagging.first().copied(),
+            Self::DiskIsUnknown { admitted, .. } => admitted.first().copied(),
             _ => None,
         }
     }
@@ -204,8 +214,20 @@ impl Survey {
         let longest = self.longest();
         let longest = longest.filter(|answer| answer.last.index > Index::ZERO || !is_damaged);
         let longest = longest.ok_or_else(|| self.refusal_without_log())?;
-        if self.can_elect(longest) {
+        if (survivors.values()).any(|it| it.can_lead() && self.can_elect(it)) {
             return Err(Refusal::HasQuorum);
+        }
+        self.check_disk_of(longest)
+    }
+
+    /// An admitted disk has recorded the disks of its members, and answers no other one.
+    fn check_disk_of(&self, longest: &Answer) -> Result<(), Refusal> {
+        let is_admitted = |it: &&Answer| it.details.is_some() && !it.is_new();
+        let admitted = self.survivors().into_values().filter(is_admitted);
+        let admitted = Vec::from_iter(admitted.map(|it| it.id));
+        if longest.is_new() && !admitted.is_empty() {
+            let member = longest.id;
+            return Err(Refusal::DiskIsUnknown { member, admitted });
         }
         Ok(())
     }

@@ -149,13 +149,21 @@ impl Survey {
     /// The members that the core of `base` asks, and the other nodes that run.
     fn nodes_for(&self, base: &Answer) -> BTreeSet<NodeId> {
         let mut ids = self.members_for(base);
-        ids.extend(self.survivors().keys());
+        ids.extend(self.owners_of_logs().keys());
         ids.extend(self.unreadable());
         ids
     }
 
+    /// The survivors, and the members whose logs have only lost their file `disk`.
+    fn owners_of_logs(&self) -> BTreeMap<NodeId, &Answer> {
+        let unknown = self.answers().filter(|it| it.is_new());
+        let mut owners = BTreeMap::from_iter(unknown.map(|it| (it.id, it)));
+        owners.extend(self.survivors());
+        owners
+    }
+
     fn dropped_for(&self, base: &Answer) -> Vec<Dropped> {
-        let dropped = self.survivors().into_values().filter_map(|answer| {
+        let dropped = self.owners_of_logs().into_values().filter_map(|answer| {
             let last = answer.lost().unwrap_or(answer.last);
             (!base.reaches(last)).then(|| Dropped {
                 member: answer.id,
@@ -202,8 +210,15 @@ impl Survey {
 
     /// Whether the newest log that seats this member names another disk.
     fn has_other_disk(&self, answer: &Answer) -> bool {
-        // Restored directories all have new disks, and can recover together.
-        if answer.id == self.own.id || answer.is_new() && self.own.is_new() {
+        // Restored directories all have new disks, and can recover together. An admitted disk with
+        // the newest log recovers without them.
+        let is_accepted = if self.own.is_new() {
+            let newest = self.answers().max_by_key(|it| (it.last, !it.is_new()));
+            answer.is_new() && newest.is_some_and(Answer::is_new)
+        } else {
+            answer.id == self.own.id
+        };
+        if is_accepted {
             return false;
         }
         let seats = self.answers();

@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use quorate_raft_node::{
-    DiskState, Fault, Node, NodeId, NodeStatus, Rejection, Replicated, Status,
+    DiskState, Fault, Index, Node, NodeId, NodeStatus, Rejection, Replicated, Status,
 };
 
 use self::handle::{Handle, catch_up, hand_over, is_removed, removed};
@@ -305,8 +305,14 @@ impl Roster {
 fn lost_identity(node: &NodeStatus) -> Option<String> {
     let id = node.raft.id;
     let (own, state) = node.disk?;
-    let seat = node.raft.membership.contact(id)?.disk?;
-    (state == DiskState::New && seat != own).then(|| {
+    let members = &node.raft.membership;
+    let seat = members.contact(id).and_then(|it| it.disk);
+    // A first state is a snapshot without a cluster id. Only an admitted disk gets anything else.
+    let begins_with_entries =
+        node.raft.start.index == Index::ZERO && node.raft.last.index > Index::ZERO;
+    let has_taken_part = members.cluster().is_some() || begins_with_entries;
+    let is_lost = seat.map_or(has_taken_part, |seat| seat != own);
+    (state == DiskState::New && is_lost).then(|| {
         format!(
             "the directory of {id} has lost its file `disk`, or is a copy. If the cluster runs, \
              empty it, and replace the member"

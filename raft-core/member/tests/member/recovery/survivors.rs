@@ -58,6 +58,47 @@ fn a_plan_advises_to_save_the_state_of_a_survivor_that_cannot_lead() {
     assert!(refusal.contains("saves the state of n5"), "{refusal}");
 }
 
+/// n5, which has lost its file `disk`.
+fn unknown_disk(last: u64) -> Answer {
+    Answer {
+        cluster_id: None,
+        ..survivor(5, last, |details| {
+            details.disk = "new".to_owned();
+            details.is_new = true;
+        })
+    }
+}
+
+#[test]
+fn an_unknown_disk_recovers_only_when_the_admitted_ones_are_stopped() {
+    let plan = survey(unknown_disk(60), [sound(3, 9), sound(4, 9)]).plan(None);
+    assert!(plan.to_string().contains("Stop n3, n4"), "{plan}");
+    assert_plan(&[unknown_disk(60)], Some(5), &[]);
+}
+
+#[test]
+fn no_plan_advises_to_stop_a_majority_for_an_unknown_disk() {
+    let admitted = [2, 3, 4].map(|id| sound(id, 59));
+    let plan = survey(unknown_disk(60), admitted).plan(None);
+    assert!(plan.to_string().contains("can elect a leader"), "{plan}");
+}
+
+#[test]
+fn a_recovery_without_an_unknown_disk_reports_its_entries() {
+    let survey = survey(sound(4, 9), [unknown_disk(60)]);
+    let plan = survey.plan(None);
+    let words = "It drops entries up to 60 in term 3: see the log of n5";
+    assert!(plan.to_string().contains(words), "{plan}");
+    let given_up = survey.given_up(&[NodeId(4)]);
+    assert_eq!(given_up.last(), Some(&(NodeId(5), Some(at(60)))));
+}
+
+#[test]
+fn an_admitted_disk_with_the_newest_log_gives_up_an_unknown_one() {
+    let words = ["It gives up n1, n2, n3, n5."];
+    assert_plan(&[sound(4, 60), unknown_disk(60)], Some(4), &words);
+}
+
 #[test]
 fn among_equal_logs_the_right_data_comes_first_and_then_a_vote() {
     let answers = [sound(4, 60), marked()].map(with_replica);
