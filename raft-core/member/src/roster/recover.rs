@@ -75,9 +75,10 @@ impl Roster {
         };
         let own = Report::of(&node);
         let mut contacts = lock(&self.contacts).clone();
-        // A group without a leader cannot record the new address of a host. A host that this log
-        // does not name may have a newer log.
-        if let Some(settings) = self.settings.as_ref().filter(|_| self.link.group.is_some()) {
+        // Without a leader, nobody can record a new address. A node that this log does not name may
+        // have a newer log.
+        if let Some(settings) = &self.settings {
+            contacts.extend(settings.join.iter().cloned());
             let mut hosts = Vec::from_iter(settings.founders.iter().filter(|it| *it.0 != own.id));
             hosts.sort_by_key(|(id, _)| !node.raft.membership.contains(**id));
             hosts.truncate(Membership::MAX_MEMBERS);

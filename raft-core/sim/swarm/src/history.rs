@@ -27,7 +27,7 @@ pub(crate) enum Origin {
 
 #[derive(Default)]
 struct Cluster {
-    /// The place in [`History::origins`] of the last fitting call before the cluster appeared.
+    /// The place in [`History::origins`] of the call that has created it.
     origin: Option<usize>,
     /// The number of clusters that appeared before it.
     rank: usize,
@@ -39,7 +39,8 @@ struct Cluster {
 
 #[derive(Default)]
 pub(crate) struct History {
-    origins: Vec<Origin>,
+    /// Each with the machine that got the call.
+    origins: Vec<(Origin, Option<NodeId>)>,
     used_origins: BTreeSet<usize>,
     clusters: BTreeMap<ClusterId, Cluster>,
     not_done: BTreeSet<u64>,
@@ -51,20 +52,41 @@ pub(crate) struct History {
 }
 
 impl History {
-    pub(crate) fn announce(&mut self, origin: Origin) {
-        self.origins.push(origin);
+    pub(crate) fn announce(&mut self, origin: Origin, at: Option<NodeId>) {
+        self.origins.push((origin, at));
+    }
+
+    /// A machine that gets another volume cannot complete its earlier calls.
+    pub(crate) fn forget_calls_to(&mut self, machine: NodeId) {
+        for (_, at) in &mut self.origins {
+            at.take_if(|at| *at == machine);
+        }
     }
 
     pub(crate) fn knows(&self, id: ClusterId) -> bool {
         self.clusters.contains_key(&id)
     }
 
-    pub(crate) fn notice(&mut self, id: ClusterId, raft: &Status, beside: Option<NodeId>) {
+    /// Credits a cluster to the last fitting call that one of its `machines` got, or else to the
+    /// last fitting one. A machine that was away can complete a call after later ones.
+    pub(crate) fn notice(
+        &mut self,
+        id: ClusterId,
+        raft: &Status,
+        machines: &[NodeId],
+        beside: Option<NodeId>,
+    ) {
         let was_recovered = raft.membership.was_recovered();
-        let fits = |origin: &Origin| matches!(origin, Origin::Recovery { .. }) == was_recovered;
+        let calls = self.origins.iter().enumerate();
+        let fitting =
+            calls.filter(|(_, (it, _))| matches!(it, Origin::Recovery { .. }) == was_recovered);
+        let origin = fitting.max_by_key(|(place, (_, at))| {
+            let is_own = at.is_some_and(|at| machines.contains(&at));
+            (is_own && !self.used_origins.contains(place), *place)
+        });
         let rank = self.clusters.len();
         self.clusters.entry(id).or_insert_with(|| Cluster {
-            origin: self.origins.iter().rposition(fits),
+            origin: origin.map(|(place, _)| place),
             rank,
             beside,
             ..Cluster::default()
@@ -80,7 +102,7 @@ impl History {
             let seen = cluster.seen.iter();
             return Vec::from_iter(seen.map(|(&command, &(index, _))| Applied { index, command }));
         }
-        match cluster.origin.map(|at| &self.origins[at]) {
+        match cluster.origin.map(|at| &self.origins[at].0) {
             None | Some(Origin::Init) => Vec::new(),
             Some(Origin::Restore(commands)) => commands.clone(),
             Some(Origin::Recovery { of, kept }) => {
@@ -196,7 +218,7 @@ impl History {
         let origin = self.clusters[&id]
             .origin
             .filter(|at| self.used_origins.insert(*at));
-        match origin.map(|at| &self.origins[at]) {
+        match origin.map(|at| &self.origins[at].0) {
             None if self.bootstraps_itself => {
                 if !is_first {
                     self.void_by.get_or_insert(Limit::AutomaticBootstrap);

@@ -98,6 +98,7 @@ pub(crate) struct Volume {
     /// It has the committed entries up to here.
     pub(crate) committed: Index,
     pub(crate) must_know_successor: bool,
+    pub(crate) was_damaged: bool,
 }
 
 impl Volume {
@@ -107,6 +108,7 @@ impl Volume {
             cluster: None,
             committed: Index::ZERO,
             must_know_successor: false,
+            was_damaged: false,
         }
     }
 }
@@ -187,6 +189,13 @@ impl Site {
 
     pub fn setup(&self, machine: NodeId) -> Setup {
         self.state().machine(machine).setup.clone()
+    }
+
+    /// Whether the product may blame the files of a machine.
+    pub fn was_damaged(&self, machine: NodeId) -> bool {
+        let state = self.state();
+        let machine = state.machines.get(&machine);
+        machine.is_some_and(|it| it.volume.was_damaged)
     }
 
     /// Short timeouts and frequent digests. Half of the seeds take snapshots.

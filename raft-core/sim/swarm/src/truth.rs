@@ -22,7 +22,14 @@ impl State {
             && let Some(id) = raft.membership.cluster()
             && !self.history.knows(id)
         {
-            self.history.notice(id, raft, self.intact_machine());
+            let has_id = |it: &Machine| {
+                it.status()
+                    .is_some_and(|it| it.raft.membership.cluster() == Some(id))
+            };
+            let members = self.machines.iter().filter(|(_, it)| has_id(it));
+            let members = Vec::from_iter(members.map(|(number, _)| *number));
+            self.history
+                .notice(id, raft, &members, self.intact_machine());
         }
         let machine = self.machine(number);
         let mut marked_since = None;

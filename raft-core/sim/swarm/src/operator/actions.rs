@@ -204,6 +204,7 @@ impl<P: Product> Operator<'_, P> {
         let path = self.lab.damage(machine, may_hit);
         self.tell_of(&format!("damages {path:?} on"), machine);
         self.site.state().machine(machine).volume.committed = Index::ZERO;
+        self.site.state().machine(machine).volume.was_damaged |= path.is_some();
         self.lose_witness();
         self.lab.switch_on(machine);
         path.is_some()

@@ -105,13 +105,14 @@ impl<P: Product> Operator<'_, P> {
 
     /// Returns the call of `init` with the number of all voters, and the host that gets it.
     fn prepare_init(&self, restores: bool) -> Option<(impl Call<()> + use<P>, Host)> {
-        let host = self.site.setup(self.first_voter()?).host;
+        let machine = self.first_voter()?;
+        let host = self.site.setup(machine).host;
         let origin = match self.backup.as_ref().filter(|_| restores) {
             Some(backup) => Origin::Restore(backup.promised.clone()),
             None => Origin::Init,
         };
         self.observe();
-        self.site.state().history.announce(origin);
+        self.site.state().history.announce(origin, Some(machine));
         let from = restores.then_some(BACKUP);
         let call = self.product.clone().init(host, self.voters().len(), from);
         let site = self.site.clone();
@@ -245,7 +246,7 @@ impl<P: Product> Operator<'_, P> {
         self.observe();
         let origin = self.site.state().check_plan(&plan);
         let origin = origin.map_err(|what| self.lab.failure(what))?;
-        self.site.state().history.announce(origin);
+        self.site.state().history.announce(origin, None);
         self.lose_witness();
         let result = self.call(self.product.clone().recover(plan.clone()))?;
         self.site.tell(format_args!("recover: {result:?}"));

@@ -155,6 +155,7 @@ impl<P: Product> Operator<'_, P> {
         self.lose_witness();
         self.stop(machine);
         let mut state = self.site.state();
+        state.history.forget_calls_to(machine);
         state.machine(machine).volume = volume;
         state.machine(machine).exit = None;
     }

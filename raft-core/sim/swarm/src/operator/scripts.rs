@@ -22,6 +22,8 @@ pub enum Script {
     MovedSurvivors,
     /// The disk of the node that creates the cluster hangs.
     HangingFounder,
+    /// n4 joins after the read replica n3, and unknown to it. Then the other voters are lost.
+    UnknownSurvivor,
 }
 
 impl<P: Product> Operator<'_, P> {
@@ -73,6 +75,25 @@ impl<P: Product> Operator<'_, P> {
                     self.site.state().machine(machine).setup.host = self.new_host();
                 }
                 self.size = 2;
+            }
+            Script::UnknownSurvivor => {
+                self.init_and_write()?;
+                self.add(None, true)?;
+                self.pass(3_000)?;
+                self.site.state().machine(third).is_firewalled = true;
+                self.add(None, false)?;
+                self.pass(3_000)?;
+                self.lose(first);
+                self.lose(second);
+                self.pass(3_000)?;
+                let plan = self
+                    .product
+                    .clone()
+                    .plan_recovery(self.site.setup(third).host);
+                let plan = self.wait(&self.begin(plan))?;
+                if plan.is_ok_and(|it| it.recover_on == Some(NodeId(4))) {
+                    self.site.outside().count("a seed leads to the longest log");
+                }
             }
             Script::InitOmitsSurvivor => {
                 self.init_and_write()?;

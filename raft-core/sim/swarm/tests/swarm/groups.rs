@@ -96,10 +96,13 @@ impl Product for Hosts {
     }
 
     async fn main(self, computer: Computer, network: Network<Parcel>) -> Exit {
+        let site = self.members.site.clone();
+        let machine = computer.id();
         let end = self.serve(computer, network).await;
+        let error = end.expect_err("nobody shuts it down");
         // On a host with one group, an empty volume follows this advice too.
         let advice = ["`delete` the copy", "replace the members of this host"];
-        match exit_of(end.expect_err("nobody shuts it down")) {
+        match exit_of(error, site.was_damaged(machine)) {
             Exit::Failed(why) if advice.iter().any(|it| why.contains(it)) => {
                 Exit::NeedsEmptyVolume(why)
             }

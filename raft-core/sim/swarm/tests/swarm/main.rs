@@ -40,6 +40,7 @@ fn scripts_reach_their_situations() {
         (Script::SlowWallClock, "a wall clock is corrected"),
         (Script::HangingFounder, "an init gives up"),
         (Script::EmptyLearner, "a cluster is recovered"),
+        (Script::UnknownSurvivor, "a seed leads to the longest log"),
     ] {
         for seed in 0..bound(1, 6) {
             let ran = run_script::<Members<InMemory>>(seed, script);

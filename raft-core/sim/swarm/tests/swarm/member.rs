@@ -198,8 +198,11 @@ impl<A: List> Product for Members<A> {
     }
 
     async fn main(self, computer: Computer, network: Network<Message>) -> Exit {
+        let site = self.site.clone();
+        let machine = computer.id();
         let end = self.serve(computer, network).await;
-        exit_of(end.expect_err("nobody shuts it down"))
+        let error = end.expect_err("nobody shuts it down");
+        exit_of(error, site.was_damaged(machine))
     }
 
     async fn write(self, machine: NodeId, number: u64) -> Written {
@@ -300,11 +303,12 @@ impl<A: List> Product for Members<A> {
     }
 }
 
-pub(crate) fn exit_of(error: Error) -> Exit {
+pub(crate) fn exit_of(error: Error, was_damaged: bool) -> Exit {
     let why = error.to_string();
-    if ["empty", "Empty", "Replace", "replace this", "duplicate-"]
-        .iter()
-        .any(|word| why.contains(word))
+    if was_damaged && why.contains("replace this")
+        || ["empty", "Empty", "Replace", "duplicate-"]
+            .iter()
+            .any(|word| why.contains(word))
     {
         Exit::NeedsEmptyVolume(why)
     } else if matches!(error, Error::Fault(Fault::Rejected(_)))
