@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_clocks::Instant;
 use quorate_raft_node::env::System;
-use quorate_raft_node::{ClusterId, GroupId, Index};
+use quorate_raft_node::{ClusterId, GroupId, Index, NodeId};
 use quorate_tcp::{CallError, TcpCalls};
 
 pub(crate) use self::feed::Feed;
@@ -238,9 +238,7 @@ pub fn client<A>(addresses: Vec<String>, link: Link) -> Client<A> {
         members: addresses.clone(),
         refresh_at: Instant::ORIGIN,
         cluster: None,
-        old_member: None,
-        member_without_pings: None,
-        member_without_bundles: None,
+        older: BTreeMap::new(),
         leader: None,
         probed: None,
         stranger: None,
@@ -276,20 +274,29 @@ struct Known {
     refresh_at: Instant,
     /// The pin: the id of the only cluster that may answer.
     cluster: Option<u128>,
-    /// The address in use, if its member cannot read a pin.
-    old_member: Option<String>,
-    /// The address in use, if its member cannot read [`Ask::BeginWithin`] and [`Ask::Ping`].
-    member_without_pings: Option<String>,
-    /// The address in use, if its member cannot read [`Ask::Bundle`].
-    member_without_bundles: Option<String>,
+    /// The addresses in use whose members could not read a request, with their highest possible
+    /// release.
+    older: BTreeMap<String, Release>,
     /// The address for writes, after the leader has answered there.
     leader: Option<String>,
-    /// The last address at which this client has looked for the leader, and when.
-    probed: Option<(String, Instant)>,
+    /// The last leader that this client has tried to reach, and when.
+    probed: Option<(NodeId, Instant)>,
     /// Describes the last address that was passed over, until a call succeeds.
     stranger: Option<String>,
     /// When an address has refused a call, if that was its last answer.
     refused_at: BTreeMap<String, Instant>,
+}
+
+/// Each release reads the requests of those before it.
+#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+enum Release {
+    /// 0.1.0.
+    First,
+    /// 0.1.1 reads [`Ask::Pinned`].
+    WithPins,
+    /// 0.1.2 reads [`Ask::BeginWithin`] and [`Ask::Ping`].
+    WithPings,
+    WithBundles,
 }
 
 impl Known {
@@ -308,14 +315,18 @@ impl Known {
         Missed::NotDone("an address has refused the call".to_owned())
     }
 
-    fn forget_release(&mut self) {
-        self.old_member = None;
-        self.member_without_pings = None;
-        self.member_without_bundles = None;
+    fn release_at(&self, address: &str) -> Release {
+        let older = self.older.get(address).copied();
+        older.unwrap_or(Release::WithBundles)
+    }
+
+    fn note_release(&mut self, address: &str, at_most: Release) {
+        let release = at_most.min(self.release_at(address));
+        self.older.insert(address.to_owned(), release);
     }
 
     fn leave(&mut self, address: &str) {
-        self.forget_release();
+        self.older.clear();
         self.leader.take_if(|it| it == address);
         // Concurrent calls fail together. Only the first failure switches to the next address.
         if self.addresses[0] == address {
@@ -388,7 +399,7 @@ impl Remote {
             }
             Err(error) if matches!(ask, Ask::Bundle(_)) && is_too_new(&error) => {
                 known.stranger = stranger;
-                known.member_without_bundles = Some(address.to_owned());
+                known.note_release(address, Release::WithPings);
                 return Ok(Reply::Unable(error.to_string()));
             }
             Ok(reply @ Reply::Unable(_)) => {
@@ -435,9 +446,9 @@ impl Remote {
             let mut known = lock(&self.known);
             // Another process may have taken the address.
             if matches!(ask, Ask::Members | Ask::Open { .. }) {
-                known.forget_release();
+                known.older.clear();
             }
-            (known.cluster, known.old_member.as_deref() == Some(address))
+            (known.cluster, known.release_at(address) == Release::First)
         };
         // A member of 0.1.0 refuses a command in the same way as a connection.
         let send_old = async || match send(ask).await {
@@ -445,7 +456,7 @@ impl Remote {
             Err(CallError::Refused(why)) => Ok(Reply::Refused(why)),
             reply => reply,
         };
-        let has_old_form = !matches!(ask, Ask::Bundle(_));
+        let has_old_form = !matches!(ask, Ask::Bundle(_) | Ask::Outcomes(..) | Ask::Leader);
         if is_old && has_old_form {
             return send_old().await;
         }
@@ -456,7 +467,7 @@ impl Remote {
         };
         let (theirs, reply) = match reply {
             Err(error) if is_too_new(&error) && has_old_form => {
-                lock(&self.known).old_member = Some(address.to_owned());
+                lock(&self.known).note_release(address, Release::First);
                 return send_old().await;
             }
             Ok(Reply::Pinned(theirs, answer)) => (theirs, Reply::Answer(answer)),

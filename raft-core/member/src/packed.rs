@@ -1,7 +1,7 @@
 //! The writes of a client's bundle, and their results, without the names of fields.
 //!
 //! ```text
-//! writes:  nothing, or session, key u64, first unacknowledged, and for each write:
+//! writes:  session, key u64, first unacknowledged, and for each write:
 //!          sequence, since, length, command
 //! results: for each write: 0u8, length, outcome; or 1u8, length, a `Receipt` as MessagePack
 //! ```
@@ -22,7 +22,7 @@ use crate::writer::MAX_BUNDLE_WRITES;
 #[derive(Debug, Deserialize, PartialEq, Serialize)]
 pub(crate) enum Receipt {
     Effect(Effect),
-    /// The outcome did not fit into the answer. This member keeps it for the retry.
+    /// The outcome did not fit into the answer. This member keeps it for the next request.
     Unsent,
     NotDone(String),
     Unknown(String),
@@ -51,9 +51,6 @@ pub(crate) fn pack_writes(writes: &[(Ticket, Command)]) -> Bytes {
 /// Each write with the version that it needs. `None` if the bytes are no bundle within the limit.
 pub(crate) fn unpack_writes(bytes: &Bytes) -> Option<Vec<(Ticket, u32, Bytes)>> {
     let mut writes = Vec::new();
-    if bytes.is_empty() {
-        return Some(writes);
-    }
     let reader = &mut Reader::new(bytes);
     let session = Session {
         id: reader.varint().ok()?,

@@ -23,7 +23,7 @@ use crate::audience::Audience;
 use crate::calls::{Boxed, Request, Topic, reply};
 use crate::codec::Encoding;
 use crate::discovery::Card;
-use crate::entry::{Purpose, Ticket};
+use crate::entry::{Purpose, Session, Ticket};
 use crate::history::Page;
 use crate::leading::caught;
 use crate::local::Local;
@@ -71,9 +71,12 @@ pub(crate) enum Ask {
     Ping,
     /// Like `Card`, with all that a start needs. A member answers it while it loads or waits, too.
     StartCard,
-    /// [Packed](crate::packed) writes. Members of 0.1.2 cannot read this. Without writes, it only
-    /// asks whether the member takes them, and whether the client may move to the leader.
+    /// [Packed](crate::packed) writes. Members of 0.1.2 cannot read this and the next requests.
     Bundle(Bytes),
+    /// The outcomes of these sequence numbers, which did not fit into the answer to their bundle.
+    Outcomes(Session, Vec<u64>),
+    /// Whether the client may move its writes to the leader. Fails unless the member takes writes.
+    Leader,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -97,9 +100,13 @@ pub(crate) enum Reply {
     Unable(String),
     Pong,
     StartCard(Box<machine::Card>),
-    /// The id of the cluster, the address of the leader if that is another member, and the
+    /// The id of the cluster, the leader if that is another member, and the
     /// [packed](crate::packed) results.
-    Bundle(Option<u128>, Option<String>, Bytes),
+    Bundle(Option<u128>, Option<NodeId>, Bytes),
+    /// This many packed results, for the first sequence numbers.
+    Outcomes(usize, Bytes),
+    /// The address of the leader, if that is another member and has room for the client.
+    Leader(Option<String>),
 }
 
 pub(crate) fn answer<'a>(
@@ -125,7 +132,7 @@ pub(crate) fn answer<'a>(
             }
         }
         if let Ask::Bundle(writes) = &ask {
-            return reply(&bundle::answer(local, writes).await?);
+            return reply(&bundle::answer(local, writes).await.map_err(call_error)?);
         }
         let is_old = pin.is_none();
         let is_write = matches!(ask, Ask::Write { .. });
@@ -151,6 +158,9 @@ pub(crate) fn answer<'a>(
         let bytes = match caught(Box::pin(handled)).await {
             Ok(Ok(answer)) => send(answer),
             Ok(Err(Missed::Final(Error::Refused(why)))) => send(Reply::Refused(why)),
+            Ok(Err(Missed::Final(Error::NeedsUpgrade(_)))) => {
+                send(Reply::TooOld(local.roster.id()))
+            }
             Ok(Err(missed)) => Err(call_error(missed)),
             Err(panic) => send(Reply::Refused(format!("the program has panicked: {panic}"))),
         }?;
@@ -199,7 +209,7 @@ async fn handle(
     let patience = local.link.timeout;
     if matches!(
         ask,
-        Ask::Open { .. } | Ask::Write { .. } | Ask::Read { .. } | Ask::Changes { .. }
+        Ask::Open { .. } | Ask::Write { .. } | Ask::Read { .. } | Ask::Changes { .. } | Ask::Leader
     ) {
         check_stall(local)?;
     }
@@ -207,6 +217,8 @@ async fn handle(
         Ask::Pinned(..) => Reply::Refused("the request has two pins".to_owned()),
         Ask::BeginWithin(..) => Reply::Refused("the request has a misplaced time limit".to_owned()),
         Ask::Bundle(_) => unreachable!("a bundle has its own answer"),
+        Ask::Outcomes(session, sequences) => local.clients.page(session, &sequences),
+        Ask::Leader => Reply::Leader(bundle::address_of_leader(local).await?),
         // A query may hang with the disk. A state machine also stalls while a slow query runs.
         Ask::Ping => match local.roster.stall_of_follower() {
             Some(stall @ Condition::DiskStalls) => {
@@ -227,7 +239,7 @@ async fn handle(
         Ask::Hash(at, usual) => {
             Reply::Number(local.roster.id(), local.hash(at, usual, patience).await?)
         }
-        Ask::Write { since, .. } | Ask::Read { since, .. } if since > local.program.version => {
+        Ask::Read { since, .. } if since > local.program.version => {
             Reply::TooOld(local.roster.id())
         }
         Ask::Open { key } => Reply::Answer(local.open_session(key, patience).await?),

@@ -9,7 +9,7 @@ use std::time::Duration;
 use quorate_clocks::Instant;
 use quorate_tcp::CallError;
 
-use super::Remote;
+use super::{Release, Remote};
 use crate::calls::{Topic, is_too_new};
 use crate::lock;
 use crate::serve::{Ask, Reply};
@@ -24,8 +24,7 @@ impl Remote {
         deadline: Instant,
     ) -> Result<Reply, CallError> {
         let link = &self.link;
-        let has_pings = lock(&self.known).member_without_pings.as_deref() != Some(address);
-        if has_pings {
+        if lock(&self.known).release_at(address) >= Release::WithPings {
             let limited = Ask::BeginWithin(patience, Box::new(pinned.clone()));
             let left = deadline.since(link.env.now());
             let reply = tokio::select! {
@@ -36,7 +35,7 @@ impl Remote {
             if !reply.as_ref().is_err_and(is_too_new) {
                 return reply;
             }
-            lock(&self.known).member_without_pings = Some(address.to_owned());
+            lock(&self.known).note_release(address, Release::WithPins);
         }
         link.ask(address, Topic::Commands, pinned, patience).await
     }

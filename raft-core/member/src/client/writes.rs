@@ -1,12 +1,11 @@
 //! Sends a bundle of writes as one request, to the leader if possible.
 
-use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
+use quorate_raft_node::NodeId;
 
-use super::{Known, OTHER_ANSWER, REFRESH, REFRESH_TIMEOUT, Remote};
+use super::{Known, OTHER_ANSWER, REFRESH, REFRESH_TIMEOUT, Release, Remote};
 use crate::answer::Effect;
 use crate::calls::Link;
 use crate::entry::{Command, Ticket};
@@ -53,7 +52,7 @@ impl Route for Remote {
         let patience = retries.patience();
         let deadline = self.link.env.now().saturating_add(patience);
         let address = lock(&self.known).address_for_writes();
-        if lock(&self.known).member_without_bundles.as_ref() != Some(&address) {
+        if lock(&self.known).release_at(&address) >= Release::WithBundles {
             let ask = Ask::Bundle(pack_writes(&writes));
             match self.ask(&address, &ask, patience, None).await? {
                 Reply::Bundle(_, leader, receipts) => {
@@ -103,35 +102,23 @@ impl Remote {
         receipts: &mut [Receipt],
         retries: &Retries<'_>,
     ) -> Option<()> {
-        let mut before = usize::MAX;
-        loop {
-            let all = writes.iter().cloned().zip(&mut *receipts);
-            let (mut asked, places): (Vec<_>, Vec<_>) =
-                all.filter(|(_, it)| **it == Receipt::Unsent).unzip();
-            if asked.is_empty() {
-                return Some(());
-            }
-            // An outcome that exceeds a page comes only alone.
-            if mem::replace(&mut before, asked.len()) == asked.len() {
-                asked.truncate(1);
-            }
+        let session = writes.first()?.0.session;
+        let all = writes.iter().map(|(it, _)| it.sequence).zip(receipts);
+        let (mut sequences, mut places): (Vec<_>, Vec<_>) =
+            all.filter(|(_, it)| **it == Receipt::Unsent).unzip();
+        while !sequences.is_empty() {
             let left = Some(retries.patience()).filter(|it| !it.is_zero())?;
-            let ask = Ask::Bundle(pack_writes(&asked));
-            let Ok(Reply::Bundle(.., page)) = self.call(address, &ask, left, None).await else {
-                return None;
+            let ask = Ask::Outcomes(session, sequences.clone());
+            let (count, page) = match self.call(address, &ask, left, None).await {
+                Ok(Reply::Outcomes(count @ 1.., page)) if count <= places.len() => (count, page),
+                _ => return None,
             };
-            let mut has_failed = false;
-            for (place, receipt) in places.into_iter().zip(unpack_receipts(&page, asked.len())?) {
-                match receipt {
-                    Receipt::Effect(Effect::Settled(_)) | Receipt::Unsent => *place = receipt,
-                    // The command has run, whatever this request says.
-                    _ => has_failed = true,
-                }
-            }
-            if has_failed {
-                return None;
+            sequences.drain(..count);
+            for (place, receipt) in places.drain(..count).zip(unpack_receipts(&page, count)?) {
+                *place = receipt;
             }
         }
+        Some(())
     }
 
     /// After a failure that another member may not have, the next attempt asks another one.
@@ -152,13 +139,13 @@ impl Remote {
     }
 
     /// A client may be unable to reach the address that the members use. So no write goes there
-    /// before an empty bundle has been answered, and none waits for that. The follower is asked
-    /// first, because even that call takes one of the leader's connections.
-    fn probe(self: &Arc<Self>, follower: &str, leader: String) {
+    /// before the leader has answered, and none waits for that. The follower is asked first,
+    /// because even that call takes one of the leader's connections.
+    fn probe(self: &Arc<Self>, follower: &str, leader: NodeId) {
         let now = self.link.env.now();
         {
             let probed = &mut lock(&self.known).probed;
-            if matches!(probed, Some((last, at)) if *last == leader && now.since(*at) < REFRESH) {
+            if probed.is_some_and(|(last, at)| last == leader && now.since(at) < REFRESH) {
                 return;
             }
             *probed = Some((leader, now));
@@ -166,13 +153,10 @@ impl Remote {
         let follower = follower.to_owned();
         let remote = Arc::clone(self);
         self.link.env.spawn(Box::pin(async move {
-            let ask = Ask::Bundle(Bytes::new());
-            let reply = remote.call(&follower, &ask, REFRESH_TIMEOUT, None).await;
-            let Ok(Reply::Bundle(_, Some(leader), _)) = reply else {
-                return;
-            };
-            let reply = remote.call(&leader, &ask, REFRESH_TIMEOUT, None).await;
-            if let Ok(Reply::Bundle(..)) = reply {
+            let ask = async |at: &str| remote.call(at, &Ask::Leader, REFRESH_TIMEOUT, None).await;
+            if let Ok(Reply::Leader(Some(leader))) = ask(&follower).await
+                && let Ok(Reply::Leader(_)) = ask(&leader).await
+            {
                 lock(&remote.known).leader = Some(leader);
             }
         }));

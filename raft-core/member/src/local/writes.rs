@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_clocks::Instant;
 use quorate_raft_node::{Applied, ProposeFailed, ReadLevel};
 
 use super::Local;
@@ -33,12 +34,14 @@ impl Route for Local {
         on_node!(&self.node, |node| node.is_near())
     }
 
-    async fn open_session(&self, key: u64, mut patience: Duration) -> Result<Effect, Missed> {
-        self.prepare(&mut patience).await?;
+    async fn open_session(&self, key: u64, patience: Duration) -> Result<Effect, Missed> {
+        let deadline = self.link.env.now().saturating_add(patience);
+        self.prepare(deadline).await?;
         self.check_founded().map_err(Missed::NotDone)?;
         // The first write needs a stamp, so the survey begins now.
         let _ = self.stamp();
-        let applied = self.propose(&Entry::Open { key }, patience).await?;
+        let left = deadline.since(self.link.env.now());
+        let applied = self.propose(&Entry::Open { key }, left).await?;
         self.check_mark().map(|()| applied.response)
     }
 
@@ -56,13 +59,13 @@ impl Local {
     pub(crate) async fn propose_writes(
         &self,
         writes: Vec<(Ticket, Command)>,
-        mut patience: Duration,
+        patience: Duration,
     ) -> Result<Effects, Missed> {
         let deadline = self.link.env.now().saturating_add(patience);
-        self.prepare(&mut patience).await?;
+        self.prepare(deadline).await?;
         let mut learnt = Ok(());
         if writes.iter().any(|(_, it)| !self.can_keep(it)) {
-            learnt = self.learn_within(ReadLevel::Anywhere, &mut patience).await;
+            learnt = self.learn_until(ReadLevel::Anywhere, deadline).await;
         }
         let stamp = self.stamp()?;
         let admitted = Vec::from_iter(writes.iter().map(|(_, command)| {
@@ -93,8 +96,7 @@ impl Local {
         }
         // The format may have changed. Other writes have run, so a failure must not hide them.
         if effects.iter().any(|it| matches!(it, Ok(Effect::Busy))) {
-            let mut left = deadline.since(self.link.env.now());
-            let _ = self.learn_within(ReadLevel::Local, &mut left).await;
+            let _ = self.learn_until(ReadLevel::Local, deadline).await;
         }
         Ok(effects)
     }
@@ -114,22 +116,20 @@ impl Local {
         }
     }
 
-    async fn prepare(&self, patience: &mut Duration) -> Result<(), Missed> {
+    async fn prepare(&self, deadline: Instant) -> Result<(), Missed> {
         if !self.may_answer(Audience::User) {
             return Err(self.refusal().await);
         }
         // A session before the first leader's entries would leave a new cluster in format 1.
         if !self.knows(Format::Released) {
-            self.learn_within(ReadLevel::Local, patience).await?;
+            self.learn_until(ReadLevel::Local, deadline).await?;
         }
         Ok(())
     }
 
-    /// Subtracts the time that it takes. The box keeps this rare path out of each write's future.
-    async fn learn_within(&self, level: ReadLevel, patience: &mut Duration) -> Result<(), Missed> {
-        let deadline = self.link.env.now().saturating_add(*patience);
-        Box::pin(self.learn(level, *patience)).await?;
-        *patience = deadline.since(self.link.env.now());
+    /// The box keeps this rare path out of each write's future.
+    async fn learn_until(&self, level: ReadLevel, deadline: Instant) -> Result<(), Missed> {
+        Box::pin(self.learn(level, deadline.since(self.link.env.now()))).await?;
         Ok(())
     }
 
@@ -152,8 +152,9 @@ impl Local {
     /// A member that has not written for a while must first ask the others for the time.
     pub(crate) async fn await_stamp(&self) -> Result<(), Error> {
         let mut retries = self.retries(Duration::from_secs(1));
-        let attempt = |mut patience| async move {
-            self.prepare(&mut patience).await?;
+        let deadline = retries.deadline();
+        let attempt = |_| async move {
+            self.prepare(deadline).await?;
             self.stamp().map(drop)
         };
         retries.repeat(attempt).await

@@ -8,14 +8,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_clocks::internal::panic_message;
 use quorate_raft_node::ReadLevel;
-use quorate_tcp::CallError;
 use tokio::sync::Semaphore;
 
-use super::{MAX_ANSWER_BYTES, Reply, call_error, check_stall, too_long};
+use super::{MAX_ANSWER_BYTES, Reply, check_stall, too_long};
 use crate::answer::{Effect, Failure, Outcome};
 use crate::any_node::on_node;
 use crate::audience::Audience;
-use crate::entry::{Command, Purpose, Ticket};
+use crate::entry::{Command, Purpose, Session, Ticket};
 use crate::local::Local;
 use crate::packed::{Receipt, pack_receipt, unpack_writes};
 use crate::writer::{Effects, MAX_BUNDLE_WRITES, Missed};
@@ -23,8 +22,8 @@ use crate::{Error, lock};
 
 /// The outcomes in one answer have at most this size, unless the request has only one write.
 const PAGE_BYTES: usize = 8 << 20;
-/// The rest of an answer with one outcome, without the address of the leader.
-const FRAME_BYTES: usize = 40;
+/// The rest of an answer with one outcome.
+const FRAME_BYTES: usize = 48;
 const MAX_UNSENT_BYTES: usize = 256 << 20;
 const KEEP_UNSENT_FOR: Duration = Duration::from_secs(30);
 /// Maximum number of open writes of all clients. The rest of the node's room is the member's own.
@@ -58,8 +57,31 @@ struct Outcomes {
 /// A ticket without the part that changes between attempts.
 type Key = [u64; 3];
 
-const fn key(ticket: &Ticket) -> Key {
-    [ticket.session.id, ticket.session.key, ticket.sequence]
+const fn key(session: Session, sequence: u64) -> Key {
+    [session.id, session.key, sequence]
+}
+
+impl Clients {
+    /// Hands out the first outcomes, as many as fit into a page, and at least one.
+    pub(super) fn page(&self, session: Session, sequences: &[u64]) -> Reply {
+        let mut unsent = lock(&self.unsent);
+        let mut out = Vec::new();
+        let mut count = 0;
+        for &sequence in sequences.iter().take(MAX_BUNDLE_WRITES) {
+            let key = key(session, sequence);
+            let bytes = unsent.by_ticket.get(&key).map_or(0, |it| it.0.len());
+            if count > 0 && out.len() + bytes > PAGE_BYTES {
+                break;
+            }
+            let receipt = match unsent.take(key) {
+                Some(outcome) => Receipt::Effect(Effect::Settled(outcome)),
+                None => Receipt::Unknown("it has dropped the response".to_owned()),
+            };
+            pack_receipt(&receipt, &mut out);
+            count += 1;
+        }
+        Reply::Outcomes(count, out.into())
+    }
 }
 
 impl Outcomes {
@@ -78,52 +100,47 @@ impl Outcomes {
     }
 }
 
-pub(super) async fn answer(local: &Local, packed: &Bytes) -> Result<Reply, CallError> {
+pub(super) async fn answer(local: &Local, packed: &Bytes) -> Result<Reply, Missed> {
     let Some(writes) = unpack_writes(packed) else {
         return Ok(Reply::Refused(format!(
             "the request is damaged, or has more than {MAX_BUNDLE_WRITES} commands"
         )));
     };
-    check_stall(local).map_err(call_error)?;
+    check_stall(local)?;
     if !local.may_answer(Audience::User) {
-        return Err(call_error(local.refusal().await));
+        return Err(local.refusal().await);
     }
     let Ok(_room) = (local.clients.open_writes).try_acquire_many(writes.len() as u32) else {
-        return Err(CallError::NotSent(format!(
+        return Err(Missed::NotDone(format!(
             "its clients have about {MAX_WRITES} open writes, which is the limit. Retry later"
         )));
     };
-    let keys = Vec::from_iter(writes.iter().map(|(ticket, ..)| key(ticket)));
+    let keys = Vec::from_iter(writes.iter().map(|(it, ..)| key(it.session, it.sequence)));
     let effects = propose(local, writes).await;
     let receipts = pack(local, &keys, effects.into_iter().map(receipt));
-    let names_leader = if keys.is_empty() {
-        // The client may move its writes here, and would leave again if the first one failed.
-        let ready = Box::pin(local.await_stamp()).await;
-        ready.map_err(|error| CallError::NotSent(error.to_string()))?;
-        let sessions = local.read_once(ReadLevel::Local, |it, _| it.control.sessions());
-        (Box::pin(sessions).await).is_ok_and(|count| count <= MAX_SESSIONS_AT_LEADER)
-    } else {
-        receipts.len() <= PAGE_BYTES
-    };
     let statuses = on_node!(&local.node, |node| node.subscribe());
     let raft = &statuses.borrow().raft;
-    let leader = raft.leader.filter(|id| *id != raft.id && names_leader);
-    let address = leader.and_then(|id| Some(raft.membership.contact(id)?.address.clone()));
-    let address = address.filter(|it| !it.is_empty());
-    let cluster = raft.cluster.map(|id| id.0);
-    Ok(Reply::Bundle(cluster, address, receipts))
+    let leader = raft.leader.filter(|id| *id != raft.id);
+    Ok(Reply::Bundle(raft.cluster.map(|id| id.0), leader, receipts))
 }
 
-/// Leaves out the writes that this member refuses, and those whose outcomes wait here.
+/// `None` if this member leads, or if the client should stay.
+pub(super) async fn address_of_leader(local: &Local) -> Result<Option<String>, Missed> {
+    // The client may move its writes here, and would leave again if the first one failed.
+    let ready = local.await_stamp().await;
+    ready.map_err(|error| Missed::NotDone(error.to_string()))?;
+    let sessions = local.read_once(ReadLevel::Local, |it, _| it.control.sessions());
+    let has_room = (sessions.await).is_ok_and(|count| count <= MAX_SESSIONS_AT_LEADER);
+    let raft = local.roster.status().raft;
+    let leader = raft.leader.filter(|id| *id != raft.id && has_room);
+    let address = leader.and_then(|id| Some(raft.membership.contact(id)?.address.clone()));
+    Ok(address.filter(|it| !it.is_empty()))
+}
+
+/// Leaves out the writes that this member refuses.
 async fn propose(local: &Local, writes: Vec<(Ticket, u32, Bytes)>) -> Effects {
-    let unsent = || lock(&local.clients.unsent);
-    let has_unsent = !unsent().by_ticket.is_empty();
     let mut admitted = Vec::with_capacity(writes.len());
     let checks = Vec::from_iter(writes.into_iter().map(|(ticket, since, command)| {
-        if has_unsent && unsent().by_ticket.contains_key(&key(&ticket)) {
-            // `pack` replaces this, unless the outcome expires meanwhile.
-            return Err(Missed::Unknown("it has dropped the response".to_owned()));
-        }
         admitted.push((ticket, check(local, since, command)?));
         Ok(())
     }));

@@ -41,10 +41,15 @@ pub(super) fn pack(receipts: impl IntoIterator<Item = Receipt>) -> Bytes {
 
 #[test]
 fn bundles_and_receipts_keep_their_bytes() {
-    let asks = [0, 2].map(|count| Ask::Bundle(pack_writes(&writes(count))));
+    let asks = [
+        Ask::Bundle(pack_writes(&writes(2))),
+        Ask::Outcomes(Session { id: 3, key: 7 }, vec![8, 9]),
+        Ask::Leader,
+    ];
     expect![[r#"
-        81a6 'Bundle' c400
         81a6 'Bundle' c413030700000000000000097f0101058001010105
+        81a8 'Outcomes' 9282a2 'id' 03a3 'key' 07920809
+        a6 'Leader'
     "#]]
     .assert_eq(&show(asks.map(|ask| codec::write_own(Vec::new(), &ask))));
     expect![[r#"
@@ -59,16 +64,22 @@ fn bundles_and_receipts_keep_their_bytes() {
     "#]]
     .assert_eq(&show(receipts().map(|receipt| pack([receipt]))));
     let receipt = pack([Receipt::Effect(response(5))]);
-    let reply = Reply::Bundle(Some(3), Some("host:1".to_owned()), receipt);
+    let replies = [
+        Reply::Bundle(Some(3), Some(NodeId(2)), receipt.clone()),
+        Reply::Outcomes(1, receipt),
+        Reply::Leader(Some("host:1".to_owned())),
+    ];
     expect![[r#"
-        81a6 'Bundle' 93c41000000000000000000000000000000003a6 'host' 3a31c40400020005
+        81a6 'Bundle' 93c4100000000000000000000000000000000302c40400020005
+        81a8 'Outcomes' 9201c40400020005
+        81a6 'Leader' a6 'host' 3a31
     "#]]
-    .assert_eq(&show([codec::write_own(Vec::new(), &reply)]));
+    .assert_eq(&show(replies.map(|it| codec::write_own(Vec::new(), &it))));
 }
 
 #[test]
 fn writes_are_read_back_up_to_the_limit() {
-    for count in [0, 1, MAX_BUNDLE_WRITES] {
+    for count in [1, MAX_BUNDLE_WRITES] {
         let writes = writes(count);
         let read = unpack_writes(&pack_writes(&writes));
         let expected = (writes.into_iter()).map(|(ticket, it)| (ticket, it.since, it.bytes));

@@ -11,7 +11,7 @@ use crate::calls::{Request, answer, reply};
 use crate::client::client;
 use crate::packed::{Receipt, unpack_writes};
 use crate::serve::{Ask, Reply};
-use crate::{Client, lock};
+use crate::{Client, NodeId, lock};
 
 const CLUSTER: u128 = 9;
 const N1: &str = "n1:1";
@@ -37,7 +37,9 @@ struct Members {
     unreachable: Option<&'static str>,
     loses_answer: bool,
     outcomes_in_answer: usize,
-    /// The address and the tickets of each request with writes that was read.
+    unsent: Vec<Effect>,
+    round_trip: Duration,
+    /// The address and the tickets of each request for writes or outcomes that was read.
     requests: Vec<(String, Vec<Ticket>)>,
     /// The calls that have hung, or were too new.
     wasted_calls: usize,
@@ -46,7 +48,8 @@ struct Members {
 impl Calls for Mutex<Members> {
     fn call<'a>(&'a self, to: &'a str, request: Bytes) -> Boxed<'a, Result<Bytes, CallError>> {
         Box::pin(async move {
-            sleep(ROUND_TRIP).await;
+            let round_trip = lock(self).round_trip;
+            sleep(round_trip).await;
             if lock(self).unreachable == Some(to) {
                 lock(self).wasted_calls += 1;
                 std::future::pending().await
@@ -66,7 +69,8 @@ impl Members {
         let is = |release| to == N2 && self.release_of_n2 == release;
         let reads_pins = !is(Release::WithoutPins);
         let reads_bundles = reads_pins && !is(Release::WithoutBundles);
-        if pin.is_some() && !reads_pins || matches!(ask, Ask::Bundle(_)) && !reads_bundles {
+        let is_new = matches!(ask, Ask::Bundle(_) | Ask::Outcomes(..) | Ask::Leader);
+        if pin.is_some() && !reads_pins || is_new && !reads_bundles {
             self.wasted_calls += 1;
             return Err(request.body::<bool>().unwrap_err());
         }
@@ -76,6 +80,11 @@ impl Members {
         let effect = match ask {
             Ask::Members => return Ok(Reply::Members([N1, N2, N3].map(String::from).into())),
             Ask::Bundle(writes) => return self.answer_bundle(to, &writes),
+            Ask::Outcomes(..) => return Ok(self.answer_page(to)),
+            Ask::Leader => {
+                let leader = (to != self.leader).then(|| self.leader.to_owned());
+                return Ok(Reply::Leader(leader));
+            }
             Ask::Open { key } => self.ledger.apply(&Entry::Open { key }),
             Ask::Write { ticket, .. } => self.run(to, vec![ticket]).remove(0),
             _ => unreachable!("the client only writes"),
@@ -88,21 +97,25 @@ impl Members {
 
     fn answer_bundle(&mut self, to: &str, writes: &Bytes) -> Result<Reply, CallError> {
         let writes = unpack_writes(writes).unwrap();
-        let effects = self.run(to, writes.iter().map(|(ticket, ..)| *ticket).collect());
+        let mut effects = self.run(to, writes.iter().map(|(ticket, ..)| *ticket).collect());
         if mem::take(&mut self.loses_answer) {
             return Err(CallError::Unanswered("the answer is lost".to_owned()));
         }
-        let sent = effects.into_iter().take(self.outcomes_in_answer);
-        let mut receipts = Vec::from_iter(sent.map(Receipt::Effect));
+        self.unsent = effects.split_off(self.outcomes_in_answer.min(effects.len()));
+        let mut receipts = Vec::from_iter(effects.into_iter().map(Receipt::Effect));
         receipts.resize_with(writes.len(), || Receipt::Unsent);
-        let leader = (to != self.leader).then(|| self.leader.to_owned());
+        let leader = (1..).zip([N1, N2, N3]).find(|(_, it)| *it == self.leader);
+        let leader = leader.filter(|(_, it)| *it != to).map(|(id, _)| NodeId(id));
         Ok(Reply::Bundle(Some(CLUSTER), leader, pack(receipts)))
     }
 
+    fn answer_page(&mut self, to: &str) -> Reply {
+        self.requests.push((to.to_owned(), Vec::new()));
+        Reply::Outcomes(1, pack([Receipt::Effect(self.unsent.remove(0))]))
+    }
+
     fn run(&mut self, to: &str, tickets: Vec<Ticket>) -> Vec<Effect> {
-        if !tickets.is_empty() {
-            self.requests.push((to.to_owned(), tickets.clone()));
-        }
+        self.requests.push((to.to_owned(), tickets.clone()));
         let entries = tickets.into_iter().map(|it| Entry::Write(it, plain()));
         entries.map(|entry| self.ledger.apply(&entry)).collect()
     }
@@ -121,6 +134,8 @@ fn start() -> (Arc<Mutex<Members>>, Client<Counter>) {
         unreachable: None,
         loses_answer: false,
         outcomes_in_answer: usize::MAX,
+        unsent: Vec::new(),
+        round_trip: ROUND_TRIP,
         requests: Vec::new(),
         wasted_calls: 0,
     }));
@@ -190,4 +205,18 @@ async fn unsent_outcomes_are_fetched_from_their_member_although_the_leader_is_fo
     assert_eq!(write_three(&client).await, [2, 3, 4]);
     client.write(5).await.unwrap();
     assert_eq!(lock(&members).addresses(), [N1, N1, N1, N1, N2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_page_of_outcomes_has_the_time_of_an_attempt() {
+    let (members, client) = start();
+    lock(&members).leader = N1;
+    lock(&members).outcomes_in_answer = 1;
+    client.write(5).await.unwrap();
+    lock(&members).round_trip = Duration::from_millis(1_500);
+    let results = client.write_many([5; 3]).await.into_iter();
+    assert_eq!(Vec::from_iter(results.map(Result::unwrap)), [2, 3, 4]);
+    let requests = &lock(&members).requests;
+    let writes = Vec::from_iter(requests.iter().map(|(_, tickets)| tickets.len()));
+    assert_eq!(writes, [1, 3, 0, 0]);
 }

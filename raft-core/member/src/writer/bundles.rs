@@ -18,7 +18,7 @@ const MAX_FILLING: usize = 8;
 
 /// Each caller of a bundle holds one until it returns or gives up.
 pub(super) struct Caller {
-    _delivery: Arc<Delivery>,
+    _delivery: Arc<SharedTask>,
     _presence: watch::Receiver<()>,
 }
 
@@ -27,7 +27,7 @@ pub(super) type Callers = watch::Sender<()>;
 
 /// The future that sends a bundle. Its callers own it, because the runtime of its task may stay
 /// idle after they have given up. Its sequence numbers would then block the window for all threads.
-type Delivery = Mutex<Option<Task>>;
+type SharedTask = Mutex<Option<Task>>;
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Only writes `W` with equal terms `T` share a bundle.
@@ -45,7 +45,7 @@ struct Filling<T, W> {
     writes: Vec<W>,
     bytes: usize,
     callers: Callers,
-    delivery: Arc<Delivery>,
+    delivery: Arc<SharedTask>,
     task: oneshot::Sender<Vec<W>>,
 }
 
@@ -54,7 +54,7 @@ pub(super) struct Bundle<T, W> {
     bundles: Arc<Bundles<T, W>>,
     writes: oneshot::Receiver<Vec<W>>,
     callers: Callers,
-    delivery: Weak<Delivery>,
+    delivery: Weak<SharedTask>,
     /// The callers of the bundle that had last left when this one began.
     pub(super) before: Option<Callers>,
 }
@@ -150,7 +150,7 @@ impl<T, W> Bundle<T, W> {
                 (&mut self.writes).await
             }
         };
-        writes.expect("whoever removes a bundle sends its writes")
+        writes.expect("a bundle leaves the list only through `Filling::leave`")
     }
 
     /// Polls `task` until it ends, or until the last caller has dropped it.
