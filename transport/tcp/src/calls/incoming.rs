@@ -330,8 +330,10 @@ async fn write_replies(
                 continue;
             }
         };
-        // Other calls finish first, so that their replies share this write.
-        yield_now().await;
+        // Other calls finish first, so that their replies share this write. Each has a place.
+        if ready.capacity() < ready.max_capacity() {
+            yield_now().await;
+        }
         while let Some(reply) = next {
             writer.put(reply.call, reply.kind, &reply.body);
             charges.extend(reply.charge);

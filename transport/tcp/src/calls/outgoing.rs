@@ -324,7 +324,10 @@ async fn write_requests(
         }
         writer.write().await?;
         // Other callers run first, so that their requests share the next write.
-        yield_now().await;
+        let has_other_callers = lock(sent).len() > 1;
+        if has_other_callers {
+            yield_now().await;
+        }
     }
 }
 
