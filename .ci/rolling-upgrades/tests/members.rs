@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
 use quorate_test_kit::{eventually, nowhere, until};
+use tokio::task::JoinSet;
 
 use self::Version::{New, Old};
 
@@ -109,7 +110,10 @@ macro_rules! program {
                 let client = group.map(|id| client.group(GroupId(id))).unwrap_or(client);
                 let mut sums = Vec::new();
                 while !load.is_over.load(SeqCst) {
-                    sums.push(client.write(1).await.unwrap());
+                    // So many writes travel in a bundle, which an old member cannot read.
+                    let write = |client: Client<Counter>| async move { client.write(1).await };
+                    let writes = JoinSet::from_iter((0..8).map(|_| write(client.clone())));
+                    sums.extend(writes.join_all().await.into_iter().map(Result::unwrap));
                     load.written.fetch_add(1, SeqCst);
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
@@ -125,7 +129,7 @@ program!(new, new_raft);
 async fn progress(loads: &[Arc<Load>]) {
     let written = || loads.iter().map(|load| load.written.load(SeqCst));
     let goals = Vec::from_iter(written().map(|count| count + 20));
-    until("20 more writes of each client", || {
+    until("20 more rounds of each client", || {
         written().zip(&goals).all(|(count, goal)| count >= *goal)
     })
     .await;
@@ -234,4 +238,26 @@ async fn hosts_are_upgraded_under_load() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_that_a_new_host_creates_beside_old_ones_can_go_back() {
     upgrade(New, &[7], &[Some(7)]).await;
+}
+
+/// An older copy does not vote, so the last start would find no majority.
+#[cfg(feature = "since-0-1-1")]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rollback_and_an_upgrade_do_not_look_like_an_older_copy() {
+    let cluster = Cluster {
+        dir: tempfile::tempdir().unwrap(),
+        addresses: [(); 3].map(|()| nowhere()),
+        groups: &[],
+    };
+    let start = |at| new::start(&cluster, at, false);
+    let (first, second, third) = tokio::join!(start(0), start(1), start(2));
+    first.stop.await;
+    start(0).await.stop.await;
+    let first = old::start(&cluster, 0, false).await;
+    third.stop.await;
+    first.stop.await;
+    let first = start(0).await;
+    assert_eq!(first.members[0].write(1).await.unwrap(), 1);
+    first.stop.await;
+    second.stop.await;
 }
