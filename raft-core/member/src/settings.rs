@@ -115,9 +115,9 @@ pub struct Settings {
     /// A directory of its own, on a disk that honours fsync.
     ///
     /// **Never start a member on a copy of it.** The copy lacks the newest votes and entries, and
-    /// the others cannot tell it from the original, so the cluster can lose commands. Give the
-    /// member an empty directory instead. If a tool backs up whole machines, leave out the file
-    /// `disk`, or for [`Groups`](crate::Groups) the whole directory.
+    /// the others recognise only some copies, so the cluster can lose commands. Give the member an
+    /// empty directory instead. If a tool backs up whole machines, leave out the file `disk`, or
+    /// for [`Groups`](crate::Groups) the whole directory.
     pub data: PathBuf,
     /// The `host:port` on which this member listens for members and clients.
     ///

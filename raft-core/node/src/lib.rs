@@ -91,8 +91,8 @@
 //! cannot reach it.
 //!
 //! **Do not use copies of directories as backups.** A copy lacks the newest votes of its member,
-//! and commands that the member has acknowledged. The others cannot tell it from the real
-//! directory, so a member on a copy can make the cluster lose commands.
+//! and commands that the member has acknowledged. The others recognise only some copies, so a
+//! member on a copy can make the cluster lose commands.
 //!
 //! If a tool backs up whole machines, exclude the file `disk`. The others then reject a member that
 //! is restored by mistake. A [`Host`], a `SharedLog` and a node on another store, such as redb

@@ -179,8 +179,8 @@ pub mod backup {
 /// The leader of the service compares the states after every 4,096 entries. A node that differs
 /// from a majority marks itself on its disk, and `quorate status` and `quorate_diverged_members`
 /// report it through restarts. It hands over the leadership if an unmarked voter can take it, and
-/// sends no snapshot or backup. It still votes, and serves reads that need no leader. Without a
-/// majority for one state, only the current leader reports the difference.
+/// sends no snapshot or backup. It still votes, but is not ready, and answers no request from its
+/// state. Without a majority for one state, only the current leader reports the difference.
 ///
 /// # The checks of a recovery
 ///
@@ -193,7 +193,8 @@ pub mod backup {
 ///   while it loads its data. Wait for it, repair the link to it, or stop it;
 /// - a cluster that an earlier recovery has made from this one has a leader;
 /// - damage has left no entries on the remaining nodes. Restore a backup;
-/// - another remaining node has newer writes;
+/// - another remaining node has newer writes, or none can lead;
+/// - the longest log is on a marked node, and the others would need its snapshot;
 /// - `--lost` does not name exactly the silent members;
 /// - a remaining node runs an older version;
 /// - the node's wall clock is behind its fencing tokens. New tokens continue at that clock.

@@ -25,7 +25,7 @@ const LARGE: usize = 64 << 10;
 const LARGE_KEYS: u64 = 256;
 /// The keys that [`Call::Fill`] writes.
 pub const FILL: u64 = 100;
-/// A number of calls that no run reaches before its time is over.
+/// More calls than any run can make, so that only its time limit ends the run.
 pub const ENDLESS: u64 = 1 << 32;
 /// At a fixed rate, further calls wait. That counts as latency.
 const MAX_OPEN: usize = 1_024;
