@@ -351,8 +351,16 @@ pub trait Stored: App {
     /// behind.
     ///
     /// No command is applied during this call. So fix the content here, for example with a read
-    /// transaction, and return the slow part. All files must be in the directory itself, and need
-    /// no sync.
+    /// transaction, and return the slow part. The copy must have every commit so far, also those
+    /// without `must_sync`. Its files need no sync. A hard link to a file that never changes, such
+    /// as a table of an LSM tree, saves the copying.
+    ///
+    /// The copy may have subfolders, also empty ones. It then may have 8 levels, 65,536 files and
+    /// folders, and no symbolic link. Names are UTF-8 without backslashes. The leader holds all
+    /// files open while it sends them, so allow the process that many descriptors.
+    ///
+    /// Subfolders need 0.1.3 on all members. While an older one answers, the leader sends no such
+    /// copy, and logs an error that names that member.
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError>;
 }
 

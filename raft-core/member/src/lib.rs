@@ -114,6 +114,9 @@
 //! The directory of [`Groups`] is that of a `Host`, with version 2 of the shared log. It also has a
 //! record of each group, in format 1. The file of a backup has format 1.
 //!
+//! If a [copy](Stored::copy) has subfolders, its backup has format 2, and its record in the log has
+//! version 2. 0.1.2 refuses both by name.
+//!
 //! # Features
 //!
 //! `tls`, `tls-aws-lc-rs` and `tls-no-provider` enable certificates, and

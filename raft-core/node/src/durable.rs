@@ -54,7 +54,14 @@ pub trait DurableStateMachine: Send + 'static {
     ///
     /// The state machine applies nothing during this call. So fix the content of the copy here, for
     /// example with a read transaction, and return the slow part, which the node runs on another
-    /// thread. All files must be in the directory itself, and need no sync.
+    /// thread. The files need no sync. A hard link to a file that never changes saves the copying.
+    ///
+    /// The copy may have subfolders, also empty ones. It then may have 8 levels, 65,536 files and
+    /// folders, and no symbolic link. Names are UTF-8 without backslashes. The node holds all files
+    /// open while it sends them.
+    ///
+    /// The list of a copy with subfolders has version 2, which 0.1.2 cannot read. So the leader
+    /// sends such a copy only while no older member answers, and logs an error that names it.
     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError>;
 
     /// Like [`StateMachine::digest`](crate::StateMachine::digest).

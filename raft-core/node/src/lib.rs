@@ -281,5 +281,7 @@ pub use recorder::FlightRecorder;
 pub use replicated::Replicated;
 pub use snapshots::Pace;
 #[doc(hidden)]
-pub use snapshots::{discard_prepared, found_log, is_prepared, prepare_log, restore_snapshot};
+pub use snapshots::{
+    discard_prepared, found_log, is_prepared, prepare_log, restore_snapshot, tree,
+};
 pub use status::{Counters, NodeStatus, Stall, Times};

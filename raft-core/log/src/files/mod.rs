@@ -26,6 +26,10 @@ pub trait FileSystem: Debug + Send + Sync {
     fn list(&self, path: &Path) -> io::Result<Vec<OsString>>;
     /// `None` if nothing has this path.
     fn kind(&self, path: &Path) -> io::Result<Option<Kind>>;
+    /// Whether the last part of this path is a symbolic link. The other methods follow links.
+    fn is_symlink(&self, _path: &Path) -> io::Result<bool> {
+        Ok(false)
+    }
     /// The length of a file. The real system does not open the file, because closing it would
     /// release the locks of a database in this process.
     fn size(&self, path: &Path) -> io::Result<u64> {

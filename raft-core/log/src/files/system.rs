@@ -55,6 +55,10 @@ impl FileSystem for System {
         }
     }
 
+    fn is_symlink(&self, path: &Path) -> io::Result<bool> {
+        Ok(fs::symlink_metadata(path)?.is_symlink())
+    }
+
     fn create_directory(&self, path: &Path) -> io::Result<()> {
         let builder = &mut fs::DirBuilder::new();
         // Other users of the machine must not read the data.

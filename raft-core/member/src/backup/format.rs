@@ -1,26 +1,29 @@
 //! The file of a backup. Numbers are little-endian.
 //!
 //! ```text
-//! "QRTBACK\n", format u32 = 1, length u32, the head as MessagePack, the parts, CRC-32 of all that
+//! "QRTBACK\n", format u32 = 1 or 2, length u32, the head as MessagePack, the parts, CRC-32 of all that
 //! ```
 //!
 //! The parts of a state on disk are the files of its copy. A state in memory has one part, its
-//! snapshot.
+//! snapshot. A copy with subfolders has format 2, whose parts have the names of a [`tree`]. Its
+//! folders are parts without bytes.
 
+use std::ffi::OsStr;
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_clocks::codec::Reader;
 use quorate_raft_log::files::{FileSystem, Mode, OpenFile};
-use quorate_raft_node::StoreError;
+use quorate_raft_node::{StoreError, tree};
 use serde::{Deserialize, Serialize};
 
 use super::Backup;
 use super::files::chunks;
 
 pub(super) const MAGIC: &[u8] = b"QRTBACK\n";
-const FORMAT: u32 = 1;
+const FLAT: u32 = 1;
+const NESTED: u32 = 2;
 /// Enough for the names of about 100,000 files.
 const MAX_HEAD_BYTES: usize = 4 << 20;
 /// The CRC-32 of any bytes that end with their own CRC-32.
@@ -42,9 +45,38 @@ impl Head {
     pub(super) fn encode(&self) -> Result<Bytes, StoreError> {
         let head = rmp_serde::to_vec_named(self)?;
         let length = u32::try_from(head.len())?.to_le_bytes();
-        Ok([MAGIC, &FORMAT.to_le_bytes(), &length, &head]
-            .concat()
-            .into())
+        let bytes = [MAGIC, &self.format().to_le_bytes(), &length, &head].concat();
+        if bytes.len() > MAX_HEAD_BYTES {
+            Err(format!(
+                "the list of its {} files has {} bytes, and the limit is {MAX_HEAD_BYTES}. Let the \
+                 engine write larger files",
+                self.parts.len(),
+                bytes.len()
+            ))?;
+        }
+        Ok(bytes.into())
+    }
+
+    fn names(&self) -> impl Iterator<Item = &str> {
+        self.parts.iter().map(|(name, _)| &**name)
+    }
+
+    fn format(&self) -> u32 {
+        if self.names().any(tree::is_folder) {
+            NESTED
+        } else {
+            FLAT
+        }
+    }
+
+    /// Whether no part leads out of the folder in which it is unpacked.
+    fn has_valid_names(&self) -> bool {
+        if self.format() == FLAT {
+            let stays_in_folder = |name| Path::new(name).file_name() == Some(OsStr::new(name));
+            return self.names().all(stays_in_folder);
+        }
+        let is_valid = |(name, bytes): &(String, u64)| *bytes == 0 || !tree::is_folder(name);
+        self.parts.iter().all(is_valid) && tree::check(self.names()).is_ok()
     }
 
     /// Reads only the beginning of a file, so the backup may be damaged.
@@ -60,13 +92,17 @@ impl Head {
             Err("it is no backup of quorate-raft")?;
         }
         let format = reader.u32().map_err(|_| DAMAGED)?;
-        if format != FORMAT {
+        if !matches!(format, FLAT | NESTED) {
             Err(format!(
                 "it has format {format}, which needs a newer quorate-raft"
             ))?;
         }
         let head = reader.u32().and_then(|length| reader.bytes(length.into()));
-        Ok(rmp_serde::from_slice(head.map_err(|_| DAMAGED)?).map_err(|_| DAMAGED)?)
+        let head: Self = rmp_serde::from_slice(head.map_err(|_| DAMAGED)?).map_err(|_| DAMAGED)?;
+        if head.format() != format || !head.has_valid_names() {
+            Err(DAMAGED)?;
+        }
+        Ok(head)
     }
 }
 
@@ -103,10 +139,7 @@ impl BackupCheck {
             Err(DAMAGED)?;
         }
         let parts_at = reader.position() as u64;
-        let end = head.parts.iter().try_fold(parts_at, |at, (name, bytes)| {
-            let stays_in_folder = Path::new(name).file_name() == Some(name.as_ref());
-            at.checked_add(*bytes).filter(|_| stays_in_folder)
-        });
+        let end = (head.parts.iter()).try_fold(parts_at, |at, (_, bytes)| at.checked_add(*bytes));
         if end != Some(self.bytes - 4) {
             Err(DAMAGED)?;
         }
@@ -153,7 +186,9 @@ impl Saved {
     /// Writes the files of a state on disk.
     pub(super) fn unpack(&self, files: &dyn FileSystem, folder: &Path) -> Result<(), StoreError> {
         let mut at = self.parts_at;
-        for (name, bytes) in &self.head.parts {
+        tree::create_folders(files, folder, self.head.names())?;
+        let is_file = |(name, _): &&(String, u64)| !tree::is_folder(name);
+        for (name, bytes) in self.head.parts.iter().filter(is_file) {
             let file = files.open(&folder.join(name), Mode::Create)?;
             for chunk in chunks(Arc::clone(&self.file), at..at + bytes) {
                 file.write_all_at(&chunk?, file.size()?)?;

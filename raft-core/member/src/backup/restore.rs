@@ -73,7 +73,9 @@ impl Saved {
             return self.load::<A>(folder, handles);
         }
         let old = self.load::<Old>(folder, handles)?;
-        let directory = folder.path.join("converted");
+        // The old state can have a file or a folder of any fixed name.
+        let name = format!("converted-{}", folder.files.random());
+        let directory = folder.path.join(name);
         folder.files.create_directory(&directory)?;
         let mut app = open::<A>(&directory, handles)?;
         convert(old.app(), &mut app)?;

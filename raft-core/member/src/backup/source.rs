@@ -10,6 +10,7 @@ use quorate_raft_node::env::Env;
 use quorate_raft_node::health::Condition;
 use quorate_raft_node::{
     DurableStateMachine, Frozen, Index, Pace, ReadAt, ReadLevel, Rest, StateMachine, StoreError,
+    tree,
 };
 
 use super::files::{CHUNK_BYTES, chunks};
@@ -153,12 +154,18 @@ impl Fixed {
             }
             Self::OnDisk(rest, folder) => {
                 rest.finish(pace)?;
-                for name in folder.files.list(&folder.path)? {
+                let mut files = Vec::new();
+                for name in tree::walk(&*folder.files, &folder.path)? {
+                    if tree::is_folder(&name) {
+                        head.parts.push((name, 0));
+                        continue;
+                    }
                     let file = folder.open(&name)?;
                     // Only a sync reports a failed write of the cache.
                     file.sync()?;
-                    let name = name.to_str().ok_or("the name of a file is not UTF-8")?;
-                    head.parts.push((name.to_owned(), file.size()?));
+                    let part = (name, file.size()?);
+                    head.parts.push(part.clone());
+                    files.push(part);
                 }
                 // A state can have more files than a process may open.
                 let read = move |(name, bytes): (String, u64)| -> Stream {
@@ -167,7 +174,7 @@ impl Fixed {
                         Err(error) => Box::new(once(Err(error))),
                     }
                 };
-                Box::new(head.parts.clone().into_iter().flat_map(read))
+                Box::new(files.into_iter().flat_map(read))
             }
         };
         Ok(Box::new(split(head.encode()?).chain(parts)))

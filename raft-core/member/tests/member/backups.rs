@@ -460,7 +460,7 @@ async fn an_unusable_file_is_refused_with_its_reason() {
         (ON_DISK[..200].to_vec(), "incomplete or damaged"),
         (IN_MEMORY.to_vec(), "`Member::found_from`"),
         (fs::read(cluster.file("newer")).unwrap(), "it has version 2"),
-        (edited(ON_DISK, b"\n\x01", b"\n\x02"), "it has format 2"),
+        (edited(ON_DISK, b"\n\x01", b"\n\x03"), "it has format 3"),
         (edited(ON_DISK, b"padding", b"../"), "incomplete or damaged"),
         (edited(ON_DISK, b"sum", b"sql"), "finds a state at entry 0"),
         (

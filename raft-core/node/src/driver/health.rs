@@ -129,6 +129,16 @@ impl<S: Replicated> Driver<'_, S> {
         true
     }
 
+    /// Returns true, and tells the core, if a member may be too old for a copy with folders.
+    pub(super) fn withholds_folders_from(&mut self, to: NodeId) -> bool {
+        let is_allowed = self.with_health(|health, facts| health.allows_folders(to, facts));
+        self.drain_health();
+        if !is_allowed {
+            self.raft.provide_snapshot(to, None, self.now);
+        }
+        !is_allowed
+    }
+
     pub(super) fn explain(&self) -> Explanation {
         let mut explanation = self.raft.explain(self.now);
         match self.member.health.stall() {
@@ -175,6 +185,11 @@ fn log(id: u64, digest_every: u64, notice: Notice) {
             id,
             "{to} needs a snapshot, but the state of this leader has diverged. Start a member \
              with the right state. If none is left, run `quorate members clear-diverged {id}`"
+        ),
+        Notice::FoldersWithheld { to, older } => tracing::error!(
+            id,
+            "{to} needs a copy of the state, which has subfolders. That needs Quorate 0.1.3 on \
+             all members, and {older} has not confirmed it. Upgrade or remove {older}"
         ),
     }
 }

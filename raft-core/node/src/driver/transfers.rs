@@ -203,7 +203,9 @@ impl<S: Replicated> Driver<'_, S> {
     pub(super) fn send_files(&mut self, to: NodeId, snapshot: Snapshot, files_of: FilesOf) {
         // The end of an earlier transfer must not pass for the end of this one.
         self.forget_sending(to);
-        if self.withholds_snapshot_from(to) {
+        if self.withholds_snapshot_from(to)
+            || SnapshotData::has_folders(&snapshot.data) && self.withholds_folders_from(to)
+        {
             return;
         }
         let Some(slot) = self.common.pools.slots.take(to) else {

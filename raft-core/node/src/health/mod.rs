@@ -10,9 +10,11 @@
 //! | whether the disk or the state machine stalls | `workers` |
 //! | whose state differs, and who is marked for it | `comparison`, `marks` |
 //! | what followers tell their leader | `reports`, `note` |
+//! | whether the members can read a copy with folders | `census` |
 //! | when a leader hands over, and whom it avoids | `succession` |
 //! | how many voters may fail, and what needs attention | `verdict` |
 
+mod census;
 mod comparison;
 mod condition;
 mod marks;
@@ -117,6 +119,7 @@ pub(crate) enum Notice {
     Marked(Index),
     MarkCleared,
     SnapshotWithheld(NodeId),
+    FoldersWithheld { to: NodeId, older: NodeId },
 }
 
 // Inputs. Those about the workers and the mark are in their files.

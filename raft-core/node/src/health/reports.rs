@@ -10,6 +10,7 @@ use std::time::Duration;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Index, StateDigest};
 
+use super::census::Census;
 use super::note::{Fitness, Note};
 use super::{Conditions, Exchange, Facts, Seat};
 
@@ -36,6 +37,7 @@ pub(super) struct Followers {
     pub(super) outvoted: BTreeMap<Seat, Index>,
     /// When to ask again those whose mark is in doubt.
     ask_at: Instant,
+    pub(super) census: Option<Box<Census>>,
 }
 
 #[derive(Clone, Debug, Hash)]
@@ -152,7 +154,11 @@ impl Exchange {
         let at = facts.now;
         let followers = &mut self.followers;
         followers.versions.insert(from, theirs.version);
-        match Note::decode(theirs) {
+        let note = Note::decode(theirs);
+        if let Some(census) = &mut followers.census {
+            census.count(from, note);
+        }
+        match note {
             Note::Mark(Some(what)) => {
                 followers.outvoted.remove(&seat);
                 followers.marks.insert(seat, Told { what, at });

@@ -14,8 +14,8 @@ use quorate_transport::bulk::Manifest;
 use super::incoming::Incoming;
 use super::save::save;
 use super::stored::{SnapshotData, StateFile};
-use super::tests::{AT, NONE, send, state};
-use super::{FilesOf, Folder, Pace, SaveJob, SnapshotJob};
+use super::tests::{AT, NONE, State, nested_state, send, send_state, state};
+use super::{FilesOf, Folder, Pace, SaveJob, SnapshotJob, tree};
 use crate::env::{Env, Limits, Schedule, Stop, System, Task, Timer};
 
 /// The system with a simulated disk and small limits.
@@ -204,7 +204,17 @@ fn chunks_whose_sync_has_failed_are_written_again() {
 
 #[test]
 fn a_received_state_stays_whole_and_in_its_place() {
-    let sent = send();
+    stays_whole(&state());
+}
+
+#[test]
+fn a_received_state_with_subfolders_stays_whole() {
+    stays_whole(&nested_state());
+    stays_whole(&[("empty/".to_owned(), Vec::new())].into());
+}
+
+fn stays_whole(state: &State) {
+    let sent = send_state(state);
     let work = |folder: &Folder, promised: &mut Promised| {
         receive(folder, promised, &sent)?;
         promised.state = Some(folder.adopt(AT, &sent.1)?);
@@ -213,14 +223,12 @@ fn a_received_state_stays_whole_and_in_its_place() {
     crash_everywhere(&work, &|folder, disk, promised| {
         let place = promised.state.clone();
         let place = place.unwrap_or_else(|| folder.adopt(AT, &sent.1).unwrap());
-        let names = folder.files().list(&place).unwrap().into_iter();
+        let names = tree::walk(folder.files(), &place).unwrap().into_iter();
         let read = names.map(|name| {
-            (
-                name.to_str().unwrap().to_owned(),
-                disk.bytes(&place.join(name)),
-            )
+            let content = (!tree::is_folder(&name)).then(|| disk.bytes(&place.join(&name)));
+            (name, content.unwrap_or_default())
         });
-        assert!(state() == read.collect());
+        assert!(*state == read.collect());
     });
 }
 

@@ -11,10 +11,11 @@ use std::sync::{Arc, Mutex};
 use quorate_raft_core::{Index, Position, Snapshot, Term};
 use quorate_raft_log::files::{FileSystem, Kind, Mode, OpenFile};
 
-use super::incoming;
 use super::save::STATE;
 use super::source::{Checked, PIECE_BYTES, Source};
-use super::stored::{SnapshotData, StateFile, is_plain};
+use super::stored::{SnapshotData, StateFile, is_plain, names, without_folders};
+use super::tree::BadCopy;
+use super::{incoming, tree};
 use crate::env::Env;
 use crate::work::lock;
 use crate::{Replicated, RestoreError, StateMachine};
@@ -121,7 +122,7 @@ impl Folder {
         let position = newest?.position;
         let checked = match SnapshotData::decode(&newest?.data).ok()? {
             SnapshotData::Files(files) if !self.has_state(position).ok()? => match &files[..] {
-                [file] => self.check_with(position, file, state),
+                [file] if !tree::is_folder(&file.name) => self.check_with(position, file, state),
                 _ => self
                     .open(FilesOf::Snapshot, position, &files)
                     .map(|_| false),
@@ -206,17 +207,24 @@ impl Folder {
             FilesOf::Snapshot => self.unpack(position, files)?,
             FilesOf::Copy => self.copy(position),
         };
-        let open = |expected: &StateFile| {
-            let path = folder.join(&expected.name);
-            let file = self.files().open(&path, Mode::Read).and_then(|file| {
-                if self.checked != Some(position) {
-                    check(&*file, 0, expected)?;
-                }
-                Ok(file)
-            });
-            file.map_err(about(&path))
-        };
-        files.iter().map(open).collect()
+        let open = |expected| self.open_file(&folder, position, expected);
+        without_folders(files).iter().map(open).collect()
+    }
+
+    fn open_file(
+        &self,
+        folder: &Path,
+        position: Position,
+        expected: &StateFile,
+    ) -> io::Result<Box<dyn OpenFile>> {
+        let path = folder.join(&expected.name);
+        let file = self.files().open(&path, Mode::Read).and_then(|file| {
+            if self.checked != Some(position) {
+                check(&*file, 0, expected)?;
+            }
+            Ok(file)
+        });
+        file.map_err(about(&path))
     }
 
     /// Returns the folder of a snapshot that the log names. A received snapshot is unpacked first.
@@ -226,7 +234,7 @@ impl Folder {
         if !self.exists(&folder)? {
             incoming::unpack(self, position, files)?;
         }
-        incoming::cut(self, &folder, files.first())?;
+        incoming::cut(self, &folder, without_folders(files).first())?;
         Ok(folder)
     }
 
@@ -282,8 +290,7 @@ impl Folder {
             return Ok(place);
         }
         let what = format!(
-            "{} is missing. Check that the right volume is mounted. If the data is lost, replace \
-             this member",
+            "{} is missing. Check that the right volume is mounted",
             place.display()
         );
         Err(io::Error::new(io::ErrorKind::NotFound, what))
@@ -294,9 +301,14 @@ impl Folder {
         let place = self.states().join(name(position));
         self.files().establish(&self.states())?;
         if !self.exists(&place)? {
-            self.open(FilesOf::Snapshot, position, files)?;
+            let unpacked = self.unpack(position, files)?;
+            // One at a time: a state can have more files than a process may open.
+            for file in without_folders(files) {
+                self.open_file(&unpacked, position, file)?;
+            }
             // Nothing repeats the unpacking after the move, so its last rename must be durable
             // first.
+            tree::sync_folders(self.files(), &unpacked, names(files))?;
             self.files().sync_directory(&self.of(position))?;
             self.files().rename(&self.of(position), &place)?;
         }
@@ -469,34 +481,41 @@ impl Folder {
         self.files().sync_directory(&self.path)
     }
 
-    /// Lists the files of a copy. No record names them, so their names need not be durable.
+    /// Lists the files and the subfolders of a copy, and syncs them.
     pub(super) fn finish_copy(&self, position: Position) -> io::Result<Vec<StateFile>> {
         let copy = self.copy(position);
         let mut files = Vec::new();
-        for name in self.files().list(&copy)? {
+        let mut folders = Vec::new();
+        for name in tree::walk(self.files(), &copy)? {
             let path = copy.join(&name);
-            let is_file = self.files().kind(&path)? == Some(Kind::File);
-            let Some(name) = name.to_str().filter(|name| is_file && is_plain(name)) else {
-                let what = format!(
-                    "{} is not a file with a name in UTF-8 without backslashes. A copy can \
-                     contain nothing else",
-                    path.display()
-                );
-                return Err(io::Error::other(what));
-            };
+            if tree::is_folder(&name) {
+                folders.push(StateFile {
+                    name,
+                    bytes: 0,
+                    crc: 0,
+                });
+                continue;
+            }
+            if !name.split('/').all(is_plain) {
+                let what = "has a name with a backslash, or with over 255 bytes";
+                return Err(BadCopy(format!("{} {what}", path.display())).into());
+            }
             let file = self.files().open(&path, Mode::Read)?;
             // Only a sync reports a failed write of the cache. The checksum would otherwise cover
             // the damage.
             file.sync()?;
             let source = Source::new(&*file, 0, u64::MAX)?;
             files.push(StateFile {
-                name: name.to_owned(),
+                name,
                 bytes: source.left(),
                 crc: source.crc()?,
             });
         }
         // Largest first: the receiver has to copy all files but the first.
         files.sort_unstable_by_key(|file| Reverse(file.bytes));
+        // The first state of a cluster is a copy that a record names.
+        tree::sync_folders(self.files(), &copy, names(&folders))?;
+        files.append(&mut folders);
         Ok(files)
     }
 

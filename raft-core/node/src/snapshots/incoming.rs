@@ -13,11 +13,11 @@ use quorate_raft_core::{Index, Position, Snapshot};
 use quorate_raft_log::files::{Mode, OpenFile};
 use quorate_transport::bulk::Manifest;
 
-use super::Folder;
 use super::folder::check;
 use super::outgoing::{LENGTH_BYTES, read_description};
 use super::source::Source;
-use super::stored::{RECEIVED, SnapshotData, StateFile};
+use super::stored::{RECEIVED, SnapshotData, StateFile, names, without_folders};
+use super::{Folder, tree};
 
 #[derive(Debug)]
 pub(super) struct Incoming {
@@ -81,7 +81,7 @@ impl Incoming {
     /// attempt.
     pub(super) fn check_room(&self, folder: &Folder) -> io::Result<()> {
         let (_, files, _) = describe(&*self.file)?;
-        let others = files.get(1..).unwrap_or_default();
+        let others = without_folders(&files).get(1..).unwrap_or_default();
         for file in others {
             folder.remove(&self.path.join(&file.name))?;
         }
@@ -197,8 +197,8 @@ pub(super) fn unpack(folder: &Folder, position: Position, files: &[StateFile]) -
     Err(io::Error::new(io::ErrorKind::NotFound, what))
 }
 
-/// Extracts all files but the first from the received one, and syncs them. Complete copies from an
-/// earlier attempt are kept.
+/// Extracts all files but the first from the received one, and syncs them and their subfolders.
+/// Complete copies from an earlier attempt are kept.
 fn copy_all_but_first(
     folder: &Folder,
     received: &dyn OpenFile,
@@ -206,7 +206,8 @@ fn copy_all_but_first(
     to: &Path,
 ) -> io::Result<()> {
     let mut offset = files.first().map_or(0, |first| first.bytes);
-    for file in files.iter().skip(1) {
+    tree::create_folders(folder.files(), to, names(files))?;
+    for file in without_folders(files).iter().skip(1) {
         let copy = folder.files().open(&to.join(&file.name), Mode::Continue)?;
         if check(&*copy, 0, file).is_err() {
             Source::new(received, offset, file.bytes)?.copy_to(&*copy, 0)?;
@@ -214,7 +215,7 @@ fn copy_all_but_first(
         copy.sync()?;
         offset += file.bytes;
     }
-    Ok(())
+    tree::sync_folders(folder.files(), to, names(files))
 }
 
 /// Turns the received file in `path` into the first file of the snapshot, by cutting off everything

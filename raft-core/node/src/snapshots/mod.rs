@@ -37,6 +37,7 @@ mod stored;
 #[cfg(test)]
 mod tests;
 mod transfer;
+pub mod tree;
 
 pub use first::{discard_prepared, found_log, is_prepared, prepare_log, restore_snapshot};
 pub(crate) use first::{first_after, save_first};

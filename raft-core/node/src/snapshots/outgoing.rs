@@ -19,7 +19,7 @@ use quorate_raft_core::{Index, Position, Snapshot, Term};
 use quorate_raft_log::files::OpenFile;
 use quorate_transport::bulk::{Manifest, TransferId};
 
-use super::stored::SnapshotData;
+use super::stored::{SnapshotData, without_folders};
 use super::{FilesOf, Folder};
 
 pub(super) const LENGTH_BYTES: u64 = 4;
@@ -46,7 +46,7 @@ impl Outgoing {
         };
         let opened = folder.open(files_of, snapshot.position, &listed)?;
         let mut end = 0;
-        let ends = listed.iter().map(|file| {
+        let ends = without_folders(&listed).iter().map(|file| {
             end += file.bytes;
             end
         });
@@ -67,9 +67,14 @@ impl Outgoing {
     pub(super) fn read(&self, mut offset: u64, length: u32) -> io::Result<Bytes> {
         let mut bytes = BytesMut::zeroed(length as usize);
         let mut rest = &mut bytes[..];
-        let mut begin = 0;
-        for (end, file) in &self.files {
-            if offset < *end && !rest.is_empty() {
+        let passed = self.files.partition_point(|(end, _)| *end <= offset);
+        let (before, files) = self.files.split_at(passed);
+        let mut begin = before.last().map_or(0, |(end, _)| *end);
+        for (end, file) in files {
+            if rest.is_empty() {
+                break;
+            }
+            if offset < *end {
                 let here = usize::try_from(*end - offset).unwrap_or(usize::MAX);
                 let (part, after) = rest.split_at_mut(here.min(rest.len()));
                 file.read_or_retry(part, offset - begin)?;

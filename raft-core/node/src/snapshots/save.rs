@@ -13,6 +13,7 @@ use quorate_raft_log::files::{FileSystem, Mode, OpenFile};
 
 use super::source::PIECE_BYTES;
 use super::stored::{SnapshotData, StateFile};
+use super::tree::BadCopy;
 use super::{FilesOf, Folder, Pace};
 use crate::env::Draft;
 use crate::work::{Reports, Work};
@@ -137,6 +138,8 @@ fn warn(folder: &Folder, error: &io::Error) {
     let mut causes = std::iter::successors(Some(error), |it| it.get_ref()?.downcast_ref());
     let advice = if causes.any(|it| it.get_ref().is_some_and(|inner| inner.is::<BadState>())) {
         "correct how the program encodes its state, or remove the value that fails"
+    } else if error.get_ref().is_some_and(|inner| inner.is::<BadCopy>()) {
+        "correct what the state's method `copy` writes"
     } else {
         "check the disk, and whether it is full"
     };

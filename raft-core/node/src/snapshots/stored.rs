@@ -1,13 +1,18 @@
 //! The data of a snapshot in the log: a small state itself, or where to find a large one.
 
+use std::path::Path;
+
 use bytes::{BufMut, Bytes, BytesMut};
 use quorate_clocks::codec::{Reader, Truncated};
 use quorate_raft_core::{Index, Position, Term};
 
+use super::tree;
 use crate::RestoreError;
 
 const MAGIC: &[u8; 8] = b"QRTSTATE";
-const VERSION: u32 = 1;
+/// The version of all records without folders.
+const FLAT: u32 = 1;
+const NESTED: u32 = 2;
 const MAX_NAME_BYTES: usize = 255;
 
 /// The file that collects the bytes of an incoming snapshot. [`is_plain`] refuses this name for the
@@ -29,6 +34,8 @@ pub(super) const RECEIVED: &str = if cfg!(windows) {
 /// | kind 1: for each file its length, its CRC-32, the length of its name, its name | 8, 4, 2, variable |
 /// | kind 2: the origin: term, index | 8, 8 |
 /// | CRC-32 of the fields above | 4 |
+///
+/// Version 2 is a list with the names of a [`tree`]. Its folders have no bytes, and follow all files.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[allow(unreachable_pub)] // older compilers do not see that `Replicated` uses it
 pub enum SnapshotData {
@@ -49,6 +56,16 @@ pub struct StateFile {
     pub(crate) crc: u32,
 }
 
+/// The names of the files and the folders.
+pub(super) fn names(listed: &[StateFile]) -> impl Iterator<Item = &str> {
+    listed.iter().map(|it| &*it.name)
+}
+
+/// The list without the folders at its end.
+pub(super) fn without_folders(listed: &[StateFile]) -> &[StateFile] {
+    &listed[..listed.partition_point(|it| !tree::is_folder(&it.name))]
+}
+
 const FILES: u8 = 1;
 const IN_ENGINE: u8 = 2;
 
@@ -56,6 +73,12 @@ impl SnapshotData {
     /// Whether a state with these first bytes can be in the record itself.
     pub(super) fn fits_inline(state: &[u8]) -> bool {
         !state.starts_with(MAGIC)
+    }
+
+    /// Whether this record lists folders.
+    pub(crate) fn has_folders(data: &[u8]) -> bool {
+        let rest = data.strip_prefix(MAGIC);
+        rest.is_some_and(|rest| rest.starts_with(&NESTED.to_le_bytes()))
     }
 
     /// How much was written for this snapshot.
@@ -69,7 +92,8 @@ impl SnapshotData {
 
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = BytesMut::from(&MAGIC[..]);
-        out.put_u32_le(VERSION);
+        let is_nested = matches!(self, Self::Files(listed) if names(listed).any(tree::is_folder));
+        out.put_u32_le(if is_nested { NESTED } else { FLAT });
         match self {
             Self::Inline(state) => return state.clone(),
             Self::Files(files) => {
@@ -77,7 +101,7 @@ impl SnapshotData {
                 for file in files {
                     out.put_u64_le(file.bytes);
                     out.put_u32_le(file.crc);
-                    // Names come from the file system, which allows 255 bytes.
+                    // A name has a few parts of at most 255 bytes.
                     out.put_u16_le(u16::try_from(file.name.len()).unwrap_or(u16::MAX));
                     out.put_slice(file.name.as_bytes());
                 }
@@ -102,10 +126,16 @@ impl SnapshotData {
         if crc != crc32fast::hash(checked).to_le_bytes() {
             return Err(BadRecord::Damaged);
         }
-        if version != VERSION {
+        if !matches!(version, FLAT | NESTED) {
             return Err(BadRecord::Newer { version });
         }
-        Self::decode_fields(&mut reader).map_err(|_| BadRecord::Damaged)
+        let decoded = Self::decode_fields(&mut reader)?;
+        let is_valid = match &decoded {
+            Self::Files(listed) if version == NESTED => is_tree(listed),
+            Self::Files(listed) => names(listed).all(is_plain),
+            _ => version == FLAT,
+        };
+        is_valid.then_some(decoded).ok_or(BadRecord::Damaged)
     }
 
     fn decode_fields(reader: &mut Reader<'_>) -> Result<Self, BadRecord> {
@@ -126,15 +156,20 @@ impl SnapshotData {
             let crc = reader.u32()?;
             let name_bytes = reader.u16()?;
             let name = str::from_utf8(reader.bytes(name_bytes.into())?);
-            let name = name.ok().filter(|name| is_plain(name));
             files.push(StateFile {
-                name: name.ok_or(BadRecord::Damaged)?.to_owned(),
+                name: name.map_err(|_| BadRecord::Damaged)?.to_owned(),
                 bytes,
                 crc,
             });
         }
         Ok(Self::Files(files))
     }
+}
+
+fn is_tree(listed: &[StateFile]) -> bool {
+    let mut folders = listed.iter().skip_while(|it| !tree::is_folder(&it.name));
+    folders.all(|it| tree::is_folder(&it.name) && it.bytes == 0)
+        && tree::check(names(listed)).is_ok()
 }
 
 /// Why a record cannot be read.
@@ -144,7 +179,7 @@ pub(crate) enum BadRecord {
     Damaged,
     #[error(
         "the record of the snapshot in the log has version {version}, and this program reads \
-         version {VERSION}. Start the newer program that wrote it"
+         up to version {NESTED}. Start the newer program that wrote it"
     )]
     Newer { version: u32 },
 }
@@ -163,7 +198,8 @@ impl From<BadRecord> for RestoreError {
 
 /// Whether a file of a state can have this name. It must stay within its folder on every system.
 pub(super) fn is_plain(name: &str) -> bool {
-    let is_special = matches!(name, "" | "." | ".." | RECEIVED);
+    // On Windows, a name such as `C:x` has a prefix, and replaces the path that it is joined to.
+    let is_special = name == RECEIVED || Path::new(name).file_name() != Some(name.as_ref());
     !is_special && name.len() <= MAX_NAME_BYTES && !name.contains(['/', '\\', '\0'])
 }
 
@@ -198,6 +234,33 @@ mod tests {
         assert_eq!(SnapshotData::decode(&alive.encode()), Ok(alive));
     }
 
+    fn nested(names: &[&str]) -> SnapshotData {
+        let file = |name: &&str| StateFile {
+            name: (*name).to_owned(),
+            bytes: (!tree::is_folder(name)).into(),
+            crc: 0,
+        };
+        SnapshotData::Files(names.iter().map(file).collect())
+    }
+
+    #[test]
+    fn a_list_with_folders_has_these_bytes() {
+        let encoded = nested(&["t/a", "t/"]).encode();
+        let hex: String = encoded.iter().map(|byte| format!("{byte:02x}")).collect();
+        assert_eq!(
+            hex,
+            "515254535441544502000000010100000000000000000000000300742f61\
+             0000000000000000000000000200742f95b4192f"
+        );
+        assert_eq!(SnapshotData::decode(&encoded), Ok(nested(&["t/a", "t/"])));
+        assert!(SnapshotData::has_folders(&encoded));
+        assert!(!SnapshotData::has_folders(&files(&["a"]).encode()));
+        for bad in [&["t/../../a", "t/"][..], &["../"], &["t/", "t/a"]] {
+            let decoded = SnapshotData::decode(&nested(bad).encode());
+            assert_eq!(decoded, Err(BadRecord::Damaged), "{bad:?}");
+        }
+    }
+
     #[test]
     fn a_state_of_a_program_is_not_a_list() {
         for state in ["", "QRTSTAT", "anything"] {
@@ -226,10 +289,10 @@ mod tests {
             );
         }
         let mut newer = encoded[..encoded.len() - 4].to_vec();
-        newer[8] = 2;
+        newer[8] = 3;
         newer.put_u32_le(crc32fast::hash(&newer));
         let newer = SnapshotData::decode(&newer.into());
-        assert_eq!(newer, Err(BadRecord::Newer { version: 2 }));
+        assert_eq!(newer, Err(BadRecord::Newer { version: 3 }));
     }
 
     #[test]

@@ -14,7 +14,7 @@ use super::incoming::Incoming;
 use super::outgoing::Outgoing;
 use super::stored::RECEIVED;
 use super::stored::{SnapshotData, StateFile};
-use super::{FilesOf, Folder};
+use super::{FilesOf, Folder, tree};
 use crate::env::System;
 
 pub(super) const AT: Position = Position {
@@ -27,14 +27,27 @@ const WINDOW: usize = 100;
 
 pub(super) const NONE: std::ops::RangeInclusive<Index> = Index(0)..=Index(0);
 
+/// The content of each file, and no bytes for a folder.
+pub(super) type State = BTreeMap<String, Vec<u8>>;
+
 /// The files of a state, the largest first.
-pub(super) fn state() -> BTreeMap<String, Vec<u8>> {
-    let files = [("data", 5_000), ("received", 300), ("wal", 0)];
+pub(super) fn state() -> State {
+    state_of([("data", 5_000), ("received", 300), ("wal", 0)])
+}
+
+/// The largest file is in a subfolder, so the received file moves to another folder.
+pub(super) fn nested_state() -> State {
+    let folders = ["empty/", "t/", "t/0/"].map(|name| (name, 0));
+    let files = [("t/0/data", 5_000), ("t/index", 300)];
+    state_of(folders.into_iter().chain(files))
+}
+
+fn state_of(files: impl IntoIterator<Item = (&'static str, usize)>) -> State {
     let file = |(name, bytes): (&str, usize)| {
         let content = name.bytes().cycle().take(bytes);
         (name.to_owned(), content.collect())
     };
-    files.map(file).into()
+    files.into_iter().map(file).collect()
 }
 
 fn read(directory: &Path) -> BTreeMap<String, Vec<u8>> {
@@ -48,11 +61,19 @@ fn read(directory: &Path) -> BTreeMap<String, Vec<u8>> {
 
 /// What a leader sends, the list of the files, and how the transfer is announced.
 pub(super) fn send() -> (Bytes, Vec<StateFile>, Manifest) {
+    send_state(&state())
+}
+
+pub(super) fn send_state(state: &State) -> (Bytes, Vec<StateFile>, Manifest) {
     let directory = tempfile::tempdir().unwrap();
     let folder = Folder::in_directory(System::without_runtime(), directory.path());
     let unfinished = folder.begin_copy(AT).unwrap();
-    for (name, content) in state() {
-        fs::write(unfinished.join(name), content).unwrap();
+    for (name, content) in state {
+        if tree::is_folder(name) {
+            fs::create_dir(unfinished.join(name)).unwrap();
+        } else {
+            fs::write(unfinished.join(name), content).unwrap();
+        }
     }
     let files = folder.finish_copy(AT).unwrap();
     let snapshot = Snapshot {
@@ -63,6 +84,10 @@ pub(super) fn send() -> (Bytes, Vec<StateFile>, Manifest) {
     let outgoing = Outgoing::open(&folder, FilesOf::Copy, &snapshot).unwrap();
     let length = u32::try_from(outgoing.manifest.length).unwrap();
     let bytes = outgoing.read(0, length).unwrap();
+    for offset in (0..length).step_by(100) {
+        let chunk = outgoing.read(offset.into(), (length - offset).min(250));
+        assert!(bytes[offset as usize..].starts_with(&chunk.unwrap()));
+    }
     (bytes, files, outgoing.manifest)
 }
 

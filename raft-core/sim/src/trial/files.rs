@@ -8,22 +8,26 @@ use std::path::Path;
 use std::{fs, io};
 
 use bytes::{Buf, BufMut, Bytes};
+use quorate_raft_node::tree;
 
-/// All files below a directory, with their paths.
+/// All files and folders below a directory, with names as in a [`tree`].
 #[derive(Clone, Debug, Default)]
 pub(super) struct Files(pub(super) Vec<(String, Vec<u8>)>);
 
 impl Files {
+    /// Reads the state of an engine, which need not keep to the limits of a copy.
     pub(super) fn read(directory: &Path) -> io::Result<Self> {
         let mut files = Vec::new();
-        let mut directories = vec![directory.to_path_buf()];
-        while let Some(next) = directories.pop() {
-            for entry in fs::read_dir(next)? {
-                let path = entry?.path();
-                if path.is_dir() {
-                    directories.push(path);
-                } else if let Ok(name) = path.strip_prefix(directory) {
-                    files.push((name.to_string_lossy().into_owned(), fs::read(&path)?));
+        let mut folders = vec![String::new()];
+        while let Some(folder) = folders.pop() {
+            for entry in fs::read_dir(directory.join(&folder))? {
+                let entry = entry?;
+                let name = format!("{folder}{}", entry.file_name().display());
+                if entry.path().is_dir() {
+                    files.push((format!("{name}/"), Vec::new()));
+                    folders.push(format!("{name}/"));
+                } else {
+                    files.push((name, fs::read(entry.path())?));
                 }
             }
         }
@@ -34,8 +38,11 @@ impl Files {
     pub(super) fn write(&self, directory: &Path) -> io::Result<()> {
         for (name, content) in &self.0 {
             let path = directory.join(name);
-            path.parent().map_or(Ok(()), fs::create_dir_all)?;
-            fs::write(path, content)?;
+            if tree::is_folder(name) {
+                fs::create_dir(path)?;
+            } else {
+                fs::write(path, content)?;
+            }
         }
         Ok(())
     }

@@ -4,11 +4,12 @@ use std::any::Any;
 use std::fmt::Display;
 use std::path::Path;
 use std::rc::Rc;
-use std::{env, fs, io};
+use std::{env, io};
 
 use bytes::Bytes;
 use quorate_raft_core::Position;
-use quorate_raft_node::{Batch, DurableStateMachine, Frozen, Pace, StoreError};
+use quorate_raft_log::files::System;
+use quorate_raft_node::{Batch, DurableStateMachine, Frozen, Pace, StoreError, tree};
 use tempfile::TempDir;
 
 use super::files::Files;
@@ -150,22 +151,14 @@ pub(super) fn check_copy(expected: Position, found: Position) -> Result<(), Stri
 }
 
 /// Fails for a copy that a node would refuse to send.
-#[allow(
-    clippy::disallowed_methods,
-    reason = "a durable state machine has files"
-)]
 fn check_names(copy: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(copy)? {
-        let entry = entry?;
-        let name = entry.file_name();
-        if entry.path().is_dir() || name.to_str().is_none_or(|name| name.contains('\\')) {
-            return Err(io::Error::other(format!(
-                "`copy` has created {name:?}. A copy can contain only files, with names in UTF-8 \
-                 without backslashes"
-            )));
-        }
+    let names = tree::walk(&System, copy)?;
+    match names.iter().find(|name| name.contains('\\')) {
+        Some(name) => Err(io::Error::other(format!(
+            "`copy` has created {name:?}. A name in a copy can have no backslash"
+        ))),
+        None => Ok(()),
     }
-    Ok(())
 }
 
 fn failed<E: Display>(to: &'static str) -> impl FnOnce(E) -> String {

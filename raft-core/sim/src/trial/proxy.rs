@@ -11,7 +11,7 @@ use quorate_raft_core::{Index, Position, Term};
 use quorate_raft_log::files::Mode;
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{
-    Batch, DurableStateMachine, Frozen, Pace, Rest, RestoreError, StateMachine, StoreError,
+    Batch, DurableStateMachine, Frozen, Pace, Rest, RestoreError, StateMachine, StoreError, tree,
 };
 
 use super::board::{Replica, attempt, with};
@@ -185,6 +185,10 @@ pub(super) fn write_copy(
     pace: &Pace,
 ) -> Result<(), StoreError> {
     for (name, content) in files {
+        if tree::is_folder(&name) {
+            computer.files().create_directory(&directory.join(name))?;
+            continue;
+        }
         let file = computer.files().open(&directory.join(name), Mode::Create)?;
         file.write_all_at(&content, 0)?;
         pace.wrote(content.len() as u64)?;
@@ -200,14 +204,18 @@ pub(super) fn read_copy(
 ) -> io::Result<(Option<Position>, Files)> {
     let mut position = None;
     let mut files = Vec::new();
-    for name in computer.files().list(directory)? {
+    for name in tree::walk(&**computer.files(), directory)? {
+        if tree::is_folder(&name) {
+            files.push((name, Vec::new()));
+            continue;
+        }
         let file = computer.files().open(&directory.join(&name), Mode::Read)?;
         let mut content = vec![0; file.size()? as usize];
         file.read_exact_at(&mut content, 0)?;
         if name == POSITION {
             position = Some(take_position(&mut content.into()));
         } else {
-            files.push((name.to_string_lossy().into_owned(), content));
+            files.push((name, content));
         }
     }
     Ok((position, Files(files)))

@@ -140,6 +140,15 @@ impl Record {
     }
 }
 
+/// Half of the copies have subfolders.
+fn tables_in(copy: &Path, first: Record) -> PathBuf {
+    if first.hash.is_multiple_of(2) {
+        copy.to_owned()
+    } else {
+        copy.join("tables/0")
+    }
+}
+
 fn read(file: &dyn OpenFile) -> Result<Vec<u8>, StoreError> {
     let mut bytes = vec![0; file.size()? as usize];
     file.read_exact_at(&mut bytes, 0)?;
@@ -169,8 +178,9 @@ impl Engine {
         if is_copy {
             seat.computer.count("a copy of a durable state is opened");
             let first = whole().next().ok_or("the copy has no record")?;
+            let tables = tables_in(directory, first);
             for (name, part) in TABLES {
-                let found = read(&*files.open(&directory.join(name), Mode::Read)?)?;
+                let found = read(&*files.open(&tables.join(name), Mode::Read)?)?;
                 if found != filler(first.hash, seat.settings.filler_bytes / part) {
                     Err(format!("the file {name} has wrong bytes"))?;
                 }
@@ -240,9 +250,14 @@ impl DurableStateMachine for Engine {
         let records = files.open(&directory.join(RECORDS), Mode::Create)?;
         records.write_all_at(&newest.encode(), 0)?;
         Ok(Rest::new(move |pace| {
+            let tables = tables_in(&directory, newest);
+            if tables != directory {
+                files.create_directory(&directory.join("tables"))?;
+                files.create_directory(&tables)?;
+            }
             for (name, part) in TABLES {
                 let bytes = filler(newest.hash, filler_bytes / part);
-                let table = files.open(&directory.join(name), Mode::Create)?;
+                let table = files.open(&tables.join(name), Mode::Create)?;
                 table.write_all_at(&bytes, 0)?;
                 pace.wrote(bytes.len() as u64)?;
             }

@@ -27,8 +27,8 @@ enum Mistake {
     /// Only a sync should save the state, and it does nothing.
     EmptySync,
     EmptyCopy,
-    /// A copy has a directory beside its file.
-    DirectoryInCopy,
+    /// A copy has more levels of folders than a node sends.
+    DeepCopy,
     /// After 50 entries, the digest contains the path of the file.
     OwnDigest,
 }
@@ -45,9 +45,21 @@ struct Store {
     mistake: Mistake,
 }
 
+const FILE: &str = "tables/state";
+const EMPTY: &str = "journals";
+
+fn create_folders(directory: &Path) -> std::io::Result<()> {
+    fs::create_dir_all(directory.join("tables"))?;
+    fs::create_dir_all(directory.join(EMPTY))
+}
+
 impl Store {
     fn open(directory: &Path, mistake: Mistake) -> Result<Self, StoreError> {
-        let file = directory.join("state");
+        let file = directory.join(FILE);
+        if file.exists() {
+            fs::read_dir(directory.join(EMPTY))?;
+        }
+        create_folders(directory)?;
         let content = fs::read_to_string(&file).unwrap_or_else(|_| "0 0 0\n".to_owned());
         let (first, lines) = content.split_once('\n').ok_or("no position")?;
         let numbers: Result<Vec<u64>, _> = first.split(' ').map(str::parse).collect();
@@ -127,10 +139,11 @@ impl DurableStateMachine for Store {
         if self.mistake == Mistake::EmptyCopy {
             return Ok(Rest::none());
         }
-        if self.mistake == Mistake::DirectoryInCopy {
-            fs::create_dir(directory.join("tables"))?;
+        if self.mistake == Mistake::DeepCopy {
+            fs::create_dir_all(directory.join("d/".repeat(9)))?;
         }
-        let file = directory.join("state");
+        create_folders(directory)?;
+        let file = directory.join(FILE);
         let content = self.content(&self.map);
         Ok(Rest::new(move |pace| {
             fs::write(file, &content)?;
@@ -194,9 +207,9 @@ fn an_empty_copy_is_named() {
 }
 
 #[test]
-#[should_panic(expected = "`copy` has created \"tables\". A copy can contain only files")]
+#[should_panic(expected = "is more than 8 levels deep")]
 fn a_copy_that_a_node_refuses_is_named() {
-    run(Mistake::DirectoryInCopy, 0..1);
+    run(Mistake::DeepCopy, 0..1);
 }
 
 #[test]
