@@ -86,6 +86,9 @@
 //! To give up those commands, stop the member, and recover without it. A member of 0.1.2 does not
 //! report such a state. After a recovery it exits, or moves its state to `set-aside`.
 //!
+//! A member cannot repair a damaged state on disk, because the error of an engine can also be a bug
+//! of the program. Its start fails. Empty its whole directory, and let it replace itself.
+//!
 //! The only member of a cluster has no peers to repair from, so it refuses to start. To go on with
 //! the commands before the damage, call `quorate_raft_log::Log::salvage` on its directory. That
 //! does not help if a state on disk has later commands: such a member refuses to start. If the

@@ -261,8 +261,7 @@ impl<D: DurableStateMachine> OnDisk<D> {
             return Ok(());
         }
         Err(format!(
-            "the state in {} ends at {}, but it was durable up to {durable}. Check the disk. If \
-             the data is lost, replace this member",
+            "the state in {} ends at {}, but it was durable up to {durable}. Check the disk",
             folder.state(self.origin)?.display(),
             self.applied
         )

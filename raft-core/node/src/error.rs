@@ -353,7 +353,12 @@ pub enum StartError {
     },
     /// A [`DurableStateMachine`](crate::DurableStateMachine) could not be opened, or does not match
     /// the log.
-    #[error("cannot open the state in {}: {error}", directory.display())]
+    #[error(
+        "cannot open the state in {}: {error}. If the data is lost or damaged, and the other \
+         members are a working majority, replace this member: empty its whole directory, and let \
+         it join again",
+        directory.display()
+    )]
     State {
         /// The directory.
         directory: PathBuf,
