@@ -115,6 +115,11 @@ impl Replica {
         })
     }
 
+    /// Whether this is the `Default` of a state in memory.
+    pub(crate) fn is_default(&self) -> bool {
+        self.app.equal_default().is_some()
+    }
+
     fn attach(&mut self, handles: &Handles) -> Result<(), StoreError> {
         self.handles = handles.clone();
         self.app.attach(handles)

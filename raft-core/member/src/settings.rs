@@ -532,6 +532,7 @@ impl Settings {
             seeds: self.join.clone(),
             replaces_itself: self.replaces_itself,
             is_read_replica: self.read_replica,
+            brings_data: self.restore.is_some(),
             name: cluster_number(&self.cluster) as u64,
             version: self.held(version),
         }

@@ -46,8 +46,10 @@ impl Directory {
         options: LogOptions,
     ) -> Self {
         settings.has_first_state = first.has_value() || settings.restore.is_some();
+        let mut plan = settings.plan(first.version);
+        plan.brings_data |= first.has_data();
         Self {
-            plan: settings.plan(first.version),
+            plan,
             settings,
             first,
             env,

@@ -23,10 +23,15 @@ impl<A: Stored> Member<A> {
     /// Starts a member whose new cluster begins with the state `first`, for example with the data
     /// of another system. Without such data, use [`start`](Self::start).
     ///
-    /// Call it on all members. The cluster gets the value of the member with the lowest id, when
-    /// [`Admin::init`](crate::Admin::init) creates it. A member that has data or finds a cluster
-    /// drops `first`, so the same call is right for every start. A backup takes precedence. With a
-    /// list of initial members, the rules of [`Settings::restore`] apply.
+    /// **Call it on the voter with the lowest id**, and `start` on the others. The cluster gets
+    /// that member's value when [`Admin::init`](crate::Admin::init) creates it, and all other
+    /// values are dropped. `init` is refused if another member has a value, while the lowest one
+    /// has none, or has the `Default` of a state in memory. It cannot tell whether a state on disk
+    /// is empty, so pass no placeholder.
+    ///
+    /// A member that has data or finds a cluster drops `first`, so the same call is right for every
+    /// start. A backup takes precedence. With a list of initial members instead of `init`, all of
+    /// them need this call, and the rules of [`Settings::restore`] apply.
     ///
     /// The cluster begins at the version that this lowest member announces. It refuses a member
     /// with an older program or a lower [`hold_version`](Settings::hold_version). `first` must be a
@@ -34,6 +39,7 @@ impl<A: Stored> Member<A> {
     /// [migrations](crate::App::upgrade), as it does in [`start`](Self::start).
     ///
     /// Open a state on disk outside of the member's directory. It gets a note, and is then copied.
+    /// If your state waits with `Handle::block_on`, fill it inside `spawn_blocking`.
     pub async fn found(settings: Settings, first: A) -> Result<Self, Error> {
         Self::start_with(settings, First::of(Some(first))).await
     }
@@ -175,6 +181,11 @@ impl First {
 
     pub(super) const fn has_value(&self) -> bool {
         self.value.is_some()
+    }
+
+    /// Whether it has a value that may differ from a new state.
+    pub(super) fn has_data(&self) -> bool {
+        self.value.as_ref().is_some_and(|first| !first.is_default())
     }
 
     /// Reads the `backup`, or else takes the value, and writes it to the `target` if there is one.

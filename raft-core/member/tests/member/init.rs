@@ -157,3 +157,45 @@ async fn a_member_that_is_alone_does_not_start_beside_a_cluster_at_its_seeds() {
         assert!(error.to_string().contains("cluster of its own"), "{error}");
     }
 }
+
+#[tokio::test]
+async fn init_refuses_an_empty_cluster_beside_a_member_with_a_first_state() {
+    for has_placeholder in [false, true] {
+        let cluster = Cluster::of(3);
+        let found = |id, value| {
+            let found = Member::found(cluster.manual(id), Counter(value));
+            tokio::spawn(async { found.await.unwrap() })
+        };
+        let lowest = if has_placeholder {
+            found(1, 0)
+        } else {
+            cluster.wait(1, false)
+        };
+        let [two, three] = [found(2, 20), cluster.wait(3, false)];
+        let admin = cluster.admin_of(2, PATIENCE);
+        let refused = admin.init(Init::nodes(3)).await;
+        assert_refused(refused, "n2 has a first state, but the cluster would");
+
+        // The new start finds the directory of the cancelled one.
+        lowest.abort();
+        lowest.await.unwrap_err();
+        let waiting = [found(1, 20), two, three];
+        eventually("the new start", async || {
+            admin.init(Init::nodes(3)).await.ok()
+        })
+        .await;
+        assert_eq!(sum(&started(waiting).await[2]).await, 20);
+    }
+}
+
+#[tokio::test]
+async fn the_lowest_initial_member_does_not_replace_a_first_state_by_a_placeholder() {
+    let cluster = Cluster::of(2);
+    let lowest = Member::found(cluster.settings(1), Counter(0))
+        .await
+        .unwrap();
+    let _second = Member::found(cluster.settings(2), Counter(20)).await;
+    let ended = soon("the end", lowest.run_until(std::future::pending::<()>())).await;
+    let why = ended.unwrap_err().to_string();
+    assert!(why.contains("n2 has a first state"), "{why}");
+}

@@ -102,6 +102,7 @@ fn plan(member: &MemberOptions, addresses: &[String]) -> Plan {
         seeds: Vec::new(),
         replaces_itself: member.replaces_itself,
         is_read_replica: member.read_replica,
+        brings_data: false,
         name: cluster_number(&options.cluster) as u64,
         version: COMMAND_VERSION.into(),
     };

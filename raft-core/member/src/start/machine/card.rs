@@ -32,6 +32,9 @@ pub struct Process {
     /// Whether it would join without a vote, and so does not count.
     #[serde(default)]
     pub is_read_replica: bool,
+    /// As in [`Plan::brings_data`](super::Plan::brings_data). 0.1.2 does not tell.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub brings_data: bool,
 }
 
 /// How far the start of a node has come.

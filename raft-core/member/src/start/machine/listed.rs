@@ -144,6 +144,11 @@ impl Start {
             if self.member_among(answers).is_some() {
                 return self.give_up_charter();
             }
+            if self.has_written_first_state()
+                && let Err(why) = self.check_import(answers)
+            {
+                return self.stop(Refusal::FirstState(why));
+            }
             for answer in answers.iter().filter(|answer| self.consents(answer)) {
                 charter.silent.retain(|address| *address != answer.address);
             }

@@ -262,7 +262,8 @@ impl Start {
                 address: address.to_owned(),
                 nonce: process.nonce,
             }),
-            Some(_) => Ok(nonces),
+            Some(_) if request.from.is_some() => Ok(nonces),
+            Some(_) => (self.check_import(answers).map(|()| nonces)).map_err(InitAnswer::Refused),
             None => Err(InitAnswer::Refused("a cluster needs a voter".to_owned())),
         }
     }

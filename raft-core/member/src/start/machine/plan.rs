@@ -23,6 +23,8 @@ pub struct Plan {
     pub replaces_itself: bool,
     /// Whether this node joins without a vote.
     pub is_read_replica: bool,
+    /// Whether this node has a backup or a first state that is not known to be empty.
+    pub brings_data: bool,
     /// The hash of the cluster's name.
     pub name: u64,
     /// The version of the commands that this node announces.

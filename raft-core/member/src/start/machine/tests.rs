@@ -16,6 +16,7 @@ pub(super) fn manual(kind: Kind, id: u64) -> Plan {
         seeds: vec!["seeds".to_owned()],
         replaces_itself: true,
         is_read_replica: false,
+        brings_data: false,
         name: 1,
         version: 1,
     }
@@ -113,6 +114,10 @@ fn init_says_what_keeps_it_from_three_nodes() {
         (
             vec![answer(3, Phase::Loading, |_| {})],
             "Later(\"n3 is still",
+        ),
+        (
+            other(|it| it.brings_data = true),
+            "Refused(\"n3 has a first state, but",
         ),
         (vec![member(3, 7, None, false)], "Exists"),
         (vec![empty(0)], "Lower { id: "),
