@@ -57,11 +57,14 @@ impl State {
         Ok(Self::InMemory(replica))
     }
 
-    pub(crate) const fn with(mut self, settings: &Settings) -> Self {
-        if let Self::InMemory(replica) = &mut self {
-            replica.read_back.max_bytes = settings.max_read_back_bytes;
+    pub(crate) fn with(self, settings: &Settings) -> Self {
+        match self {
+            Self::InMemory(mut replica) => {
+                replica.read_back.max_bytes = settings.max_read_back_bytes;
+                Self::InMemory(replica)
+            }
+            Self::OnDisk(state) => Self::OnDisk(state.sync_every_bytes(settings.sync_every_bytes)),
         }
-        self
     }
 }
 

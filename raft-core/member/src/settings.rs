@@ -262,6 +262,13 @@ pub struct Settings {
     /// a whole interval, and a comparison that fails is skipped. A state on disk is not compared.
     /// The default is `None`, which disables this.
     pub verify_every: Option<Duration>,
+    /// How many bytes of commands a state on disk applies before a note has
+    /// [`must_sync`](crate::Note::must_sync). 0 syncs after each batch. The default is 4 MiB.
+    ///
+    /// The member also syncs the state for each snapshot, before it shortens its log. So no value
+    /// loses a command: after a crash, the member applies the unsynced ones again. With
+    /// `usize::MAX`, only snapshots sync. [`tune`](Self::tune) sets how often they come.
+    pub sync_every_bytes: usize,
     /// Whether the start was given a backup or a first state, even one that it does not use.
     pub(crate) has_first_state: bool,
     tune: Tune,
@@ -303,6 +310,7 @@ impl Settings {
             restore_after: None,
             max_read_back_bytes: None,
             verify_every: None,
+            sync_every_bytes: 4 << 20,
             has_first_state: false,
             tune: Tune(Arc::new(|_| {})),
         }

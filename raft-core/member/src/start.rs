@@ -229,7 +229,7 @@ pub struct World {
     pub calls: Arc<dyn Calls>,
     pub log: LogOptions,
     pub sessions: SessionLimits,
-    /// As in [`Durable::sync_every_bytes`](quorate_raft_node::Durable::sync_every_bytes).
+    /// Replaces [`Settings::sync_every_bytes`].
     pub sync_every_bytes: usize,
 }
 
@@ -248,11 +248,12 @@ impl World {
     /// Like [`start`](Self::start), but first gives `serve` the function that answers all calls.
     pub async fn start_serving<A: Stored>(
         self,
-        settings: Settings,
+        mut settings: Settings,
         transport: impl Transport<Message = Message> + Send + 'static,
         first: Option<A>,
         serve: impl FnOnce(Answerer),
     ) -> Result<Member<A>, Error> {
+        settings.sync_every_bytes = self.sync_every_bytes;
         settings.check()?;
         let link = Link {
             env: Arc::clone(&self.env),
@@ -272,7 +273,7 @@ impl World {
                     replica.notes.replaces_early = true;
                     Ok(replica)
                 });
-                State::OnDisk(state.sync_every_bytes(self.sync_every_bytes))
+                State::OnDisk(state)
             }
             in_memory => in_memory,
         };
