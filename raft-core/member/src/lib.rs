@@ -27,6 +27,7 @@
 //! | add a member that serves reads and never votes | [`Settings::read_replica`] |
 //! | let keys expire | [`App::query_in`] |
 //! | run a task on the leader | [`Member::while_leading`] |
+//! | await a change of the leader or the members | [`Roster::wait_for`] |
 //! | follow the applied commands | [`Member::changes`], or [`Client::changes`] |
 //! | use the time or random numbers in a command | [`App::apply_in`] |
 //! | refuse bad input before the log | [`App::check`] |

@@ -53,10 +53,11 @@ use crate::{Changes, Error, Roster, Settings, Stored, leading, serve};
 /// | run a command exactly once | [`write`](Self::write), [`write_many`](Self::write_many) |
 /// | read the state | [`read`](Self::read) |
 /// | answer a readiness probe | [`ready`](Roster::ready) |
+/// | await another leader, or other members | [`wait_for`](Roster::wait_for) |
 /// | stop at a signal, or stop now | [`run_until`](Roster::run_until), [`shutdown`](Roster::shutdown) |
 /// | add, remove or replace a member | [`change`](Roster::change) |
 ///
-/// The last three rows are methods of [`Roster`], which every `Member` has through `Deref`. The
+/// The last four rows are methods of [`Roster`], which every `Member` has through `Deref`. The
 /// [crate docs](crate) have a complete program, and name the call for each further task.
 ///
 /// Clones are handles of the same member. The member runs until `shutdown`, until its last handle
@@ -80,6 +81,12 @@ impl<A: Stored> Member<A> {
     /// are open, before there is a leader. Writes and reads wait for one, and so does
     /// [`ready`](crate::Roster::ready). If the cluster refuses this member, they fail with the
     /// reason.
+    ///
+    /// **That runtime must keep running**, because it answers the other members. A `current_thread`
+    /// runtime stands still between two calls of `block_on`, and writes on other members then fail.
+    /// So a blocking program needs a runtime with a worker thread.
+    ///
+    /// If the directory is locked, as just after a member was dropped, the call waits up to 5 s.
     ///
     /// With [`InitMode::Manual`](crate::InitMode::Manual) and an empty directory, it returns only
     /// when a cluster exists, and logs what it waits for. So serve your probes and watch for

@@ -2,10 +2,12 @@
 
 use std::io::{self, ErrorKind};
 use std::net::Ipv4Addr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_clocks::Incarnation;
+use quorate_raft_log::files::{FileSystem, Kind};
 use quorate_raft_node::env::{Env, System};
 use quorate_tcp::{TcpCalls, TcpOptions, TcpTransport};
 use quorate_transport::Transport as _;
@@ -13,6 +15,7 @@ use quorate_transport::Wire;
 use tokio::net::TcpListener;
 
 use crate::address::{cluster_number, ipv4_fallback};
+use crate::backup::blocking;
 use crate::calls::{self, Link};
 use crate::raft_thread::RaftThread;
 use crate::{Error, Settings};
@@ -33,6 +36,7 @@ pub(crate) async fn bind<M: Wire + Send + 'static>(
     settings: &mut Settings,
 ) -> Result<Port<M>, Error> {
     let env = System::current().map_err(Error::of_start)?;
+    await_unlock(&settings.data, &env).await;
     let listener = match settings.connections {
         Some(_) => None,
         None => Some(open_port(settings, &env).await?),
@@ -113,6 +117,23 @@ async fn open_port(
         );
     }
     listener.into_std().map_err(failed)
+}
+
+/// Waits up to 5 s while the directory is locked. A member that was dropped, or whose start was
+/// cancelled, unlocks it only when its threads have ended. Opening the log reports any error.
+async fn await_unlock(data: &Path, env: &Arc<dyn Env>) {
+    fn is_locked(files: &dyn FileSystem, lock: &Path) -> bool {
+        files.kind(lock).is_ok_and(|it| it == Some(Kind::File))
+            && (files.lock(lock)).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+    }
+    for _ in 0..100 {
+        let files = Arc::clone(env.files());
+        let lock = data.join("lock");
+        if !blocking(env, move || is_locked(&*files, &lock)).await {
+            return;
+        }
+        env.sleep(Duration::from_millis(50)).await;
+    }
 }
 
 /// Retries for a second. After a start has failed, its thread closes the port a moment later.

@@ -22,7 +22,9 @@ mod recovery;
 mod replicas;
 mod slips;
 mod slow;
+mod stored;
 mod upgrades;
+mod waits;
 
 use std::fmt::Debug;
 use std::time::Duration;

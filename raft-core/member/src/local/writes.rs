@@ -142,7 +142,7 @@ impl Local {
             Missed::NotDone(self.roster.hindrance().unwrap_or_else(|| {
                 format!(
                     "no other member has told {} the time. Check that a majority of the members \
-                     runs",
+                     runs, and that no member's tokio runtime stands still",
                     self.roster.id()
                 )
             }))

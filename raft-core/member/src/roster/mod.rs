@@ -125,6 +125,43 @@ impl Roster {
         self.node.subscribe().borrow().clone()
     }
 
+    /// Waits until the [`status`](Self::status) meets a condition, and returns that status. It has
+    /// no timeout, and fails when the member has stopped.
+    ///
+    /// A state that lasts only a moment can be missed, so compare with the last status that you
+    /// saw. The members in a status are committed once `raft.commit` has reached
+    /// `raft.membership_index`.
+    ///
+    /// ```
+    /// # use quorate_raft::{Error, NodeStatus, Roster};
+    /// async fn show_changes(member: &Roster) -> Result<(), Error> {
+    ///     let mut seen = member.status().raft;
+    ///     loop {
+    ///         println!("the leader is {:?}, with {}", seen.leader, seen.membership);
+    ///         let has_changed = |now: &NodeStatus| {
+    ///             now.raft.leader != seen.leader || now.raft.membership != seen.membership
+    ///         };
+    ///         seen = member.wait_for(has_changed).await?.raft;
+    ///     }
+    /// }
+    /// ```
+    pub async fn wait_for(
+        &self,
+        mut condition: impl FnMut(&NodeStatus) -> bool,
+    ) -> Result<NodeStatus, Error> {
+        let mut statuses = self.node.subscribe();
+        loop {
+            // A clone, so that a slow condition does not delay the node.
+            let status = statuses.borrow_and_update().clone();
+            if condition(&status) {
+                return Ok(status);
+            }
+            if status.stopped || statuses.changed().await.is_err() {
+                return Err(self.end().await);
+            }
+        }
+    }
+
     /// Adds, removes or replaces a member, and returns when the change is committed. Works on any
     /// member, and can be repeated.
     ///
