@@ -293,8 +293,8 @@ pub trait App: Sized + Send + 'static {
     }
 }
 
-/// An [`App`] in a storage engine, such as redb or SQLite. It is opened in place after a restart,
-/// however large it is.
+/// An [`App`] in a storage engine, such as redb, SQLite or an LSM tree. It is opened in place after
+/// a restart, however large it is.
 ///
 /// An `App` in memory has this trait already.
 ///
@@ -304,7 +304,97 @@ pub trait App: Sized + Send + 'static {
 /// two transactions.
 ///
 /// An error is a fault of the disk, and stops this member. `raft-core/recipes` in the
-/// repository has complete programs on redb and SQLite.
+/// repository has complete programs on redb, SQLite and fjall. **Call
+/// [`check_stored`](crate::check_stored) in a test**: a mistake in `copy` otherwise shows only when
+/// a member is replaced.
+///
+/// # An engine without transactions
+///
+/// A restart must find the state exactly as it was at one `commit`, which is the last one with
+/// [`must_sync`](Note::must_sync) or a later one. The member replays the rest from its log. An
+/// engine needs no transactions for that:
+///
+/// | the engine has | `apply` | `commit` | `open` |
+/// |---|---|---|---|
+/// | atomic batches, as LSM trees do | collects the changes in a map, which it also reads first | writes them and the note as one batch | |
+/// | an append-only file | appends | appends the note | cuts the file after the last note |
+/// | only snapshots | changes the state in memory | with `must_sync`, saves the state and the notes | loads them |
+///
+/// This is the last kind. [`Settings::sync_every_bytes`](crate::Settings::sync_every_bytes) says
+/// how often it saves.
+///
+/// ```
+/// use std::collections::BTreeMap;
+/// use std::fs::{self, File};
+/// use std::io::Write;
+/// use std::path::{Path, PathBuf};
+///
+/// use quorate_raft::{App, Note, Rest, StoreError, Stored, check_stored};
+///
+/// struct Stock {
+///     directory: PathBuf,
+///     counts: BTreeMap<String, u64>,
+///     notes: Vec<Vec<u8>>,
+/// }
+///
+/// impl App for Stock {
+///     type Command = String;
+///     type Response = u64;
+///
+///     fn apply(&mut self, item: String) -> Result<u64, StoreError> {
+///         let count = self.counts.entry(item).or_default();
+///         *count += 1;
+///         Ok(*count)
+///     }
+/// }
+///
+/// impl Stored for Stock {
+///     fn open(directory: &Path) -> Result<Self, StoreError> {
+///         let file = directory.join("stock.json");
+///         let (counts, notes) = if file.try_exists()? {
+///             serde_json::from_slice(&fs::read(file)?)?
+///         } else {
+///             Default::default()
+///         };
+///         Ok(Self { directory: directory.to_owned(), counts, notes })
+///     }
+///
+///     fn notes(&self) -> Result<Vec<Vec<u8>>, StoreError> {
+///         Ok(self.notes.clone())
+///     }
+///
+///     fn commit(&mut self, note: Note<'_>) -> Result<(), StoreError> {
+///         if note.number == 0 {
+///             self.notes.clear();
+///         }
+///         self.notes.push(note.bytes.to_vec());
+///         if note.must_sync {
+///             // The rename replaces the counts and the notes in one step.
+///             let new = self.directory.join("new.json");
+///             let mut file = File::create(&new)?;
+///             file.write_all(&serde_json::to_vec(&(&self.counts, &self.notes))?)?;
+///             file.sync_all()?;
+///             fs::rename(new, self.directory.join("stock.json"))?;
+///             #[cfg(unix)]
+///             File::open(&self.directory)?.sync_all()?;
+///         }
+///         Ok(())
+///     }
+///
+///     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError> {
+///         // The own file can be older than the state.
+///         let bytes = serde_json::to_vec(&(&self.counts, &self.notes))?;
+///         let file = directory.join("stock.json");
+///         Ok(Rest::new(move |_| Ok(fs::write(file, bytes)?)))
+///     }
+/// }
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), StoreError> {
+/// // In a test:
+/// check_stored(|number| format!("item {}", number % 7), |it: &Stock| it.counts.clone()).await
+/// # }
+/// ```
 ///
 /// # Async engines and long queries
 ///
@@ -381,6 +471,7 @@ pub struct Note<'a> {
     /// Save them unchanged.
     pub bytes: &'a [u8],
     /// Whether this transaction and all before it must be durable when `commit` returns.
+    /// [`Settings::sync_every_bytes`](crate::Settings::sync_every_bytes) sets how often that is.
     pub must_sync: bool,
 }
 

@@ -21,6 +21,7 @@
 //! | repeat a command safely after its caller has restarted | [`App::number`] |
 //! | read the state | [`Member::read`], or [`Client::read`] in another process |
 //! | keep the state in a storage engine | [`Stored`] |
+//! | test your `Stored` with one call | [`check_stored`] |
 //! | await an async engine, or query without delaying writes | [`Stored`](Stored#async-engines-and-long-queries) |
 //! | pass a configuration, a cache or a runtime to the state | [`Handles`] |
 //! | share the port, the TLS and the discovery of your program | [`Settings::connections`] |
@@ -159,6 +160,7 @@ mod calls;
 mod changes;
 mod client;
 mod codec;
+mod conformance;
 mod context;
 mod control;
 mod discovery;
@@ -196,6 +198,7 @@ pub use app::{App, Note, Stored};
 pub use backup::Backup;
 pub use changes::{Change, Changes};
 pub use client::{Client, ClientSettings};
+pub use conformance::{check_stored, check_stored_with};
 pub use context::Context;
 pub use error::Error;
 pub use groups::Groups;

@@ -44,7 +44,9 @@ where
     ///
     /// The faults and the [names of mistakes](Trial#what-it-finds) are those of any trial. Members
     /// must also give the same response to each command. A `Stored` state has real files, and is
-    /// killed in other processes, as in [`durable`](Trial::durable).
+    /// killed in other processes, as in [`durable`](Trial::durable). The trial copies those files
+    /// while the state is open, so the engine must not change them on threads of its own.
+    /// [`check_stored`](quorate_raft::check_stored) has no such limit, and adds backups.
     ///
     /// The model sees each input as a new command. So if you use
     /// [`App::number`](quorate_raft::App::number), draw a new writer for each.
