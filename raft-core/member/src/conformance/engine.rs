@@ -4,6 +4,10 @@
 
 use std::fmt::Debug;
 use std::ops::Range;
+use std::panic::resume_unwind;
+use std::sync::mpsc::{self, Sender};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
 
 use quorate_raft_node::{Index, Pace, Rest, tree};
 
@@ -46,7 +50,7 @@ pub(super) fn check<A: Stored, V: Debug + PartialEq>(
 /// The results of the reference.
 struct Run<'a, A, V> {
     subject: &'a Subject<A, V>,
-    /// The content after each number of steps.
+    /// The content after each step. A state has none before the first, which runs the migrations.
     views: Vec<V>,
     /// The hashes of the responses in each step.
     responses: Vec<Vec<u64>>,
@@ -56,7 +60,7 @@ impl<'a, A: Stored, V: Debug + PartialEq> Run<'a, A, V> {
     fn record(subject: &'a Subject<A, V>, app: &mut A) -> Result<Self, StoreError> {
         let mut run = Self {
             subject,
-            views: vec![(subject.view)(app)],
+            views: Vec::new(),
             responses: Vec::new(),
         };
         for step in 0..STEPS {
@@ -112,12 +116,11 @@ impl<'a, A: Stored, V: Debug + PartialEq> Run<'a, A, V> {
             for (name, steps) in copies {
                 self.advance(&mut app, done..steps)?;
                 let rest = app.copy(&self.subject.directory(name)?);
-                rests.push(rest.map_err(failed("the call"))?);
+                rests.push(Delayed::start(rest.map_err(failed("the call"))?));
                 done = steps;
             }
             self.advance(&mut app, done..320)?;
-            let finish = |rest: Rest| rest.finish(&Pace::new(0));
-            (rests.into_iter().try_for_each(finish)).map_err(failed("its `Rest`"))?;
+            (rests.into_iter().try_for_each(Delayed::finish)).map_err(failed("its `Rest`"))?;
             self.advance(&mut app, 320..STEPS)?;
             for (name, _) in copies {
                 self.send(name, &format!("{name}-received"))?;
@@ -158,7 +161,7 @@ impl<'a, A: Stored, V: Debug + PartialEq> Run<'a, A, V> {
             }
             commit(app, step)?;
         }
-        compare(&(self.subject.view)(app), &self.views[steps.end])
+        compare(&(self.subject.view)(app), &self.views[steps.end - 1])
     }
 
     fn apply(&self, app: &mut A, step: usize) -> Result<Vec<u64>, StoreError> {
@@ -182,7 +185,34 @@ impl<'a, A: Stored, V: Debug + PartialEq> Run<'a, A, V> {
                 "it has the notes of {found} transactions, and should have those of {steps}"
             ))?;
         }
-        compare(&(self.subject.view)(app), &self.views[steps])
+        match steps.checked_sub(1) {
+            Some(last) => compare(&(self.subject.view)(app), &self.views[last]),
+            None => Ok(()),
+        }
+    }
+}
+
+/// The slow part of a copy, on a thread of its own. It begins at [`finish`](Self::finish), or after
+/// two seconds, because an engine may let its commits wait for it.
+struct Delayed {
+    hold: Sender<()>,
+    thread: JoinHandle<Result<(), StoreError>>,
+}
+
+impl Delayed {
+    #[allow(clippy::disallowed_methods, reason = "the check is not simulated")]
+    fn start(rest: Rest) -> Self {
+        let (hold, held) = mpsc::channel();
+        let thread = thread::spawn(move || {
+            let _ = held.recv_timeout(Duration::from_secs(2));
+            rest.finish(&Pace::new(0))
+        });
+        Self { hold, thread }
+    }
+
+    fn finish(self) -> Result<(), StoreError> {
+        drop(self.hold);
+        (self.thread.join()).unwrap_or_else(|panic| resume_unwind(panic))
     }
 }
 

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, mpsc};
 
 use quorate_raft::{GroupId, Groups, Handles, Note, Rest, check_stored_with};
 
@@ -28,6 +29,10 @@ enum Mistake {
     #[cfg(unix)]
     SymbolicLink,
     TooDeep,
+    /// No mistake: a commit waits until the slow part of the last copy is done.
+    WaitsForCopy,
+    /// No mistake: a copy is done only when this many entries have followed it.
+    CopyLasts(u64),
     /// A state that began as a copy cannot be copied.
     CopiesOnce,
     /// A copy opens only in a directory with the name of a check or of a member's state.
@@ -47,6 +52,9 @@ struct Nested {
     content: Content,
     mistake: Mistake,
     handles: Handles,
+    /// Disconnects when the slow part of the last copy is done.
+    copying: Option<mpsc::Receiver<()>>,
+    applied: Arc<AtomicU64>,
 }
 
 const FILE: &str = "tables/0/numbers";
@@ -76,6 +84,7 @@ impl App for Nested {
 
     fn apply(&mut self, number: u64) -> Result<u64, StoreError> {
         self.content.0.push(number);
+        self.applied.fetch_add(1, SeqCst);
         match self.mistake {
             Mistake::SavesEachCommand => save(&self.directory, &self.content)?,
             Mistake::ResponseWithPath => return Ok(self.directory.as_os_str().len() as u64),
@@ -107,6 +116,8 @@ impl Stored for Nested {
             content: load(directory)?,
             mistake,
             handles: handles.clone(),
+            copying: None,
+            applied: Arc::default(),
         })
     }
 
@@ -121,6 +132,9 @@ impl Stored for Nested {
     }
 
     fn commit(&mut self, note: Note<'_>) -> Result<(), StoreError> {
+        if let Some(copying) = self.copying.take() {
+            copying.recv().unwrap_err();
+        }
         let notes = &mut self.content.1;
         if note.number == 0 && self.mistake != Mistake::KeepsOldNotes {
             notes.clear();
@@ -146,6 +160,25 @@ impl Stored for Nested {
         fs::hard_link(own.join(SHARED), copy.join(SHARED))?;
         match self.mistake {
             Mistake::CopiesLate => return Ok(Rest::new(move |_| save(&copy, &load(&own)?))),
+            Mistake::WaitsForCopy => {
+                let (running, copying) = mpsc::channel();
+                self.copying = Some(copying);
+                return Ok(Rest::new(move |_| {
+                    let _running = running;
+                    save(&copy, &content)
+                }));
+            }
+            Mistake::CopyLasts(entries) => {
+                let applied = Arc::clone(&self.applied);
+                let goal = applied.load(SeqCst) + entries;
+                return Ok(Rest::new(move |pace| {
+                    while applied.load(SeqCst) < goal {
+                        pace.wrote(1)?;
+                        std::thread::sleep(Duration::from_millis(10));
+                    }
+                    save(&copy, &content)
+                }));
+            }
             Mistake::CopiesWithoutNotes => content.1.clear(),
             Mistake::CopiesOnlyWhatIsSynced => content = load(&own)?,
             Mistake::LinksFileThatChanges => {
@@ -177,6 +210,7 @@ async fn check(mistake: Mistake) -> Result<(), String> {
 #[tokio::test]
 async fn a_state_with_subfolders_and_hard_links_passes_the_check() {
     check(Mistake::None).await.unwrap();
+    check(Mistake::WaitsForCopy).await.unwrap();
 }
 
 #[tokio::test]
@@ -237,6 +271,36 @@ async fn a_group_with_subfolders_reaches_another_host() {
     let ids = [1, 2].map(NodeId);
     hosts[0].create(GroupId(1), &ids, first).await.unwrap();
     assert_eq!(numbers(&hosts[1].get(GroupId(1)).unwrap()).await, [7]);
+}
+
+/// The next snapshot removes the copy, maybe before the leader has asked all members for their
+/// versions.
+#[tokio::test]
+async fn a_copy_arrives_although_a_snapshot_is_due_when_it_is_done() {
+    let cluster = Cluster::of(1);
+    let start = async |id, join| {
+        let mut settings = cluster.settings(id);
+        settings.join = join;
+        settings.handles = Handles::default().with(Mistake::CopyLasts(100));
+        settings.tune(|options| {
+            options.snapshot_every = 20;
+            options.keep_entries = 0;
+        });
+        Member::<Nested>::start(settings).await.unwrap()
+    };
+    let first = start(1, Vec::new()).await;
+    while first.status().raft.start.index.0 == 0 {
+        first.write(1).await.unwrap();
+    }
+    let second = start(2, vec![first.address()]).await;
+    let joins = async {
+        while second.status().counters.snapshots_restored == 0 {
+            first.write(1).await.unwrap();
+        }
+    };
+    soon("a received copy", joins).await;
+    assert_eq!(first.status().counters.snapshots_failed, 0);
+    assert_eq!(numbers(&second).await, numbers(&first).await);
 }
 
 /// Closing a [`Nested`] loses all that was not synced, as a crash does.

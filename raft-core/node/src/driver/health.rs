@@ -7,7 +7,7 @@ use quorate_transport::{Lane, Refused, Transmit};
 use super::Driver;
 use crate::apply::ApplyJob;
 use crate::command::MarkReply;
-use crate::health::{Action, Condition, Facts, Health, Notice};
+use crate::health::{Action, Clearance, Condition, Facts, Health, Notice};
 use crate::snapshots::TransferJob;
 use crate::{ReadFailed, Replicated, Stall};
 
@@ -129,14 +129,11 @@ impl<S: Replicated> Driver<'_, S> {
         true
     }
 
-    /// Returns true, and tells the core, if a member may be too old for a copy with folders.
-    pub(super) fn withholds_folders_from(&mut self, to: NodeId) -> bool {
-        let is_allowed = self.with_health(|health, facts| health.allows_folders(to, facts));
+    /// Decides on a copy with folders, for which a member may be too old.
+    pub(super) fn clear_folders(&mut self, to: NodeId) -> Clearance {
+        let clearance = self.with_health(|health, facts| health.clear_folders(to, facts));
         self.drain_health();
-        if !is_allowed {
-            self.raft.provide_snapshot(to, None, self.now);
-        }
-        !is_allowed
+        clearance
     }
 
     pub(super) fn explain(&self) -> Explanation {

@@ -29,6 +29,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::copies::Copies;
 use super::{Common, Driver, MemberState};
 use crate::Replicated;
+use crate::health::Clearance;
 use crate::replicated::Running;
 use crate::snapshots::{FilesOf, SnapshotData, TransferFiles, TransferJob, TransferReport};
 use crate::work::Worker;
@@ -65,6 +66,9 @@ struct Sending {
     /// The size of the state, if the follower is too old for transfers. The core then sends the
     /// whole state in its own messages.
     whole_bytes: Option<u32>,
+    /// The offer of a copy with folders, until the members are known to read it. Its files are open
+    /// meanwhile, so a later snapshot cannot take them away.
+    withheld: Option<Manifest>,
     _slot: OwnedSemaphorePermit,
 }
 
@@ -203,9 +207,7 @@ impl<S: Replicated> Driver<'_, S> {
     pub(super) fn send_files(&mut self, to: NodeId, snapshot: Snapshot, files_of: FilesOf) {
         // The end of an earlier transfer must not pass for the end of this one.
         self.forget_sending(to);
-        if self.withholds_snapshot_from(to)
-            || SnapshotData::has_folders(&snapshot.data) && self.withholds_folders_from(to)
-        {
+        if self.withholds_snapshot_from(to) {
             return;
         }
         let Some(slot) = self.common.pools.slots.take(to) else {
@@ -216,6 +218,7 @@ impl<S: Replicated> Driver<'_, S> {
         let sending = Sending {
             snapshot: snapshot.clone(),
             whole_bytes: None,
+            withheld: None,
             _slot: slot,
         };
         self.transfers().sending.insert(to, sending);
@@ -257,8 +260,50 @@ impl<S: Replicated> Driver<'_, S> {
         while let Some(receiver) = self.forbidden_receiver() {
             self.stop_sending(receiver);
         }
+        self.offer_withheld();
         self.install_arrived();
         self.choose_offer();
+    }
+
+    /// Offers the files that are open for a follower.
+    fn take_opened(&mut self, to: NodeId, manifest: Manifest) {
+        let transfers = self.member.transfers(self.common);
+        let is_first = transfers.sending.values().all(|it| it.withheld.is_none());
+        let sending = transfers.sending.get_mut(&to);
+        // The transfer may have ended meanwhile.
+        let Some(sending) = sending.filter(|sending| sending.id() == manifest.id) else {
+            return;
+        };
+        if !SnapshotData::has_folders(&sending.snapshot.data) {
+            return self.offer_files(to, manifest);
+        }
+        sending.withheld = Some(manifest);
+        if is_first {
+            self.member.health.forget_census();
+        }
+    }
+
+    fn offer_withheld(&mut self) {
+        let sending = self.transfers().sending.iter();
+        let withheld = Vec::from_iter(sending.filter_map(|(to, it)| Some((*to, it.withheld?))));
+        for (to, manifest) in withheld {
+            match self.clear_folders(to) {
+                Clearance::Offer => self.offer_files(to, manifest),
+                Clearance::Wait => {}
+                Clearance::Abandon => self.stop_sending(to),
+            }
+        }
+    }
+
+    fn offer_files(&mut self, to: NodeId, manifest: Manifest) {
+        let transfers = self.member.transfers(self.common);
+        transfers
+            .sending
+            .entry(to)
+            .and_modify(|it| it.withheld = None);
+        if transfers.bulk.offer(to, manifest, self.now).is_err() {
+            self.stop_sending(to);
+        }
     }
 
     /// The id of a removed member can return as a witness, which must get no state. Nobody must get
@@ -511,17 +556,7 @@ impl<S: Replicated> Driver<'_, S> {
         let transfers = self.member.transfers(self.common);
         match report {
             TransferReport::Opened { to, manifest } => match manifest {
-                // The transfer has ended meanwhile.
-                Some(manifest)
-                    if transfers
-                        .sending
-                        .get(&to)
-                        .is_none_or(|sending| sending.id() != manifest.id) => {}
-                Some(manifest) => {
-                    if transfers.bulk.offer(to, manifest, self.now).is_err() {
-                        self.stop_sending(to);
-                    }
-                }
+                Some(manifest) => self.take_opened(to, manifest),
                 None => self.replace_damaged(to),
             },
             TransferReport::Read {

@@ -1,97 +1,69 @@
 //! Whether the members can read a copy with folders, which 0.1.2 and earlier cannot.
 //!
 //! A follower that is asked for a [report](super::reports) includes its fitness since 0.1.3. So the
-//! leader asks all members before it sends such a copy. A silent member does not count, because the
-//! copy may be for its replacement.
+//! leader asks all members before it offers such a copy. A silent member does not count, because
+//! the copy may be for its replacement.
 
 use std::collections::BTreeSet;
 
 use quorate_clocks::{Instant, NodeId};
 
-use super::note::Note;
 use super::reports::NEWS_ARRIVES;
 use super::{Action, Facts, Health, Notice};
 
-/// The answers since the leader has begun to ask.
-#[derive(Clone, Debug, Default, Hash)]
+/// What the leader has learnt since the first copy that still waits.
+#[derive(Clone, Debug, Hash)]
 pub(super) struct Census {
-    began: Instant,
-    answered: BTreeSet<NodeId>,
-    upgraded: BTreeSet<NodeId>,
-    /// Whether the last copy was withheld.
-    is_awaited: bool,
+    pub(super) upgraded: BTreeSet<NodeId>,
+    ask_at: Instant,
+    complain_at: Instant,
 }
 
-impl Census {
-    pub(super) fn count(&mut self, from: NodeId, note: Note) {
-        self.answered.insert(from);
-        if matches!(note, Note::Fitness(_)) {
-            self.upgraded.insert(from);
-        }
-    }
-
-    /// The members that keep a copy from `receiver`.
-    fn obstacles(&self, receiver: NodeId, members: &[NodeId]) -> Vec<NodeId> {
-        let counts = |id: &NodeId| *id == receiver || self.answered.contains(id);
-        let is_obstacle = |id: &NodeId| counts(id) && !self.upgraded.contains(id);
-        members.iter().copied().filter(is_obstacle).collect()
-    }
+/// What to do with a copy that has folders.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Clearance {
+    Offer,
+    Wait,
+    /// This member no longer leads, or the receiver is silent.
+    Abandon,
 }
 
 impl Health {
-    /// Whether this leader may send a copy with folders. If not, call again with the next attempt.
-    pub(crate) fn allows_folders(&mut self, to: NodeId, facts: Facts<'_>) -> bool {
-        let exchange = self.wake();
-        let members = facts.raft.membership().members();
-        let census = &mut exchange.followers.census;
-        // A member can roll back, so answers expire.
-        let expired = census.take_if(|it| facts.now.since(it.began) >= NEWS_ARRIVES);
-        let is_recent = |it: &Census| facts.now.since(it.began) < 2 * NEWS_ARRIVES;
-        if let Some(expired) = expired.filter(|it| it.is_awaited && is_recent(it)) {
-            let notice = |older| Action::Log(Notice::FoldersWithheld { to, older });
-            let obstacles = expired.obstacles(to, members);
-            exchange.actions.extend(obstacles.into_iter().map(notice));
+    /// Forgets all answers, because a member can have rolled back since.
+    pub(crate) fn forget_census(&mut self) {
+        self.wake().followers.census = None;
+    }
+
+    /// Call it in each turn while the result is [`Clearance::Wait`].
+    pub(crate) fn clear_folders(&mut self, to: NodeId, facts: Facts<'_>) -> Clearance {
+        let peers = facts.raft.status().peers;
+        let mut open = Vec::from_iter(peers.iter().filter(|it| it.active).map(|it| it.id));
+        if !facts.leads() || !open.contains(&to) {
+            return Clearance::Abandon;
         }
-        let census = census.get_or_insert_with(|| {
+        let exchange = self.wake();
+        let census = exchange.followers.census.get_or_insert_with(|| {
             Box::new(Census {
-                began: facts.now,
-                ..Census::default()
+                upgraded: BTreeSet::new(),
+                ask_at: facts.now,
+                complain_at: facts.now + NEWS_ARRIVES,
             })
         });
-        census.is_awaited = !census.obstacles(to, members).is_empty();
-        if !census.is_awaited {
-            return true;
+        open.retain(|id| !census.upgraded.contains(id));
+        if open.is_empty() {
+            return Clearance::Offer;
         }
-        let is_open = |id: &NodeId| *id != facts.id() && !census.upgraded.contains(id);
-        for id in Vec::from_iter(members.iter().copied().filter(is_open)) {
-            exchange.ask_for_report(id, facts);
+        if facts.now >= census.complain_at {
+            census.complain_at = facts.now + NEWS_ARRIVES;
+            let notice = |&older| Action::Log(Notice::FoldersWithheld { to, older });
+            exchange.actions.extend(open.iter().map(notice));
         }
-        false
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use quorate_raft_core::Index;
-
-    use super::*;
-
-    #[test]
-    fn the_receiver_and_each_member_that_answers_must_be_upgraded() {
-        let members = [1, 2, 3, 4].map(NodeId);
-        let [_, other, _, receiver] = members;
-        let fitness = Note::Fitness(Default::default());
-        let applied = Note::Applied(Index(7));
-        let mut census = Census::default();
-        for (from, note, expected) in [
-            (other, applied, &[other, receiver][..]),
-            (receiver, applied, &[other, receiver]),
-            (receiver, fitness, &[other]),
-            (other, fitness, &[]),
-            (other, applied, &[]),
-        ] {
-            census.count(from, note);
-            assert_eq!(census.obstacles(receiver, &members), expected);
+        if facts.now >= census.ask_at {
+            census.ask_at = facts.now + facts.raft.config().heartbeat_interval;
+            for id in open {
+                exchange.ask_for_report(id, facts);
+            }
         }
+        Clearance::Wait
     }
 }

@@ -33,6 +33,7 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Commitment, DiskId, Handicap, Index, Raft, Role, StateDigest};
 
 use crate::{NodeOptions, NodeStatus, Stall};
+pub(crate) use census::Clearance;
 use comparison::Comparison;
 pub use condition::{Condition, Conditions};
 use marks::OwnMark;
@@ -163,6 +164,10 @@ impl Health {
 
     /// A peer may have restarted, without the conditions and the settings that it has reported.
     pub(crate) fn handle_greeting(&mut self, from: NodeId, facts: Facts<'_>) {
+        let exchange = self.exchange.as_deref_mut();
+        if let Some(census) = exchange.and_then(|it| it.followers.census.as_mut()) {
+            census.upgraded.remove(&from);
+        }
         let told = |it: &Exchange| it.followers.fitness(facts.seat(from)) != Fitness::default();
         if self.exchange.as_deref().is_some_and(told) {
             self.wake().ask_for_report(from, facts);

@@ -154,11 +154,7 @@ impl Exchange {
         let at = facts.now;
         let followers = &mut self.followers;
         followers.versions.insert(from, theirs.version);
-        let note = Note::decode(theirs);
-        if let Some(census) = &mut followers.census {
-            census.count(from, note);
-        }
-        match note {
+        match Note::decode(theirs) {
             Note::Mark(Some(what)) => {
                 followers.outvoted.remove(&seat);
                 followers.marks.insert(seat, Told { what, at });
@@ -168,7 +164,12 @@ impl Exchange {
                 followers.marks.remove(&seat);
                 self.comparison.forget_member(seat);
             }
-            Note::Fitness(what) => _ = followers.fitness.insert(seat, Told { what, at }),
+            Note::Fitness(what) => {
+                followers.fitness.insert(seat, Told { what, at });
+                if let Some(census) = &mut followers.census {
+                    census.upgraded.insert(from);
+                }
+            }
             Note::Applied(applied) => {
                 followers.forget_unreported(seat, at);
                 // The report had no mark, so the follower has not heard of it.
