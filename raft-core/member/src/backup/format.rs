@@ -8,7 +8,6 @@
 //! snapshot. A copy with subfolders has format 2, whose parts have the names of a [`tree`]. Its
 //! folders are parts without bytes.
 
-use std::ffi::OsStr;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -72,8 +71,7 @@ impl Head {
     /// Whether no part leads out of the folder in which it is unpacked.
     fn has_valid_names(&self) -> bool {
         if self.format() == FLAT {
-            let stays_in_folder = |name| Path::new(name).file_name() == Some(OsStr::new(name));
-            return self.names().all(stays_in_folder);
+            return self.names().all(tree::stays_inside);
         }
         let is_valid = |(name, bytes): &(String, u64)| *bytes == 0 || !tree::is_folder(name);
         self.parts.iter().all(is_valid) && tree::check(self.names()).is_ok()

@@ -497,8 +497,8 @@ impl Folder {
                 continue;
             }
             if !name.split('/').all(is_plain) {
-                let what = "has a name with a backslash, or with over 255 bytes";
-                return Err(BadCopy(format!("{} {what}", path.display())).into());
+                let what = format!("{} {}", path.display(), tree::IS_NOT_PLAIN);
+                return Err(BadCopy(what).into());
             }
             let file = self.files().open(&path, Mode::Read)?;
             // Only a sync reports a failed write of the cache. The checksum would otherwise cover

@@ -1,7 +1,5 @@
 //! The data of a snapshot in the log: a small state itself, or where to find a large one.
 
-use std::path::Path;
-
 use bytes::{BufMut, Bytes, BytesMut};
 use quorate_clocks::codec::{Reader, Truncated};
 use quorate_raft_core::{Index, Position, Term};
@@ -198,9 +196,10 @@ impl From<BadRecord> for RestoreError {
 
 /// Whether a file of a state can have this name. It must stay within its folder on every system.
 pub(super) fn is_plain(name: &str) -> bool {
-    // On Windows, a name such as `C:x` has a prefix, and replaces the path that it is joined to.
-    let is_special = name == RECEIVED || Path::new(name).file_name() != Some(name.as_ref());
-    !is_special && name.len() <= MAX_NAME_BYTES && !name.contains(['/', '\\', '\0'])
+    tree::stays_inside(name)
+        && name != RECEIVED
+        && name.len() <= MAX_NAME_BYTES
+        && !name.contains(['\\', '\0'])
 }
 
 #[cfg(test)]

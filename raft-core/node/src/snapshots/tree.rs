@@ -33,6 +33,23 @@ pub fn is_folder(name: &str) -> bool {
     name.ends_with('/')
 }
 
+/// Whether this name of one part is that of a file directly in a folder, on this system.
+pub fn stays_inside(name: &str) -> bool {
+    Path::new(name).file_name() == Some(name.as_ref()) && !(cfg!(windows) && misleads_windows(name))
+}
+
+/// Windows takes a colon for a drive or a stream, and drops dots and spaces at the end of a name.
+/// Some names are devices in every folder.
+fn misleads_windows(name: &str) -> bool {
+    let stem = name.split('.').next().unwrap_or(name);
+    let stem = stem.trim_end().to_ascii_uppercase();
+    let port = stem.strip_suffix(|last: char| last.is_numeric());
+    name.contains(':')
+        || name.ends_with(['.', ' '])
+        || matches!(&*stem, "CON" | "CONIN$" | "CONOUT$" | "PRN" | "AUX" | "NUL")
+        || matches!(port, Some("COM" | "LPT"))
+}
+
 /// Lists the files and folders of the copy in `root`. Each folder precedes its content.
 pub fn walk(files: &dyn FileSystem, root: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
@@ -77,6 +94,8 @@ pub fn walk(files: &dyn FileSystem, root: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
+pub(super) const IS_NOT_PLAIN: &str =
+    "has a name with a backslash, with over 255 bytes, or with a special meaning";
 const IS_LINK: &str = "is a symbolic link. Copy the file, or make a hard link";
 
 /// Fails unless these are the names of a copy with folders, of which none leads out of the copy.
@@ -108,12 +127,10 @@ fn check_name(name: &str) -> Result<(), String> {
     if parts.clone().count() > MAX_DEPTH {
         return Err(format!("is more than {MAX_DEPTH} levels deep"));
     }
-    // Windows drops dots and spaces at the end of a name, and so can turn one into `..`.
-    let is_valid = |part: &str| is_plain(part) && !part.trim_matches(['.', ' ']).is_empty();
-    if parts.clone().all(is_valid) {
+    if parts.clone().all(is_plain) {
         return Ok(());
     }
-    Err("has a name with a backslash, with over 255 bytes, or of only dots and spaces".to_owned())
+    Err(IS_NOT_PLAIN.to_owned())
 }
 
 /// The folder that has this file or folder, unless that is the copy itself.
@@ -227,12 +244,25 @@ mod tests {
     #[test]
     fn names_that_lead_outside_or_collide_are_refused() {
         for bad in [
-            "..", "../", "a/..", "a/../", "a/.. /", "a/./", "/etc", "/", "", "a//", "a//b",
-            "a/b\\c", "a/b\0", "a/", "b/c",
+            "..", "../", "a/..", "a/../", "a/./", "/etc", "/", "", "a//", "a//b", "a/b\\c",
+            "a/b\0", "a/", "b/c",
         ] {
             assert!(check(["a/", bad].into_iter()).is_err(), "{bad:?}");
         }
         check(["a/..b", "a/", "a/c/", "d"].into_iter()).unwrap();
+    }
+
+    #[test]
+    fn names_that_mean_something_else_on_windows_are_known() {
+        for name in [
+            "C:x", "a:b", ".. ", "a.", "nul", "Nul.txt", "COM1", "lpt9.x",
+        ] {
+            assert!(misleads_windows(name), "{name}");
+            assert_eq!(stays_inside(name), !cfg!(windows), "{name}");
+        }
+        for name in ["000012.sst", "..a", "CURRENT", "common", "null", "COM10"] {
+            assert!(stays_inside(name) && !misleads_windows(name), "{name}");
+        }
     }
 
     #[test]
