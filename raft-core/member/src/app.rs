@@ -434,7 +434,7 @@ pub trait Stored: App {
     /// There may be no commands.
     ///
     /// A crash may lose the newest transactions, but none up to the last note with
-    /// [`must_sync`](Note::must_sync).
+    /// [`must_sync`](Note::must_sync). That includes the names of new files and folders.
     fn commit(&mut self, note: Note<'_>) -> Result<(), StoreError>;
 
     /// Copies the state with its notes into an empty directory, for a member that joins or is far
@@ -446,8 +446,8 @@ pub trait Stored: App {
     /// as a table of an LSM tree, saves the copying.
     ///
     /// The copy may have subfolders, also empty ones. It then may have 8 levels, 65,536 files and
-    /// folders, and no symbolic link. Names are UTF-8 without backslashes. The leader holds all
-    /// files open while it sends them, so allow the process that many descriptors.
+    /// folders, and no symbolic link. Names are UTF-8 without backslashes, and a backup takes 4 MiB
+    /// of them. The leader needs a file descriptor for each file and receiver while it sends them.
     ///
     /// Subfolders need 0.1.3 on all members. While an older one answers, the leader sends no such
     /// copy, and logs an error that names that member.

@@ -92,7 +92,9 @@ fn on_tcp(
     Box::pin(async move {
         settings.check()?;
         let port = tcp::bind(&mut settings).await?;
-        let directory = Directory::new(settings, first, port.node_env, LogOptions::default());
+        // This compares a first state with the default, which can take long.
+        let new = move || Directory::new(settings, first, port.node_env, LogOptions::default());
+        let directory = blocking(&port.link.env, new).await;
         let front = Front::new(&directory, &port.link);
         let answer = front.answerer();
         let serve = port.calls.serve(move |from, bytes| answer(from, bytes));

@@ -100,7 +100,7 @@ pub(crate) fn assemble<S: Replicated>(
             directory: folder.states(),
             error: format!(
                 "it ends at {applied}, which is not in the log. The log ends at index {last}. \
-                 Either one was replaced, or the disk has lost data: replace this member"
+                 Either one was replaced, or the disk has lost data"
             )
             .into(),
         });

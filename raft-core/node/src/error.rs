@@ -355,8 +355,8 @@ pub enum StartError {
     /// the log.
     #[error(
         "cannot open the state in {}: {error}. If the data is lost or damaged, and the other \
-         members are a working majority, replace this member: empty its whole directory, and let \
-         it join again",
+         members are a working majority, replace this member: it must join again without its \
+         state and its log",
         directory.display()
     )]
     State {

@@ -27,7 +27,7 @@ impl<A: Stored> Member<A> {
     /// that member's value when [`Admin::init`](crate::Admin::init) creates it, and all other
     /// values are dropped. `init` is refused if another member has a value, while the lowest one
     /// has none, or has the `Default` of a state in memory. It cannot tell whether a state on disk
-    /// is empty, so pass no placeholder.
+    /// is empty: if the lowest member has one, it only logs a warning for the others.
     ///
     /// A member that has data or finds a cluster drops `first`, so the same call is right for every
     /// start. A backup takes precedence. With a list of initial members instead of `init`, all of

@@ -344,7 +344,7 @@ async fn the_advice_for_a_damaged_state_works() {
     fs::write(states.next().unwrap().unwrap().path().join(FILE), "rot").unwrap();
     drop(states);
     let error = Member::<Nested>::start(settings.clone()).await.unwrap_err();
-    let advice = "empty its whole directory, and let it join again";
+    let advice = "it must join again without its state and its log";
     assert!(error.to_string().contains(advice), "{error}");
     fs::remove_dir_all(&settings.data).unwrap();
     let member = Member::start(settings).await.unwrap();

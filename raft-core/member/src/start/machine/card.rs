@@ -178,6 +178,16 @@ impl Answer {
     }
 }
 
+/// The name of an empty node that brings data for a bootstrap, besides the process with `nonce`.
+pub(super) fn with_data(answers: &[Answer], nonce: u64) -> Option<String> {
+    let brings_data = |answer: &&Answer| {
+        let process = answer.card.as_ref().ok().and_then(|card| card.process);
+        process.is_some_and(|it| it.brings_data && it.nonce != nonce)
+            && matches!(answer.phase(), Phase::Empty { .. })
+    };
+    answers.iter().find(brings_data).map(Answer::name)
+}
+
 /// Why addresses have not answered, as the end of a sentence. Empty if all have.
 pub(super) fn failures(answers: &[Answer]) -> String {
     let failures = answers.iter().filter_map(|it| it.card.as_ref().err());

@@ -19,7 +19,7 @@ use std::time::Duration;
 use quorate_raft_node::{Founding, NodeId};
 use serde::{Deserialize, Serialize};
 
-use super::card::failures;
+use super::card::{failures, with_data};
 use super::{
     Action, Answer, Card, Cluster, PAUSE, Phase, Process, Role, Standing, Start, State, Target,
 };
@@ -124,6 +124,12 @@ impl Start {
         if let Some(request) = self.open_request() {
             match self.judge(&request, answers) {
                 Ok(empty) => {
+                    if let Some(other) = with_data(answers, self.nonce) {
+                        self.act(Action::Warn(format!(
+                            "the cluster begins with the state of {}, and drops that of {other}",
+                            self.plan.id
+                        )));
+                    }
                     let prepare = Action::PrepareInit {
                         nodes: request.nodes,
                         backup: request.from,

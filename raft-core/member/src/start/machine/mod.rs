@@ -225,17 +225,11 @@ impl Start {
 
     /// Fails if this node would bootstrap an empty cluster, although another one has data for it.
     fn check_import(&self, answers: &[Answer]) -> Result<(), String> {
-        let brings_data = |answer: &&Answer| {
-            let process = answer.card.as_ref().ok().and_then(|card| card.process);
-            process.is_some_and(|it| it.brings_data)
-                && matches!(answer.phase(), Phase::Empty { .. })
-        };
-        match answers.iter().find(brings_data) {
+        let me = self.plan.id;
+        match card::with_data(answers, self.nonce) {
             Some(other) if !self.plan.brings_data => Err(format!(
-                "{} has a first state, but the cluster would begin empty: it gets the state of \
-                 {me}, the voter with the lowest id. Pass the data to `Member::found` on {me}",
-                other.name(),
-                me = self.plan.id
+                "{other} has a first state, but the cluster would begin empty: it gets the state \
+                 of {me}, the voter with the lowest id. Pass the data to `Member::found` on {me}"
             )),
             _ => Ok(()),
         }
