@@ -40,6 +40,8 @@ pub use manifests::variables_in;
 pub use missing::not_tested;
 #[cfg(not(loom))]
 pub use ports::{free_address, nowhere};
-pub use process::{Process, Signal, run_with_small_files, this_test};
+#[cfg(unix)]
+pub use process::Signal;
+pub use process::{Process, run_with_small_files, this_test};
 pub use proxy::{Cut, Proxy};
 pub use wait::{PATIENCE, block_for, block_until, eventually, soon, until};

@@ -1,7 +1,5 @@
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Once;
 
-use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::net::TcpSocket;
 
 /// Returns a loopback address on which nobody listens. A server can listen there, stop, and listen
@@ -12,14 +10,8 @@ use tokio::net::TcpSocket;
 /// lets a server share the port with such a socket if both set `SO_REUSEADDR`, as the listeners of
 /// `std`, tokio and all databases do. Other systems do not, so there the port is only free for now.
 pub fn free_address() -> SocketAddr {
-    // Each reservation keeps a descriptor, and the usual limit is only 1,024.
-    static RAISED: Once = Once::new();
-    RAISED.call_once(|| {
-        let mut limit = getrlimit(Resource::Nofile);
-        limit.current = limit.maximum;
-        let _ = setrlimit(Resource::Nofile, limit);
-    });
-
+    #[cfg(unix)]
+    raise_descriptor_limit();
     let socket = TcpSocket::new_v4().expect("a socket can be opened");
     socket.set_reuseaddr(true).expect("sockets can share ports");
     let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
@@ -29,6 +21,21 @@ pub fn free_address() -> SocketAddr {
         std::mem::forget(socket);
     }
     address
+}
+
+/// Each reservation keeps a descriptor, and the usual limit is only 1,024.
+#[cfg(unix)]
+fn raise_descriptor_limit() {
+    use std::sync::Once;
+
+    use rustix::process::{Resource, getrlimit, setrlimit};
+
+    static RAISED: Once = Once::new();
+    RAISED.call_once(|| {
+        let mut limit = getrlimit(Resource::Nofile);
+        limit.current = limit.maximum;
+        let _ = setrlimit(Resource::Nofile, limit);
+    });
 }
 
 /// Returns a [`free_address`] as `host:port`. It refuses connections until the test listens there.

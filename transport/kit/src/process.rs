@@ -4,7 +4,9 @@ use std::sync::Mutex;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::{env, thread};
 
+#[cfg(unix)]
 pub use rustix::process::Signal;
+#[cfg(unix)]
 use rustix::process::{Pid, kill_process};
 
 use crate::wait::{PATIENCE, block_for, give_up};
@@ -104,6 +106,7 @@ impl Process {
 
     /// Sends a signal. Panics if the program has ended, because its id may then belong to another
     /// one.
+    #[cfg(unix)]
     #[track_caller]
     pub fn signal(&mut self, signal: Signal) {
         assert_eq!(self.status(), None, "the process ended before {signal:?}");
@@ -113,7 +116,8 @@ impl Process {
     /// Kills the program and waits for its end. Panics if it has ended by itself.
     #[track_caller]
     pub fn kill(&mut self) {
-        self.signal(Signal::KILL);
+        assert_eq!(self.status(), None, "the process ended before the kill");
+        self.child.kill().expect("the process is a child");
         self.wait();
     }
 }

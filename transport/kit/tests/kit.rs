@@ -6,14 +6,13 @@
 )]
 
 use std::net::TcpListener;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::task::{Context, Poll, Waker};
 
 use quorate_clocks::NodeId;
 use quorate_test_kit::search::{Model, explore};
 use quorate_test_kit::{Cable, Process, Switch, free_address, this_test, until};
 use quorate_transport::{Lane, Memory, Transmit, Transport};
-use rustix::process::{Pid, test_kill_process};
 
 #[test]
 fn a_server_can_restart_on_a_free_address() {
@@ -44,8 +43,11 @@ fn greet_and_wait() {
     let _ = std::io::stdin().read_line(&mut String::new());
 }
 
+#[cfg(unix)]
 #[test]
 fn a_process_is_heard_and_ends_when_it_is_dropped() {
+    use rustix::process::{Pid, test_kill_process};
+
     let mut command = this_test("greet_and_wait");
     let mut process = Process::start(command.stdin(Stdio::piped()).stdout(Stdio::piped()));
     while process.line().unwrap() != "hello" {}
@@ -60,7 +62,7 @@ fn a_process_is_heard_and_ends_when_it_is_dropped() {
 #[test]
 #[should_panic = "the process ended before"]
 fn killing_a_process_that_has_ended_is_a_failure() {
-    let mut process = Process::start(&mut Command::new("true"));
+    let mut process = Process::start(this_test("no_such_test").stdout(Stdio::null()));
     assert!(process.wait().success());
     process.kill();
 }
