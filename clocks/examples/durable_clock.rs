@@ -33,6 +33,7 @@ fn store(path: &Path, bound: HybridStamp) -> io::Result<()> {
     let mut file = File::create(&new)?;
     file.write_all(&bound.to_bytes())?;
     file.sync_all()?;
+    drop(file);
     fs::rename(new, path)
 }
 

@@ -93,8 +93,12 @@ pub(crate) fn begin(
     };
     file.write_all_at(&bytes, 0)?;
     file.sync()?;
+    // In a Windows folder under WSL 2 or Docker Desktop, `fstat` fails on a file that was renamed
+    // while it was open (microsoft/WSL#8443).
+    drop(file);
     disk.rename(&unfinished, &name)?;
     disk.sync_names()?;
+    let file = disk.open(&name)?;
     let room = file.size()?;
     let segment = Segment {
         number: opening.number,

@@ -18,7 +18,7 @@ fn position(index: u64) -> Position {
     }
 }
 
-fn entries(indexes: std::ops::RangeInclusive<u64>) -> Persist {
+pub(crate) fn entries(indexes: std::ops::RangeInclusive<u64>) -> Persist {
     let entry = |index| Entry {
         position: position(index),
         payload: Payload::Command(Bytes::from(vec![7; 1000])),
@@ -39,9 +39,9 @@ fn a_directory_can_be_opened_only_once_at_a_time() {
     assert_eq!(
         error.to_string(),
         format!(
-            "{}/lock is locked by another process, or by another log in this process. \
+            "{} is locked by another process, or by another log in this process. \
              Stop the other member, or give this one its own directory",
-            path.display()
+            path.join("lock").display()
         )
     );
     drop(log);
@@ -85,10 +85,11 @@ fn an_error_names_the_path_that_is_in_the_way() {
     assert!(error.to_string().contains(&*path.to_string_lossy()));
     // A directory with the name of a file.
     let path = directory.path().join("log");
-    fs::create_dir_all(path.join("segment-00000000000000000001.log")).unwrap();
+    let segment = path.join("segment-00000000000000000001.log");
+    fs::create_dir_all(&segment).unwrap();
     let error = open(&path).unwrap_err().to_string();
     assert!(
-        error.starts_with(&format!("cannot open {}/segment-", path.display())),
+        error.starts_with(&format!("cannot open {}", segment.display())),
         "{error}"
     );
 }

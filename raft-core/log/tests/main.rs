@@ -8,3 +8,4 @@
 mod contract;
 mod files;
 mod known_bugs;
+mod renames;

@@ -38,6 +38,9 @@ pub trait FileSystem: Debug + Send + Sync {
     /// Creates a directory in an existing one.
     fn create_directory(&self, path: &Path) -> io::Result<()>;
     /// Moves a file or a directory. Replaces a file.
+    ///
+    /// Close the moved files first. Under WSL 2, their descriptors can stop working, and Windows
+    /// refuses to move a directory with an open file.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Removes a file, or a directory with its content. A crash can leave a part of the content.
     fn remove(&self, path: &Path) -> io::Result<()>;
