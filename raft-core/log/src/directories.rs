@@ -38,7 +38,8 @@ pub(crate) fn establish(files: &dyn FileSystem, path: &Path) -> Result<(), OpenE
         }
         at = parent(directory);
     }
-    if let Some(parent) = at.and_then(parent) {
+    // The last part of `a/..` is no entry of `a`. On Windows, `a` need not even exist.
+    if let Some(parent) = at.filter(|at| !at.ends_with("..")).and_then(parent) {
         match files.sync_directory(parent) {
             // If the parent cannot be read or synced, this process did not create the directory. It
             // may be a mount point.

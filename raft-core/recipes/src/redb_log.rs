@@ -18,7 +18,7 @@
 //! # Ok::<(), quorate_raft_log::StoreError>(())
 //! ```
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf, absolute};
 
 use bytes::{Bytes, BytesMut};
@@ -27,6 +27,7 @@ use quorate_raft_core::wire::{
     decode_entries, decode_membership, encode_entries, encode_membership,
 };
 use quorate_raft_core::{Entries, Entry, HardState, Index, Persist, Position, Snapshot, Term};
+use quorate_raft_log::files::sync_directory;
 use quorate_raft_log::{LogStore, StoreError};
 use redb::{Builder, Database, ReadableTable, TableDefinition, WriteTransaction};
 
@@ -65,10 +66,7 @@ impl RedbLog {
         let mut builder = Builder::new();
         let database = builder.set_check_integrity_on_open(true).open(&path)?;
         // A crash can lose a new file if its directory is not synced, and redb syncs only the file.
-        // Windows has no such call.
-        if cfg!(unix) {
-            File::open(path.parent().unwrap_or(&path))?.sync_all()?;
-        }
+        sync_directory(path.parent().unwrap_or(&path))?;
         Self::new(database, &path)
     }
 

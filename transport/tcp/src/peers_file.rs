@@ -115,16 +115,39 @@ impl PeersFile {
         let mut file = File::create(&new)?;
         file.write_all(text.as_bytes())?;
         file.sync_all()?;
+        drop(file);
         fs::rename(&new, &self.path)?;
         let directory = match self.path.parent() {
             Some(directory) if directory != Path::new("") => directory,
             _ => Path::new("."),
         };
-        // Windows cannot sync a directory.
-        if cfg!(unix) {
-            File::open(directory)?.sync_all()?;
-        }
-        Ok(())
+        sync_directory(directory)
+    }
+}
+
+#[cfg(not(windows))]
+fn sync_directory(path: &Path) -> io::Result<()> {
+    File::open(path)?.sync_all()
+}
+
+/// A copy of `sync_directory` in `quorate-raft-log`, on which a transport must not depend. NTFS
+/// syncs a directory. Other file systems may refuse, which is no error.
+#[cfg(windows)]
+fn sync_directory(path: &Path) -> io::Result<()> {
+    use std::os::windows::fs::OpenOptionsExt;
+
+    /// Lets `CreateFileW` open a directory.
+    const FILE_FLAG_BACKUP_SEMANTICS: u32 = 0x0200_0000;
+    /// `ERROR_INVALID_FUNCTION`, `ERROR_ACCESS_DENIED`, `ERROR_NOT_SUPPORTED` and
+    /// `ERROR_INVALID_PARAMETER`.
+    const REFUSALS: [i32; 4] = [1, 5, 50, 87];
+
+    let mut options = File::options();
+    // A flush needs write access.
+    options.write(true).custom_flags(FILE_FLAG_BACKUP_SEMANTICS);
+    match options.open(path).and_then(|opened| opened.sync_all()) {
+        Err(error) if REFUSALS.map(Some).contains(&error.raw_os_error()) => Ok(()),
+        synced => synced,
     }
 }
 

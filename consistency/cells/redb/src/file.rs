@@ -64,10 +64,7 @@ impl CellFile {
         }
         let database = open_checked(&path)?;
         // Also if the file exists: this sync may have failed in the process that created it.
-        // Windows cannot open or sync a directory.
-        if cfg!(unix) {
-            File::open(path.canonicalize()?.parent().unwrap_or(&path))?.sync_all()?;
-        }
+        sync_directory(path.canonicalize()?.parent().unwrap_or(&path))?;
         tables::create(&database)?;
         Ok(Self {
             id: FileId::of(&path)?,
@@ -171,6 +168,32 @@ fn create_private(path: &Path) -> io::Result<File> {
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     options.write(true).create(true).truncate(false).open(path)
+}
+
+#[cfg(not(windows))]
+fn sync_directory(path: &Path) -> io::Result<()> {
+    File::open(path)?.sync_all()
+}
+
+/// A copy of `sync_directory` in `quorate-raft-log`, on which this crate must not depend. NTFS
+/// syncs a directory. Other file systems may refuse, which is no error.
+#[cfg(windows)]
+fn sync_directory(path: &Path) -> io::Result<()> {
+    use std::os::windows::fs::OpenOptionsExt;
+
+    /// Lets `CreateFileW` open a directory.
+    const FILE_FLAG_BACKUP_SEMANTICS: u32 = 0x0200_0000;
+    /// `ERROR_INVALID_FUNCTION`, `ERROR_ACCESS_DENIED`, `ERROR_NOT_SUPPORTED` and
+    /// `ERROR_INVALID_PARAMETER`.
+    const REFUSALS: [i32; 4] = [1, 5, 50, 87];
+
+    let mut options = File::options();
+    // A flush needs write access.
+    options.write(true).custom_flags(FILE_FLAG_BACKUP_SEMANTICS);
+    match options.open(path).and_then(|opened| opened.sync_all()) {
+        Err(error) if REFUSALS.map(Some).contains(&error.raw_os_error()) => Ok(()),
+        synced => synced,
+    }
 }
 
 /// redb also works where files have no locks.

@@ -17,10 +17,17 @@ pub struct System;
 
 impl FileSystem for System {
     fn open(&self, path: &Path, mode: Mode) -> io::Result<Box<dyn OpenFile>> {
-        // Windows syncs only files that are open for writing.
+        // Windows syncs only files that are open for writing. A file that refuses writes, such as a
+        // protected backup, can still be read.
+        if cfg!(windows)
+            && mode == Mode::Read
+            && let Ok(file) = self.open(path, Mode::Write)
+        {
+            return Ok(file);
+        }
         let file = OpenOptions::new()
             .read(true)
-            .write(mode != Mode::Read || cfg!(windows))
+            .write(mode != Mode::Read)
             .create(matches!(mode, Mode::Continue | Mode::Create))
             .truncate(mode == Mode::Create)
             .open(path)?;
@@ -241,13 +248,38 @@ pub fn create_directory(path: &Path) -> io::Result<()> {
     <dyn FileSystem>::establish(&System, path)
 }
 
-/// Makes creations, renames and removals in a directory durable. Windows has no such call, so there
-/// a crash can undo the newest of them.
+/// Makes creations, renames and removals in a directory durable.
+///
+/// On Windows, this needs NTFS and the permission to write to the directory. If Windows refuses the
+/// sync, the call succeeds, and a crash of the machine can undo the newest changes of names.
+#[cfg(not(windows))]
 pub fn sync_directory(path: &Path) -> io::Result<()> {
-    if cfg!(unix) {
-        File::open(path)?.sync_all()?;
+    File::open(path)?.sync_all()
+}
+
+/// Makes creations, renames and removals in a directory durable, on NTFS (MS-FSA, "Server
+/// Requests Flushing Cached Data").
+///
+/// Other file systems may refuse the sync, and so does a directory without the permission to write.
+/// The call then succeeds, and a crash of the machine can undo the newest changes of names.
+// `quorate-tcp` and `quorate-cells-redb` must not depend on this crate, so each has a copy.
+#[cfg(windows)]
+pub fn sync_directory(path: &Path) -> io::Result<()> {
+    use std::os::windows::fs::OpenOptionsExt;
+
+    /// Lets `CreateFileW` open a directory.
+    const FILE_FLAG_BACKUP_SEMANTICS: u32 = 0x0200_0000;
+    /// `ERROR_INVALID_FUNCTION`, `ERROR_ACCESS_DENIED`, `ERROR_NOT_SUPPORTED` and
+    /// `ERROR_INVALID_PARAMETER`.
+    const REFUSALS: [i32; 4] = [1, 5, 50, 87];
+
+    let mut options = File::options();
+    // A flush needs write access.
+    options.write(true).custom_flags(FILE_FLAG_BACKUP_SEMANTICS);
+    match options.open(path).and_then(|opened| opened.sync_all()) {
+        Err(error) if REFUSALS.map(Some).contains(&error.raw_os_error()) => Ok(()),
+        synced => synced,
     }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -264,5 +296,24 @@ mod tests {
         let _copy = lock.0.try_clone().unwrap();
         drop(lock);
         Lock::take(&path).unwrap();
+    }
+
+    #[test]
+    fn a_read_only_file_can_be_read() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("backup");
+        fs::write(&path, "abc").unwrap();
+        let mut permissions = fs::metadata(&path).unwrap().permissions();
+        permissions.set_readonly(true);
+        fs::set_permissions(&path, permissions).unwrap();
+        assert_eq!(System.open(&path, Mode::Read).unwrap().size().unwrap(), 3);
+    }
+
+    #[test]
+    fn only_an_existing_directory_can_be_synced() {
+        let directory = tempfile::tempdir().unwrap();
+        sync_directory(directory.path()).unwrap();
+        let error = sync_directory(&directory.path().join("missing")).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::NotFound);
     }
 }
