@@ -56,6 +56,15 @@ jobs:
       # Only Linux lets the tests reserve ports, so they run one at a time.
       - run: cargo test --locked -- --test-threads 1
 
+  windows:
+    runs-on: windows-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - uses: Swatinem/rust-cache@v2
+      # Only Linux lets the tests reserve ports, so they run one at a time.
+      - run: cargo test --locked --no-fail-fast --package quorate-raft-log --package quorate-raft --lib --tests -- --test-threads 1
+
   release:
     runs-on: ubuntu-latest
     steps:

@@ -9,12 +9,12 @@
 
 use std::error::Error;
 use std::fs::{self, File};
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use bytes::Bytes;
 use quorate_raft_core::{Entry, Index, Payload, Persist, Position, Term};
+use quorate_raft_log::files::write_all_at;
 use quorate_raft_log::{Log, LogOptions};
 
 const PAYLOAD_BYTES: usize = 256;
@@ -79,12 +79,12 @@ fn raw(path: &Path, batch: usize, batches: usize, zeros: bool) -> Outcome<f64> {
     let file = File::create(path)?;
     let bytes = vec![1; batch * RAW_ENTRY_BYTES];
     if zeros {
-        file.write_all_at(&vec![0; bytes.len() * batches], 0)?;
+        write_all_at(&file, &vec![0; bytes.len() * batches], 0)?;
     }
     file.sync_all()?;
     let begun = Instant::now();
     for at in 0..batches {
-        file.write_all_at(&bytes, (at * bytes.len()) as u64)?;
+        write_all_at(&file, &bytes, (at * bytes.len()) as u64)?;
         file.sync_data()?;
     }
     let rate = (batch * batches) as f64 / begun.elapsed().as_secs_f64();

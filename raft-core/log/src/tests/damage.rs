@@ -316,7 +316,7 @@ fn an_unknown_format_version_is_named() {
     });
     let error = open(&disk).unwrap_err();
     assert_eq!(
-        error.to_string(),
+        error.to_string().replace('\\', "/"),
         "/simulated/segment-00000000000000000001.log has format version 9, and this program reads \
          versions up to 1. Start the newer program that wrote the file"
     );

@@ -159,14 +159,15 @@ impl TestDisk {
         self.disk.bytes(&path(name))
     }
 
-    /// All files but the lock.
+    /// All files but the lock. Their names have `/` as the separator, on Windows too.
     pub(crate) fn files(&self) -> BTreeMap<String, Vec<u8>> {
         let files = self.disk.sizes().into_iter();
         files
             .filter(|(path, size)| size.is_some() && !path.ends_with(LOCK))
             .map(|(path, _)| {
                 let name = path.strip_prefix(DIRECTORY).unwrap();
-                (name.display().to_string(), self.disk.bytes(&path))
+                let name = name.display().to_string().replace('\\', "/");
+                (name, self.disk.bytes(&path))
             })
             .collect()
     }

@@ -554,7 +554,14 @@ fn the_member_of_a_test_serves_clients_and_leaves_no_files() {
         assert_eq!(client.unwrap().write(2).await.unwrap(), 42);
         member.read(ReadLevel::Local, |it, _| it.file.clone()).await
     });
-    assert!(!file.unwrap().ancestors().nth(3).unwrap().exists());
+    let data = file.unwrap().ancestors().nth(3).unwrap().to_owned();
+    if cfg!(windows) {
+        // A deleted file can keep its name until it is closed, which leaves the empty folder.
+        let is_empty = || fs::read_dir(&data).into_iter().flatten().count() == 0;
+        quorate_test_kit::block_until("the removal of all files", is_empty);
+    } else {
+        assert!(!data.exists());
+    }
 }
 
 #[tokio::test]

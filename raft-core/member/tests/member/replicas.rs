@@ -40,13 +40,14 @@ async fn a_read_replica_serves_everything_and_stays_one_through_restarts_damage_
     let data = cluster.of_replica(4).data;
     let damage = |word: &str| {
         let files = fs::read_dir(&data).unwrap().map(|it| it.unwrap().path());
-        let mut files = files.filter(|it| it.to_string_lossy().contains(word));
+        let mut files =
+            files.filter(|it| it.file_name().unwrap().to_string_lossy().starts_with(word));
         fs::write(files.next().unwrap(), "rot").unwrap();
     };
     let troubles: [&dyn Fn(); 5] = [
         &|| {},
         &|| damage("segment"),
-        &|| damage("4/disk"),
+        &|| damage("disk"),
         &|| fs::remove_dir_all(&data).unwrap(),
         &|| {},
     ];

@@ -68,7 +68,7 @@ impl Bench {
         let files = sizes.iter();
         let files =
             files.filter_map(|(path, size)| Some(format!("{}={}", path.display(), (*size)?)));
-        files.collect::<Vec<_>>().join(" ")
+        files.collect::<Vec<_>>().join(" ").replace('\\', "/")
     }
 }
 
