@@ -76,6 +76,10 @@ pub(super) fn spawn(socket: UnixStream, command: &[OsString]) -> io::Result<Chil
 
 fn run(command: Vec<OsString>) -> io::Result<()> {
     let _ = std::fs::write("/proc/self/comm", NAME);
+    // The allocator of this program disables transparent huge pages with a flag of the process,
+    // which the job would inherit.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::thread::disable_transparent_huge_pages(false);
     let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let stdin = receive_stdin(&socket)?;
     let runtime = tokio::runtime::Builder::new_current_thread()

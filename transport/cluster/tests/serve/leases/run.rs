@@ -353,6 +353,21 @@ fn another_program_runs_a_job_without_a_watchdog_process() {
     );
 }
 
+/// The allocator of `quorate` disables them with a flag that child processes inherit.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_job_may_use_transparent_huge_pages() {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    if !status.contains("THP_enabled:\t1") {
+        // The kernel has none, or this test has inherited the flag itself.
+        return;
+    }
+    let dir = directory();
+    let node = start(&dir.path().join("data"), &[]);
+    let script = "grep -q 'THP_enabled:.1' /proc/self/status";
+    assert_eq!(code(job(&node, "pages", "60", script)), Some(0));
+}
+
 /// Tests in the background of a shell ignore SIGINT and SIGQUIT, and so would their children. A
 /// handler is not inherited.
 fn unignore_signals() {
