@@ -17,7 +17,7 @@ jobs:
           - .ci/long full_bounds failovers
           - .ci/long fresh_seeds exactly_once start_search
           - .ci/long same_runs hanging_disk rivals
-          - .ci/long network_trouble porcupine
+          - .ci/long network_trouble porcupine large_state
           - .ci/long swarm
           - .ci/long planted_bugs
           - .ci/long planted_in_drivers
