@@ -434,7 +434,8 @@ pub trait Stored: App {
     /// There may be no commands.
     ///
     /// A crash may lose the newest transactions, but none up to the last note with
-    /// [`must_sync`](Note::must_sync). That includes the names of new files and folders.
+    /// [`must_sync`](Note::must_sync). That includes the names of new files and folders. If damage
+    /// can take transactions from the middle, `open` must notice that, and fail.
     fn commit(&mut self, note: Note<'_>) -> Result<(), StoreError>;
 
     /// Copies the state with its notes into an empty directory, for a member that joins or is far

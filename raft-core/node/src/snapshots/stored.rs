@@ -33,7 +33,8 @@ pub(super) const RECEIVED: &str = if cfg!(windows) {
 /// | kind 2: the origin: term, index | 8, 8 |
 /// | CRC-32 of the fields above | 4 |
 ///
-/// Version 2 is a list with the names of a [`tree`]. Its folders have no bytes, and follow all files.
+/// Version 2 is a list with the names of a [`tree`]. Its folders have no bytes, and follow the
+/// files.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[allow(unreachable_pub)] // older compilers do not see that `Replicated` uses it
 pub enum SnapshotData {

@@ -1,7 +1,18 @@
 //! The commands of the store.
 
-use quorate_raft::{Error, Member, Stored};
+use quorate_raft::{Error, Member, Stored, check_stored};
 use quorate_raft_fjall::{Command, Response, Store};
+
+#[tokio::test]
+async fn the_store_keeps_the_rules_of_stored() {
+    let key = |number: u64| format!("key {}", number % 7);
+    let command = |number: u64| match number % 10 {
+        9 => Command::Delete(key(number)),
+        _ => Command::Append(key(number), number.to_string().into()),
+    };
+    let view = move |store: &Store| Vec::from_iter((0..7).map(|it| store.get(&key(it)).unwrap()));
+    check_stored(command, view).await.unwrap();
+}
 
 #[tokio::test]
 async fn the_longest_key_works_and_a_longer_one_is_refused() {
