@@ -31,13 +31,20 @@ pub async fn claim_noting(
         .keys
         .claim(request, once.is_repeatable, has_earlier_attempt)
         .await?;
-    let (token, in_doubt) = match claimed.claim {
-        Claim::Run(attempt) => (attempt.token, false),
-        Claim::TakeOver(in_doubt) if once.is_repeatable => (in_doubt.accept().token, true),
+    let (attempt, in_doubt) = match claimed.claim {
+        Claim::Run(attempt) => (attempt, false),
+        Claim::TakeOver(in_doubt) if once.is_repeatable => (in_doubt.accept(), true),
         claim => return Ok(Err(claim)),
     };
     let lease = (claimed.known, claimed.since);
-    Ok(Ok(Run::new(once, key, fingerprint, token, in_doubt, lease)))
+    Ok(Ok(Run::new(
+        once,
+        key,
+        fingerprint,
+        attempt,
+        in_doubt,
+        lease,
+    )))
 }
 
 /// Until when a call that starts at this instant may [`wait`].

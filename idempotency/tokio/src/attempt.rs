@@ -12,7 +12,8 @@ use quorate_cells::{CellError, SwapIn, Swapped};
 use quorate_clocks::Instant;
 use quorate_clocks::internal::{catch_panic, panic_message};
 use quorate_idempotency::{
-    AttemptToken, Claim, Class, CompleteError, Completion, Fingerprint, Key, KeyStore, Request,
+    Attempt, AttemptToken, Claim, Class, CompleteError, Completion, Fingerprint, Key, KeyStore,
+    Request,
 };
 use tokio::sync::Mutex;
 use tokio::time::{self, sleep, timeout, timeout_at};
@@ -36,6 +37,8 @@ struct State {
     fingerprint: Fingerprint,
     token: AttemptToken,
     in_doubt: bool,
+    /// Whether the key had the record of an earlier attempt.
+    follows_another: bool,
     longest_run: Duration,
     /// The state of the key as this attempt last wrote it. Each write holds the lock, so that an
     /// extension never changes the version under the write of an outcome.
@@ -48,6 +51,8 @@ struct State {
     /// Whether the work has called [`Run::record_in`], with any result.
     uses_transaction: AtomicBool,
     had_no_effect: AtomicBool,
+    /// Whether an end without effect leaves a record of that, instead of no key.
+    keeps_key: AtomicBool,
 }
 
 /// The outcome of an attempt, to be recorded.
@@ -77,7 +82,7 @@ impl Run {
         once: &Once,
         key: &Key,
         fingerprint: Fingerprint,
-        token: AttemptToken,
+        attempt: Attempt,
         in_doubt: bool,
         (known, since): (Known, time::Instant),
     ) -> Self {
@@ -86,14 +91,16 @@ impl Run {
             key: key.clone(),
             cell: once.keys.cell(key),
             fingerprint,
-            token,
+            token: attempt.token,
             in_doubt,
+            follows_another: attempt.number > 1,
             longest_run: once.renews_for(),
             known: Mutex::new(known),
             since,
             has_ended: AtomicBool::new(false),
             uses_transaction: AtomicBool::new(false),
             had_no_effect: AtomicBool::new(false),
+            keeps_key: AtomicBool::new(false),
         }))
     }
 
@@ -161,6 +168,15 @@ impl Run {
 
     pub(crate) fn is_without_effect(&self) -> bool {
         self.0.had_no_effect.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn follows_another(&self) -> bool {
+        self.0.follows_another
+    }
+
+    /// The policy for [`Class::Transient`] must be `Resume`.
+    pub(crate) fn keep_key_without_effect(&self, keeps_key: bool) {
+        self.0.keeps_key.store(keeps_key, Ordering::Relaxed);
     }
 
     pub(crate) fn uses_transaction(&self) -> bool {
@@ -434,8 +450,9 @@ impl State {
             };
             let retry = machine.claim(now, request)?;
             // The store has lost the claim, and would let a retry run. A new claim carries the
-            // outcome.
+            // outcome. It could not prove that the attempts in between had no effect either.
             if let Claim::Run(again) = retry
+                && !self.records_no_effect(ending)
                 && !self.has_ended.load(Ordering::Relaxed)
                 && self.complete(machine, now, again.token, ending).is_ok()
             {
@@ -447,6 +464,10 @@ impl State {
         self.keys.change(&self.cell, &known, change).await
     }
 
+    fn records_no_effect(&self, ending: &Ending) -> bool {
+        ending.frees_key && self.keeps_key.load(Ordering::Relaxed)
+    }
+
     fn complete(
         &self,
         machine: &mut KeyStore,
@@ -454,6 +475,9 @@ impl State {
         token: AttemptToken,
         ending: &Ending,
     ) -> Result<Completion, CompleteError> {
+        if self.records_no_effect(ending) {
+            return machine.complete(now, &self.key, token, Class::Transient, Bytes::new());
+        }
         if ending.frees_key && machine.fail(now, &self.key, token).is_ok() {
             return Ok(Completion::Freed);
         }

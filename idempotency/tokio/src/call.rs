@@ -29,6 +29,7 @@ impl Once {
             is_typed: false,
             waiting: Arc::default(),
             tasks: Tasks::default(),
+            jobs: Arc::default(),
         }
     }
 

@@ -17,7 +17,8 @@ use tokio::time::{self, sleep, sleep_until};
 use crate::events::note;
 use crate::heartbeat::Heartbeat;
 use crate::keys::{KeyCell, Keys, PREFIX};
-use crate::{Once, OnceError};
+use crate::slot::is_slot;
+use crate::{Once, OnceError, Remember};
 
 /// A listing examines at most this many further keys before it returns to a suspect. That limits
 /// its memory. The [`CellClock`](quorate_cells::CellClock) must still know the suspect then: it
@@ -30,7 +31,8 @@ const MAX_AHEAD: u64 = 5_000;
 pub enum Resolution {
     /// The work took effect. Retries get [`Outcome::Replayed(None)`](crate::Outcome::Replayed).
     Done,
-    /// The work had no effect. The key counts as new.
+    /// The work had no effect. The key counts as new. The slot of a job runs again, if the next one
+    /// is not due yet.
     NotDone,
 }
 
@@ -97,8 +99,9 @@ impl Once {
         token: AttemptToken,
         resolution: Resolution,
     ) -> Result<(), OnceError> {
-        let keys = &self.keys;
-        let cell = self.keys.cell(key);
+        let mut keys = self.keys.clone();
+        keys.policy.transient = Remember::Resume;
+        let cell = keys.cell(key);
         let mut finding = keys.examine(&cell).await?;
         if let Finding::Suspect = finding {
             sleep(keys.policy.lease).await;
@@ -120,6 +123,13 @@ impl Once {
                 machine.skip_tokens_to(AttemptToken(token.0.saturating_add(1)));
                 // Store the current time, from which observers of the new version count on.
                 machine.expire(now);
+                // For a job, a missing key proves nothing. An attempt without effect does.
+                if is_slot(key)
+                    && let Claim::Run(own) = machine.claim(now, Request::new(key, fingerprint))?
+                {
+                    let ended = machine.complete(now, key, own.token, Class::Transient, "".into());
+                    debug_assert!(ended.is_ok(), "the attempt has just begun");
+                }
                 return Ok(Decision::Write(()));
             }
             if let Claim::TakeOver(own) = machine.claim(now, Request::new(key, fingerprint))?

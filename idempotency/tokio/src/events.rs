@@ -6,6 +6,8 @@ use quorate_idempotency::Claim;
 // The label is `name`, because Prometheus sets `job` itself.
 #[cfg(feature = "metrics")]
 const JOB_FAILURES: &str = "quorate_job_failures_total";
+#[cfg(feature = "metrics")]
+const ABANDONED_SLOTS: &str = "quorate_job_abandoned_slots_total";
 
 /// Emits an event about a key, and counts it under `outcome`.
 macro_rules! note {
@@ -62,10 +64,21 @@ pub(crate) fn show_job(name: &str, last_success: Option<Instant>) {
             JOB_FAILURES,
             "Attempts of a job that failed in this process"
         );
+        metrics::describe_counter!(
+            ABANDONED_SLOTS,
+            "Slots of a job that this process has given up"
+        );
         let seconds = last_success.map_or(0.0, |at| at.since(Instant::ORIGIN).as_secs_f64());
         metrics::gauge!(LAST_SUCCESS, "name" => name.to_owned()).set(seconds);
         metrics::counter!(JOB_FAILURES, "name" => name.to_owned()).increment(0);
+        metrics::counter!(ABANDONED_SLOTS, "name" => name.to_owned()).increment(0);
     }
+}
+
+#[cfg_attr(not(feature = "metrics"), allow(unused_variables))]
+pub(crate) fn count_abandoned_slot(name: &str) {
+    #[cfg(feature = "metrics")]
+    metrics::counter!(ABANDONED_SLOTS, "name" => name.to_owned()).increment(1);
 }
 
 #[cfg_attr(not(feature = "metrics"), allow(unused_variables))]

@@ -54,6 +54,8 @@ pub(crate) struct Claimed {
     pub(crate) known: Known,
     /// The lease of a new attempt began at this instant or later.
     pub(crate) since: time::Instant,
+    /// Whether the last attempt has stopped renewing its lease, without a report.
+    pub(crate) is_overdue: bool,
 }
 
 impl Keys {
@@ -85,7 +87,12 @@ impl Keys {
 
     /// What a claim of this request would return. Claims and writes nothing.
     pub(crate) async fn look(&self, request: Request<'_>) -> Result<Claim, OnceError> {
-        Ok(self.decide(request, None, PATIENCE, |_| false).await?.claim)
+        Ok(self.look_closely(request).await?.claim)
+    }
+
+    /// Like [`look`](Self::look), with the details.
+    pub(crate) async fn look_closely(&self, request: Request<'_>) -> Result<Claimed, OnceError> {
+        self.decide(request, None, PATIENCE, |_| false).await
     }
 
     /// Claims a key in its cell. The new state is written only if `writes`, which sees every
@@ -144,6 +151,7 @@ impl Keys {
                         claim: if_locked.ok_or(error)?,
                         known: Known::default(),
                         since: started,
+                        is_overdue: false,
                     });
                 }
                 changed => changed?,
@@ -166,6 +174,7 @@ impl Keys {
                 claim,
                 known: changed.known,
                 since: by_store.map_or(started, |by_store| by_store.min(started)),
+                is_overdue: without_heartbeat.is_some(),
             });
         }
     }

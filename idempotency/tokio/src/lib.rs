@@ -64,12 +64,14 @@
 //!
 //! A cancelled call has no outcome.
 //!
-//! Each job of `every` has two more series, whose label `name` is the name of the job:
+//! Each job of `every` has three more series, whose label `name` is the name of the job:
 //!
 //! - `quorate_job_last_success_timestamp_seconds` is the time at which its last successful attempt
 //!   began, or 0. It comes from the store, so all replicas report it within a minute, also after a
-//!   restart. Alert when it is older than the period of the job.
+//!   restart. Alert when it is above 0, and older than the period of the job plus its longest run.
 //! - `quorate_job_failures_total` counts the attempts that failed in this process.
+//! - `quorate_job_abandoned_slots_total` counts the slots that this process has given up, also after
+//!   a crash of another one. Alert when it rises, which covers a job that has never succeeded.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 // The page of `Once` lists its methods in the order of the modules.

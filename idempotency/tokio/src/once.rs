@@ -16,6 +16,7 @@ use crate::attempt::{Ending, LONG_RUN, Reported, renewing, report};
 use crate::drain::Tasks;
 use crate::events::{count_store_error, note};
 use crate::keys::{Keys, cell_name};
+use crate::schedule::JobNames;
 use crate::waiting::Waiting;
 use crate::{BoxError, MAX_CLOCK_SKEW, OnceError, Run, admission};
 
@@ -56,6 +57,7 @@ pub struct Once {
     pub(crate) is_typed: bool,
     pub(crate) waiting: Arc<Waiting>,
     pub(crate) tasks: Tasks,
+    pub(crate) jobs: Arc<JobNames>,
 }
 
 /// The result of [`Once::run`]. The work was called only for [`Ran`](Self::Ran).

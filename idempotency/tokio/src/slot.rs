@@ -100,6 +100,10 @@ pub(crate) fn key_of(name: &str, start: u128) -> Result<Key, OnceError> {
     Key::new(SCOPE, &name).map_err(OnceError::ScheduleName)
 }
 
+pub(crate) fn is_slot(key: &Key) -> bool {
+    key.scope() == SCOPE
+}
+
 impl Run {
     /// When the slot of a scheduled job began. `None` for all other keys.
     pub fn slot(&self) -> Option<SystemTime> {
@@ -107,7 +111,7 @@ impl Run {
         let (seconds, nanos) = start.split_once('.').unwrap_or((start, "0"));
         let start = UNIX_EPOCH.checked_add(Duration::from_secs(seconds.parse().ok()?))?;
         let start = start.checked_add(Duration::from_nanos(nanos.parse().ok()?));
-        start.filter(|_| self.key().scope() == SCOPE)
+        start.filter(|_| is_slot(self.key()))
     }
 }
 

@@ -195,3 +195,21 @@ async fn a_job_of_0_1_2_reports_its_last_success() {
     let (.., value) = metrics.find(|(key, ..)| key.key().name() == name).unwrap();
     assert_eq!(value, DebugValue::Gauge(1_700_000_000.0.into()));
 }
+
+/// A process whose rules have Berlin two hours ahead of UTC has run its 23:00, an hour before ours.
+#[cfg(feature = "cron")]
+#[tokio::test(start_paused = true)]
+async fn the_offsets_of_a_job_have_a_fixed_format() {
+    let progress = "schedule/job=010020bac1fd9897170020bac1fd9897170100000000";
+    let offsets = "schedule-offsets/europe/berlin/job=010020bac1fd989717201c0000";
+    for (cells, expected) in [(vec![progress], 1), (vec![progress, offsets], 0)] {
+        let (_, once) = open_cells(cells.join("\n").leak()).await;
+        let runs = Mutex::new(0);
+        let schedule = Schedule::cron("0 23 * * *", "Europe/Berlin").unwrap();
+        let job = once.every("job", schedule.catch_up(true), async |_| {
+            *runs.lock().unwrap() += 1;
+        });
+        timeout(60 * SECOND, job).await.unwrap_err();
+        assert_eq!(*runs.lock().unwrap(), expected);
+    }
+}

@@ -84,7 +84,7 @@ impl Runs {
 }
 
 /// Sleeps until a slot has just begun. Returns its start.
-async fn start_of_a_slot(store: &impl CellStore, period: Duration) -> u64 {
+pub(crate) async fn start_of_a_slot(store: &impl CellStore, period: Duration) -> u64 {
     let now = store.load(b"").await.unwrap().time.unwrap().as_millis() / 1_000;
     let start = (now + 1).next_multiple_of(period.as_secs());
     sleep(Duration::from_secs(start - now)).await;
@@ -454,6 +454,7 @@ async fn each_replica_reports_the_last_success_and_its_own_failures() {
         }
         found.sort();
         let expected = [
+            ("quorate_job_abandoned_slots_total".to_owned(), 0),
             ("quorate_job_failures_total".to_owned(), expected_failures),
             ("quorate_job_last_success_timestamp_seconds".to_owned(), 0),
         ];

@@ -2,7 +2,7 @@
 
 use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule, Year};
-use jiff::tz::TimeZone;
+use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
 use jiff::{Timestamp, ZonedDateTime};
 use quorate_clocks::Instant;
 
@@ -16,7 +16,8 @@ impl Schedule {
     ///
     /// The dialect is that of **Vixie cron**, as in a crontab: five fields, or a name such as
     /// `@daily`. A sixth field in front has the seconds, and `?`, `L`, `W` and `#` work as in the
-    /// crate `croner`. The zone comes from the system's database, or else from a built-in copy.
+    /// crate `croner`. The zone comes from the system's database. A name that it lacks comes from a
+    /// built-in copy.
     ///
     /// - Sunday is 0 or 7, and Monday is 1. Quartz and the crate `cron` count from Sunday as 1, so
     ///   write names such as `MON-FRI` when you move from them.
@@ -27,6 +28,9 @@ impl Schedule {
     /// When the clocks change, a fixed time such as `30 2 * * *` has one slot: right after a
     /// skipped hour, and in the first pass of a repeated one. An expression with `*` or `/` in its
     /// time of day, such as `30 * * * *`, has a slot whenever the clocks show a matching time.
+    ///
+    /// Machines can have different rules for a zone. A local time then has one slot, which the
+    /// machine that reaches it first runs. That does not hold beside processes of 0.1.2.
     ///
     /// ```
     /// let nightly = quorate_idempotency_tokio::Schedule::cron("0 3 * * *", "Europe/Berlin")?;
@@ -53,7 +57,9 @@ impl Schedule {
             check_days(day, weekday).map_err(|cause| refuse(cause.into()))?;
         }
         let text = format!("{} in {}", fields.join(" "), zone.trim()).to_ascii_lowercase();
-        let zone = TimeZone::get(zone.trim()).map_err(|error| refuse(error.to_string()))?;
+        let built_in = |error| TimeZoneDatabase::bundled().get(zone.trim()).or(Err(error));
+        let zone = TimeZone::get(zone.trim()).or_else(built_in);
+        let zone = zone.map_err(|error| refuse(error.to_string()))?;
         if slot_at(&pattern, &zone, Instant::ORIGIN).end == Instant::MAX {
             return Err(refuse("no date matches".into()));
         }
@@ -62,6 +68,7 @@ impl Schedule {
             text,
             catches_up: false,
             max_attempts: None,
+            max_delay: None,
         })
     }
 }
@@ -90,13 +97,100 @@ fn check_days(day: &str, weekday: &str) -> Result<(), &'static str> {
 }
 
 pub(super) fn slot_at(pattern: &Cron, zone: &TimeZone, now: Instant) -> Slot {
-    let now = Timestamp::from_second((now.as_nanos() / SECOND) as i64);
-    let now = ZonedDateTime::new(now.expect("an instant is before 2555"), zone.clone());
-    let instant = |time: ZonedDateTime| {
-        let seconds = u64::try_from(time.timestamp().as_second()).unwrap_or(0);
-        Instant::from_nanos(seconds.saturating_mul(SECOND))
-    };
+    let now = ZonedDateTime::new(timestamp(now), zone.clone());
+    let instant = |time: ZonedDateTime| instant(time.timestamp());
     let start = pattern.find_previous_occurrence(&now, true);
     let end = pattern.find_next_occurrence(&now, false);
     start.map_or(Instant::ORIGIN, instant)..end.map_or(Instant::MAX, instant)
+}
+
+pub(super) fn offset_at(zone: &TimeZone, time: Instant) -> i32 {
+    zone.to_offset(timestamp(time)).seconds()
+}
+
+/// When the clocks of `zone` show the local time that `start` has at another `offset`.
+pub(super) fn own_start(zone: &TimeZone, start: Instant, offset: i32) -> Instant {
+    // Where the rules agree, both passes of a repeated hour keep their slots.
+    if offset == offset_at(zone, start) {
+        return start;
+    }
+    let local = Offset::from_seconds(offset).map(|it| it.to_datetime(timestamp(start)));
+    let own = local.and_then(|local| zone.to_ambiguous_timestamp(local).later());
+    own.map_or(start, instant)
+}
+
+fn timestamp(time: Instant) -> Timestamp {
+    let seconds = (time.as_nanos() / SECOND) as i64;
+    Timestamp::from_second(seconds).expect("an instant is before 2555")
+}
+
+fn instant(time: Timestamp) -> Instant {
+    let seconds = u64::try_from(time.as_second()).unwrap_or(0);
+    Instant::from_nanos(seconds.saturating_mul(SECOND))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+    use std::time::{Duration, UNIX_EPOCH};
+
+    use quorate_cells::{CellStore as _, MemoryCells};
+    use tokio::time::{advance, timeout};
+
+    use super::*;
+    use crate::{Once, Run};
+
+    /// 2060-10-30, 12:00 UTC. The clocks of Berlin go back in the next night, at 01:00 UTC.
+    const AUTUMN: u64 = 2_866_363_200;
+    const BERLIN: &str = "CET-1CEST,M3.5.0,M10.5.0/3";
+
+    /// The hours after [`AUTUMN`] at which slots ran within two days, on two machines that have
+    /// these rules for one zone.
+    #[tokio::main(flavor = "current_thread", start_paused = true)]
+    async fn slots(expression: &str, rules: [&str; 2]) -> Vec<u64> {
+        let cells = MemoryCells::new();
+        let now = cells.load(b"").await.unwrap().time.unwrap().as_millis() / 1_000;
+        advance(Duration::from_secs(AUTUMN - now + 60)).await;
+        let slots = Mutex::new(Vec::new());
+        let replica = async |rules| {
+            let mut schedule = Schedule::cron(expression, "Europe/Berlin").unwrap();
+            if let Rule::Cron(_, zone) = &mut schedule.rule {
+                *zone = TimeZone::posix(rules).unwrap();
+            }
+            let once = Once::new(cells.clone());
+            let job = once.every("job", schedule, async |run: Run| {
+                let start = run.slot().unwrap().duration_since(UNIX_EPOCH).unwrap();
+                let hour = (start.as_secs() - AUTUMN) / 3_600;
+                slots.lock().unwrap().push(hour);
+            });
+            job.await.unwrap();
+        };
+        let both = async { tokio::join!(replica(rules[0]), replica(rules[1])) };
+        timeout(Duration::from_secs(2 * 86_400), both)
+            .await
+            .unwrap_err();
+        let offsets = cells.load(b"schedule-offsets/europe/berlin/job").await;
+        assert!(offsets.unwrap().entry.unwrap().value.len() <= 1 + 4 * 12);
+        slots.into_inner().unwrap()
+    }
+
+    #[test]
+    fn a_local_time_has_one_slot_although_the_rules_differ() {
+        for (rules, first) in [([BERLIN, "SUM-2"], 13), (["FAR-3", BERLIN], 12)] {
+            let daily = [first, first + 24];
+            assert_eq!(slots("0 3 * * *", rules), daily, "{rules:?}");
+            let twice = daily.map(|hour| [hour, hour + 1]).concat();
+            assert_eq!(slots("0 3,4 * * *", rules), twice, "{rules:?}");
+        }
+        // Berlin has a second 02:00, and afterwards its even hours are the odd ones of the other.
+        let every_other = Vec::from_iter((1..=48).filter(|hour| hour % 2 == 0 || *hour == 13));
+        assert_eq!(slots("0 */2 * * *", [BERLIN, "SUM-2"]), every_other);
+    }
+
+    #[test]
+    fn a_repeated_hour_keeps_its_slots() {
+        for other in [BERLIN, "SUM-2"] {
+            assert_eq!(slots("0 * * * *", [BERLIN, other]), Vec::from_iter(1..=48));
+        }
+    }
 }

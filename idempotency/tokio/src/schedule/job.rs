@@ -1,32 +1,29 @@
-//! Runs a job once in each slot.
-//!
-//! Each slot has a key, and the job's [`Progress`] names the one slot whose work may begin. An
-//! attempt claims the key, counts itself in the progress, and only then calls the work. A process
-//! that closes a slot reads the progress, finds no running attempt, and writes only if the progress
-//! is unchanged. If both race, one of the two writes fails, so no runs overlap.
+//! Runs a job once in each slot: reads its cells, and executes the [decision](super::decision).
 
 use std::convert::Infallible;
 use std::fmt::Display;
 use std::future::pending;
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use bytes::Bytes;
 use quorate_cells::driver::{Decision, Driver, deadline_after};
 use quorate_clocks::Instant;
-use quorate_clocks::internal::catch_panic;
-use quorate_idempotency::{Claim, Request};
+use quorate_clocks::internal::{catch_panic, lock};
+use quorate_idempotency::{Claim, Class, Request};
 use tokio::time::{sleep, timeout};
 
+use super::decision::{KeyState, Memory, Reason, Rules, Sight, Step};
 use super::history::{History, HistoryCell};
+use super::offsets::{Offsets, OffsetsCell};
 use super::progress::{Progress, ProgressCell};
 use super::work::{JobResult, Reusable};
-use super::{Rule, Schedule, Slot};
+use super::{Rule, Schedule};
+use crate::attempt::{Ending, report};
 use crate::keys::PATIENCE;
 use crate::slot::key_of;
-use crate::{CallError, Fingerprint, Key, Once, OnceError, Run, events};
+use crate::{CallError, Fingerprint, Key, Once, OnceError, Remember, Run, events};
 
-/// Without another limit, a slot gets this many attempts even if later slots are due meanwhile.
-const MIN_TRIES: u32 = 5;
-const MAX_BACKOFF: Duration = Duration::from_secs(3_600);
 /// A timer does not notice that a clock jumps, or that the store has lost a slot.
 const MAX_SLEEP: Duration = Duration::from_secs(60);
 
@@ -34,16 +31,42 @@ struct Job<'a> {
     once: Once,
     driver: Driver,
     name: &'a str,
-    schedule: Schedule,
+    rules: Rules,
+    memory: Memory,
     progress: ProgressCell,
     history: HistoryCell,
-    /// Whether this process has stored its schedule. It does so only once, because processes with
-    /// two schedules run side by side during a deploy.
-    has_registered: bool,
+    /// `None` for a schedule without a time zone.
+    offsets: Option<OffsetsCell>,
+    /// The attempt that [`Step::Report`] reports.
+    succeeded: Option<Run>,
+    /// The stored schedule at the last step. This process stores its own only at the first one,
+    /// because processes with two schedules run side by side during a deploy.
+    registered: Option<String>,
     /// The start of the latest slot that was logged as skipped.
     skipped: Option<Instant>,
     /// It has worked, or waited for its turn. From then on, no error ends it.
     is_established: bool,
+}
+
+/// The names of the jobs that run on a [`Once`] and its clones.
+#[derive(Default)]
+pub(crate) struct JobNames(Mutex<Vec<Weak<str>>>);
+
+impl JobNames {
+    /// Lists a name until the result is dropped.
+    fn list(&self, name: &str) -> Arc<str> {
+        let mut names = lock(&self.0);
+        names.retain(|other| other.strong_count() > 0);
+        if (names.iter().filter_map(Weak::upgrade)).any(|other| *other == *name) {
+            tracing::warn!(
+                name,
+                "two jobs of this process have one name, so each slot runs only one of them"
+            );
+        }
+        let name = Arc::from(name);
+        names.push(Arc::downgrade(&name));
+        name
+    }
 }
 
 /// Why an attempt has no result.
@@ -76,7 +99,7 @@ impl Once {
     ///
     /// - **A new cron job waits for its next slot**, and a job with a period runs at once: see
     ///   [`Schedule::catch_up`]. After downtime, the latest missed slot runs late, and earlier ones
-    ///   are skipped. Work that must not run late can check [`Run::slot`].
+    ///   are skipped. [`Schedule::max_delay`] limits how late.
     /// - **Runs do not overlap** while their claims hold. A claim is renewed as in
     ///   [`call`](Self::call), and ends when the work commits its result. Work that is frozen or
     ///   cut off for a lease loses it, and goes on. If [`longest_run`](Self::longest_run) is set,
@@ -86,6 +109,9 @@ impl Once {
     ///   [`Run::in_doubt`], or set [`Schedule::max_attempts`]. The delay doubles from a second to
     ///   an hour. When a later slot is due, a slot is given up if it had five attempts, or none for
     ///   longer than its key is [kept](Self::keep_for).
+    /// - **An outage of the store repeats nothing.** A process reports its success until the store
+    ///   answers. Another one takes over from a silent attempt only when it has itself reached the
+    ///   store for a whole lease. A success is forgotten if its process ends during the outage.
     /// - **The store's clock counts**, or that of the process if the store has none. If it goes
     ///   back, the job waits until it has caught up. After a start at a date far ahead, give the
     ///   job a new name.
@@ -95,8 +121,9 @@ impl Once {
     /// database, or in a shared `Mutex`.
     ///
     /// Dropping the future drops running work, and the slot is retried after a lease. An idle
-    /// process loads the job's two cells each minute: `schedule/NAME` and `schedule-history/NAME`.
-    /// Both have format 1, and are kept for ever.
+    /// process loads the job's cells each minute: `schedule/NAME`, `schedule-history/NAME`, and for
+    /// a cron expression `schedule-offsets/ZONE/NAME`, which 0.1.2 ignores. All have format 1, and
+    /// are kept for ever.
     ///
     /// Slots have the keys of [`next_slot`](crate::next_slot), with `Fingerprint(0)`. When you
     /// switch from that call, the current slot runs again if its key is no longer kept.
@@ -117,14 +144,25 @@ impl Once {
             return Err(OnceError::ZeroPeriod);
         }
         key_of(name, u64::MAX.into())?;
+        let _listed = self.jobs.list(name);
+        let mut once = self.clone().repeatable().wait(Duration::ZERO);
+        once.keys.policy.transient = Remember::Resume;
+        let offsets = |zone| OffsetsCell(format!("schedule-offsets/{zone}/{name}").into());
         let mut job = Job {
-            once: self.clone().repeatable().wait(Duration::ZERO),
+            once,
             driver: self.keys.driver.failing_fast(),
             name,
-            schedule,
+            offsets: schedule.zone().map(offsets),
+            rules: Rules {
+                schedule,
+                lease: self.keys.policy.lease,
+                abandoned: self.keys.policy.abandoned,
+            },
+            memory: Memory::default(),
             progress: ProgressCell(format!("schedule/{name}").into()),
             history: HistoryCell(format!("schedule-history/{name}").into()),
-            has_registered: false,
+            succeeded: None,
+            registered: None,
             skipped: None,
             is_established: false,
         };
@@ -164,56 +202,91 @@ impl Job<'_> {
         &mut self,
         work: impl FnOnce(Run) -> F,
     ) -> Result<Duration, OnceError> {
-        let deadline = deadline_after(PATIENCE);
-        let (seen, time) = self.driver.look(&self.progress, deadline).await?;
-        let now = time.store.unwrap_or(time.wall);
-        let due = self.schedule.slot_at(now);
-        let history = self.register(seen, now).await?;
-        events::show_job(self.name, history.last_success);
-        if !seen.is_open {
-            return self.open_if_due(seen, history.since, due, now).await;
-        }
-
+        let sight = self.look().await?;
+        let seen = sight.progress;
         let key = key_of(self.name, seen.slot.as_nanos().into())?;
-        let poll = due.end.since(now).min(self.once.keys.policy.lease / 10);
-        let request = Request::new(&key, Fingerprint(0));
-        match self.once.keys.look(request).await? {
-            Claim::InProgress { .. } => return Ok(poll),
-            Claim::Run(_) | Claim::TakeOver(_) => {}
-            // The slot is done, or a caller of `next_slot` has it with another fingerprint.
-            _ => {
+        let mut state = None;
+        if sight.needs_key() {
+            state = Some(self.look_at_key(&key).await?);
+        }
+        let own = self.driver.own_clock().now();
+        match self.rules.decide(&mut self.memory, sight, state, own) {
+            Step::Wait(pause) => {
+                self.warn_if_ahead(sight);
+                return Ok(pause);
+            }
+            Step::Skip(pause) => {
+                self.warn_of_skip(sight.now, pause)?;
+                self.warn_if_ahead(sight);
+                return Ok(pause);
+            }
+            Step::Open { opened, lost } => {
+                self.note_offset(seen.slot, opened.slot).await?;
+                if self.replace(seen, opened).await? && !lost.is_zero() {
+                    let name = self.name;
+                    tracing::warn!(name, ?lost, "the job skips slots that are not done");
+                }
+            }
+            Step::Attempt(tried) => return self.attempt(&key, sight, tried, work).await,
+            Step::Report => {
+                if let Some(run) = &self.succeeded {
+                    let unit = Some(Bytes::from_static(b"null"));
+                    report(run, Ending::of(Class::Success, unit)).await?;
+                }
+                self.memory.note_report();
+            }
+            Step::Finish => {
                 self.record_success(seen).await?;
                 self.close(seen).await?;
-                return Ok(Duration::ZERO);
+            }
+            Step::GiveUp(reason) => self.give_up(&key, seen, reason).await?,
+        }
+        Ok(Duration::ZERO)
+    }
+
+    async fn look(&mut self) -> Result<Sight, OnceError> {
+        let deadline = deadline_after(PATIENCE);
+        let (progress, time) = self.driver.look(&self.progress, deadline).await?;
+        let now = time.store.unwrap_or(time.wall);
+        let history = self.register(progress, now).await?;
+        events::show_job(self.name, history.last_success);
+        let mut own_slot = progress.slot;
+        // Read after the progress, because the offset of a slot is written before it.
+        if let Some(cell) = &self.offsets {
+            let (offsets, _) = self.driver.look(cell, deadline_after(PATIENCE)).await?;
+            for (start, offset) in offsets.into_iter().filter(|it| it.0 == progress.slot) {
+                own_slot = own_slot.max(self.rules.schedule.own_start(start, offset));
             }
         }
-        if self.is_hopeless(seen, due.start, now) {
-            if self.close(seen).await? {
-                let slot = key.name();
-                let attempts = seen.tries;
-                tracing::warn!(slot, attempts, "the job gives up a slot that is not done");
-            }
-            return Ok(Duration::ZERO);
-        }
-        let backoff = self.next_try(seen).since(now);
-        if !backoff.is_zero() {
-            return Ok(backoff);
-        }
-        match self.attempt(&key, seen, now, work).await {
-            Ok(()) | Err(CallError::Work(Failure::Work | Failure::Overtaken)) => Ok(Duration::ZERO),
-            Err(CallError::Other(error) | CallError::Work(Failure::NotCounted(error))) => {
-                Err(error)
-            }
-            Err(_) => Ok(poll),
-        }
+        Ok(Sight {
+            now,
+            progress,
+            own_slot,
+            since: history.since,
+            last_success: history.last_success,
+        })
+    }
+
+    async fn look_at_key(&self, key: &Key) -> Result<KeyState, OnceError> {
+        let request = Request::new(key, Fingerprint(0));
+        let found = self.once.keys.look_closely(request).await?;
+        Ok(match found.claim {
+            Claim::InProgress { .. } => KeyState::Running,
+            Claim::Run(attempt) if attempt.number > 1 => KeyState::WithoutEffect,
+            Claim::Run(_) => KeyState::Missing,
+            Claim::TakeOver(_) if found.is_overdue => KeyState::Overdue,
+            Claim::TakeOver(_) => KeyState::Failed,
+            // The slot is done, or a caller of `next_slot` has it with another fingerprint.
+            _ => KeyState::Done,
+        })
     }
 
     /// Stores the schedule if it is new, and returns the history.
     async fn register(&mut self, seen: Progress, now: Instant) -> Result<History, OnceError> {
-        let schedule = &self.schedule;
+        let schedule = &self.rules.schedule;
         let register = |history: &mut History, _| {
             history.since = match &history.schedule {
-                Some(stored) if self.has_registered || *stored == schedule.text => {
+                Some(stored) if self.registered.is_some() || *stored == schedule.text => {
                     return Ok(Decision::Keep(history.clone()));
                 }
                 // Version 0.1.1 stores only the progress, whose slot hints at the schedule.
@@ -230,103 +303,165 @@ impl Job<'_> {
         let deadline = deadline_after(PATIENCE);
         let changed = self.driver.change(&self.history, None, deadline, register);
         let history = changed.await?.answer;
-        self.has_registered = true;
+        let other = history.schedule.as_ref().filter(|it| **it != schedule.text);
+        if let Some(other) = other.filter(|_| history.schedule != self.registered) {
+            tracing::warn!(
+                name = self.name,
+                own = schedule.text,
+                other,
+                "a job with this name has started with another schedule. Unless that is a deploy, \
+                 give each job its own name"
+            );
+        }
+        self.registered.clone_from(&history.schedule);
         Ok(history)
     }
 
-    /// Moves on from a closed slot to the one that is `due`, unless that one is done or skipped.
-    async fn open_if_due(
-        &mut self,
-        seen: Progress,
-        since: Instant,
-        due: Slot,
-        now: Instant,
-    ) -> Result<Duration, OnceError> {
-        let name = self.name;
-        let earliest = if self.schedule.catches_up {
-            seen.slot
-        } else {
-            seen.slot.max(since)
+    /// Tells the other processes at which local time the slot after `current` begins.
+    async fn note_offset(&self, current: Instant, start: Instant) -> Result<(), OnceError> {
+        let Some(cell) = &self.offsets else {
+            return Ok(());
         };
-        if due.start > earliest {
-            let opened = Progress {
-                slot: due.start,
-                tried_at: now,
-                tries: 0,
-                is_open: true,
-            };
-            let lost = due.start.since(self.schedule.slot_at(earliest).end);
-            if self.replace(seen, opened).await? && earliest != Instant::ORIGIN && !lost.is_zero() {
-                tracing::warn!(name, ?lost, "the job skips slots that are not done");
-            }
-            return Ok(Duration::ZERO);
-        }
-        if due.start > seen.slot && self.skipped.replace(due.start) != Some(due.start) {
+        let own = (start, self.rules.schedule.offset_at(start));
+        let note = |offsets: &mut Offsets, _| {
+            offsets.retain(|(start, _)| *start >= current);
+            Ok(if offsets.insert(own) {
+                Decision::Write(())
+            } else {
+                Decision::Keep(())
+            })
+        };
+        let changed = self
+            .driver
+            .change(cell, None, deadline_after(PATIENCE), note);
+        changed.await.map(drop)
+    }
+
+    fn warn_of_skip(&mut self, now: Instant, next_in: Duration) -> Result<(), OnceError> {
+        let start = self.rules.schedule.slot_at(now).start;
+        if self.skipped.replace(start) != Some(start) {
             tracing::warn!(
-                slot = key_of(name, due.start.as_nanos().into())?.name(),
-                next_in = ?due.end.since(now),
+                slot = key_of(self.name, start.as_nanos().into())?.name(),
+                ?next_in,
                 "the job skips a slot that began before it had this schedule. To run such a \
                  slot, set `Schedule::catch_up`"
             );
         }
-        let ahead = earliest.since(now);
-        if ahead > MAX_SLEEP {
+        Ok(())
+    }
+
+    fn warn_if_ahead(&self, sight: Sight) {
+        // Other rules of the time zone are no fault of the clock.
+        let own_slot = sight.progress.slot;
+        let earliest = self.rules.earliest(Sight { own_slot, ..sight });
+        let ahead = earliest.since(sight.now);
+        if ahead > MAX_SLEEP && !sight.progress.is_open {
             tracing::warn!(
-                name,
+                name = self.name,
                 ?ahead,
                 "the job waits for the clock to reach its last slot"
             );
         }
-        Ok(due.end.since(now))
     }
 
-    /// Whether an open slot gets no further attempt.
-    fn is_hopeless(&self, seen: Progress, due: Instant, now: Instant) -> bool {
-        let is_at_limit = (self.schedule.max_attempts).is_some_and(|limit| seen.tries >= limit);
-        // A slot whose key is forgotten may be done.
-        let is_forgotten = now.since(seen.tried_at) >= self.keep(seen.slot);
-        is_at_limit || due > seen.slot && (seen.tries >= MIN_TRIES || is_forgotten)
+    async fn give_up(&self, key: &Key, seen: Progress, reason: Reason) -> Result<(), OnceError> {
+        if self.close(seen).await? {
+            let why = match reason {
+                Reason::MaxAttempts => "it has reached `max_attempts`",
+                Reason::MaxDelay => "it is later than `max_delay`",
+                Reason::LaterSlot => "a later slot is due",
+            };
+            let slot = key.name();
+            let attempts = seen.tries;
+            tracing::warn!(
+                slot,
+                attempts,
+                why,
+                "the job gives up a slot that is not done"
+            );
+            events::count_abandoned_slot(self.name);
+        }
+        Ok(())
     }
 
     /// Claims the slot, counts the attempt, and calls the work.
     async fn attempt<E: Display, F: Future<Output: JobResult<E>>>(
         &mut self,
         key: &Key,
-        seen: Progress,
-        now: Instant,
+        sight: Sight,
+        tried: Progress,
         work: impl FnOnce(Run) -> F,
-    ) -> Result<(), CallError<Failure>> {
-        let once = self.once.clone().keep_for(self.keep(seen.slot));
-        let name = self.name;
-        let tried = Progress {
-            tried_at: now,
-            tries: seen.tries.saturating_add(1),
-            ..seen
-        };
+    ) -> Result<Duration, OnceError> {
+        let once = self.once.clone().keep_for(self.rules.keep(sight));
+        let lease = self.rules.lease;
+        let mut succeeded = None;
+        let (job, success) = (&mut *self, &mut succeeded);
         let attempt = once.call(key, &(), |run: Run| async move {
-            let counted = self.replace(seen, tried).await;
-            if !matches!(counted, Ok(true)) {
-                run.had_no_effect();
-                return Err(counted.map_or_else(Failure::NotCounted, |_| Failure::Overtaken));
-            }
-            self.is_established = true;
+            job.count(&run, sight.progress, tried).await?;
+            job.is_established = true;
             // The last renewal outlasts this limit, so the work ends before another attempt begins.
-            let renewed = self.once.longest_run.unwrap_or(Duration::MAX);
-            let limit = renewed.saturating_add(self.once.keys.policy.lease / 3);
-            let work = catch_panic(async { work(run).await.into_result() });
+            let renewed = job.once.longest_run.unwrap_or(Duration::MAX);
+            let limit = renewed.saturating_add(lease / 3);
+            let work = catch_panic(async { work(run.clone()).await.into_result() });
             let error = match timeout(limit, work).await {
-                Ok(Ok(Ok(()))) => return Ok(()),
+                Ok(Ok(Ok(()))) => {
+                    // Only the store knows whether a transaction counts.
+                    *success = Some(run).filter(|run| !run.uses_transaction());
+                    return Ok(());
+                }
                 Ok(Ok(Err(error))) => format!("{error:#}"),
                 Ok(Err(_)) => "it panicked".into(),
                 Err(_) => format!("it was dropped after {limit:?}; see `longest_run`"),
             };
             tracing::error!(slot = key.name(), error, "the job failed");
-            events::count_job_failure(name);
+            events::count_job_failure(job.name);
             Err(Failure::Work)
         });
-        attempt.await?;
-        tracing::info!(slot = key.name(), "the job succeeded");
-        Ok(())
+        let ended = attempt.await;
+        if succeeded.is_some() {
+            self.memory.note_success(tried.slot, ended.is_ok());
+            self.succeeded = succeeded;
+        }
+        match ended {
+            Ok(()) => tracing::info!(slot = key.name(), "the job succeeded"),
+            Err(CallError::Work(Failure::Work | Failure::Overtaken)) => {}
+            Err(CallError::Other(error) | CallError::Work(Failure::NotCounted(error))) => {
+                return Err(error);
+            }
+            Err(_) => return Ok(self.rules.poll(sight.now)),
+        }
+        Ok(Duration::ZERO)
+    }
+
+    /// Counts an attempt that has claimed the key.
+    ///
+    /// The key records that an attempt had no effect, which lets the slot exceed its limit. That
+    /// needs a claim which is known to follow `seen`: a late claim can find the key of a later
+    /// attempt missing. Such a claim only leaves the key as it was.
+    async fn count(&self, run: &Run, seen: Progress, tried: Progress) -> Result<(), Failure> {
+        let count = |progress: &mut Progress, _| {
+            let is_current = *progress == seen;
+            run.keep_key_without_effect(is_current || run.follows_another());
+            *progress = tried;
+            Ok(if is_current {
+                Decision::Write(true)
+            } else {
+                Decision::Keep(false)
+            })
+        };
+        run.keep_key_without_effect(run.follows_another());
+        let deadline = deadline_after(PATIENCE);
+        let failure = match self
+            .driver
+            .change(&self.progress, None, deadline, count)
+            .await
+        {
+            Ok(counted) if counted.answer => return Ok(()),
+            Ok(_) => Failure::Overtaken,
+            Err(error) => Failure::NotCounted(error),
+        };
+        run.had_no_effect();
+        Err(failure)
     }
 
     /// Lets all processes report that the last attempt has succeeded, also after a restart.
@@ -346,7 +481,7 @@ impl Job<'_> {
 
     async fn close(&self, seen: Progress) -> Result<bool, OnceError> {
         let is_open = false;
-        self.replace(seen, Progress { is_open, ..seen }).await
+        Ok(seen.is_open && self.replace(seen, Progress { is_open, ..seen }).await?)
     }
 
     /// Returns whether the progress was still `seen`.
@@ -360,17 +495,5 @@ impl Job<'_> {
             Ok(Decision::Write(true))
         });
         Ok(changed.await?.answer)
-    }
-
-    /// How long the key of a slot is kept after an attempt.
-    fn keep(&self, slot: Instant) -> Duration {
-        let length = self.schedule.slot_at(slot).end.since(slot);
-        length.saturating_add(self.once.keys.policy.abandoned.max(MAX_BACKOFF))
-    }
-
-    fn next_try(&self, seen: Progress) -> Instant {
-        let backoff = Duration::from_secs(2_u64.saturating_pow(seen.tries) / 2);
-        let next_slot = self.schedule.slot_at(seen.tried_at).end;
-        next_slot.min(seen.tried_at.saturating_add(backoff.min(MAX_BACKOFF)))
     }
 }

@@ -2,14 +2,20 @@
 
 #[cfg(feature = "cron")]
 mod cron;
+mod decision;
 mod history;
 mod job;
+mod offsets;
 mod progress;
+#[cfg(test)]
+mod search;
 mod work;
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quorate_clocks::Instant;
+
+pub(crate) use self::job::JobNames;
 
 /// When a job of [`Once::every`](crate::Once::every) is due: a period, or with the feature `cron`
 /// an expression in a time zone.
@@ -20,6 +26,7 @@ pub struct Schedule {
     text: String,
     catches_up: bool,
     max_attempts: Option<u32>,
+    max_delay: Option<Duration>,
 }
 
 #[derive(Clone, Debug)]
@@ -40,6 +47,7 @@ impl From<Duration> for Schedule {
             text: format!("every {} ns", period.as_nanos()),
             catches_up: true,
             max_attempts: None,
+            max_delay: None,
         }
     }
 }
@@ -50,7 +58,7 @@ impl Schedule {
     ///
     /// The default is `true` for a period. It is `false` for a cron expression: the job logs the
     /// slot that it skips, and waits for the next one. In both cases, a job that was merely down
-    /// runs the latest slot that it has missed.
+    /// runs the latest slot that it has missed, however old: see [`max_delay`](Self::max_delay).
     #[must_use]
     pub fn catch_up(self, catches_up: bool) -> Self {
         Self { catches_up, ..self }
@@ -61,12 +69,74 @@ impl Schedule {
     ///
     /// With 1, the work runs **at most once** in each slot, as in cron. Use that for work that
     /// must not be repeated, such as sending mail. Zero counts as 1.
+    ///
+    /// The limit is exceeded only if the store has a record that no attempt took effect: from
+    /// [`Run::had_no_effect`](crate::Run::had_no_effect), or from
+    /// [`Resolution::NotDone`](crate::Resolution::NotDone). The slot then gets another attempt
+    /// after the usual delay, also if it was given up, until the next slot is due.
     #[must_use]
     pub fn max_attempts(self, attempts: u32) -> Self {
         let max_attempts = Some(attempts.max(1));
         Self {
             max_attempts,
             ..self
+        }
+    }
+
+    /// Gives up a slot instead of beginning an attempt more than this long after the slot's start.
+    /// That covers retries, and a slot that was missed during downtime. Work that has begun goes
+    /// on. By default there is no limit.
+    ///
+    /// Allow at least a second, because even a punctual attempt first needs the store.
+    #[must_use]
+    pub fn max_delay(self, delay: Duration) -> Self {
+        let max_delay = Some(delay);
+        Self { max_delay, ..self }
+    }
+
+    /// The start of the first slot after `time`. `None` for a period of zero, and beyond the year
+    /// 2553.
+    ///
+    /// ```
+    /// use std::time::{Duration, UNIX_EPOCH};
+    ///
+    /// let hour = Duration::from_secs(3_600);
+    /// let hourly = quorate_idempotency_tokio::Schedule::from(hour);
+    /// assert_eq!(hourly.next_slot(UNIX_EPOCH + hour), Some(UNIX_EPOCH + 2 * hour));
+    /// ```
+    pub fn next_slot(&self, time: SystemTime) -> Option<SystemTime> {
+        if matches!(self.rule, Rule::Period(Duration::ZERO)) {
+            return None;
+        }
+        let since_1970 = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+        let now = Instant::from_nanos(since_1970.as_nanos().try_into().ok()?);
+        let next = Some(self.slot_at(now).end).filter(|next| *next != Instant::MAX)?;
+        UNIX_EPOCH.checked_add(next.since(Instant::ORIGIN))
+    }
+
+    /// The name of the time zone, in lower case.
+    fn zone(&self) -> Option<&str> {
+        self.text.rsplit_once(" in ").map(|(_, zone)| zone)
+    }
+
+    /// The seconds by which the local time is ahead of UTC.
+    #[cfg_attr(not(feature = "cron"), allow(unused_variables))]
+    fn offset_at(&self, time: Instant) -> i32 {
+        match &self.rule {
+            Rule::Period(_) => 0,
+            #[cfg(feature = "cron")]
+            Rule::Cron(_, zone) => cron::offset_at(zone, time),
+        }
+    }
+
+    /// When this process's clocks show the local time that another process, with `offset`, had at
+    /// `start`.
+    #[cfg_attr(not(feature = "cron"), allow(unused_variables))]
+    fn own_start(&self, start: Instant, offset: i32) -> Instant {
+        match &self.rule {
+            Rule::Period(_) => start,
+            #[cfg(feature = "cron")]
+            Rule::Cron(_, zone) => cron::own_start(zone, start, offset),
         }
     }
 

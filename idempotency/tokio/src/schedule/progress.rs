@@ -18,14 +18,15 @@ const VERSION: u8 = 1;
 
 pub(super) struct ProgressCell(pub(super) Bytes);
 
-#[derive(Clone, Copy, Default, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub(super) struct Progress {
     /// The start of the only slot whose work may begin. It never goes back.
     pub(super) slot: Instant,
     /// When that work began last, or else when the slot was opened.
     pub(super) tried_at: Instant,
     pub(super) tries: u32,
-    /// Whether the slot is neither known to be done, nor given up.
+    /// Whether the slot is neither known to be done, nor given up. A slot that was given up opens
+    /// again if its key shows that it had no effect.
     pub(super) is_open: bool,
 }
 
