@@ -1,3 +1,4 @@
+use alloc::collections::VecDeque;
 use alloc::string::ToString;
 use std::io::BufRead;
 
@@ -20,6 +21,8 @@ pub(super) struct Events<'a, R> {
     count: usize,
     pub(super) clients: Clients,
     pub(super) timeline: Timeline,
+    /// The places of the events that are marked as final, in the order of the file.
+    pub(super) finals: VecDeque<Place>,
 }
 
 /// The notation of a file, with what is known about its form.
@@ -79,6 +82,7 @@ impl<'a, R: BufRead> Events<'a, Unmarked<R>> {
             count: 0,
             clients: Clients::default(),
             timeline: Timeline::default(),
+            finals: VecDeque::new(),
         })
     }
 }
@@ -87,13 +91,16 @@ impl<R: BufRead> Events<'_, R> {
     /// Returns the next event; `None` at the end.
     pub(super) fn next(&mut self) -> Result<Option<Event>, FormatError> {
         let mut when = When::default();
+        let mut is_final = false;
         let clients = &mut self.clients;
         let next = loop {
             let next = match &mut self.source {
                 Source::Log(layout) => {
                     next_in_log(&mut self.parser.input, layout, self.limits, clients)?
                 }
-                Source::Maps(frame) => next_in_edn(&mut self.parser, frame, clients, &mut when)?,
+                Source::Maps(frame) => {
+                    next_in_edn(&mut self.parser, frame, clients, &mut when, &mut is_final)?
+                }
             };
             match &next {
                 Some(event) if clients.dismisses(event.place, || (self.is_operation)(event))? => {}
@@ -104,6 +111,7 @@ impl<R: BufRead> Events<'_, R> {
             count_record(&mut self.count, event.place, self.limits)?;
             self.timeline
                 .add(event.place, event.process, event.kind, &when, clients)?;
+            self.finals.extend(is_final.then_some(event.place));
         }
         Ok(next)
     }
@@ -160,6 +168,7 @@ fn next_in_edn<R: BufRead>(
     frame: &mut Frame,
     clients: &mut Clients,
     when: &mut When,
+    is_final: &mut bool,
 ) -> Result<Option<Event>, FormatError> {
     loop {
         let Some(place) = next_map(parser, frame)? else {
@@ -180,6 +189,8 @@ fn next_in_edn<R: BufRead>(
         parser.input.check_text(used)?;
         when.time = map.get("time").cloned();
         when.index = map.get("index").cloned();
+        let mark = map.get("final?").or_else(|| map.get("final"));
+        *is_final = !matches!(mark, None | Some(Edn::Nil | Edn::Bool(false)));
         return Ok(Some(Event {
             place,
             notation: Notation::Edn,

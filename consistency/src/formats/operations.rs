@@ -1,6 +1,6 @@
 //! Reads events as operations of a model.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -9,6 +9,7 @@ use std::io::BufRead;
 use bytes::Bytes;
 
 use super::drain::Drains;
+use super::edn::Edn;
 use super::error::{FormatError, meaningless};
 use super::event::{Event, EventKind, Notation, OnlyKey};
 use super::events::Events;
@@ -183,6 +184,11 @@ pub struct Origins {
     pub has_only_pairs: bool,
     /// Whether the file was read as one object, but a `:cas` looks like `[key [old new]]`.
     pub has_keyed_cas: bool,
+    /// The numbers of the operations that the file marks as final.
+    pub finals: BTreeSet<usize>,
+    /// Pass `true` to count an element once if the read of a set repeats it. Otherwise such a file
+    /// is refused.
+    pub allows_repeats: bool,
 }
 
 /// Like [`read_events_noting`], and fills the empty `origins`.
@@ -214,6 +220,11 @@ pub fn read_events_with_origins<M: EventModel>(
                 "this event has no :process; write the number of its client".into(),
             ));
         };
+        if events.rest.finals.front() == Some(&place) {
+            events.rest.finals.pop_front();
+            let request = open.get(&process).map_or(history.len(), |(at, _)| *at);
+            origins.finals.insert(request);
+        }
         let name = || events.rest.clients.name(process);
         if let Some(keys) = &mut origins.keys {
             if event.kind == EventKind::Invoke {
@@ -284,7 +295,14 @@ pub fn read_events_with_origins<M: EventModel>(
                 ignored.compare(&asked.value, &event);
             }
             operation.output = match event.kind {
-                EventKind::Ok => model.read_answer(&operation.input, &event).map_err(wrong)?,
+                EventKind::Ok => {
+                    let mut answer = model.read_answer(&operation.input, &event);
+                    if answer.is_err() && origins.allows_repeats {
+                        remove_repeats(&mut event.value);
+                        answer = model.read_answer(&operation.input, &event).or(answer);
+                    }
+                    answer.map_err(wrong)?
+                }
                 EventKind::Fail => model
                     .read_failure(&operation.input, &event)
                     .map_err(wrong)?,
@@ -303,4 +321,12 @@ pub fn read_events_with_origins<M: EventModel>(
     clients.apply(&mut history.operations, ignored);
     drains.expand(model, &mut history, origins, ignored, time)?;
     Ok(history)
+}
+
+/// Keeps the first of equal elements in a collection.
+fn remove_repeats(value: &mut Edn) {
+    if let Edn::List(all) | Edn::Vector(all) | Edn::Set(all) = value {
+        let mut seen = BTreeSet::new();
+        all.retain(|element| seen.insert(bytes_of(element)));
+    }
 }

@@ -6,7 +6,9 @@ mod read;
 mod transactions;
 mod write;
 
-pub use read::{ReadHistoryError, read_history, read_history_with_lines};
+pub use read::{
+    ReadHistoryError, read_history, read_history_with_lines, read_history_with_origins,
+};
 pub use transactions::{read_transactions, read_transactions_packing};
 pub use write::{write_history, write_record};
 
@@ -52,6 +54,9 @@ struct Line<Op, Answer> {
     level: Option<Level>,
     #[serde(default, skip_serializing_if = "Option::is_none", with = "field")]
     session: Option<u64>,
+    /// A [`Record`](crate::Record) has no such mark, so it is never written.
+    #[serde(default, rename = "final", skip_serializing)]
+    is_final: Option<bool>,
 }
 
 /// The value of `"result"`.

@@ -1,14 +1,17 @@
 //! Reads history files.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use std::io::{self, BufRead, Cursor, Read};
 
+use bytes::Bytes;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
-use super::{JsonModel, Line, Told};
-use crate::formats::{is_comment, unmarked};
+use super::{JsonModel, Line, Told, field};
+use crate::formats::{Origins, is_comment, unmarked};
 use crate::{Operation, Outcome, ReadLimits, Record, Recording};
 
 /// Reads a history from a file with one JSON object per line. The objects may also have several
@@ -40,7 +43,7 @@ pub fn read_history<M: JsonModel>(
     reader: impl BufRead,
     limits: ReadLimits,
 ) -> Result<Recording<M>, ReadHistoryError> {
-    read_history_with_lines::<M>(reader, limits, &mut Vec::new())
+    read_history_with_origins::<M>(reader, limits, &mut Origins::default())
 }
 
 /// Like [`read_history`], and appends the first line of each record to `lines`.
@@ -50,15 +53,45 @@ pub fn read_history_with_lines<M: JsonModel>(
     limits: ReadLimits,
     lines: &mut Vec<u64>,
 ) -> Result<Recording<M>, ReadHistoryError> {
+    let mut origins = Origins::default();
+    let records = read_history_with_origins::<M>(reader, limits, &mut origins);
+    lines.append(&mut origins.lines);
+    records
+}
+
+/// Like [`read_history`], and fills the `lines` and `finals` of the empty `origins`.
+#[doc(hidden)]
+pub fn read_history_with_origins<M: JsonModel>(
+    reader: impl BufRead,
+    limits: ReadLimits,
+    origins: &mut Origins,
+) -> Result<Recording<M>, ReadHistoryError> {
     let mut records = Vec::new();
-    read_lines(reader, limits, |at, line: Line<M::Op, _>| {
-        lines.push(at);
-        records.push(line.into_record(M::read_input, |input, answer| {
+    read_lines(reader, limits, |at, line: Line<M::Op, Value>| {
+        origins.lines.push(at);
+        if line.is_final == Some(true) {
+            origins.finals.insert(records.len());
+        }
+        records.push(line.into_record(M::read_input, |input, mut answer| {
+            if origins.allows_repeats {
+                remove_repeats(&mut answer);
+            }
             M::read_output(input, answer).map_err(|error| without_line(&error))
         })?);
         Ok(())
     })?;
     Ok(records)
+}
+
+/// Keeps the first of equal values in the read of a set. Invalid values stay, for their error.
+fn remove_repeats(answer: &mut Value) {
+    if let Some(Value::Array(values)) = answer.get_mut("values") {
+        let mut seen = BTreeSet::new();
+        values.retain(|value| match field::deserialize::<Bytes, _>(value) {
+            Ok(bytes) => seen.insert(bytes),
+            Err(_) => true,
+        });
+    }
 }
 
 /// Parses each record, and passes it to `accept` with the number of its first line. `accept` fails

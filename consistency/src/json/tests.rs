@@ -145,7 +145,7 @@ fn an_invalid_line_is_refused_with_its_number_and_the_reason() {
     expect![[r#"
         line 3 is not an operation of this model: missing field `process` at column 82
         line 3 is not an operation of this model: invalid value: integer `-1`, expected u64 at column 13
-        line 3 is not an operation of this model: unknown field `levle`, expected one of `process`, `call_ns`, `return_ns`, `op`, `result`, `level`, `session` at column 20
+        line 3 is not an operation of this model: unknown field `levle`, expected one of `process`, `call_ns`, `return_ns`, `op`, `result`, `level`, `session`, `final` at column 20
         line 3 is not an operation of this model: "strong" is not a consistency level. Use linearizable, lease, session, bounded-<milliseconds> (such as bounded-500) or eventual at column 29
         line 3 is not an operation of this model: "return_ns" is missing; it is optional only if "result" is "unknown"
         line 3 is not an operation of this model: "return_ns" is 4, but "call_ns" is 5; an operation returns after its call

@@ -89,6 +89,7 @@ fn append<M: JsonModel>(
         result,
         level: record.level,
         session: record.session,
+        is_final: None,
     };
     serde_json::to_writer(&mut *bytes, &line)?;
     bytes.push(b'\n');
