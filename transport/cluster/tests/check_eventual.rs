@@ -60,9 +60,9 @@ fn the_final_reads_of_a_set_have_what_was_acknowledged() {
         ),
         // Client 1 was lost before the replicas converged.
         (
-            0,
+            3,
             "0 add 1 ok; 1 read #{} ok; 1 read nil info; 2 read #{1} ok",
-            "final reads: 1",
+            "client 1 in line 6",
         ),
         (
             1,
@@ -85,14 +85,31 @@ fn the_final_reads_of_a_set_have_what_was_acknowledged() {
             "has \"2\", but no addition",
         ),
         (
-            1,
+            0,
             "0 add 1 ok; 0 remove 1 ok; 1 read #{1} ok",
-            "whose removal",
+            "have \"1\", whose last update is the removal in line 4",
+        ),
+        (
+            0,
+            "0 add 1 ok; 0 remove 1 ok; 0 add 1 ok; 1 read #{} ok",
+            "lack \"1\", whose last update is the addition in line 6",
         ),
         (
             1,
-            "0 add 1 ok; 0 remove 1 ok; 0 add 1 ok; 1 read #{} ok",
-            "line 6,",
+            "0 add 1 ok; 0 remove 1 fail; 1 read #{} ok",
+            "lacks \"1\"",
+        ),
+        (
+            1,
+            "0 add 1 ok; 0 remove 1 ok; 0 read #{} ok; 1 read #{1} ok",
+            "disagree",
+        ),
+        // The timeout ended client 1 before it could read key 1 again.
+        (
+            3,
+            "0 add [1 5] ok; 0 add [2 5] ok; 1 read [1 #{}] ok; 1 read [2 nil] info; \
+             0 read [1 #{5}] ok; 0 read [2 #{5}] ok",
+            "client 1 in line 8",
         ),
         (
             1,
@@ -145,7 +162,7 @@ fn the_final_reads_of_a_counter_are_a_possible_sum() {
         (1, "1 read 0 ok", "allow only 1 to 14"),
         (1, "0 read 4 ok; 1 read 104 ok", "returned 104"),
         (1, "0 read 4 ok; 1 read 14 ok", "disagree"),
-        (3, "1 read nil fail", "no final read"),
+        (3, "1 read nil fail", "1 of 1 final reads got no answer"),
     ] {
         let text = log(&format!("{adds}; {reads}"));
         says(code, "--model counter --eventual", &text, part);
@@ -185,7 +202,7 @@ fn a_read_at_a_weaker_level_can_be_final() {
 }
 
 #[test]
-fn an_update_that_changed_nothing_wins_against_no_other() {
+fn an_update_that_changed_nothing_may_still_win() {
     let line = |time: u64, request: &str, answer: &str| {
         format!(
             r#"{{"process":1,"call_ns":{time},"return_ns":{time},"op":{request},"result":{{"ok":{answer}}}}}"#
@@ -214,6 +231,131 @@ fn an_update_that_changed_nothing_wins_against_no_other() {
         "eventually",
     );
     says(1, options, &(add(false) + &read("[]")), "lacks");
+}
+
+/// Like [`log`], in EDN. An operation that ends with `!` is marked as final.
+fn edn(operations: &str) -> String {
+    let events = |operation: &str| {
+        let mark = if operation.ends_with('!') {
+            ", :final? true"
+        } else {
+            ""
+        };
+        let event = |line: &str| {
+            let [process, kind, f, value] = Vec::from_iter(line.splitn(4, ' ')).try_into().unwrap();
+            format!("{{:process {process}, :type {kind}, :f {f}, :value {value}{mark}}}\n")
+        };
+        String::from_iter(log(operation.trim_end_matches('!')).lines().map(event))
+    };
+    operations.split("; ").map(events).collect()
+}
+
+#[test]
+#[ignore = "slow"]
+fn exactly_the_marked_reads_are_judged() {
+    for (code, reads, part) in [
+        (
+            0,
+            "1 read #{} ok; 2 read nil info; 0 read #{1} ok!",
+            "final reads: 1",
+        ),
+        (
+            0,
+            "0 read #{1} ok!; 0 read #{1} ok!; 0 read #{} ok",
+            "final reads: 2",
+        ),
+        (
+            1,
+            "0 read #{1} ok!; 0 read #{} ok!; 0 read #{1} ok!",
+            "> line 6,",
+        ),
+        (
+            1,
+            "1 read #{} ok!; 1 read nil info!; 0 read #{1} ok!",
+            "> line 4,",
+        ),
+        (
+            3,
+            "0 read #{1} ok!; 1 read nil fail!; 2 read nil info!",
+            "client 1 in line 6, client 2 in line 8",
+        ),
+        (3, "0 read nil fail!; 0 read #{1} ok!", "1 of 2 final reads"),
+        (
+            3,
+            "1 read #{1} ok!; 0 add 2 ok; 0 read #{1 2} ok!",
+            "line 4 is marked as final, but began before the update in line 6",
+        ),
+        (
+            1,
+            "1 read #{1} ok!; 0 add 2 ok; 0 read #{1} ok!",
+            "lacks \"2\"",
+        ),
+        (
+            0,
+            "0 add 2 ok!; 0 read #{1 2} ok",
+            "no read is marked as final",
+        ),
+    ] {
+        let text = edn(&format!("0 add 1 ok; {reads}"));
+        says(code, "--model set --eventual", &text, part);
+    }
+    let keys = edn("0 add [1 5] ok; 0 add [2 5] ok; 0 read [1 #{5}] ok!; 0 read [2 #{5}] ok");
+    says(
+        3,
+        "--model set --eventual",
+        &keys,
+        "no final read of key \"2\"",
+    );
+}
+
+#[test]
+fn the_request_or_the_answer_may_have_the_mark() {
+    let text = edn("0 add 1 ok; 0 read #{} ok!; 0 read #{1} ok");
+    for (code, marked, other) in [
+        (1, "nil, :final? true", "nil"),
+        (1, "#{}, :final? true", "#{}"),
+        (1, ":final? true", ":final true"),
+        (0, ":final? true", ":final? false"),
+    ] {
+        assert!(text.contains(marked));
+        says(
+            code,
+            "--model set --eventual",
+            &text.replace(marked, other),
+            "eventually",
+        );
+    }
+}
+
+#[test]
+fn json_lines_have_marks_too() {
+    let text = r#"{"process":1,"call_ns":0,"return_ns":1,"op":{"add":{"value":1}},"result":{"ok":{}}}
+{"process":2,"call_ns":2,"return_ns":3,"op":{"read":{}},"result":{"ok":{"values":[1]}},"final":true}
+{"process":3,"call_ns":2,"return_ns":3,"op":{"read":{}},"result":{"ok":{"values":[]}},"final":false}
+"#;
+    let options = "--model set --eventual";
+    says(0, options, text, "final reads: 1");
+    says(1, options, &text.replace("false", "true"), "> line 3,");
+    says(1, "--model set", text, "pass --eventual");
+    let partial = r#"{"process":4,"call_ns":4,"return_ns":5,"op":{"contains":{"value":1}},"result":{"ok":{"contains":false}},"final":true}"#;
+    says(
+        3,
+        options,
+        &format!("{text}{partial}"),
+        "line 4 is marked as final, but asks for one",
+    );
+}
+
+#[test]
+fn a_repeated_element_counts_once() {
+    let json = r#"{"process":1,"call_ns":0,"return_ns":1,"op":{"add":{"value":1}},"result":{"ok":{}}}
+{"process":2,"call_ns":2,"return_ns":3,"op":{"read":{}},"result":{"ok":{"values":[1,"1",1.0]}}}"#;
+    for text in [json, &log("0 add 1 ok; 0 read #{7 7} ok; 0 read #{1 1} ok")] {
+        says(0, "--model set --eventual", text, "final reads: 1");
+        says(2, "--model set", text, "twice");
+    }
+    let vector = log("0 add 1 ok; 0 add 2 ok") + "0 :invoke :read nil\n0 :ok :read [1 1 1]\n";
+    says(1, "--model set --eventual", &vector, "lacks \"2\"");
 }
 
 #[test]

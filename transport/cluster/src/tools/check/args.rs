@@ -27,11 +27,12 @@ pub struct CheckOptions {
         conflicts_with = "model"
     )]
     pub expect: Promise,
-    /// Check eventual consistency in place of linearizability, with --model set or counter. A final
-    /// read is the last read of a client, if it began after the last update. The final reads must
-    /// agree, and contain every acknowledged update and nothing else. An update without an answer
-    /// may or may not count. Of an addition and a removal, the later one wins. Let the replicas
-    /// converge, and then read once more with every client.
+    /// Check eventual consistency in place of linearizability, with --model set or counter. Let the
+    /// replicas converge, read each once more, and mark these reads with "final":true, or in EDN
+    /// with :final? true. In a file without marks, the last read of each client is final, if it
+    /// began after the last update of any key. The final reads must all be answered, agree, and
+    /// contain every acknowledged update and nothing else. An update without an answer may or may
+    /// not count. An element that was both added and removed may be present or absent.
     #[arg(long, requires = "model", conflicts_with_all = ["expect", "html"])]
     pub eventual: bool,
     /// The format of the files. Detected for each file by default.

@@ -48,9 +48,29 @@ pub(super) enum Undecided {
     /// `of` names the key, if the history has keys.
     #[error(
         "there is no final read{of}, so the history proves nothing. After the last update, let \
-         the replicas converge, and read once more with every client"
+         the replicas converge, read every replica once more, and mark these reads as final"
     )]
     NoFinalRead { of: String },
+    /// `reads` names the clients and lines of the first such reads.
+    #[error(
+        "{count} of {total} final reads got no answer, so their replicas may not have converged: \
+         {reads}. Repair all faults before the final reads"
+    )]
+    UnansweredFinalReads {
+        count: usize,
+        total: usize,
+        reads: String,
+    },
+    #[error(
+        "the read in line {read} is marked as final, but began before the update in line {update} \
+         ended. Stop the updates before the final reads"
+    )]
+    EarlyFinalRead { read: u64, update: u64 },
+    #[error(
+        "the read in line {read} is marked as final, but asks for one element. Mark only reads of \
+         the whole set"
+    )]
+    PartialFinalRead { read: u64 },
     #[error(
         "the additions without an answer have too many possible sums. Record with fewer timeouts \
          or smaller amounts"

@@ -11,7 +11,7 @@ use quorate_consistency::formats::{
 use quorate_consistency::isolation::Packed;
 use quorate_consistency::{
     FencedLease, History, JsonModel, Model, Operation, ReadHistoryError, ReadLimits, Times,
-    linearizable, read_history_with_lines, read_transactions_packing,
+    linearizable, read_history_with_origins, read_transactions_packing,
 };
 
 use super::args::AnyFormat;
@@ -29,6 +29,8 @@ pub(super) struct Loaded<I, O> {
     pub(super) format: Format,
     /// Whether the format was detected, not given with `--format`.
     pub(super) is_guessed: bool,
+    /// Tells the reader of a report how the history was interpreted.
+    pub(super) note: Option<String>,
 }
 
 impl<I, O> Loaded<I, O> {
@@ -50,6 +52,7 @@ impl<I, O> Loaded<I, O> {
             ignored: self.ignored,
             format: self.format,
             is_guessed: self.is_guessed,
+            note: self.note,
         }
     }
 
@@ -105,6 +108,7 @@ pub(super) enum LoadError {
 #[derive(Clone, Copy, Eq, PartialEq)]
 pub(super) enum Reads {
     Linearizable,
+    /// Also reads at weaker levels, and reads of a set that repeat an element.
     All,
 }
 
@@ -223,6 +227,7 @@ where
     let mut origins = Origins::default();
     let limits = ReadLimits::default();
     origins.keys = has_keys.then(Vec::new);
+    origins.allows_repeats = reads == Reads::All;
     let mut ignored = Ignored::default();
     let name = format.describe(reader.buffer());
     let history =
@@ -241,6 +246,7 @@ where
         ignored,
         format,
         is_guessed: named.is_none(),
+        note: None,
     })
 }
 
@@ -256,8 +262,11 @@ fn load_json<M>(model: &M, reader: BufReader<Source>, is_guessed: bool, reads: R
 where
     M: JsonModel<Input: Clone, Output: Clone>,
 {
-    let mut lines = Vec::new();
-    let records = read_history_with_lines::<M>(reader, ReadLimits::default(), &mut lines);
+    let mut origins = Origins {
+        allows_repeats: reads == Reads::All,
+        ..Origins::default()
+    };
+    let records = read_history_with_origins::<M>(reader, ReadLimits::default(), &mut origins);
     let mut records = records.map_err(LoadError::Json)?;
     if reads == Reads::All {
         for record in &mut records {
@@ -273,17 +282,16 @@ where
     if history.is_empty() {
         return Err(LoadError::OnlyWeaker { weaker });
     }
+    origins.lines = numbers.iter().map(|at| origins.lines[*at]).collect();
+    origins.numbers = numbers;
     Ok(Loaded {
         history,
-        origins: Origins {
-            lines: numbers.iter().map(|number| lines[*number]).collect(),
-            numbers,
-            ..Origins::default()
-        },
+        origins,
         weaker,
         ignored: Ignored::default(),
         format: Format::Json,
         is_guessed,
+        note: None,
     })
 }
 

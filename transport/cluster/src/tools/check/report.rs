@@ -23,6 +23,7 @@ pub(super) struct Overview {
     /// The size of the history, for the first line.
     pub(super) counted: String,
     pub(super) json: Value,
+    pub(super) notes: Vec<String>,
     ignored: Option<String>,
 }
 
@@ -61,12 +62,19 @@ impl Overview {
         Self {
             counted,
             json,
+            notes: Vec::from_iter(loaded.note.clone()),
             ignored,
         }
     }
 
     /// Completes the text of a verdict.
-    pub(super) fn report(&self, mut text: String, json: Value) -> Report {
+    pub(super) fn report(&self, mut text: String, mut json: Value) -> Report {
+        for note in &self.notes {
+            let _ = write!(text, "\n  note: {note}");
+        }
+        if !self.notes.is_empty() {
+            json["notes"] = self.notes.clone().into();
+        }
         if let Some(ignored) = &self.ignored {
             let _ = write!(text, "\n  ignored: {ignored}");
         }

@@ -1,10 +1,11 @@
 //! Checks whether a set or a counter is eventually consistent.
 //!
-//! A *final read* is the last read of a client, if it began after the last update of the object and
-//! was answered. Earlier reads may return anything. The final reads must agree, and must contain
-//! every acknowledged update and nothing else. An update without an answer may or may not count.
+//! Only the [final reads](final_reads) are judged. Other reads may return anything. The final reads
+//! must agree, and must contain every acknowledged update and nothing else. An update without an
+//! answer may or may not count. A final read without an answer leaves the history undecided.
 
 mod counter;
+mod final_reads;
 mod set;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use bytes::Bytes;
 use quorate_consistency::{Model, Operation, Outcome};
 use serde_json::json;
 
+use self::final_reads::FinalReads;
 use super::decide::Undecided;
 use super::describe::Describe;
 use super::explain::lines;
@@ -24,11 +26,13 @@ use super::outcome::{Checked, Decided};
 use super::report::Overview;
 
 /// What the report suggests if a history is not linearizable, but passes this check.
-pub(super) const HINT: &str = "the final reads agree and contain every acknowledged update. If \
+pub(super) const HINT: &str = "the final reads show that the replicas converged. If \
     the store promises only eventual consistency, pass --eventual";
 
-const FINAL_READS: &str = "hint: a final read is the last read of a client, after the last \
-    update. Let the replicas converge before these reads";
+const WAIT: &str = "hint: let the replicas converge before the final reads";
+
+const UNMARKED: &str = "no read is marked as final, so the last read of each client after the last \
+    update counts as final";
 
 /// A model whose replicas can converge.
 pub(super) trait Converges: Model<Input: Describe, Output: Describe + PartialEq> {
@@ -44,6 +48,11 @@ pub(super) trait Converges: Model<Input: Describe, Output: Describe + PartialEq>
 
     /// Says how two different answers of final reads differ.
     fn difference(updates: &[Update<'_, Self>], one: &Self::Output, other: &Self::Output) -> Fault;
+
+    /// Lists the parts of a valid answer in which an earlier update won against a later one.
+    fn overruled(_updates: &[Update<'_, Self>], _answer: &Self::Output) -> Vec<Overruled> {
+        Vec::new()
+    }
 }
 
 type KeyedOperation<M> = Operation<Keyed<<M as Model>::Input>, <M as Model>::Output>;
@@ -55,8 +64,15 @@ pub(super) struct Update<'a, M: Model + ?Sized> {
     at: usize,
     input: &'a M::Input,
     call: u64,
-    /// The answer and its time; `None` if the outcome is unknown.
-    acknowledged: Option<(&'a M::Output, u64)>,
+    /// The time of the answer; `None` if the outcome is unknown.
+    acknowledged: Option<u64>,
+}
+
+impl<M: Model> Update<'_, M> {
+    /// The last time at which the client heard or said anything about the update.
+    fn end(&self) -> u64 {
+        self.acknowledged.unwrap_or(self.call)
+    }
 }
 
 /// What is wrong with the final reads of an object.
@@ -66,14 +82,23 @@ pub(super) struct Fault {
     updates: Vec<usize>,
 }
 
+/// An acknowledged update that lost, although it began after all conflicting updates had ended.
+pub(super) struct Overruled {
+    /// What the final reads show.
+    text: String,
+    /// The position of the update in the history.
+    update: usize,
+}
+
 enum Finding {
-    Converged { final_reads: usize },
+    Converged { overruled: Vec<Overruled> },
     Violated { fault: Fault, reads: Vec<usize> },
 }
 
 /// Whether a history passes the check.
 pub(super) fn holds<M: Converges>(model: &M, loaded: &KeyedHistory<M>) -> bool {
-    matches!(judge(model, loaded), Ok(Finding::Converged { .. }))
+    let finals = FinalReads::find(model, loaded);
+    matches!(judge(model, loaded, &finals), Ok(Finding::Converged { .. }))
 }
 
 /// Checks a history that includes the reads at weaker levels.
@@ -84,12 +109,28 @@ pub(super) fn check<M: Converges>(
     loaded: &KeyedHistory<M>,
 ) -> Result<Decided, Undecided> {
     let operations = &loaded.history.operations;
-    let overview = Overview::new(path, loaded, objects::<M>(loaded).len());
+    let finals = FinalReads::find(model, loaded);
+    let mut overview = Overview::new(path, loaded, objects::<M>(loaded).len());
+    if !finals.are_marked {
+        overview.notes.push(UNMARKED.to_owned());
+    }
     let counted = &overview.counted;
     let mut json = overview.json.clone();
     json["expected"] = "eventual".into();
-    let (checked, text) = match judge(model, loaded)? {
-        Finding::Converged { final_reads } => {
+    let (checked, text) = match judge(model, loaded, &finals)? {
+        Finding::Converged { overruled } => {
+            if let Some(first) = overruled.first() {
+                overview.notes.push(format!(
+                    "last-writer-wins would give another result: in {}, {} in line {}. That is \
+                     correct if the set resolves conflicts in another way, such as add-wins. \
+                     Otherwise the update was lost. Such elements: {}",
+                    name(&operations[first.update].input.0),
+                    first.text,
+                    loaded.origins.lines[first.update],
+                    overruled.len(),
+                ));
+            }
+            let final_reads = finals.positions.len();
             json["verdict"] = "holds".into();
             json["final_reads"] = final_reads.into();
             let text = format!("eventually consistent ({counted}; final reads: {final_reads})");
@@ -113,7 +154,7 @@ pub(super) fn check<M: Converges>(
             let line = lines(&loaded.history, loaded.times(), origins, &shown);
             text.extend(fault.updates.iter().map(|at| format!("    {}", line(*at))));
             text.extend(reads.iter().map(|at| format!("  > {}", line(*at))));
-            text.push(FINAL_READS.to_owned());
+            text.push(WAIT.to_owned());
             (Checked::Violated, text.join("\n  "))
         }
     };
@@ -134,13 +175,17 @@ fn objects<M: Model>(loaded: &KeyedHistory<M>) -> BTreeMap<&Option<Bytes>, Vec<u
 }
 
 /// Judges all objects. A violation of one counts even if another is undecided.
-fn judge<M: Converges>(model: &M, loaded: &KeyedHistory<M>) -> Result<Finding, Undecided> {
+fn judge<M: Converges>(
+    model: &M,
+    loaded: &KeyedHistory<M>,
+    finals: &FinalReads,
+) -> Result<Finding, Undecided> {
     let operations = &loaded.history.operations;
-    let mut total = 0;
-    let mut undecided = None;
+    let mut all = Vec::new();
+    let mut undecided = finals.unanswered(loaded);
     for positions in objects::<M>(loaded).values() {
-        match judge_object(model, operations, positions) {
-            Ok(Finding::Converged { final_reads }) => total += final_reads,
+        match judge_object(model, loaded, positions, finals) {
+            Ok(Finding::Converged { overruled }) => all.extend(overruled),
             Ok(violated) => return Ok(violated),
             Err(reason) => undecided = undecided.or(Some(reason)),
         }
@@ -152,21 +197,39 @@ fn judge<M: Converges>(model: &M, loaded: &KeyedHistory<M>) -> Result<Finding, U
     match undecided {
         Some(reason) => Err(reason),
         None if !operations.iter().any(is_acknowledged_update) => Err(Undecided::NoUpdates),
-        None => Ok(Finding::Converged { final_reads: total }),
+        None => Ok(Finding::Converged { overruled: all }),
     }
 }
 
 fn judge_object<M: Converges>(
     model: &M,
-    operations: &[KeyedOperation<M>],
+    loaded: &KeyedHistory<M>,
     positions: &[usize],
+    finals: &FinalReads,
 ) -> Result<Finding, Undecided> {
+    let operations = &loaded.history.operations;
+    let lines = &loaded.origins.lines;
     let updates = updates(model, operations, positions);
-    let reads = final_reads::<M>(operations, positions, &updates);
+    let last_update = updates.iter().max_by_key(|update| update.end());
+    let mut reads = Vec::new();
+    // A read with a wrong mark prevents a pass, but the other reads can still show a violation.
+    let mut wrong_mark = None;
+    for &at in positions.iter().filter(|at| finals.positions.contains(at)) {
+        let operation = &operations[at];
+        let read = lines[at];
+        if !M::reads_all(&operation.input.1) {
+            wrong_mark.get_or_insert(Undecided::PartialFinalRead { read });
+        } else if let Some(update) = last_update.filter(|update| operation.call < update.end()) {
+            let update = lines[update.at];
+            wrong_mark.get_or_insert(Undecided::EarlyFinalRead { read, update });
+        } else if let Outcome::Ok(answer) = &operation.output {
+            reads.push((at, answer));
+        }
+    }
     let Some(&(first, answer)) = reads.first() else {
         let key = operations[positions[0]].input.0.as_deref();
         let of = key.map_or_else(String::new, |key| format!(" of {}", Name::of_key(key)));
-        return Err(Undecided::NoFinalRead { of });
+        return Err(wrong_mark.unwrap_or(Undecided::NoFinalRead { of }));
     };
     // A read that is wrong by itself says more than two reads that differ.
     let violated = |fault, reads| Ok(Finding::Violated { fault, reads });
@@ -183,8 +246,11 @@ fn judge_object<M: Converges>(
             ),
         };
     }
+    if let Some(reason) = wrong_mark {
+        return Err(reason);
+    }
     compared.map(|_| Finding::Converged {
-        final_reads: reads.len(),
+        overruled: M::overruled(&updates, answer),
     })
 }
 
@@ -197,7 +263,7 @@ fn updates<'a, M: Model>(
         let operation = &operations[at];
         let input = &operation.input.1;
         let acknowledged = match &operation.output {
-            Outcome::Ok(output) => Some((output, operation.ret)),
+            Outcome::Ok(_) => Some(operation.ret),
             Outcome::Unknown => None,
             Outcome::Failed => return None,
         };
@@ -209,29 +275,4 @@ fn updates<'a, M: Model>(
         })
     };
     positions.iter().filter_map(update).collect()
-}
-
-/// The positions and answers of the final reads, by client.
-fn final_reads<'a, M: Converges>(
-    operations: &'a [KeyedOperation<M>],
-    positions: &[usize],
-    updates: &[Update<'_, M>],
-) -> Vec<(usize, &'a M::Output)> {
-    let end = |update: &Update<'_, M>| update.acknowledged.map_or(update.call, |(_, ret)| ret);
-    let last_update = updates.iter().map(end).max();
-    let mut last_reads = BTreeMap::new();
-    for &at in positions {
-        let operation = &operations[at];
-        if M::reads_all(&operation.input.1) && Some(operation.call) > last_update {
-            let read = (operation.call, at);
-            let last = last_reads.entry(operation.process).or_insert(read);
-            *last = read.max(*last);
-        }
-    }
-    // If the last read of a client has no answer, its earlier reads are still not final.
-    let answered = |(_, at): (u64, usize)| match &operations[at].output {
-        Outcome::Ok(answer) => Some((at, answer)),
-        _ => None,
-    };
-    last_reads.into_values().filter_map(answered).collect()
 }

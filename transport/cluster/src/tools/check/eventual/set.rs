@@ -1,14 +1,14 @@
 //! The final value of a set.
 //!
-//! Each element is judged alone. Of an addition and a removal, the later one wins. If they overlap,
-//! if the earlier one has no answer, or if the later one changed nothing, either may win.
+//! Each element is judged alone. If it has both an addition and a removal, either may win, whatever
+//! their order in real time: the replica of the later one may not have heard of the earlier one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorate_consistency::{Set, SetInput, SetOutput};
 
-use super::{Converges, Fault, Update};
+use super::{Converges, Fault, Overruled, Update};
 use crate::tools::check::decide::Undecided;
 use crate::tools::check::describe::value;
 
@@ -59,6 +59,36 @@ impl Converges for Set {
         }
         fault
     }
+
+    fn overruled(updates: &[Update<'_, Self>], answer: &SetOutput) -> Vec<Overruled> {
+        let found = elements(answer);
+        let overruled = |(element, updates): (&Bytes, Vec<&Update<'_, Self>>)| {
+            let is_present = found.contains(element);
+            let loser = last_opposing(is_present, &updates)?;
+            // An update without an answer may take effect at any later time.
+            let may_be_later = |update: &&Update<'_, Self>| {
+                supports(update, is_present)
+                    && update.acknowledged.is_none_or(|ret| ret >= loser.call)
+            };
+            if updates.iter().any(may_be_later) {
+                return None;
+            }
+            let element = value(element);
+            let text = if is_present {
+                format!("the final reads have {element}, whose last update is the removal")
+            } else {
+                format!("the final reads lack {element}, whose last update is the addition")
+            };
+            Some(Overruled {
+                text,
+                update: loser.at,
+            })
+        };
+        by_element(updates)
+            .into_iter()
+            .filter_map(overruled)
+            .collect()
+    }
 }
 
 fn elements(answer: &SetOutput) -> &BTreeSet<Bytes> {
@@ -79,40 +109,39 @@ fn by_element<'a>(updates: &'a [Update<'a, Set>]) -> BTreeMap<&'a Bytes, Vec<&'a
     by_element
 }
 
+/// Whether an update can be the reason why its element is present, or why it is absent.
+const fn supports(update: &Update<'_, Set>, is_present: bool) -> bool {
+    matches!(update.input, SetInput::Add(_)) == is_present
+}
+
+/// The last acknowledged removal of a present element, or addition of an absent one.
+fn last_opposing<'a>(
+    is_present: bool,
+    updates: &[&'a Update<'a, Set>],
+) -> Option<&'a Update<'a, Set>> {
+    let opposes = |it: &&Update<'_, Set>| it.acknowledged.is_some() && !supports(it, is_present);
+    updates
+        .iter()
+        .copied()
+        .filter(opposes)
+        .max_by_key(|update| update.call)
+}
+
 /// Says why an element with these updates cannot be present, or cannot be absent.
 fn fault(element: &Bytes, is_present: bool, updates: &[&Update<'_, Set>]) -> Option<Fault> {
-    let (supporting, mut opposing): (Vec<&Update<'_, Set>>, Vec<_>) = updates
-        .iter()
-        .partition(|update| matches!(update.input, SetInput::Add(_)) == is_present);
-    // An update that changed nothing on its replica wins in some kinds of sets, and not in others.
-    let is_idle = |update: &Update<'_, Set>| {
-        matches!(
-            update.acknowledged,
-            Some((SetOutput::Changed(Some(false)), _))
-        )
-    };
-    if !supporting.is_empty() {
-        opposing.retain(|update| !is_idle(update));
-    }
-    let acknowledged = opposing.into_iter().filter(|it| it.acknowledged.is_some());
-    let last_opposing = acknowledged.max_by_key(|update| update.call);
-    let may_win = |update: &&Update<'_, Set>| match (update.acknowledged, last_opposing) {
-        (Some((_, ret)), Some(opposing)) => ret >= opposing.call,
-        _ => true,
-    };
-    if supporting.iter().any(may_win) || !is_present && last_opposing.is_none() {
+    let opposing = last_opposing(is_present, updates);
+    let is_untouched = !is_present && opposing.is_none();
+    if is_untouched || updates.iter().any(|update| supports(update, is_present)) {
         return None;
     }
     let element = value(element);
-    let text = if !is_present {
-        format!("a final read lacks {element}, whose addition was acknowledged")
-    } else if supporting.is_empty() {
+    let text = if is_present {
         format!("a final read has {element}, but no addition of it can have taken effect")
     } else {
-        format!("a final read has {element}, whose removal was acknowledged")
+        format!("a final read lacks {element}, whose addition was acknowledged")
     };
     Some(Fault {
         text,
-        updates: Vec::from_iter(last_opposing.map(|update| update.at)),
+        updates: Vec::from_iter(opposing.map(|update| update.at)),
     })
 }

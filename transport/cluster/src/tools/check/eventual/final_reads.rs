@@ -1,0 +1,98 @@
+//! Finds the final reads of a history.
+//!
+//! If a file marks reads as final, exactly those are final. Otherwise the last read of each key by
+//! each client is final, if it began after the last update of the whole history. The last update
+//! of the key is too early: a client that times out on another key continues as a new process, and
+//! so its old process never reads the key again.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_consistency::Outcome;
+
+use super::{Converges, KeyedHistory, Update, updates};
+use crate::tools::check::decide::Undecided;
+use crate::tools::check::load::Loaded;
+
+/// The maximum number of reads without an answer that a report names.
+const MAX_NAMED: usize = 10;
+
+pub(super) struct FinalReads {
+    /// The positions in the history, also of the reads without an answer.
+    pub(super) positions: BTreeSet<usize>,
+    pub(super) are_marked: bool,
+}
+
+impl FinalReads {
+    pub(super) fn find<M: Converges>(model: &M, loaded: &KeyedHistory<M>) -> Self {
+        let operations = &loaded.history.operations;
+        let origins = &loaded.origins;
+        let is_marked_read = |at: &usize| {
+            origins.finals.contains(&origins.numbers[*at])
+                && model.is_read(&operations[*at].input.1)
+        };
+        let marked: BTreeSet<_> = (0..operations.len()).filter(is_marked_read).collect();
+        let are_marked = !marked.is_empty();
+        Self {
+            positions: if are_marked {
+                marked
+            } else {
+                last_reads(model, loaded)
+            },
+            are_marked,
+        }
+    }
+
+    /// Names the final reads that failed or timed out, if there are any.
+    ///
+    /// A later answer to the same client does not replace a marked read, because it may come from
+    /// another replica.
+    pub(super) fn unanswered<I, O>(&self, loaded: &Loaded<I, O>) -> Option<Undecided> {
+        let operations = &loaded.history.operations;
+        let has_no_answer = |at: &&usize| !matches!(operations[**at].output, Outcome::Ok(_));
+        let unanswered = Vec::from_iter(self.positions.iter().filter(has_no_answer));
+        let name = |at: &&usize| {
+            let client = operations[**at].process;
+            format!("client {client} in line {}", loaded.origins.lines[**at])
+        };
+        let mut names = Vec::from_iter(unanswered.iter().take(MAX_NAMED).map(name));
+        if unanswered.len() > MAX_NAMED {
+            names.push("and others".to_owned());
+        }
+        (!unanswered.is_empty()).then(|| Undecided::UnansweredFinalReads {
+            count: unanswered.len(),
+            total: self.positions.len(),
+            reads: names.join(", "),
+        })
+    }
+}
+
+/// The final reads of a file without marks.
+fn last_reads<M: Converges>(model: &M, loaded: &KeyedHistory<M>) -> BTreeSet<usize> {
+    let operations = &loaded.history.operations;
+    let mut positions = Vec::from_iter(0..operations.len());
+    let last_update = updates(model, operations, &positions)
+        .iter()
+        .map(Update::end)
+        .max();
+    positions.retain(|at| {
+        let operation = &operations[*at];
+        M::reads_all(&operation.input.1) && Some(operation.call) > last_update
+    });
+    positions.sort_by_key(|at| operations[*at].call);
+    let mut by_client = BTreeMap::<_, BTreeMap<_, _>>::new();
+    for at in positions {
+        let operation = &operations[at];
+        let by_key = by_client.entry(operation.process).or_default();
+        // A timeout ends a process, perhaps while it still waits for the replicas to converge.
+        if matches!(operation.output, Outcome::Unknown) {
+            by_key.retain(|_, earlier: &mut usize| {
+                !matches!(operations[*earlier].output, Outcome::Ok(_))
+            });
+        }
+        by_key.insert(&operation.input.0, at);
+    }
+    by_client
+        .into_values()
+        .flat_map(BTreeMap::into_values)
+        .collect()
+}
