@@ -166,7 +166,7 @@ impl<'a, M: Model> Picture<'a, M> {
         self
     }
 
-    /// A text about the violation, and further operations that it names.
+    /// A text about the verdict, and further operations that it names.
     #[doc(hidden)]
     #[must_use]
     pub const fn report(mut self, text: &'a str, writers: &'a [usize]) -> Self {

@@ -57,6 +57,15 @@ pub(super) fn write<M: Model>(
     writeln!(out, "{head}<h1>{title}</h1>")?;
     let objects = objects(picture);
     write_verdict(picture, labels, &objects, out)?;
+    // The report of a violation stands below its drawing.
+    if !objects
+        .iter()
+        .any(|object| matches!(object.finding, Finding::Violated(..)))
+    {
+        for line in picture.report.lines() {
+            writeln!(out, "<p>{}</p>", Escaped(line))?;
+        }
+    }
     out.write_str(
         "<svg display=\"block\" width=\"0\" height=\"0\" aria-hidden=\"true\"><defs><pattern \
          id=\"hatch\" width=\"6\" height=\"6\" patternUnits=\"userSpaceOnUse\"><path d=\"M0 6L6 \

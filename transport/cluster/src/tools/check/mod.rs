@@ -4,8 +4,8 @@
 //! The report of a violation marks the operation that fits no valid order. It shows the last
 //! changes before that operation, and those that overlap it.
 //!
-//! With `--eventual`, the later of an addition and a removal of one element wins. If it changed
-//! nothing, or if they overlap, either may win.
+//! With `--eventual`, either of an addition and a removal of one element may win. The report has a
+//! note if the earlier one did.
 //!
 //! # Limits
 //!
@@ -36,6 +36,7 @@ pub(crate) mod name;
 mod outcome;
 mod picture;
 mod report;
+mod revision_zero;
 mod run;
 mod source;
 mod transactions;

@@ -64,6 +64,9 @@ where
         text = explained.text.join("\n");
         writers.extend(explained.causes.iter().filter_map(|cause| cause.writer));
     }
+    if let Some(note) = &loaded.note {
+        text = format!("{text}\nnote: {note}").trim_start().to_owned();
+    }
     let picture = picture
         .title(&title)
         .times(loaded.times())

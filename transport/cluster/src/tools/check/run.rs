@@ -25,6 +25,7 @@ use super::name::Name;
 use super::outcome::{CheckError, Checked, Decided, Found};
 use super::picture;
 use super::report::{Report, report};
+use super::revision_zero::check_kv;
 use super::source::is_stdin;
 use super::transactions;
 
@@ -179,17 +180,15 @@ fn check_path(args: &CheckOptions, path: &Path, found: Found<'_>) -> Result<Deci
                 Name::of_key(key)
             })
         }};
-        ($model:expr, $name:literal) => {
-            with!($model, None, |(key, ())| name_of(key, $name))
-        };
-        ($model:expr, $setup:expr, $name:expr) => {{
+        ($model:expr, $name:literal) => {{
             let model = Independent {
                 model: $model,
-                setup: $setup,
+                setup: None,
             };
             let loaded = read(&model.model, path, args.format, Reads::Linearizable);
             let loaded = loaded.map_err(hinted)?.keyed();
-            check_file(args, limits, &model, &loaded, path, found, $name)
+            let name = |(key, ()): &_| name_of(key, $name);
+            check_file(args, limits, &model, &loaded, path, found, name)
         }};
     }
     let initial = args.initial_value();
@@ -217,16 +216,32 @@ fn check_path(args: &CheckOptions, path: &Path, found: Found<'_>) -> Result<Deci
             };
             check_converging(args, limits, counter, path, found, "the counter")
         }
-        Model::Kv if initial.is_some() => {
+        Model::Kv => {
+            let loaded = read(&KeyValue, path, args.format, Reads::Linearizable).map_err(hinted)?;
+            let Some(value) = initial.map(bytes) else {
+                let name = |key: &Bytes| Name::of_key(key);
+                return check_kv(
+                    loaded,
+                    |input| input,
+                    found,
+                    |loaded, found| check_file(args, limits, &KeyValue, loaded, path, found, name),
+                );
+            };
             let key = Bytes::new();
-            let put = initial
-                .map(bytes)
-                .map(|value| KeyValueInput::Put { key, value });
-            let setup = put.zip(Some(KeyValueOutput::Written { revision: None }));
-            with!(KeyValue, setup, |(_, key)| Name::of_key(key))
+            let put = KeyValueInput::Put { key, value };
+            let model = Independent {
+                model: KeyValue,
+                setup: Some((put, KeyValueOutput::Written { revision: None })),
+            };
+            let name = |(_, key): &(_, Bytes)| Name::of_key(key);
+            check_kv(
+                loaded.keyed(),
+                |input| &mut input.1,
+                found,
+                |loaded, found| check_file(args, limits, &model, loaded, path, found, name),
+            )
         }
         _ if initial.is_some() => Err(CheckError::NoInitial),
-        Model::Kv => with!(KeyValue),
         Model::Strings => with!(Strings),
         Model::Set => check_converging(args, limits, Set::new(), path, found, "the set"),
         Model::Queue => with!(Queue::new(), "the queue"),
