@@ -15,6 +15,8 @@ mod check_jepsen;
 mod check_limits;
 mod check_recorded;
 mod check_refusals;
+mod check_replicas;
+mod check_revisions;
 mod check_transactions;
 mod check_words;
 mod demo;
