@@ -19,9 +19,10 @@ pub enum SessionError {
     /// The pool of the primary leads to a standby. The HTTP status is 503.
     #[error("the primary's address leads to a standby. Retry after the failover")]
     NoPrimary,
-    /// The primary did not answer, or a statement failed. The HTTP status is 503 for an outage: an
-    /// error of the connection or the pool, or a server that stops or lacks resources. Otherwise it
-    /// is 500. The cause is logged, and the client does not see it.
+    /// The primary did not answer, or a statement failed. The HTTP status is 503 if a retry can
+    /// succeed: after an error of the connection or the pool, on a server that stops or lacks
+    /// resources, and after a serialization failure, a deadlock or a conflict with a standby's
+    /// recovery. Otherwise it is 500. The cause is logged, and the client does not see it.
     #[error("a request to the database failed")]
     Database(#[from] sqlx::Error),
     /// An extractor ran without the layer. The HTTP status is 500.
@@ -62,8 +63,8 @@ impl From<Loss> for SessionError {
     }
 }
 
-/// Whether the database is unavailable, so that the same request can succeed later.
-pub(crate) fn is_outage(error: &sqlx::Error) -> bool {
+/// Whether the same request can succeed later.
+pub(crate) fn is_temporary(error: &sqlx::Error) -> bool {
     use sqlx::Error::{Io, PoolClosed, PoolTimedOut, Tls};
     let Some(error) = of_server(error) else {
         return matches!(error, Io(_) | Tls(_) | PoolTimedOut | PoolClosed);
@@ -71,6 +72,9 @@ pub(crate) fn is_outage(error: &sqlx::Error) -> bool {
     match error.code() {
         // A pooler ends a connection with this code. A server answers wrong parameters with it.
         "08P01" => error.severity() == PgSeverity::Fatal,
+        // A serialization failure and a deadlock. A standby cancels a read with either code when
+        // the read conflicts with its recovery.
+        "40001" | "40P01" => true,
         // The classes of connections and of resources, and a server that stops or starts.
         code => ["08", "53", "57P"].iter().any(|it| code.starts_with(it)),
     }

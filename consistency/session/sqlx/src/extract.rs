@@ -5,7 +5,7 @@ use axum_core::response::{IntoResponse, Response};
 use http::StatusCode;
 use http::request::Parts;
 
-use crate::error::is_outage;
+use crate::error::is_temporary;
 use crate::{PgSession, Reader, SessionError, Writer};
 
 impl<S: Sync> FromRequestParts<S> for PgSession {
@@ -44,7 +44,7 @@ impl IntoResponse for SessionError {
         let status = match &self {
             Self::Lost | Self::PossiblyLost => StatusCode::CONFLICT,
             Self::NoPrimary => StatusCode::SERVICE_UNAVAILABLE,
-            Self::Database(error) if is_outage(error) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Database(error) if is_temporary(error) => StatusCode::SERVICE_UNAVAILABLE,
             Self::Database(_) | Self::NoLayer | Self::Unsupported(_) => {
                 StatusCode::INTERNAL_SERVER_ERROR
             }

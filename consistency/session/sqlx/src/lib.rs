@@ -15,7 +15,8 @@
 //! | a token is invalid or has more than 512 bytes | `PossiblyLost` |
 //! | a token is forged | It affects only the reads of its sender. No read waits for a position. |
 //!
-//! Errors of the database have status 500, unless they are an outage.
+//! Errors of the database have status 503 if a retry can succeed, as after an outage or a conflict
+//! with a standby's recovery. Otherwise they have status 500.
 //!
 //! Without `pg_read_all_stats`, a standby shows a new timeline only at its next restartpoint, some
 //! minutes after a failover. If your pool still reaches the old primary in those minutes, or the
