@@ -1,6 +1,7 @@
 //! Judges an answer: did the request take effect, and can a retry succeed?
 
 use http::{HeaderMap, StatusCode, response};
+use quorate_clocks::internal::HandlerDidNotRun;
 use quorate_idempotency::Class;
 
 use crate::grpc;
@@ -15,6 +16,9 @@ pub(crate) fn class_of(
 ) -> Class {
     if let Some(class) = answer.extensions.get::<Class>() {
         return *class;
+    }
+    if answer.extensions.get::<HandlerDidNotRun>().is_some() {
+        return Class::Transient;
     }
     grpc::code_of(&answer.headers, trailers).map_or_else(
         || class_of_http(answer.status),
