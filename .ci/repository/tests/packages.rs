@@ -148,7 +148,7 @@ fn no_two_programs_or_examples_have_one_name() {
     assert!(owners.contains_key("bank"));
 }
 
-/// The crates share hidden modules, and `sqlx-core` does not follow semver.
+/// The crates share hidden modules.
 #[test]
 fn dependencies_without_a_stable_api_have_exact_versions() {
     let mut exact = 0;
@@ -156,14 +156,31 @@ fn dependencies_without_a_stable_api_have_exact_versions() {
         for dependency in &package.dependencies {
             let name = &dependency.name;
             let range = dependency.req.to_string();
-            let is_unstable = dependency.path.is_some() || name == "sqlx-core";
-            if is_unstable && dependency.kind != DependencyKind::Development {
+            if dependency.path.is_some() && dependency.kind != DependencyKind::Development {
                 assert!(range.starts_with('='), "{}: {name} {range}", package.name);
                 exact += 1;
             }
         }
     }
     assert!(exact > 0);
+}
+
+/// `sqlx` pins `sqlx-core`, so a narrower range would keep users from its patch releases.
+#[test]
+fn sqlx_core_has_the_range_of_sqlx() {
+    let mut users = 0;
+    for package in &WORKSPACE.packages {
+        let range = |name: &str| {
+            let dependency = package.dependencies.iter().find(|it| it.name == name)?;
+            Some(dependency.req.to_string())
+        };
+        if let Some(core) = range("sqlx-core") {
+            assert!(core.starts_with('^'), "{}: {core}", package.name);
+            assert_eq!(Some(core), range("sqlx"), "{}", package.name);
+            users += 1;
+        }
+    }
+    assert!(users > 0);
 }
 
 #[test]
