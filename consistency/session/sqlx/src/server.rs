@@ -45,6 +45,7 @@ pub(crate) enum Trouble {
     Foreign,
     Disconnected,
     Lagging,
+    Paused,
 }
 
 #[derive(Debug)]
@@ -158,6 +159,10 @@ impl Server {
                  Check its replication"
             }
             Trouble::Lagging => "this standby serves no reads while it exceeds `with_max_lag`",
+            Trouble::Paused => {
+                "this standby's replay is paused, so its data ages, and users who write read from \
+                 the primary. Call `pg_wal_replay_resume()` on it"
+            }
         };
         tracing::warn!(server = self.address, "{message}");
     }

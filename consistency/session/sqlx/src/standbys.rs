@@ -92,6 +92,7 @@ impl PgReplicas {
             Err(Miss::Foreign) => standby.warn(Trouble::Foreign),
             _ if !status.receiving => standby.warn(Trouble::Disconnected),
             Err(Miss::Lagging) => standby.warn(Trouble::Lagging),
+            _ if status.paused => standby.warn(Trouble::Paused),
             _ => {}
         }
         match confirmed? {

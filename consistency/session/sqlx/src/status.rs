@@ -41,6 +41,8 @@ pub(crate) struct Status {
     pub(crate) clock_lead: i64,
     /// Whether a standby is connected to a source of the log.
     pub(crate) receiving: bool,
+    /// Whether a standby was told to pause its replay.
+    pub(crate) paused: bool,
     /// Whether the connection ends with its server, because no pooler is between them.
     pub(crate) direct: bool,
 }
@@ -66,6 +68,7 @@ impl Status {
             clock: number("clock")?,
             clock_lead: number("clock")?.wrapping_sub(own_clock()).cast_signed(),
             receiving: row.try_get("receiving")?,
+            paused: row.try_get("paused")?,
             direct: row.try_get("direct")?,
         })
     }
@@ -133,6 +136,7 @@ mod tests {
                 clock: 0,
                 clock_lead: 0,
                 receiving: false,
+                paused: false,
                 direct: true,
             }
         }

@@ -19,6 +19,8 @@ select standby,
     coalesce(replayed, (checkpoint_lsn - '0/0')::bigint) as inherited,
     pg_last_wal_receive_lsn() is not null as streamed,
     exists (select from pg_stat_wal_receiver) as receiving,
+    -- The function fails on a primary, and a promotion may have ended since `standby` was read.
+    case when pg_is_in_recovery() then pg_is_wal_replay_paused() else false end as paused,
     {direct} as direct
 from pg_control_system(), pg_control_checkpoint(), pg_control_recovery(), pg_is_in_recovery() as standby,
     lateral (
