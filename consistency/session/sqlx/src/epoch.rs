@@ -3,7 +3,8 @@
 use quorate_session::session::Position;
 
 /// The index of an operation whose position was not recorded. No standby reaches it, and the
-/// primary of the same epoch replaces it with its own position.
+/// primary of the same epoch replaces it with its own position. The module `token` says when a
+/// later epoch reports it as possibly lost.
 pub(crate) const UNRECORDED: u64 = u64::MAX >> 1;
 
 /// A position that no server has. The primary reports it as possibly lost.

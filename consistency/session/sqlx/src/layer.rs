@@ -21,6 +21,9 @@ const OF_WRITES: &str = ".write";
 /// [`Writer`](crate::Writer), the layer records the primary's position. So the token also covers
 /// writes on your own pool, unless the handler says that it
 /// [wrote nothing](crate::PgSession::wrote_nothing). The layer [keeps tokens out of caches](crate#caches).
+///
+/// If the primary does not tell its position, the user's next read goes to the primary. That read
+/// reports a possible loss only [after a successful write](crate#unknown-positions).
 #[derive(Clone, Debug)]
 pub struct SessionLayer {
     replicas: PgReplicas,
@@ -173,6 +176,9 @@ where
         let response = self.inner.call(request);
         Box::pin(async move {
             let mut response = response.await?;
+            if response.status().as_u16() >= 400 {
+                session.failed();
+            }
             let finished = session.finish(can_write).await;
             carrier.write(response.headers_mut(), &finished, repeats_token);
             Ok(response)

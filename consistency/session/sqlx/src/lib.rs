@@ -8,7 +8,7 @@
 //! | Event | Result |
 //! |---|---|
 //! | a standby restarts, is promoted, or follows an old primary | It serves no session whose writes it lacks. After a promotion, its connections are replaced, in case its name has moved. |
-//! | the primary does not tell its position after a write, or after any `POST` | The answer waits for `with_timeout`. The next read needs the primary. It gets `PossiblyLost` after a restart or failover, or if this process had never reached the primary. |
+//! | the primary does not tell its position after a write, or after any `POST` | The answer waits for `with_timeout`. The next read needs the primary: see [unknown positions](#unknown-positions). |
 //! | a failover, crash or point-in-time recovery cuts the log before the session's position | `Lost` or `PossiblyLost` |
 //! | any number of switchovers or failovers keep the session's position | No error. A process that has not seen them can answer `PossiblyLost`: see below. |
 //! | a point-in-time recovery keeps it, or a dump is restored into a new database | `PossiblyLost` |
@@ -37,13 +37,29 @@
 //! server shows it until its next checkpoint. Restore with `recovery.signal`, and rebuild the
 //! standbys. A dump that is restored into the same database counts as ordinary writes.
 //!
+//! ## Unknown positions
+//!
+//! The primary can stop between a commit and the question for its position. Nothing then proves
+//! whether the commit survives, even in a lossless switchover. The user's next read goes to the
+//! primary. After a restart or a failover, its result depends on the request:
+//!
+//! | The request whose position is unknown | The next read |
+//! |---|---|
+//! | succeeded, and a `Writer` or `wrote` lacks its position | `PossiblyLost`. For `wrote`, also if the process had never reached the primary. |
+//! | failed: its status is 400 or more, or it called [`PgSession::failed`] | no error |
+//! | only read, or did not use the database | no error |
+//! | wrote on your own pool, without `wrote` | no error, even if that write is lost |
+//!
+//! In each case, the loss of a position that was recorded earlier is still reported.
+//!
 //! ## Concurrent requests
 //!
 //! - A client must not let a slow read replace the token of a later write. With `only_new_tokens`,
 //!   a read returns a token only after a failover or with monotonic reads. To be exact in those
 //!   cases too, store the token of a read only if you still hold the one that its request sent.
 //! - Of two concurrent writes, the token that arrives last counts. It covers the other write,
-//!   unless the two answers passed each other after they left the layer. Of two concurrent
+//!   unless the two answers passed each other after they left the layer. If its position is
+//!   [unknown](#unknown-positions), a loss of the other write can go unreported. Of two concurrent
 //!   monotonic reads, the one that is answered last counts.
 //! - A standby shows a commit an instant before it reports the position. A monotonic read in that
 //!   instant can miss this commit in its token.
@@ -71,7 +87,7 @@
 //! | `no_standby` | No standby is configured. |
 //!
 //! Each reported loss is also a warning of `tracing`. So is a standby that goes down, and every 5
-//! minutes one that lags, is foreign, or receives no log.
+//! minutes one that lags, is foreign, receives no log, or has paused its replay.
 //!
 //! ## Caches
 //!
@@ -106,11 +122,14 @@
 //! ## The token
 //!
 //! The token is a `Token` of `quorate-session` for shard 0. Its index is a position in the log, or
-//! 2^63 - 1 if that was not recorded. From the highest bit, its epoch has 24 bits that identify the
-//! database, 24 for the primary's start, and 16 for the timeline. The first two are 0 if unknown,
-//! so a bare timeline is a valid epoch. An entry for shard 1 has the time of the last change in
-//! seconds as its epoch, and a digest of the other entries as its index. The age of a token without
-//! that entry counts from the process's first sight of the new primary.
+//! 2^63 - 1 if that was not recorded. If only the index of reads or only that of writes has this
+//! value, the other one is the last recorded position, and only its loss is reported.
+//!
+//! From the highest bit, the epoch has 24 bits that identify the database, 24 for the primary's
+//! start, and 16 for the timeline. The first two are 0 if unknown, so a bare timeline is a valid
+//! epoch. An entry for shard 1 has the time of the last change in seconds as its epoch, and a
+//! digest of the other entries as its index. The age of a token without that entry counts from the
+//! process's first sight of the new primary.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod caches;

@@ -15,17 +15,28 @@ use crate::status::{Loss, Status};
 use crate::token::{self, Received, SHARD, require};
 use crate::{Guarantees, PgReplicas, Reader, SessionError, Writer};
 
+const BOTH: &[Op] = &[Op::Read, Op::Write];
+
 /// The session of one user. Clones share it. An extractor of axum.
 #[derive(Clone, Debug)]
 pub struct PgSession {
     replicas: PgReplicas,
     state: Arc<Mutex<State>>,
     wrote_nothing: Arc<AtomicBool>,
+    has_failed: Arc<AtomicBool>,
 }
 
 #[derive(Debug)]
 struct State {
+    /// The positions whose loss is reported, however this request ends.
     session: Session,
+    /// This request's calls of `writer` and `wrote` whose position is unknown. They cause a report
+    /// in a later epoch, unless the request fails. They are kept apart from `session`, where they
+    /// would overwrite a recorded position.
+    unrecorded: Session,
+    /// The epoch of an unknown position that needs no report. Reads go to the primary until it has
+    /// told its position.
+    unknown: Option<Epoch>,
     received: Received,
     /// The connections whose last position the session lacks.
     loans: Vec<(Op, watch::Receiver<Option<Position>>)>,
@@ -66,6 +77,8 @@ impl PgReplicas {
         let received = Received::parse(self.guarantees, tokens);
         let state = State {
             session: received.session.clone(),
+            unrecorded: emptied(&received.session),
+            unknown: received.unknown,
             received,
             loans: Vec::new(),
             has_moved: false,
@@ -75,13 +88,41 @@ impl PgReplicas {
             replicas: self.clone(),
             state: Arc::new(Mutex::new(state)),
             wrote_nothing: Arc::default(),
+            has_failed: Arc::default(),
         }
     }
 }
 
 impl State {
+    /// Ignores `unknown`, which must not renew the lifetime of older positions.
     fn has_changed(&self) -> bool {
-        self.session.token() != self.received.session.token()
+        self.session.token() != self.received.session.token() || !self.unrecorded.token().is_empty()
+    }
+
+    /// All positions in one session, as the token has them.
+    fn combined(&self) -> Session {
+        let mut session = self.session.clone();
+        for write in positions(&self.unrecorded, BOTH) {
+            require(&mut session, write);
+        }
+        if let Some(epoch) = self.unknown {
+            token::mark(&mut session, epoch);
+        }
+        session
+    }
+
+    /// Every position that the primary must have, or else replace with its own.
+    fn seen(&self) -> Vec<Position> {
+        let mut seen = self.reportable(BOTH);
+        seen.extend(self.unknown.map(|epoch| epoch.at(UNRECORDED)));
+        seen
+    }
+
+    /// The positions whose loss these operations report.
+    fn reportable(&self, ops: &[Op]) -> Vec<Position> {
+        [&self.session, &self.unrecorded]
+            .map(|session| positions(session, ops))
+            .concat()
     }
 }
 
@@ -99,11 +140,14 @@ impl PgSession {
 
     /// Records what the user has committed without a [`Writer`], for example on your own pool.
     /// Unlike a `Writer`, this misses a failover that happened between the commit and this call.
+    ///
+    /// The layer records such writes too. But if the primary stops before it tells its position,
+    /// only this call makes the user hear of a possible loss.
     pub async fn wrote(&self) {
         let mut state = self.state().await;
-        let unrecorded = self.unrecorded();
+        let epoch = self.last_epoch();
         if !self.reach_primary(&mut state).await {
-            require(&mut state.session, unrecorded);
+            require(&mut state.unrecorded, epoch.at(UNRECORDED));
         }
         state.has_moved = true;
     }
@@ -113,6 +157,18 @@ impl PgSession {
     /// standbys. A [`Writer`] and [`wrote`](Self::wrote) still count.
     pub fn wrote_nothing(&self) {
         self.wrote_nothing.store(true, Relaxed);
+    }
+
+    /// Says that the user is told that this request has failed. The layer calls this for a status
+    /// of 400 or more. Call it yourself without the layer, or if an error has the status 200, as in
+    /// gRPC and GraphQL.
+    ///
+    /// If the position of a [`Writer`] or of [`wrote`](Self::wrote) is unknown, the next read then
+    /// goes to the primary without [`PossiblyLost`](SessionError::PossiblyLost). That holds for all
+    /// writes of this value and its clones, so continue with a new session from the token. The
+    /// loss of a recorded position is still reported.
+    pub fn failed(&self) {
+        self.has_failed.store(true, Relaxed);
     }
 
     /// The token for the user's next request. Send it also after an error.
@@ -128,7 +184,7 @@ impl PgSession {
         } else {
             state.received.changed_at
         };
-        token::text(state.session.token(), changed_at)
+        token::text(state.combined().token(), changed_at)
     }
 
     /// Ends a request. `can_write` says whether its method permits writes.
@@ -141,16 +197,17 @@ impl PgSession {
         let can_write = can_write && !wrote_nothing;
         let mut state = self.state().await;
         if can_write || state.has_moved {
-            let unrecorded = self.unrecorded();
+            let epoch = self.last_epoch();
             // While the primary is down, a refused write must not keep the user from the standbys.
             let may_have_written = can_write && state.writer != WriterUse::Refused;
             if !self.reach_primary(&mut state).await && may_have_written {
-                require(&mut state.session, unrecorded);
+                // The method alone proves no write, so it is no reason to report a loss.
+                state.unknown = Some(epoch);
             }
         }
         Finished {
             token: self.text(&state),
-            is_new: state.has_changed(),
+            is_new: state.has_changed() || state.unknown != state.received.unknown,
             wrote_nothing,
             has_moved: can_write || state.has_moved,
         }
@@ -175,9 +232,9 @@ impl PgSession {
         true
     }
 
-    /// The position of a write whose real position is unknown.
-    fn unrecorded(&self) -> Position {
-        self.replicas.epoch().map_or(DOUBT, |it| it.at(UNRECORDED))
+    /// The epoch for a write whose position is unknown.
+    fn last_epoch(&self) -> Epoch {
+        self.replicas.epoch().unwrap_or(Epoch(DOUBT.epoch))
     }
 
     async fn lend(&self, op: Op) -> Result<Loan, SessionError> {
@@ -185,13 +242,13 @@ impl PgSession {
         if op == Op::Write {
             state.writer = state.writer.max(WriterUse::Refused);
         }
-        let needed = positions(&state.session, &[op]);
+        let needed = positions(&state.combined(), &[op]);
         let (link, epoch) = match op {
-            Op::Write => self.lend_primary(&mut state, op, &needed).await?,
+            Op::Write => self.lend_primary(&mut state, op).await?,
             Op::Read => match self.replicas.standby(&needed).await {
                 Ok(found) => found,
                 Err(miss) => {
-                    let found = self.lend_primary(&mut state, op, &needed).await?;
+                    let found = self.lend_primary(&mut state, op).await?;
                     events::read("primary", miss.label());
                     found
                 }
@@ -215,36 +272,63 @@ impl PgSession {
         })
     }
 
-    async fn lend_primary(
-        &self,
-        state: &mut State,
-        op: Op,
-        needed: &[Position],
-    ) -> Result<(Link, Epoch), SessionError> {
-        let seen = positions(&state.session, &[Op::Read, Op::Write]);
-        let (link, primary) = self.replicas.connect_primary(op, &seen).await?;
-        if let Some(loss) = self.carry_over(state, &primary, needed).await {
+    async fn lend_primary(&self, state: &mut State, op: Op) -> Result<(Link, Epoch), SessionError> {
+        let (link, primary) = self.replicas.connect_primary(op, &state.seen()).await?;
+        if let Some(loss) = self.carry_over(state, &primary, &[op]).await {
             events::loss_reported(loss);
             return Err(loss.into());
         }
         Ok((link, primary.epoch))
     }
 
-    /// Moves the session into the primary's epoch. Returns the loss of a `needed` position. Any
-    /// other loss stays in the token, for a later call.
-    async fn carry_over(
-        &self,
-        state: &mut State,
-        primary: &Status,
-        needed: &[Position],
-    ) -> Option<Loss> {
-        let seen = positions(&state.session, &[Op::Read, Op::Write]);
-        if seen.iter().all(|&seen| seen <= primary.end()) {
+    /// Moves the session into the primary's epoch. Returns the loss of a position that `ops` need.
+    /// Any other loss stays in the token, for a later call.
+    ///
+    /// If the session has an unknown position, `primary` must be a new status. Its end then covers
+    /// that position, as far as the primary has it.
+    async fn carry_over(&self, state: &mut State, primary: &Status, ops: &[Op]) -> Option<Loss> {
+        if state.seen().iter().all(|&seen| seen <= primary.end()) {
             return None;
         }
+        let needed = state.reportable(ops);
         // The state changes only at the end, because the caller can drop this future.
-        let mut session = state.session.clone().with_token(Token::new());
-        let mut reported = None;
+        let (mut session, mut reported) = self.place_session(state, primary, &needed).await;
+        let mut unrecorded = emptied(&session);
+        for write in positions(&state.unrecorded, BOTH) {
+            match self.replicas.place(primary, write).await {
+                Ok(index) => require(&mut session, primary.epoch.at(index)),
+                Err(loss) if needed.contains(&write) => reported = reported.or(Some(loss)),
+                Err(_) => require(&mut unrecorded, DOUBT),
+            }
+        }
+        if reported.is_some() {
+            // One report covers all losses. Later reads show all that has survived.
+            session.forget(SHARD, DOUBT.epoch);
+            unrecorded = emptied(&session);
+        }
+        if reported.is_some() || state.unknown.is_some() {
+            require(&mut session, primary.end());
+        }
+        state.session = session;
+        state.unrecorded = unrecorded;
+        state.unknown = None;
+        state.has_moved = true;
+        reported
+    }
+
+    /// Returns `state.session` in the primary's epoch. Stops at the first loss of a `needed`
+    /// position, and returns that loss too.
+    async fn place_session(
+        &self,
+        state: &State,
+        primary: &Status,
+        needed: &[Position],
+    ) -> (Session, Option<Loss>) {
+        let seen = positions(&state.session, BOTH);
+        if seen.iter().all(|&seen| seen <= primary.end()) {
+            return (state.session.clone(), None);
+        }
+        let mut session = emptied(&state.session);
         for seen in seen {
             match self.replicas.place(primary, seen).await {
                 Ok(index) => require(&mut session, primary.epoch.at(index)),
@@ -252,19 +336,11 @@ impl PgSession {
                     events::doubt_expired();
                     require(&mut session, primary.end());
                 }
-                Err(loss) if needed.contains(&seen) => {
-                    // One report covers all losses. Later reads show all that has survived.
-                    session.forget(SHARD, DOUBT.epoch);
-                    require(&mut session, primary.end());
-                    reported = Some(loss);
-                    break;
-                }
+                Err(loss) if needed.contains(&seen) => return (session, Some(loss)),
                 Err(_) => require(&mut session, DOUBT),
             }
         }
-        state.session = session;
-        state.has_moved = true;
-        reported
+        (session, None)
     }
 
     /// Whether a position comes from a token that has outlived its lifetime. A loss that waits for
@@ -294,17 +370,32 @@ impl PgSession {
             let has_ended = loan.has_changed().is_err();
             let reached = loan.wait_for(Option::is_some).await.map(|reached| *reached);
             let reached = reached.ok().flatten().unwrap_or(DOUBT);
+            let is_recorded = reached.index != UNRECORDED;
             match op {
-                Op::Read => state.session.observe_read(SHARD, reached),
+                Op::Read if is_recorded => state.session.observe_read(SHARD, reached),
+                Op::Read => state.unknown = Some(Epoch(reached.epoch)),
                 // A writer can read too.
-                Op::Write => require(&mut state.session, reached),
+                Op::Write if is_recorded => require(&mut state.session, reached),
+                Op::Write => require(&mut state.unrecorded, reached),
             }
-            if has_ended || reached.index != UNRECORDED {
+            if has_ended || is_recorded {
                 state.loans.swap_remove(at);
             }
         }
+        if self.has_failed.load(Relaxed)
+            && let Some(write) = positions(&state.unrecorded, BOTH).pop()
+        {
+            // The user expects no effect, but must still see one that has happened.
+            state.unknown = Some(Epoch(write.epoch));
+            state.unrecorded = emptied(&state.unrecorded);
+        }
         state
     }
+}
+
+/// A session with the same guarantees that has seen nothing.
+fn emptied(session: &Session) -> Session {
+    session.clone().with_token(Token::new())
 }
 
 /// The positions that a server must have before these operations.

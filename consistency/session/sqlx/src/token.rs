@@ -2,11 +2,16 @@
 //!
 //! The time is an entry for another shard, which version 0.1.1 parses and ignores. That version
 //! can change the positions and pass the old time on, so the entry has a digest of them.
+//!
+//! An entry has two marks, for reads and for writes. [`UNRECORDED`] in both marks is a successful
+//! write, whose loss must be reported. In one mark it only sends the next read to the primary, and
+//! the other mark keeps the recorded position. Versions 0.1.1 and 0.1.2 read from the primary in
+//! both cases. They set both marks for a write, so their writes keep their reports.
 
 use quorate_session::session::{Op, Position, Session, Token, WriteOrder};
 
 use crate::Guarantees;
-use crate::epoch::DOUBT;
+use crate::epoch::{DOUBT, Epoch, UNRECORDED};
 
 /// PostgreSQL has one log.
 pub(crate) const SHARD: u64 = 0;
@@ -19,8 +24,10 @@ const MAX_BYTES: usize = 512;
 /// What the tokens of a request say together.
 #[derive(Clone, Debug)]
 pub(crate) struct Received {
-    /// Has no entry for the time.
+    /// Has no entry for the time, and no mark for `unknown`.
     pub(crate) session: Session,
+    /// The epoch of an unknown position that needs no report.
+    pub(crate) unknown: Option<Epoch>,
     /// In seconds since 1970. `None` if a token does not tell it.
     pub(crate) changed_at: Option<u64>,
 }
@@ -30,9 +37,14 @@ impl Received {
     pub(crate) fn parse(guarantees: Guarantees, texts: &[impl AsRef<str>]) -> Self {
         let mut session = new_session(guarantees, Token::new());
         let mut times = Vec::new();
+        let mut unknown = None;
         for text in texts.iter().map(AsRef::as_ref).filter(|it| !it.is_empty()) {
-            match split(text) {
-                Some((token, time)) if session.merge(&token).is_ok() => times.push(time),
+            // Unmarked before the merge, in which the marks of two tokens could add up to a write.
+            match split(text).map(|(token, time)| (unmark(token), time)) {
+                Some(((token, epoch), time)) if session.merge(&token).is_ok() => {
+                    unknown = unknown.or(epoch);
+                    times.push(time);
+                }
                 _ => require(&mut session, DOUBT),
             }
         }
@@ -40,6 +52,7 @@ impl Received {
         let changed_at = times.and_then(|times| times.into_iter().max());
         Self {
             session,
+            unknown,
             changed_at,
         }
     }
@@ -58,6 +71,46 @@ pub(crate) fn text(token: &Token, changed_at: Option<u64>) -> String {
 pub(crate) fn require(session: &mut Session, position: Position) {
     session.observe_read(SHARD, position);
     session.observe_write(SHARD, position);
+}
+
+/// Adds an unknown position that needs no report. No standby can serve the session afterwards.
+pub(crate) fn mark(session: &mut Session, unknown: Epoch) {
+    if let Some(recorded) = index_in(session.token(), Guarantees::READS, unknown) {
+        require(session, unknown.at(recorded));
+    }
+    // Sets the mark on which the reads of this session depend.
+    if session.guarantees().contains(Guarantees::READ_YOUR_WRITES) {
+        session.observe_write(SHARD, unknown.at(UNRECORDED));
+    } else {
+        session.observe_read(SHARD, unknown.at(UNRECORDED));
+    }
+}
+
+/// Undoes [`mark`].
+fn unmark(token: Token) -> (Token, Option<Epoch>) {
+    let mut session = new_session(Guarantees::READS, token.clone());
+    let entries = Vec::from_iter(session.requirement(Op::Read, SHARD).positions());
+    let mut unknown = None;
+    for entry in entries.iter().filter(|entry| entry.index == UNRECORDED) {
+        let epoch = Epoch(entry.epoch);
+        let read = index_in(&token, Guarantees::MONOTONIC_READS, epoch);
+        let written = index_in(&token, Guarantees::READ_YOUR_WRITES, epoch);
+        if read != written {
+            unknown = Some(epoch);
+            session.forget(SHARD, entry.epoch);
+            if let Some(recorded) = read.min(written) {
+                require(&mut session, epoch.at(recorded));
+            }
+        }
+    }
+    (session.into_token(), unknown)
+}
+
+/// The index in `epoch` that a read with these guarantees needs.
+fn index_in(token: &Token, guarantees: Guarantees, epoch: Epoch) -> Option<u64> {
+    let session = new_session(guarantees, token.clone());
+    let mut needed = session.requirement(Op::Read, SHARD).positions();
+    Some(needed.find(|it| it.epoch == epoch.0)?.index)
 }
 
 /// Returns the positions of a valid token, and their time.
@@ -110,6 +163,35 @@ mod tests {
         assert_eq!(new.session.token(), old.session.token());
         assert_eq!(new.changed_at, Some(TIME));
         assert_eq!(parse(&[NEW, OLD]).changed_at, None);
+    }
+
+    #[test]
+    fn an_unknown_position_keeps_the_recorded_one_and_stops_reads_on_standbys() {
+        let epoch = Epoch(7);
+        for guarantees in [
+            Guarantees::READ_YOUR_WRITES,
+            Guarantees::MONOTONIC_READS,
+            Guarantees::CAUSAL,
+        ] {
+            for (before, unknown) in [
+                (None, Some(epoch)),
+                (Some(epoch.at(100)), Some(epoch)),
+                (Some(Epoch(6).at(UNRECORDED)), Some(epoch)),
+                (Some(epoch.at(UNRECORDED)), None),
+            ] {
+                let mut plain = new_session(guarantees, Token::new());
+                before.into_iter().for_each(|it| require(&mut plain, it));
+                let mut marked = plain.clone();
+                mark(&mut marked, epoch);
+                // Earlier versions route a read by this index.
+                let needed = index_in(marked.token(), guarantees, epoch);
+                assert_eq!(needed, Some(UNRECORDED));
+                let received = parse(&[&text(marked.token(), Some(TIME))]);
+                assert_eq!(received.session.token(), plain.token());
+                assert_eq!(received.unknown, unknown);
+                assert_eq!(received.changed_at, Some(TIME));
+            }
+        }
     }
 
     #[test]
