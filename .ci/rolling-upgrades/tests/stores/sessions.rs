@@ -40,6 +40,27 @@ async fn each_version_reads_the_writes_of_the_other_beside_a_lagging_standby() {
     assert_eq!(write_then_read!(new, old, token), 2);
     assert_eq!(write_then_read!(old, new, token), 3);
     assert!(!token.is_empty());
+
+    // A failed request has written, and its process cannot ask for the position.
+    let closed = PgPool::connect(&server.url()).await.unwrap();
+    let cut_off = new_session::PgReplicas::new(closed.clone(), []);
+    cut_off.check().await.unwrap();
+    let update = "update total set sum = sum + 1";
+    closed.execute(update).await.unwrap();
+    closed.close().await;
+    for earlier in ["", &token] {
+        let session = cut_off.session(earlier);
+        session.wrote().await;
+        session.failed();
+        let mut token = session.token().await;
+        for _ in 0..2 {
+            let session = old.session(&token);
+            let mut reader = session.reader().await.unwrap();
+            let row = reader.fetch_one("select sum from total").await.unwrap();
+            assert_eq!(row.get::<i32, _>(0), 4);
+            token = session.token().await;
+        }
+    }
     let stale = standby.fetch_one("select sum from total").await.unwrap();
     assert!(stale.get::<i32, _>(0) < 2);
 }

@@ -3,15 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use axum::Router;
-use axum::body::{Body, to_bytes};
 use axum::routing::{get, put};
+use http::HeaderMap;
 use http::header::{CACHE_CONTROL, COOKIE, SET_COOKIE, VARY};
-use http::{HeaderMap, Request};
 use quorate_session_sqlx::{Guarantees, PgSession, Reader, SessionLayer, Writer};
 use quorate_test_kit::free_address;
 use tokio::sync::Barrier;
-use tower_service::Service;
 
 use crate::*;
 

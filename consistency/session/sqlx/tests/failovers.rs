@@ -6,6 +6,7 @@ use quorate_clocks::SplitMix64;
 use quorate_test_kit::{Proxy, bound, seeds};
 use tokio::task::JoinSet;
 
+use crate::visitors::{self, Visitors};
 use crate::*;
 
 const USERS: usize = 8;
@@ -36,6 +37,7 @@ impl Cluster {
              grant all on account to app"
         );
         sql(&primary, &accounts).await;
+        sql(&primary, &visitors::table()).await;
         let standbys = [primary.standby()?, primary.standby()?];
         let ports = [primary.port(), standbys[0].port(), standbys[1].port()];
         Some(Self {
@@ -58,6 +60,21 @@ impl Cluster {
         }
     }
 
+    /// Lets a process see each server, as it does under load.
+    async fn show_to(&self, process: &PgReplicas) {
+        let mut user = User::default();
+        user.run(process, "select").await.unwrap();
+        self.settle().await;
+        for standby in &self.standbys {
+            eventually("a read from each standby", async || {
+                let mut reader = process.session(&user.0).reader().await.unwrap();
+                let row = reader.fetch_one("select inet_server_port()").await.unwrap();
+                (row.get::<i32, _>(0) == i32::from(standby.port())).then_some(())
+            })
+            .await;
+        }
+    }
+
     /// Does what the servers do every five minutes.
     async fn checkpoint(&self) {
         sql(&self.primary, "checkpoint").await;
@@ -69,13 +86,23 @@ impl Cluster {
 
     /// Promotes the first standby, and lets the second follow it. If the old primary `rejoins`, it
     /// is the next one to be promoted. Otherwise it is killed, and a new standby is added.
-    async fn promote(self, rejoins: bool) -> Self {
+    /// Visitors make requests before, during and after the outage.
+    async fn promote(self, rejoins: bool, processes: &[PgReplicas; 2], seed: u64) -> Self {
         let Self {
             primary: old,
             standbys: [primary, follower],
             addresses,
         } = self;
-        let stopped = rejoins.then(|| old.shut_down());
+        let visitors = Visitors::start(processes, addresses[0].port(), seed);
+        visitors.progress().await;
+        visitors.expect_stop(rejoins);
+        let stopped = if rejoins {
+            Some(old.shut_down())
+        } else {
+            drop(old);
+            None
+        };
+        visitors.progress().await;
         sql(&primary, "select pg_promote()").await;
         let source = format!("primary_conninfo = '{}'", primary.url());
         set(&follower, &source).await;
@@ -89,6 +116,13 @@ impl Cluster {
         let ports = [primary.port(), standbys[0].port(), standbys[1].port()];
         for (address, port) in addresses.iter().zip(ports) {
             address.move_to(port);
+        }
+        visitors.finish().await;
+        // Open connections keep their server, so the pools would not reach each standby.
+        let close = "select pg_terminate_backend(pid, 60000) from pg_stat_activity \
+                     where usename = 'app'";
+        for server in standbys.iter().chain([&primary]) {
+            sql(server, close).await;
         }
         Self {
             primary,
@@ -182,12 +216,8 @@ async fn a_loss_is_reported_once_and_nothing_else_is() {
         absent.write(&processes[0], 1).await;
         for round in 0..bound(3, 7) {
             println!("round {round}");
-            // Each process sees each server, as it does under load.
-            cluster.settle().await;
-            for process in processes.iter().flat_map(|process| [process; 4]) {
-                let mut visitor = Customer::new(0);
-                visitor.user.run(process, "select").await.unwrap();
-                visitor.try_read(process).await.unwrap();
+            for process in &processes {
+                cluster.show_to(process).await;
             }
             for standby in &cluster.standbys {
                 let delay = random.next_u64() % 3 * 20;
@@ -205,18 +235,21 @@ async fn a_loss_is_reported_once_and_nothing_else_is() {
             let rejoins = !is_lossy && (round <= 2 || random.next_u64().is_multiple_of(2));
             if !rejoins {
                 cluster.checkpoint().await;
-            }
-            if is_lossy {
+                // The visitors lose their writes. No standby gets ahead of the promoted one.
                 for standby in &cluster.standbys {
                     disconnect(standby).await;
                 }
+            }
+            if is_lossy {
                 for customer in &mut customers[..3] {
                     customer.read(&processes[0]).await;
                     customer.write(&processes[1], -round - 1).await;
                     customer.has_lost = true;
                 }
             }
-            cluster = cluster.promote(rejoins).await;
+            cluster = cluster
+                .promote(rejoins, &processes, random.next_u64())
+                .await;
             // A new process accepts a token from just before the failover.
             witness.read(&cluster.process()).await;
         }

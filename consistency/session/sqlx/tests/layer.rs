@@ -1,12 +1,9 @@
 //! The layer and the extractors in a router of axum.
 
-use axum::Router;
-use axum::body::{Body, to_bytes};
 use axum::extract::State;
 use axum::routing::get;
-use http::{HeaderMap, HeaderName, Request};
+use http::{HeaderMap, HeaderName};
 use quorate_session_sqlx::{Reader, Writer};
-use tower_service::Service;
 
 use crate::*;
 

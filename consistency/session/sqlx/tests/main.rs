@@ -3,18 +3,25 @@
 
 mod browsers;
 mod failovers;
+mod keys;
 mod layer;
 mod losses;
+mod outages;
 mod production;
 mod standbys;
+mod visitors;
 
 use std::process::Command;
 
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use http::Request;
 use quorate_session_sqlx::{PgReplicas, SessionError};
 use quorate_test_kit::{PATIENCE, eventually};
 use quorate_test_servers::Postgres;
 use sqlx::postgres::PgPoolOptions;
 use sqlx::{AssertSqlSafe, Connection, Executor, PgConnection, PgPool, Row};
+use tower_service::Service;
 
 const TABLE: &str = "create table person as select 'nobody' as name; grant all on person to app";
 const READ: &str =
@@ -150,6 +157,21 @@ impl User {
         };
         self.0 = session.token().await;
         found
+    }
+
+    /// Sends a request through the layer, and returns the status and the body. `line` has the
+    /// method and the path.
+    async fn send(&mut self, app: &Router, line: &str) -> (u16, String) {
+        let (method, path) = line.split_once(' ').unwrap();
+        let request = Request::builder().method(method).uri(path);
+        let request = request.header("session-token", &self.0).body(Body::empty());
+        let response = app.clone().call(request.unwrap()).await;
+        let (head, body) = response.unwrap().into_parts();
+        if let Some(token) = head.headers.get("session-token") {
+            token.to_str().unwrap().clone_into(&mut self.0);
+        }
+        let text = String::from_utf8(to_bytes(body, 1_000).await.unwrap().into()).unwrap();
+        (head.status.as_u16(), text)
     }
 
     async fn read_until(&mut self, replicas: &PgReplicas, expected: &str) {

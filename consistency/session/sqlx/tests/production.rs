@@ -4,7 +4,6 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use axum::Router;
 use axum::response::IntoResponse as _;
 use axum::routing::get;
 use metrics_util::debugging::{DebugValue, DebuggingRecorder, Snapshotter};
@@ -43,10 +42,11 @@ impl Operator {
         String::from_utf8_lossy(&log).matches(text).count()
     }
 
-    /// The labels of the counters that have grown since the last call.
+    /// The labels of the sessions' counters that have grown since the last call.
     fn counted(&self) -> Vec<String> {
         let all = self.metrics.snapshot().into_vec().into_iter();
-        let grown = all.filter(|(.., value)| *value != DebugValue::Counter(0));
+        let ours = all.filter(|(key, ..)| key.key().name().starts_with("quorate_session_"));
+        let grown = ours.filter(|(.., value)| *value != DebugValue::Counter(0));
         let labels =
             |key: &metrics::Key| Vec::from_iter(key.labels().map(|it| it.value())).join(" ");
         grown.map(|(key, ..)| labels(key.key())).collect()
@@ -72,7 +72,10 @@ async fn sessions_offload_the_primary_and_tell_the_operator_why_not() {
     let standby = primary.standby().unwrap();
     busy_pool(&primary, &standby).await;
     statuses(&primary).await;
+    conflict_with_recovery(&primary, &standby).await;
+    keys::rejections_free_the_key(&primary, &standby).await;
     refused_functions(&primary).await;
+    paused_replay(&primary, &standby, &operator).await;
     lag(&primary, &standby, &operator).await;
     // From here on, the standby receives nothing.
     searches(&primary, &standby).await;
@@ -119,6 +122,7 @@ async fn statuses(primary: &Postgres) {
         ("select name from person where false", 500),
         ("update person set name = name returning name", 500),
         ("select pg_terminate_backend(pg_backend_pid())", 503),
+        ("do $$ begin raise deadlock_detected; end $$", 503),
     ] {
         let mut reader = replicas.session("").reader().await.unwrap();
         let failed = sqlx::query(statement).fetch_one(&mut *reader).await;
@@ -133,6 +137,38 @@ async fn statuses(primary: &Postgres) {
         status(PgReplicas::new(dead, []).check().await.unwrap_err()),
         503
     );
+}
+
+async fn conflict_with_recovery(primary: &Postgres, standby: &Postgres) {
+    set(standby, "max_standby_streaming_delay = 0").await;
+    let replicas = replicas(primary.port(), &[standby.port()]);
+    let mut reader = replicas.session("").reader().await.unwrap();
+    let slow = reader.execute("select pg_sleep(600) from person");
+    let (cancelled, ()) = tokio::join!(soon("a conflict", slow), async {
+        let is_asleep = "select count(*) = 1 from pg_stat_activity where wait_event = 'PgSleep'";
+        until_true(standby, is_asleep).await;
+        sql(primary, "begin; lock table person; commit").await;
+        catch_up(standby, primary).await;
+    });
+    let error = cancelled.unwrap_err();
+    assert!(error.to_string().contains("conflict with recovery"));
+    assert_eq!(SessionError::from(error).into_response().status(), 503);
+}
+
+async fn paused_replay(primary: &Postgres, standby: &Postgres, operator: &Operator) {
+    let replicas = replicas(primary.port(), &[standby.port()]);
+    let mut ann = User::named(&replicas, "Ann").await;
+    ann.read_until(&replicas, "Ann@standby").await;
+    assert_eq!(operator.warnings("replay is paused"), 0);
+
+    sql(standby, "select pg_wal_replay_pause()").await;
+    until_true(standby, "select pg_get_wal_replay_pause_state() = 'paused'").await;
+    let mut ann = User::named(&replicas, "Ann").await;
+    for _ in 0..3 {
+        assert_eq!(ann.read(&replicas).await, "Ann@primary");
+    }
+    assert_eq!(operator.warnings("replay is paused"), 1);
+    sql(standby, "select pg_wal_replay_resume()").await;
 }
 
 async fn refused_functions(primary: &Postgres) {
