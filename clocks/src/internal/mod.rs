@@ -7,6 +7,8 @@ mod excerpt;
 pub mod html;
 #[cfg(feature = "std")]
 mod panics;
+#[cfg(feature = "std")]
+pub mod rejection;
 
 #[cfg(feature = "alloc")]
 pub use excerpt::excerpt;
@@ -14,12 +16,6 @@ pub use excerpt::excerpt;
 pub use panics::{catch_panic, lock, panic_message};
 
 pub use crate::instant::nanos;
-
-/// In the extensions of an HTTP response: an extractor has rejected the request, so its handler did
-/// not run. `quorate-session-sqlx` sets it and `quorate-idempotency-http` reads it. It is defined
-/// here because neither crate may depend on the other.
-#[derive(Clone, Copy, Debug)]
-pub struct HandlerDidNotRun;
 
 /// The finalizer of SplitMix64 (Steele, Lea and Flood, 2014). Each bit of `word` changes about half
 /// of the bits of the result. Stored digests and seeds depend on the exact values.

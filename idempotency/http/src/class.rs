@@ -1,7 +1,6 @@
 //! Judges an answer: did the request take effect, and can a retry succeed?
 
 use http::{HeaderMap, StatusCode, response};
-use quorate_clocks::internal::HandlerDidNotRun;
 use quorate_idempotency::Class;
 
 use crate::grpc;
@@ -16,9 +15,6 @@ pub(crate) fn class_of(
 ) -> Class {
     if let Some(class) = answer.extensions.get::<Class>() {
         return *class;
-    }
-    if answer.extensions.get::<HandlerDidNotRun>().is_some() {
-        return Class::Transient;
     }
     grpc::code_of(&answer.headers, trailers).map_or_else(
         || class_of_http(answer.status),

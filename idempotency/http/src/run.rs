@@ -3,6 +3,7 @@
 //!
 //! All this happens in a [`Task`](crate::task::Task), so it goes on when the client hangs up.
 
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -10,7 +11,8 @@ use std::sync::atomic::AtomicBool;
 use http::{Request, Response};
 use quorate_cells::BoxFuture;
 use quorate_clocks::internal::catch_panic;
-use quorate_idempotency::Claim;
+use quorate_clocks::internal::rejection::{FromExtractorError, Rejected};
+use quorate_idempotency::{Claim, Class};
 use quorate_idempotency_tokio::shell::{self, PATIENCE, Reported};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -75,7 +77,7 @@ async fn work<E>(
     reply: impl FnOnce(Result<Response<Body>, E>),
 ) {
     let work = async {
-        let answer = handler(request).await?;
+        let answer = call(handler, request).await?;
         Ok(PendingResponse::read(answer, layer, is_grpc).await)
     };
     let failed = || PendingResponse {
@@ -95,6 +97,27 @@ async fn work<E>(
     };
     let reply = |answer| reply(error.map_or(Ok(answer), Err));
     record(layer, attempt, answer, is_grpc, reply).await;
+}
+
+/// Calls the handler. The answer is transient if an extractor of sessions has rejected the request.
+///
+/// A handler can take the `Result` of an extractor, have an effect, and fail with the same type of
+/// error. So a rejection counts only if the answer follows in the same poll.
+async fn call<E>(handler: Handler<E>, request: Request<Body>) -> Result<Response<Body>, E> {
+    let rejected = request.extensions().get::<Rejected>().cloned();
+    let mut answering = handler(request);
+    let mut is_rejected = false;
+    let answer = poll_fn(|context| {
+        let polled = answering.as_mut().poll(context);
+        is_rejected = rejected.as_ref().is_some_and(Rejected::take);
+        polled
+    });
+    let mut answer = answer.await?;
+    let extensions = answer.extensions_mut();
+    if is_rejected && extensions.get::<FromExtractorError>().is_some() {
+        extensions.get_or_insert(Class::Transient);
+    }
+    Ok(answer)
 }
 
 /// Records an answer before it is sent. If the store does not answer in time, the client gets its

@@ -36,15 +36,6 @@ pub enum SessionError {
          status functions, such as `pg_control_system`"
     )]
     Unsupported(#[source] sqlx::Error),
-    /// The extractor `Reader` or `Writer` failed with [`NoPrimary`](Self::NoPrimary),
-    /// [`Database`](Self::Database) or [`Unsupported`](Self::Unsupported). The message and the HTTP
-    /// status are those of that error.
-    ///
-    /// The response says that the handler did not run, so `IdempotencyLayer` of
-    /// `quorate-idempotency-http` lets a retry run. A handler that takes the `Result` of an
-    /// extractor must return this error before it has any effect, or return the inner one.
-    #[error(transparent)]
-    Rejected(Box<Self>),
 }
 
 impl SessionError {

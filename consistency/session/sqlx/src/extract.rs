@@ -4,7 +4,7 @@ use axum_core::extract::FromRequestParts;
 use axum_core::response::{IntoResponse, Response};
 use http::StatusCode;
 use http::request::Parts;
-use quorate_clocks::internal::HandlerDidNotRun;
+use quorate_clocks::internal::rejection::{FromExtractorError, Rejected};
 
 use crate::error::is_temporary;
 use crate::{PgSession, Reader, SessionError, Writer};
@@ -21,7 +21,8 @@ impl<S: Sync> FromRequestParts<S> for Reader {
     type Rejection = SessionError;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, SessionError> {
-        session(parts)?.reader().await.map_err(reject)
+        let reader = session(parts)?.reader().await;
+        reader.inspect_err(|_| note_rejection(parts))
     }
 }
 
@@ -29,7 +30,8 @@ impl<S: Sync> FromRequestParts<S> for Writer {
     type Rejection = SessionError;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, SessionError> {
-        session(parts)?.writer().await.map_err(reject)
+        let writer = session(parts)?.writer().await;
+        writer.inspect_err(|_| note_rejection(parts))
     }
 }
 
@@ -37,12 +39,9 @@ fn session(parts: &Parts) -> Result<&PgSession, SessionError> {
     parts.extensions.get().ok_or(SessionError::NoLayer)
 }
 
-/// Tells the error of an extractor from the same error of a handler, which may follow an effect.
-fn reject(error: SessionError) -> SessionError {
-    match error {
-        // Their status 409 already frees an idempotency key.
-        SessionError::Lost | SessionError::PossiblyLost => error,
-        _ => SessionError::Rejected(Box::new(error)),
+fn note_rejection(parts: &Parts) {
+    if let Some(rejected) = parts.extensions.get::<Rejected>() {
+        rejected.set();
     }
 }
 
@@ -51,22 +50,16 @@ impl IntoResponse for SessionError {
         if let Self::Database(error) | Self::Unsupported(error) = &self {
             tracing::warn!(%error, "{self}");
         }
-        let status = match self {
+        let status = match &self {
             Self::Lost | Self::PossiblyLost => StatusCode::CONFLICT,
             Self::NoPrimary => StatusCode::SERVICE_UNAVAILABLE,
-            Self::Database(ref error) if is_temporary(error) => StatusCode::SERVICE_UNAVAILABLE,
-            Self::Database(_) | Self::Unsupported(_) => StatusCode::INTERNAL_SERVER_ERROR,
-            Self::NoLayer => {
-                return rejection((StatusCode::INTERNAL_SERVER_ERROR, self.to_string()));
+            Self::Database(error) if is_temporary(error) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Database(_) | Self::NoLayer | Self::Unsupported(_) => {
+                StatusCode::INTERNAL_SERVER_ERROR
             }
-            Self::Rejected(error) => return rejection(*error),
         };
-        (status, self.to_string()).into_response()
+        let mut response = (status, self.to_string()).into_response();
+        response.extensions_mut().insert(FromExtractorError);
+        response
     }
-}
-
-fn rejection(answer: impl IntoResponse) -> Response {
-    let mut response = answer.into_response();
-    response.extensions_mut().insert(HandlerDidNotRun);
-    response
 }

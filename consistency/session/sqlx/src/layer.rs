@@ -5,6 +5,7 @@ use std::task::{Context, Poll};
 
 use http::header::{COOKIE, SET_COOKIE};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
+use quorate_clocks::internal::rejection::Rejected;
 use tower_layer::Layer;
 use tower_service::Service;
 
@@ -172,6 +173,7 @@ where
         let repeats_token = self.layer.repeats_token;
         let session = self.layer.replicas.resume(&carrier.read(request.headers()));
         request.extensions_mut().insert(session.clone());
+        request.extensions_mut().insert(Rejected::default());
         let can_write = !request.method().is_safe();
         let response = self.inner.call(request);
         Box::pin(async move {
