@@ -11,7 +11,6 @@ use quorate_cells::CellStore;
 use quorate_idempotency::{Fingerprint, Policy, PolicyError};
 use quorate_idempotency_tokio::{Once, shell};
 use tokio::sync::Semaphore;
-use tokio_util::task::TaskTracker;
 use tower_layer::Layer;
 
 use crate::body::Room;
@@ -62,7 +61,6 @@ pub struct IdempotencyLayer {
     pub(crate) room: Room,
     /// Limits the claims that keep running after their clients got `StoreDown`.
     pub(crate) late: Arc<Semaphore>,
-    pub(crate) tasks: TaskTracker,
 }
 
 impl IdempotencyLayer {
@@ -87,7 +85,6 @@ impl IdempotencyLayer {
             fails_open: false,
             room: Room::new(1 << 20),
             late: Arc::new(Semaphore::new(100)),
-            tasks: TaskTracker::new(),
         }
     }
 
@@ -277,13 +274,13 @@ impl IdempotencyLayer {
     }
 
     /// Waits until all running requests and their streams have ended and are recorded, of all
-    /// clones of this layer.
+    /// clones of this layer. This is [`Once::drain`] of [its `Once`](Self::once), so it also waits
+    /// for the work of that value, and stops its jobs.
     ///
     /// A request goes on when its client hangs up, and a server that shuts down only waits for its
     /// clients. So call this after the server has stopped, and before the program ends.
     pub async fn drain(&self) {
-        self.tasks.close();
-        self.tasks.wait().await;
+        self.once.drain().await;
     }
 }
 
@@ -291,7 +288,6 @@ impl fmt::Debug for IdempotencyLayer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("IdempotencyLayer")
             .field("policy", shell::policy(&self.once))
-            .field("running", &self.tasks.len())
             .finish_non_exhaustive()
     }
 }

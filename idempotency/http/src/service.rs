@@ -177,11 +177,12 @@ async fn serve<E: Send + 'static>(
     let (reply, answer) = oneshot::channel();
     // In a box, so that the wrappers below do not copy it.
     let task = Box::pin(run(layer.clone(), handler, request, identity, reply));
+    let tracked = shell::track(&layer.once);
     let task = async move {
         task.await;
-        drop(place);
+        drop((place, tracked));
     };
-    let task = layer.tasks.track_future(task.instrument(Span::current()));
+    let task = task.instrument(Span::current());
     // The task always answers before it ends.
     Task::new(task)
         .until(answer)

@@ -23,9 +23,15 @@ impl Tracked {
     }
 }
 
+/// Makes [`Once::drain`] wait until the result is dropped.
+pub fn track(once: &Once) -> impl Send + use<> {
+    once.tasks.track()
+}
+
 impl Once {
     /// Stops all jobs of [`every`](Self::every) for good, and waits until their running work and
     /// all work of [`spawn`](Self::spawn) has ended and is recorded. This covers all clones.
+    /// The `Once` of an `IdempotencyLayer` also waits for the requests of that layer.
     ///
     /// Call it on SIGTERM, after your server has stopped and before the program exits. Other
     /// processes then run the next slots, and retry a slot that has failed.

@@ -114,6 +114,7 @@ pub mod shell {
 
     pub use crate::admission::{claim, claim_noting, end_of_wait, wait};
     pub use crate::attempt::{Ending, Reported, release, renewing, report, write_in};
+    pub use crate::drain::track;
     pub use crate::events::count_store_error;
     pub use crate::keys::PATIENCE;
     pub use crate::once::{is_repeatable, policy};

@@ -4,6 +4,7 @@ mod answers;
 mod callers;
 mod crashes;
 mod doubts;
+mod drain;
 mod formats;
 mod losses;
 mod metrics;
