@@ -193,8 +193,8 @@ impl IdempotencyLayer {
         self
     }
 
-    /// Sets for how long the lease of a running request is renewed. Default: 10 minutes. At most
-    /// [`Policy::abandoned`] counts, and zero disables renewals.
+    /// Sets for how long the lease of a running request is renewed. Default: 10 minutes. Zero
+    /// disables renewals.
     ///
     /// A handler that runs longer counts as hung. It goes on, but within one more
     /// [lease](Policy::lease) its request is in doubt, and on a [`repeatable`](Self::repeatable)

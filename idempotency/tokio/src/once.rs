@@ -162,8 +162,7 @@ impl Once {
 
     /// Sets for how long the lease of an attempt is renewed. Zero disables renewals.
     ///
-    /// By default there is no limit, except for [`run`](Self::run): its default is 10 minutes, and
-    /// its limit is capped at [`Policy::abandoned`].
+    /// By default there is no limit, except for [`run`](Self::run): its default is 10 minutes.
     ///
     /// Work that runs longer counts as hung. It goes on, but within one more [lease](Policy::lease)
     /// its key is in doubt. Only [`every`](Self::every) drops such work.
@@ -177,7 +176,7 @@ impl Once {
         if self.is_typed {
             return self.longest_run.unwrap_or(Duration::MAX);
         }
-        (self.longest_run.unwrap_or(LONG_RUN)).min(self.keys.policy.abandoned)
+        self.longest_run.unwrap_or(LONG_RUN)
     }
 
     /// Marks `key` as done in a transaction of the caller. Returns whether the key is new.

@@ -244,10 +244,10 @@ async fn a_hung_request_is_replaced_after_the_longest_run() {
         (layer().longest_run(Duration::ZERO), 0),
         (
             layer()
-                .longest_run(Duration::MAX)
+                .longest_run(Duration::from_secs(100))
                 .policy(abandoned(40))
                 .unwrap(),
-            40,
+            100,
         ),
     ] {
         let app = app(layer, &Runs::default());
@@ -270,4 +270,16 @@ async fn a_request_whose_server_is_cut_off_is_replaced_after_one_lease() {
     let other = app(short_lease(store.cells().clone()).repeatable(), &runs);
     assert_eq!(retry(&other, "60000 200").await, "run 2");
     assert_eq!(cut.elapsed(), LEASE);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_keeps_its_key_for_longer_than_answers_are_kept() {
+    for keep in [LEASE / 3, LEASE, 5 * LEASE] {
+        let store = Store::default();
+        let runs = Runs::default();
+        let server = || app(short_lease(store.clone()).keep_for(keep), &runs);
+        let first = start(&server(), "400000 200");
+        assert_eq!(retry(&server(), "400000 200").await, "run 1");
+        assert_eq!(first.await.unwrap(), 200);
+    }
 }
