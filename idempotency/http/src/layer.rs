@@ -110,7 +110,8 @@ impl IdempotencyLayer {
     ///
     /// This layer accepts the redeliveries of a webhook, also after an error of the handler. The
     /// handler can so run again after a crash or a failure, and must allow that: see
-    /// [`repeatable`](Self::repeatable).
+    /// [`repeatable`](Self::repeatable). By default, a refusal such as 400, 404 or 422 is replayed.
+    /// The example sets [`Policy::rejection`] so that an event which came too early is not lost.
     ///
     /// ```
     #[doc = include_str!("../docs/webhook.rs")]

@@ -37,6 +37,24 @@ mod documented {
             tokio::time::sleep(Duration::from_secs(3 * 86_400)).await;
         }
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_redelivery_runs_after_a_refusal() {
+        for status in [400, 404, 422] {
+            let runs = Runs::default();
+            let handler = async move || match runs.next() {
+                1 => Err(StatusCode::from_u16(status).unwrap()),
+                run => Ok(format!("booked in run {run}")),
+            };
+            let app = Router::new().fallback(handler);
+            let app = app.layer(webhook_layer(Store::default()));
+            let deliver = || send(&app, post("/", "", r#"{"id":"a"}"#));
+            assert_eq!(deliver().await.status, status);
+            for _ in 0..2 {
+                assert_eq!(deliver().await.body, "booked in run 2");
+            }
+        }
+    }
 }
 
 /// The key is the body up to its colon.
