@@ -1,10 +1,13 @@
 //! Leader election: work that runs on one process at a time.
 
+use std::any::Any;
 use std::fmt::Display;
+use std::panic::resume_unwind;
 
+use quorate_clocks::internal::{catch_panic, panic_message};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
-use tracing::warn;
+use tracing::{error, warn};
 
 use crate::{Lease, LeaseError, Leases, Term};
 
@@ -22,12 +25,16 @@ impl Leases {
     /// | the work succeeds | returns its value |
     /// | the work fails | logs the error, releases the lease, and competes again after a pause |
     /// | the lease is lost | drops the work, and competes again |
+    /// | the work panics | logs an error, releases the lease, and passes the panic on |
     ///
     /// The pause lets another process lead. It is a fifth of the time to live, and at least two
     /// [poll times](Self::with_poll).
     ///
     /// The lease is released before this returns, so the process can exit at once. If the store
     /// does not answer, this waits for at most one time to live, and the lease expires by itself.
+    ///
+    /// After a panic or an error of this call, this process no longer competes. So if you spawn the
+    /// call, watch its task while the program runs:
     ///
     /// ```
     /// use quorate_leases_tokio::{LeaseError, Leases, Term};
@@ -48,11 +55,17 @@ impl Leases {
     ///     }
     /// }
     ///
+    /// # async fn serve_until_sigterm() {}
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// let relay = Relay { leases: Leases::new(quorate_cells::MemoryCells::new()) };
     /// let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
-    /// let task = tokio::spawn(async move { relay.run(stopped).await });
+    /// let mut task = tokio::spawn(async move { relay.run(stopped).await });
+    /// tokio::select! {
+    ///     // Exits after a panic, so that the supervisor restarts the process.
+    ///     ended = &mut task => return Ok(ended??),
+    ///     () = serve_until_sigterm() => {}
+    /// }
     /// drop(stop);
     /// task.await??;
     /// # Ok(())
@@ -64,6 +77,11 @@ impl Leases {
     /// As [`acquire`](Self::acquire), but only until `work` has started for the first time. Later
     /// failures of the store or the fence are logged, and it tries again. Alert on that warning,
     /// "cannot lead": a standby that may only read shows no sign until the lease is free.
+    ///
+    /// # Panics
+    ///
+    /// Passes on a panic of `work`, of `stop` or of the [fence](Self::with_fence), after the lease
+    /// is released. The logged error also begins with "cannot lead".
     pub async fn lead_until<R: WorkResult, F: Future<Output = R>>(
         &self,
         name: &str,
@@ -85,14 +103,15 @@ impl Leases {
                 sleep((self.ttl / 5).max(self.poll() * 2)).await;
             }
         };
-        let ended = tokio::select! {
-            biased;
-            _ = stop => Ok(None),
-            ended = terms => ended,
+        let election = async move {
+            tokio::select! {
+                biased;
+                _ = stop => Ok(None),
+                ended = terms => ended,
+            }
         };
-        // The work is dropped, and then its lease. A request in flight releases a late grant too.
-        let _ = timeout(self.ttl, keepers.closed()).await;
-        ended
+        let ended = catch_panic(election).await;
+        self.end_election(name, &keepers, ended).await
     }
 
     /// Use [`lead_until`](Self::lead_until) instead. This variant has no stop signal, and returns
@@ -107,20 +126,49 @@ impl Leases {
     /// # Errors
     ///
     /// As [`lead_until`](Self::lead_until).
+    ///
+    /// # Panics
+    ///
+    /// As [`lead_until`](Self::lead_until).
     pub async fn lead<T>(
         &self,
         name: &str,
         mut work: impl AsyncFnMut(Term) -> T,
     ) -> Result<T, LeaseError> {
         let mut candidate = Candidate::new(self, name);
-        loop {
-            let lease = candidate.win().await?;
-            let term = Term::clone(&lease);
-            if let Ok(done) = lease.run_while_held(work(term)).await {
-                lease.release().await;
-                return Ok(done);
+        let keepers = candidate.keepers.clone();
+        let terms = async move {
+            loop {
+                let lease = candidate.win().await?;
+                let term = Term::clone(&lease);
+                if let Ok(done) = lease.run_while_held(work(term)).await {
+                    lease.release().await;
+                    return Ok(done);
+                }
             }
+        };
+        let ended = catch_panic(terms).await;
+        self.end_election(name, &keepers, ended).await
+    }
+
+    /// Waits for the release, and then returns the result of an election or passes on its panic.
+    /// The caller may exit the process at once, which would cancel a release in the background.
+    async fn end_election<T>(
+        &self,
+        name: &str,
+        keepers: &watch::Sender<()>,
+        ended: Result<T, Box<dyn Any + Send>>,
+    ) -> T {
+        if let Err(panic) = &ended {
+            error!(
+                lease = name,
+                panic = panic_message(&**panic),
+                "cannot lead after a panic; this process releases the lease and stops competing"
+            );
         }
+        // The work is dropped, and then its lease. A request in flight releases a late grant too.
+        let _ = timeout(self.ttl, keepers.closed()).await;
+        ended.unwrap_or_else(|panic| resume_unwind(panic))
     }
 }
 

@@ -1,10 +1,12 @@
 //! What `tracing` and `metrics` are told.
 
 use std::fmt::{self, Write};
+use std::future::{Ready, pending};
 use std::sync::{Arc, Mutex};
 
 use metrics_util::debugging::{DebugValue, DebuggingRecorder};
 use quorate_cells::MemoryCells;
+use quorate_clocks::internal::{catch_panic, panic_message};
 use quorate_leases::FencingToken;
 use tokio::time::sleep;
 use tracing::field::Field;
@@ -49,6 +51,7 @@ struct Lines(Arc<Mutex<Vec<String>>>);
 impl Subscriber for Lines {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
         let targets = [
+            "quorate_leases_tokio::election",
             "quorate_leases_tokio::events",
             "quorate_leases_tokio::keeper",
         ];
@@ -218,4 +221,52 @@ async fn all_series_exist_before_the_first_event() {
     let count = |value| series.iter().filter(|it| it.3 == value).count();
     assert_eq!(count(DebugValue::Counter(0)), 5);
     assert_eq!(count(DebugValue::Gauge(0.0.into())), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_panic_in_an_election_is_logged_and_passed_on_after_the_release() {
+    fn fail<T>() -> T {
+        panic!("bad message")
+    }
+    let _second = Dispatch::new(NoSubscriber::new());
+    for place in ["future", "closure", "stop", "fence", "lead"] {
+        let lines = Arc::default();
+        let _default = tracing::subscriber::set_default(Lines(Arc::clone(&lines)));
+        let cells = MemoryCells::new();
+        let store = BreakableCells::new(cells.clone());
+        store.set(State::Slow(TTL / 10));
+        let leases = process(&store);
+        let fenced = leases.clone();
+        let fenced = fenced.with_fence(|_, _| fail::<Ready<Result<(), String>>>());
+        let never = pending::<()>;
+        let stop = async {
+            sleep(TTL).await;
+            fail::<()>();
+        };
+        let election = async {
+            match place {
+                "future" => drop(
+                    leases
+                        .lead_until("job", never(), async |_| fail::<()>())
+                        .await,
+                ),
+                "closure" => drop(
+                    leases
+                        .lead_until("job", never(), |_| fail::<Ready<()>>())
+                        .await,
+                ),
+                "stop" => drop(leases.lead_until("job", stop, |_| never()).await),
+                "fence" => drop(fenced.lead_until("job", never(), |_| never()).await),
+                _ => drop(leases.lead("job", async |_| fail::<()>()).await),
+            }
+        };
+        let panic = catch_panic(election).await.unwrap_err();
+        assert_eq!(panic_message(&*panic), "bad message");
+        let other = process(&BreakableCells::new(cells));
+        assert_eq!(other.holder("job").await.unwrap(), None, "{place}");
+        let mut errors = lines.lock().unwrap().clone();
+        errors.retain(|line| line.starts_with("ERROR, cannot lead"));
+        assert_eq!(errors.len(), 1, "{place}");
+        assert!(errors[0].ends_with(r#""job", "bad message""#), "{errors:?}");
+    }
 }
