@@ -106,6 +106,11 @@ impl TableCell {
         self.granted.request
     }
 
+    /// The cell as this holder wrote it last.
+    pub(crate) const fn take_written(&mut self) -> Option<Known> {
+        self.written.take()
+    }
+
     /// Reports that the latest grant has become a term.
     pub(crate) fn report_term(&mut self) -> Reported {
         let name = Arc::clone(&self.name);
@@ -114,14 +119,20 @@ impl TableCell {
     }
 
     /// Executes a request of a holder, or fails after `within`. Writes nothing if the table refuses
-    /// the request.
-    pub(crate) async fn ask(&mut self, ask: Ask, within: Duration) -> Result<Executed, Denied> {
+    /// the request. An `Acquire` starts from `released`, the cell after another holder's release.
+    pub(crate) async fn ask(
+        &mut self,
+        ask: Ask,
+        released: Option<Known>,
+        within: Duration,
+    ) -> Result<Executed, Denied> {
         // Taken, because the content of the cell is unknown after a failure or a cancellation.
         let written = self.written.take();
         // An outdated `written` is safe for a write, whose swap then conflicts. But a refusal
-        // writes nothing, so an `Acquire` would never notice that the lease has become free.
+        // writes nothing, so an `Acquire` would never notice that the lease has become free. A
+        // released cell is free, so it always leads to a write.
         let (driver, known) = match ask {
-            Ask::Acquire { .. } => (self.driver.failing_fast(), None),
+            Ask::Acquire { .. } => (self.driver.failing_fast(), released),
             _ => (self.driver.clone(), written),
         };
         let cell = self.table.clone();

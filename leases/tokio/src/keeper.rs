@@ -60,7 +60,7 @@ impl Keeper {
         let (publisher, flag) = LeaseFlag::new();
         Self {
             cell: TableCell::new(leases, Arc::clone(&name)),
-            place: lines.join(Arc::clone(&name), waits, leases.poll(), guard.clone()),
+            place: lines.join(Arc::clone(&name), waits, leases.group(), guard.clone()),
             name,
             holder,
             clock: driver.own_clock().clone(),
@@ -170,7 +170,11 @@ impl Keeper {
     async fn ask(&mut self, ask: Ask) -> Result<Executed, Denied> {
         // One slow call must not use up the time that is left for others.
         let within = self.holder.config().safe_time() / 3;
-        match self.cell.ask(ask, within).await {
+        let released = match ask {
+            Ask::Acquire { .. } => self.place.take_released(),
+            _ => None,
+        };
+        match self.cell.ask(ask, released, within).await {
             Err(Denied::Doubtful(doubt)) if !self.waits => {
                 let is_abandoned = tokio::select! {
                     is_abandoned = self.cell.is_abandoned(doubt, within) => is_abandoned,
@@ -199,8 +203,10 @@ impl Keeper {
             self.silent_since = None;
         }
         let acquires = matches!(ask, Ask::Acquire { .. });
-        if acquires && answer.is_err() {
-            self.place.handle_refused();
+        match &answer {
+            Err(Denied::Failed(_)) if acquires => self.place.handle_failed(),
+            Err(_) if acquires => self.place.handle_refused(),
+            _ => {}
         }
         let refusal = match answer {
             Ok(Executed { token, remaining }) => {
@@ -210,7 +216,10 @@ impl Keeper {
                         self.holder.handle_granted(ticket, token, remaining, now)
                     }
                     Ask::Renew { .. } => self.holder.handle_renewed(ticket, remaining, now),
-                    Ask::Release { .. } => self.holder.handle_released(ticket, now),
+                    Ask::Release { .. } => {
+                        self.place.handle_released(self.cell.take_written());
+                        self.holder.handle_released(ticket, now)
+                    }
                 };
                 return Ok(true);
             }

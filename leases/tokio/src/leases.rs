@@ -13,7 +13,7 @@ use tracing::Instrument as _;
 
 use crate::election::Candidate;
 use crate::keeper::Keeper;
-use crate::lines::{self, Lines};
+use crate::lines::{self, Group, Lines};
 use crate::renewals::Renewals;
 use crate::table::Table;
 use crate::{Lease, LeaseError, events};
@@ -49,6 +49,8 @@ pub struct Leases {
     pub(crate) driver: Driver,
     renewals: Renewals,
     pub(crate) lines: Lines,
+    /// See [`Group::store`].
+    store_id: u64,
     pub(crate) ttl: Duration,
     poll: Option<Duration>,
     keep_unused: Duration,
@@ -172,6 +174,7 @@ impl Leases {
             driver: Driver::new(Arc::new(store), clock),
             renewals,
             lines: Lines::default(),
+            store_id: random(),
             ttl: DEFAULT_TTL,
             poll: None,
             keep_unused: DEFAULT_KEEP_UNUSED,
@@ -191,8 +194,9 @@ impl Leases {
     /// account: [polls](Self::with_poll) every 5 ms, and [forgets](Self::forget_after) a name after
     /// an hour.
     ///
-    /// Each waiting request then loads its lease up to 200 times a second, so use another clone for
-    /// leader election. With fences in an SQL database, also call its `delete_fences` regularly.
+    /// A process that waits for another one then loads the lease up to 200 times a second, so use
+    /// another clone for leader election. With fences in an SQL database, also call its
+    /// `delete_fences` regularly.
     #[must_use]
     pub fn for_short_locks(self) -> Self {
         self.with_poll(Duration::from_millis(5))
@@ -202,6 +206,10 @@ impl Leases {
     /// Sets how often a waiting request asks the store: after one to two times `every`. That is how
     /// it notices a release by another process. The default is a tenth of the time to live. The
     /// time is rounded into the range from 1 ms to the time to live.
+    ///
+    /// Of the requests for one name that this value and its clones make with the same poll time,
+    /// only the first one polls this often, and none does while one of them holds the lease. The
+    /// others pause for a second per request ahead of them, up to 10 seconds, if that is longer.
     #[must_use]
     pub fn with_poll(self, every: Duration) -> Self {
         let poll = Some(every);
@@ -322,6 +330,13 @@ impl Leases {
     pub(crate) fn poll(&self) -> Duration {
         let every = self.poll.unwrap_or(self.ttl / 10);
         every.min(self.ttl).max(Duration::from_millis(1))
+    }
+
+    pub(crate) fn group(&self) -> Group {
+        Group {
+            store: self.store_id,
+            poll: self.poll(),
+        }
     }
 
     pub(crate) fn table(&self, name: &str) -> Table {

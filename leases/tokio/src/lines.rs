@@ -1,14 +1,17 @@
 //! Hands a released lease to the request of this process that has waited longest.
 //!
 //! A line only says when to ask the store, which alone grants leases. Nobody knows whether two
-//! `Leases` have the same store, so all requests for a name share a line. A request that is woken
-//! and refused wakes the next one. Each request also polls, so one that hangs delays the others
-//! only briefly.
+//! `Leases` have the same store, so all requests for a name share a line.
+//!
+//! The requests of one [`Group`] would get the same answer, so only the first one asks for them. If
+//! it is woken and refused, it wakes the first request of the next group. The others poll rarely,
+//! so a request that hangs delays them only briefly.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
+use quorate_cells::driver::Known;
 use quorate_clocks::internal::lock;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -25,6 +28,20 @@ const LONGEST_RELEASE: Duration = Duration::from_secs(3);
 /// processes only poll, and would hardly ever find it free otherwise.
 const STREAK_POLLS: u32 = 10;
 
+/// A request pauses this long between polls for each request of its group that is ahead of it.
+const PAUSE_PER_REQUEST: Duration = Duration::from_secs(1);
+
+/// The most requests that count for [`PAUSE_PER_REQUEST`].
+const MAX_AHEAD: usize = 10;
+
+/// The requests of a `Leases` and its clones that have the same poll time.
+#[derive(Clone, Copy, Eq, PartialEq)]
+pub(crate) struct Group {
+    /// A random number that the clones share.
+    pub(crate) store: u64,
+    pub(crate) poll: Duration,
+}
+
 /// The lines by the names of their leases. A line exists while it has a request.
 #[derive(Clone, Default)]
 pub(crate) struct Lines(Arc<Mutex<BTreeMap<Arc<str>, Line>>>);
@@ -39,10 +56,14 @@ struct Line {
     turn: Option<Turn>,
     /// Since when this process has handed the lease on.
     streak: Option<Instant>,
+    /// The cell as the latest release has written it, and the group that released it.
+    released: Option<(Group, Known)>,
 }
 
 struct Request {
-    /// Whether it gets turns. After missing one, it gets none until its store answers.
+    group: Group,
+    /// Whether it gets turns, and polls for its group. After a missed turn or a failed call, it
+    /// does neither until its store answers.
     waits: bool,
     holds: bool,
     wake: Arc<Notify>,
@@ -68,7 +89,7 @@ pub(crate) struct Place {
     lines: Lines,
     name: Arc<str>,
     number: u64,
-    poll: Duration,
+    group: Group,
     wake: Arc<Notify>,
     /// The turn in which the store was asked last.
     asked_in: Option<Turn>,
@@ -80,11 +101,12 @@ impl Lines {
         &self,
         name: Arc<str>,
         waits: bool,
-        poll: Duration,
+        group: Group,
         guard: watch::Sender<()>,
     ) -> Place {
         let wake = Arc::new(Notify::new());
         let request = Request {
+            group,
             waits,
             holds: false,
             wake: Arc::clone(&wake),
@@ -100,7 +122,7 @@ impl Lines {
             lines: self.clone(),
             name,
             number: line.arrivals,
-            poll,
+            group,
             wake,
             asked_in: None,
             was_granted: false,
@@ -131,12 +153,23 @@ impl Place {
     }
 
     /// Waits for the turn of this request, or until `pause` has passed and no other has its turn.
+    /// The pause is longer while another request of the group holds the lease or polls for it.
     pub(crate) async fn await_turn(&mut self, pause: Duration) {
-        let next_poll = Instant::now() + pause;
-        let start = |turn: Turn| turn.released + turn.free_for.min(self.poll * 2);
+        let earliest = Instant::now() + pause;
+        let mut rare_poll = Instant::now() + PAUSE_PER_REQUEST * MAX_AHEAD as u32;
+        let start = |turn: Turn| turn.released + turn.free_for.min(self.group.poll * 2);
         loop {
             self.in_line(|line| line.set_waits(self.number, true));
             let turn = self.in_line(|line| line.turn);
+            // A new request has no pause. It asks at once, so that it reports a wrong setting.
+            let ahead = if pause.is_zero() {
+                0
+            } else {
+                self.in_line(|line| line.count_ahead(self.number, self.group))
+            };
+            // Counts from now, so that a request does not poll just because it has moved up.
+            rare_poll = rare_poll.min(Instant::now() + PAUSE_PER_REQUEST * ahead);
+            let next_poll = earliest.max(rare_poll);
             let due = match turn {
                 Some(turn) if turn.number == self.number => start(turn),
                 Some(turn) => next_poll.max(start(turn) + HEAD_START),
@@ -158,7 +191,8 @@ impl Place {
 
     /// One to two poll times, at random, which spreads out the waiting processes.
     pub(crate) fn until_next_poll(&self) -> Duration {
-        self.poll + self.poll * (random() % 1_000) as u32 / 1_000
+        let poll = self.group.poll;
+        poll + poll * (random() % 1_000) as u32 / 1_000
     }
 
     pub(crate) fn handle_granted(&mut self) {
@@ -185,6 +219,25 @@ impl Place {
         });
     }
 
+    /// Lets the next request of the group ask in place of this one, whose call has failed.
+    pub(crate) fn handle_failed(&self) {
+        self.in_line(|line| {
+            line.set_waits(self.number, false);
+            line.pass_turn_of(self.number);
+        });
+    }
+
+    /// Leaves the released cell to the next request of the group, which saves it a load.
+    pub(crate) fn handle_released(&self, cell: Option<Known>) {
+        self.in_line(|line| line.released = cell.map(|cell| (self.group, cell)));
+    }
+
+    /// The cell that this group has released last, unless another request has taken it.
+    pub(crate) fn take_released(&self) -> Option<Known> {
+        let released = self.in_line(|line| line.released.take_if(|it| it.0 == self.group));
+        released.map(|(_, cell)| cell)
+    }
+
     fn in_line<T>(&self, act: impl FnOnce(&mut Line) -> T) -> T {
         let mut lines = lock(&self.lines.0);
         let line = lines.get_mut(&self.name).expect("a place has a line");
@@ -202,18 +255,43 @@ impl Drop for Place {
         self.in_line(|line| {
             line.requests.remove(&self.number);
             if self.was_granted {
-                line.hand_on(self.poll);
+                line.hand_on(self.group.poll);
             } else {
                 line.pass_turn_of(self.number);
             }
+            line.wake_front(self.group);
         });
     }
 }
 
 impl Line {
     fn set_waits(&mut self, number: u64, waits: bool) {
-        let request = self.requests.entry(number);
-        request.and_modify(|request| request.waits = waits);
+        let Some(request) = self.requests.get_mut(&number) else {
+            return;
+        };
+        let group = request.group;
+        let stops = request.waits && !waits;
+        request.waits = waits;
+        if stops {
+            self.wake_front(group);
+        }
+    }
+
+    /// The number of requests in `group` that hold the lease or wait before request `number`.
+    fn count_ahead(&self, number: u64, group: Group) -> u32 {
+        let ahead = self.requests.iter().filter(|&(&other, request)| {
+            request.group == group && (request.holds || request.waits && other < number)
+        });
+        ahead.take(MAX_AHEAD).count() as u32
+    }
+
+    /// Lets the first two waiting requests of `group` shorten their pauses. The first one polls for
+    /// the group, and the second one replaces it if it hangs.
+    fn wake_front(&self, group: Group) {
+        let requests = self.requests.values();
+        for request in requests.filter(|it| it.waits && it.group == group).take(2) {
+            request.wake.notify_one();
+        }
     }
 
     fn hand_on(&mut self, poll: Duration) {
@@ -236,11 +314,16 @@ impl Line {
         }
     }
 
-    /// Gives `turn` to the next waiting request.
+    /// Gives `turn` to the next request that is the first one to wait in its group.
     fn wake_after(&mut self, turn: Turn) {
         debug_assert!(turn.number <= self.arrivals);
-        let mut later = self.requests.range(turn.number + 1..);
-        let next = later.find(|(_, it)| it.waits);
+        let waiting = || self.requests.iter().filter(|(_, it)| it.waits);
+        let is_first = |number, group| {
+            let first = waiting().find(|(_, it)| it.group == group);
+            first.is_some_and(|(&first, _)| first == number)
+        };
+        let next =
+            waiting().find(|&(&number, it)| number > turn.number && is_first(number, it.group));
         self.turn = next.map(|(&number, _)| Turn { number, ..turn });
         match next {
             Some((_, request)) => request.wake.notify_one(),

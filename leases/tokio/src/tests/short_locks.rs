@@ -240,3 +240,101 @@ async fn the_pause_of_a_busy_lock_is_as_short_for_a_request_that_polls_rarely() 
     second.await.unwrap().release().await;
     assert!(timeout(WORK * 3, rare).await.is_ok());
 }
+
+/// Starts `count` requests in order. Each one notes its number, and holds the lease for `WORK`.
+async fn crowd(leases: &Leases, count: usize) -> (Vec<JoinHandle<()>>, Arc<Mutex<Vec<usize>>>) {
+    let order = Arc::new(Mutex::new(Vec::new()));
+    let mut tasks = Vec::new();
+    for number in 0..count {
+        let leases = leases.clone();
+        let order = Arc::clone(&order);
+        tasks.push(tokio::spawn(async move {
+            let lease = leases.acquire("job").await.unwrap();
+            order.lock().unwrap().push(number);
+            sleep(WORK).await;
+            lease.release().await;
+        }));
+        sleep(CALL).await;
+    }
+    (tasks, order)
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiters_hardly_ask_the_store_while_their_process_holds_the_lock() {
+    let [store, _] = stores();
+    let leases = process(&store).for_short_locks();
+    let _held = leases.acquire("job").await.unwrap();
+    let _crowd = crowd(&leases, 50).await;
+    let calls = store.calls();
+    sleep(WORK * 100).await;
+    assert!(store.calls() - calls <= 5, "{}", store.calls() - calls);
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_waiter_polls_for_its_process_and_the_next_one_replaces_it() {
+    for store in stores() {
+        let other = process(&BreakableCells::new(store.inner.clone()));
+        let held = other.acquire("job").await.unwrap();
+        let (tasks, order) = crowd(&process(&store).for_short_locks(), 50).await;
+        let calls = store.calls();
+        sleep(WORK * 10).await;
+        let polls = store.calls() - calls;
+        assert!((18..=41).contains(&polls), "{polls}");
+        tasks[..20].iter().for_each(JoinHandle::abort);
+        sleep(CALL).await;
+        held.release().await;
+        sleep(WORK).await;
+        assert_eq!(*order.lock().unwrap(), [20]);
+        sleep(WORK * 50).await;
+        assert_eq!(*order.lock().unwrap(), Vec::from_iter(20..50));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_next_waiter_gets_the_lock_with_one_write_and_no_load() {
+    for store in stores() {
+        let leases = process(&store);
+        let first = leases.acquire("job").await.unwrap();
+        let token = first.token();
+        let second = waiter(leases).await;
+        let calls = store.calls();
+        first.release().await;
+        let second = second.await.unwrap();
+        assert!(second.token() > token);
+        assert_eq!(store.calls() - calls, 2);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_crowds_take_turns_at_the_cost_of_two_waiters() {
+    for store in stores() {
+        store.set(State::Slow(CALL));
+        let [ann, bob] = [(); 2].map(|()| process(&store).for_short_locks());
+        let ((anns, ann_order), (bobs, bob_order)) = tokio::join!(crowd(&ann, 50), crowd(&bob, 50));
+        sleep(WORK * 50).await;
+        for order in [ann_order, bob_order] {
+            assert!(order.lock().unwrap().len() >= 8, "{order:?}");
+        }
+        for task in anns.into_iter().chain(bobs) {
+            task.await.unwrap();
+        }
+        assert!(store.calls() <= 8 * 100, "{}", store.calls());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiter_whose_call_hangs_or_fails_delays_the_next_one_briefly() {
+    for state in [State::Hangs, State::Refuses] {
+        let [store, _] = stores();
+        let other = process(&BreakableCells::new(store.inner.clone()));
+        let held = other.acquire("job").await.unwrap();
+        let leases = process(&store).with_ttl(HOUR).for_short_locks();
+        let (_tasks, order) = crowd(&leases, 20).await;
+        store.set(state);
+        sleep(WORK).await;
+        store.set(State::Works);
+        held.release().await;
+        sleep(TTL / 4).await;
+        assert!(!order.lock().unwrap().is_empty(), "{state:?}");
+    }
+}
