@@ -304,6 +304,8 @@ impl Line {
         if released >= *self.streak.get_or_insert(released) + poll * STREAK_POLLS {
             self.streak = None;
             turn.free_for = poll * 2;
+            // Another process needs a load and a write. The next request must not be faster.
+            self.released = None;
         }
         self.wake_after(turn);
     }

@@ -338,3 +338,19 @@ async fn a_waiter_whose_call_hangs_or_fails_delays_the_next_one_briefly() {
         assert!(!order.lock().unwrap().is_empty(), "{state:?}");
     }
 }
+
+/// A write without a load would shorten the time in which another process can get the lock.
+#[tokio::test(start_paused = true)]
+async fn a_waiter_loads_the_lock_after_leaving_it_to_other_processes() {
+    let [store, _] = stores();
+    let leases = process(&store).with_poll(WORK);
+    let first = leases.acquire("job").await.unwrap();
+    let second = waiter(leases.clone()).await;
+    let third = waiter(leases).await;
+    first.release().await;
+    sleep(WORK * 11).await;
+    second.await.unwrap().release().await;
+    let calls = store.calls();
+    let _third = third.await.unwrap();
+    assert_eq!(store.calls() - calls, 2);
+}
