@@ -1,4 +1,4 @@
-//! The possible revisions of a key.
+//! The possible revisions of a key, or the possible tokens of a grant.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -32,7 +32,7 @@ impl Revision {
         }
     }
 
-    fn may_be(&self, revision: u64) -> bool {
+    pub(super) fn may_be(&self, revision: u64) -> bool {
         match self {
             Self::Exactly(known) => revision == *known,
             Self::AtLeast(least) => revision >= *least,
@@ -96,6 +96,17 @@ impl Revision {
         } else {
             Self::Except(Arc::new(Except { least, excluded }))
         })
+    }
+
+    /// After it is known that the revision is not below `bound`, or `None` if it must be.
+    pub(super) fn at_least(&self, bound: u64) -> Option<Self> {
+        match self {
+            _ if bound <= self.least() => Some(self.clone()),
+            Self::Exactly(_) => None,
+            Self::AtLeast(_) => Some(Self::AtLeast(bound)),
+            Self::Except(known) => (known.excluded.iter())
+                .try_fold(Self::AtLeast(bound), |rest, &one| rest.other_than(one)),
+        }
     }
 
     /// Returns the revision if only one is possible.

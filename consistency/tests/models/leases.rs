@@ -3,14 +3,15 @@
 
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
+use quorate_clocks::SplitMix64;
 use quorate_consistency::{
     Branches, Budget, FencedLease, FencedLeaseInput as In, FencedLeaseOutput as Out, History,
-    Nondeterministic, Operation, Outcome, Verdict, check,
+    Nondeterministic, Operation, Verdict, check,
 };
-use quorate_test_kit::{is_thorough, scaled};
+use quorate_test_kit::{is_thorough, scaled, seeds};
 
 use super::nondeterministic::{config, has_order, histories};
-use super::oracle::agrees;
+use super::oracle::{agrees, compare};
 
 /// A lease that chooses its tokens, up to a greatest one, and expires at any time.
 struct Choosing {
@@ -138,14 +139,7 @@ fn what_is_known_is_every_choice_that_there_is() {
             let holds = has_order(&Choosing { greatest: 8 }, &history);
             let verdict = check(&FencedLease::new(), &history, Budget::default());
             counted.borrow_mut()[usize::from(holds)] += 1;
-            prop_assert!(!holds || verdict.holds(), "{:#?}", history);
-            // Unknown tokens are assumed to be valid.
-            let is_lost_grant = |operation: &Operation<In<u8>, Out<u8>>| {
-                operation.input == In::Acquire && operation.output == Outcome::Unknown
-            };
-            if !history.operations.iter().any(is_lost_grant) {
-                prop_assert_eq!(verdict.holds(), holds, "{:#?}", history);
-            }
+            prop_assert_eq!(verdict.holds(), holds, "{:#?}", history);
             Ok(())
         })
         .unwrap_or_else(|error| panic!("{error}"));
@@ -256,17 +250,54 @@ fn a_fence_that_was_raised_refuses_before_the_next_write() {
     ));
 }
 
-/// The model does not know that the lost grant had exactly this token, and no rule may know more.
 #[test]
-fn a_refusal_ends_no_grant_whose_token_is_only_bounded() {
-    let renew = |answer| (In::Renew { token: 1 }, Some(answer));
-    assert!(judged([
+fn a_refusal_ends_a_grant_whose_answer_was_lost() {
+    let renew = |token, answer| (In::Renew { token }, Some(answer));
+    let refused = [
         (In::Acquire, None),
         write(1, 1, Out::Done),
-        renew(Out::Refused),
-        renew(Out::Done)
+        renew(1, Out::Refused),
+    ];
+    let then = |next: &[_]| judged([&refused[..], next].concat());
+    assert!(!then(&[renew(1, Out::Done)]));
+    assert!(!judged([
+        granted(1),
+        renew(1, Out::Refused),
+        renew(1, Out::Done)
     ]));
-    assert!(!judged([granted(1), renew(Out::Refused), renew(Out::Done)]));
+    // The lost grant may have had a greater token.
+    assert!(then(&[renew(2, Out::Done)]));
+    assert!(!then(&[renew(2, Out::Refused), renew(2, Out::Done)]));
+    let is_held = || (In::Acquire, Some(Out::Refused));
+    assert!(then(&[granted(2)]));
+    assert!(then(&[is_held(), granted(3)]));
+    assert!(!then(&[is_held(), granted(2)]));
+}
+
+/// Random histories rarely have several answers that depend on one lost grant.
+#[test]
+fn the_answers_after_a_lost_grant_agree_with_a_lease_that_chooses_its_tokens() {
+    let mut verdicts = [0; 2];
+    for seed in seeds(0..scaled(3_000).into()) {
+        let mut random = SplitMix64::new(seed);
+        let later = (0..5).map(|_| {
+            let token = 1 + random.below(3);
+            match random.below(9) {
+                0 => granted(token + 1),
+                1 => (In::Acquire, None),
+                2 => (In::Acquire, Some(Out::Refused)),
+                3 => (In::Raise { token }, Some(Out::Done)),
+                4 => (In::Release { token }, Some(Out::Done)),
+                5 => (In::Renew { token }, Some(Out::Done)),
+                _ => (In::Renew { token }, Some(Out::Refused)),
+            }
+        });
+        let history = one_after_the_other([(In::Acquire, None)].into_iter().chain(later));
+        let holds = has_order(&Choosing { greatest: 8 }, &history);
+        assert_eq!(compare(&FencedLease::new(), &history), holds, "seed {seed}");
+        verdicts[usize::from(holds)] += 1;
+    }
+    assert!(verdicts.iter().all(|&count| count > 0), "{verdicts:?}");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use core::hash::Hash;
 
 use super::values::Values;
 use super::{FencedLease, FencedLeaseInput as In, FencedLeaseOutput as Out};
-use super::{FencedLeaseState, Granted};
+use super::{FencedLeaseState, Tokens};
 use crate::Model;
 use crate::model::deduce::{Plan, arrange};
 use crate::model::{Asked, hash_of};
@@ -97,7 +97,7 @@ fn order_resource<V: Clone + Eq + Hash>(
         unknown_tokens,
     };
     let any_token = FencedLeaseState {
-        granted: Granted::Exactly(u64::MAX),
+        granted: Tokens::Exactly(u64::MAX),
         ..FencedLease::new().initial()
     };
     arrange(&plan, operations, any_token, &sequence, floating)
@@ -232,10 +232,7 @@ impl<V: Clone + Eq + Hash> Plan for Lease<'_, V> {
     fn step(&self, state: &Self::State, at: usize) -> Option<Self::State> {
         match self.0[at].action {
             (In::Raise { token } | In::Write { token, .. }, None | Some(Out::Done)) => {
-                Some(FencedLeaseState {
-                    granted: state.granted.if_granted(*token)?,
-                    ..state.clone()
-                })
+                state.if_granted(*token)
             }
             (input, output) if is_of_lease(input) => FencedLease::new().step(state, input, output),
             _ => Some(state.clone()),

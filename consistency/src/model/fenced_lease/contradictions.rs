@@ -28,7 +28,7 @@ pub(super) fn contradictions<V: Eq + Hash>(
 }
 
 /// The level is four times the last token while that grant may be in force, and one more
-/// afterwards. It is one less if only a lower bound of the token is known.
+/// afterwards.
 fn grant<V>(input: &In<V>, output: &Out<V>, level: u128) -> Option<Rise> {
     let held = |token: &u64| u128::from(*token) * 4;
     Some(match (input, output) {
@@ -41,14 +41,12 @@ fn grant<V>(input: &In<V>, output: &Out<V>, level: u128) -> Option<Rise> {
             from: held(token),
             to: held(token) + 1,
         },
-        (In::Raise { token } | In::Write { token, .. }, Out::Done) => {
-            Rise::at_least(held(token).saturating_sub(1))
-        }
+        (In::Raise { token } | In::Write { token, .. }, Out::Done) => Rise::at_least(held(token)),
         (In::Renew { token } | In::Release { token }, Out::Refused) if level == held(token) => {
             Rise::at_least(level + 1)
         }
         // After the end of a grant, a refusal shows a further one.
-        (In::Acquire, Out::Refused) if level % 4 == 1 => Rise::at_least(level + 2),
+        (In::Acquire, Out::Refused) if level % 4 == 1 => Rise::at_least(level + 3),
         _ => return None,
     })
 }

@@ -9,6 +9,7 @@ use core::marker::PhantomData;
 
 use bytes::Bytes;
 
+use super::revision::Revision as Tokens;
 use super::{Asked, Model, starts_empty};
 use crate::Quick;
 use by_token::by_token;
@@ -32,16 +33,18 @@ use values::Values;
 /// - a renewal or release that succeeds after the lease was granted to another client or has
 ///   expired;
 /// - a write or raise that succeeds, although its token is smaller than one the resource has seen,
-///   or was never granted;
+///   or greater than every token that was granted;
 /// - a write or raise that is refused, although the resource has seen no greater token;
 /// - a read that does not return the last write.
 ///
 /// A holder that [raises](FencedLeaseInput::Raise) the fence before it reads shuts out all earlier
 /// holders. Record the raise too, or the check cannot explain why they are refused.
 ///
-/// Record refusals for other reasons as [failures](crate::Outcome::Failed). Tokens start at 1. If
-/// the answer to an acquire was lost, its token is not known; the model assigns it to a token of
-/// unknown origin if possible.
+/// Record refusals for other reasons as [failures](crate::Outcome::Failed). Tokens start at 1. The
+/// resource may accept a token that was skipped, such as 3 after a sole grant of 5.
+///
+/// If the answer to an acquire was lost, the later answers narrow its token down. The model
+/// remembers which of the possible tokens were refused: the 16 lowest, until the next grant.
 ///
 /// ```
 /// use quorate_consistency::{
@@ -108,66 +111,48 @@ pub enum FencedLeaseOutput<V = Bytes> {
 /// The possible states of a [`FencedLease`] and its resource.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct FencedLeaseState<V> {
-    /// `false` if the last grant has certainly ended. Otherwise it may still be in force, or have
-    /// expired.
-    may_be_held: bool,
-    granted: Granted,
+    /// The possible tokens of the last grant, which is the greatest one; 0 before the first grant.
+    /// There are several if the answer to the acquire is not known.
+    granted: Tokens,
+    /// Those of `granted` with which the grant may still be in force. `None` if it has certainly
+    /// ended.
+    held: Option<Tokens>,
     /// The greatest token that the resource has seen; 0 if none.
     seen: u64,
     value: Option<V>,
 }
 
-/// The token of the last grant, which is the greatest one.
-#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
-enum Granted {
-    /// 0 before the first grant.
-    Exactly(u64),
-    /// This token or a greater one: the answer to the last acquire is not known.
-    AtLeast(u64),
-}
-
-impl Granted {
-    const fn least(self) -> u64 {
-        match self {
-            Self::Exactly(token) | Self::AtLeast(token) => token,
-        }
-    }
-
-    /// Narrows the state, given that the last grant has this token.
-    fn if_last(self, token: u64) -> Option<Self> {
-        let may_be = match self {
-            Self::Exactly(last) => token == last,
-            Self::AtLeast(least) => token >= least,
-        };
-        (may_be && token > 0).then_some(Self::Exactly(token))
-    }
-
-    /// Narrows the state, given that some grant had this token.
-    fn if_granted(self, token: u64) -> Option<Self> {
-        match self {
-            Self::Exactly(last) => (1..=last).contains(&token).then_some(self),
-            Self::AtLeast(least) => (token > 0).then_some(Self::AtLeast(least.max(token))),
-        }
-    }
-}
-
 impl<V: Clone> FencedLeaseState<V> {
+    /// The last grant has one of these tokens, and is in force.
+    fn holding(&self, tokens: Tokens) -> Self {
+        Self {
+            held: Some(tokens.clone()),
+            granted: tokens,
+            seen: self.seen,
+            value: self.value.clone(),
+        }
+    }
+
+    /// Narrows the state, given that this token or a greater one was granted.
+    fn if_granted(&self, token: u64) -> Option<Self> {
+        Some(Self {
+            granted: self.granted.at_least(token).filter(|_| token > 0)?,
+            held: self.held.as_ref().and_then(|held| held.at_least(token)),
+            seen: self.seen,
+            value: self.value.clone(),
+        })
+    }
+
     fn acquired(&self, output: Option<&FencedLeaseOutput<V>>) -> Option<Self> {
-        let granted = match output {
+        let tokens = match output {
             // A refused acquire changes nothing, so the checker need not place it. Assume that it
             // was granted.
-            None => Granted::AtLeast(self.granted.least().checked_add(1)?),
-            Some(FencedLeaseOutput::Granted { token }) if *token > self.granted.least() => {
-                Granted::Exactly(*token)
-            }
-            Some(FencedLeaseOutput::Refused) if self.may_be_held => return Some(self.clone()),
+            None => Tokens::AtLeast(self.granted.least().checked_add(1)?),
+            Some(FencedLeaseOutput::Granted { token }) => self.granted.after_write(Some(*token))?,
+            Some(FencedLeaseOutput::Refused) => self.held.clone()?,
             Some(_) => return None,
         };
-        Some(Self {
-            may_be_held: true,
-            granted,
-            ..self.clone()
-        })
+        Some(self.holding(tokens))
     }
 
     fn renewed_or_released(
@@ -176,22 +161,24 @@ impl<V: Clone> FencedLeaseState<V> {
         output: Option<&FencedLeaseOutput<V>>,
         is_release: bool,
     ) -> Option<Self> {
-        let mut state = self.clone();
         match output {
-            // `may_be_held` stays: the lease may have been released, or the request may have been
-            // for an older grant.
-            None => {}
-            Some(FencedLeaseOutput::Done) if self.may_be_held => {
-                state.granted = self.granted.if_last(token)?;
-                state.may_be_held = !is_release;
+            // `held` stays: the lease may have been released, or the request may have been for an
+            // older grant.
+            None => Some(self.clone()),
+            Some(FencedLeaseOutput::Done) => {
+                let mut state = self.holding(self.held.as_ref()?.after_read(Some(token))?);
+                if is_release {
+                    state.held = None;
+                }
+                Some(state)
             }
-            // If the last holder was refused, the lease has ended.
-            Some(FencedLeaseOutput::Refused) => {
-                state.may_be_held &= self.granted != Granted::Exactly(token);
-            }
-            Some(_) => return None,
+            // If the last grant has this token, it has ended.
+            Some(FencedLeaseOutput::Refused) => Some(Self {
+                held: self.held.as_ref().and_then(|held| held.other_than(token)),
+                ..self.clone()
+            }),
+            Some(_) => None,
         }
-        Some(state)
     }
 
     /// After a write, or after a raise, which has no `value`.
@@ -204,12 +191,12 @@ impl<V: Clone> FencedLeaseState<V> {
         let is_fenced_off = token < self.seen;
         match output {
             None | Some(FencedLeaseOutput::Refused) if is_fenced_off => Some(self.clone()),
-            None | Some(FencedLeaseOutput::Done) if !is_fenced_off => Some(Self {
-                granted: self.granted.if_granted(token)?,
-                seen: token,
-                value: value.or(self.value.as_ref()).cloned(),
-                ..*self
-            }),
+            None | Some(FencedLeaseOutput::Done) if !is_fenced_off => {
+                let mut state = self.if_granted(token)?;
+                state.seen = token;
+                state.value = value.cloned().or(state.value);
+                Some(state)
+            }
             _ => None,
         }
     }
@@ -225,8 +212,8 @@ impl<V: Clone + Eq + Hash> Model for FencedLease<V> {
 
     fn initial(&self) -> FencedLeaseState<V> {
         FencedLeaseState {
-            may_be_held: false,
-            granted: Granted::Exactly(0),
+            granted: Tokens::Exactly(0),
+            held: None,
             seen: 0,
             value: None,
         }
@@ -250,6 +237,10 @@ impl<V: Clone + Eq + Hash> Model for FencedLease<V> {
                 Some(_) => None,
             },
         }
+    }
+
+    fn owned_bytes(&self, state: &FencedLeaseState<V>) -> usize {
+        state.granted.owned_bytes() + state.held.as_ref().map_or(0, Tokens::owned_bytes)
     }
 
     fn is_read(&self, input: &FencedLeaseInput<V>) -> bool {
@@ -286,23 +277,23 @@ impl<V: Clone + Eq + Hash> Model for FencedLease<V> {
     ) -> Option<FencedLeaseOutput<V>> {
         use FencedLeaseInput as In;
         use FencedLeaseOutput as Out;
-        match (input, state.granted) {
-            (In::Read, _) => Some(Out::Value(state.value.clone())),
-            (In::Raise { token } | In::Write { token, .. }, granted) => {
+        match input {
+            In::Read => Some(Out::Value(state.value.clone())),
+            In::Raise { token } | In::Write { token, .. } => {
                 if *token < state.seen {
                     return Some(Out::Refused);
                 }
-                granted.if_granted(*token).map(|_| Out::Done)
+                state.if_granted(*token).map(|_| Out::Done)
             }
-            (In::Acquire, Granted::Exactly(last)) if !state.may_be_held => {
+            In::Acquire => {
+                let last = state.granted.known().filter(|_| state.held.is_none())?;
                 let token = last.checked_add(1)?;
                 Some(Out::Granted { token })
             }
-            (In::Renew { token } | In::Release { token }, granted) => {
-                let is_over = !state.may_be_held || granted.if_last(*token).is_none();
-                is_over.then_some(Out::Refused)
+            In::Renew { token } | In::Release { token } => {
+                let may_hold = state.held.as_ref().is_some_and(|held| held.may_be(*token));
+                (!may_hold).then_some(Out::Refused)
             }
-            (In::Acquire, _) => None,
         }
     }
 }
