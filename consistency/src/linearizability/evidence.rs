@@ -129,15 +129,13 @@ impl<'a, M: Model> Evidence<'a, M> {
         };
         before.kept.sort_unstable();
         let state = certificate::state_after(model, history, &before.kept, &order)?;
-        let is_refused = model
-            .step(&state, &operation.input, answer_of(operation))
-            .is_none();
-        Some((
-            order,
-            model
-                .answer(&state, &operation.input)
-                .filter(|_| is_refused),
-        ))
+        let input = &operation.input;
+        let recorded = answer_of(operation)?;
+        let is_refused = model.step(&state, input, Some(recorded)).is_none();
+        let allowed = model
+            .answer(&state, input)
+            .filter(|allowed| is_refused && !only_omits(model, &state, input, recorded, allowed));
+        Some((order, allowed))
     }
 
     /// Shrinks and explains a violation. One that a search has found is shrunk with `fuel`.
@@ -264,6 +262,22 @@ impl<O> Lead<O> {
             blocked: None,
         }
     }
+}
+
+/// Whether `allowed` is the recorded answer without its wrong detail, such as "written" for a write
+/// whose revision fell. The details are those that [`Model::widen`] forgets.
+fn only_omits<M: Model>(
+    model: &M,
+    state: &M::State,
+    input: &M::Input,
+    recorded: &M::Output,
+    allowed: &M::Output,
+) -> bool {
+    let wide = model.widen(state.clone());
+    let after = |output| model.step(&wide, input, output);
+    model.is_observation(input, recorded) == model.is_observation(input, allowed)
+        && after(Some(recorded)).is_some()
+        && after(Some(allowed)) == after(None)
 }
 
 const fn attempt_steps(spent: u64) -> u64 {

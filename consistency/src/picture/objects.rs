@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use super::bars::{Bar, Bars, Role};
 use super::text::label;
 use super::{Labels, Picture, Status};
-use crate::linearizability::sorted;
+use crate::linearizability::{answer_of, sorted};
 use crate::{Model, Operation, Outcome, Verdict, Violation};
 
 pub(super) struct Object<'a, M: Model> {
@@ -30,6 +30,7 @@ pub(super) struct Evidence {
     /// Whether the core is drawn. A part of it would point at operations that are not at fault.
     pub(super) has_core: bool,
     /// The order that is numbered. Empty unless all of it is drawn: a part is no valid order.
+    /// Also empty if it ignores an answer, because it may contradict that answer.
     pub(super) order: Vec<usize>,
     /// The number of changes between or beside the drawn operations that are left out.
     pub(super) skipped: usize,
@@ -48,7 +49,12 @@ impl Evidence {
         }
         let are_drawn = |all: &[usize]| all.iter().all(|at| operations.contains(at));
         let has_core = excerpt.has_core && are_drawn(&violation.core.kept);
-        let order = if has_core && are_drawn(&violation.prefix) {
+        let is_ignored = |at: &usize| {
+            let answer = picture.history.operations.get(*at).and_then(answer_of);
+            answer.is_some() && !violation.core.kept.contains(at)
+        };
+        let is_true = !violation.prefix.iter().any(is_ignored);
+        let order = if has_core && is_true && are_drawn(&violation.prefix) {
             violation.prefix.clone()
         } else {
             Vec::new()

@@ -313,6 +313,32 @@ fn a_token_that_is_granted_again_is_shown_with_its_first_grant() {
 }
 
 #[test]
+fn a_falling_revision_is_shown_with_the_answer_that_it_contradicts() {
+    let swaps = (0..100).map(|at| {
+        let expected = match at {
+            0 => json!("absent"),
+            _ => json!({ "revision": at }),
+        };
+        let swap = json!({ "cas": { "key": "k", "expected": expected, "value": at } });
+        (swap, json!({ "swapped": true, "revision": at + 1 }))
+    });
+    let put = json!({ "put": { "key": "k", "value": "x" } });
+    let history = in_turn(swaps.chain([(put, json!({ "revision": 90 }))]));
+    let (out, lines) = shown("kv", &history);
+    assert!(lines.iter().all(|line| *line > 90), "{out}");
+    assert!(!out.contains("expected:"), "{out}");
+    let cause = "got revision 90, which is not above 100. That revision was returned before: \
+                 line 100,";
+    assert_shows("kv", &[&history], &["> line 101,", cause]);
+
+    let directory = tempfile::tempdir().unwrap();
+    let page = directory.path().join("page.html");
+    check_with("kv", &["--html", page.to_str().unwrap()], &history);
+    let page = std::fs::read_to_string(page).unwrap();
+    assert!(page.contains("not above 100") && !page.contains("an order that leads up to it"));
+}
+
+#[test]
 fn a_key_is_called_a_key() {
     let history = op(0, "write", "[1 5]", "ok") + &op(1, "read", "[1 nil]", "ok");
     assert_shows("register", &[&history], &["key \"1\": no order"]);

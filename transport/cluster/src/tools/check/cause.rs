@@ -44,7 +44,10 @@ pub(super) fn causes<M: Model<Input: Values, Output: Values>>(
     if let Some(token) = granted(reader) {
         return Some(vec![earlier_grant(operations, blocked, token)?]);
     }
-    let mut registers = writers(model, operations, reader)?;
+    let fallen = earlier_revision(model, operations, blocked, shown);
+    let Some(mut registers) = writers(model, operations, reader) else {
+        return fallen.map(|cause| vec![cause]);
+    };
     // Unless the core is minimal, an overlapping operation is most likely harmless.
     let matters = |at: usize| core.is_minimal || operations[at].ret < reader.call;
     let is_other = |at: &&usize| **at != blocked && core.kept.contains(at) && matters(**at);
@@ -91,7 +94,8 @@ pub(super) fn causes<M: Model<Input: Values, Output: Values>>(
         }
     }
     causes.sort_by_cached_key(|(is_harmless, _)| *is_harmless);
-    Some(causes.into_iter().take(NAMED).map(|it| it.1).collect())
+    let of_values = causes.into_iter().take(NAMED).map(|it| it.1);
+    Some(fallen.into_iter().chain(of_values).collect())
 }
 
 /// The fencing token that an operation was granted.
@@ -128,6 +132,51 @@ fn earlier_grant<I, O: Values>(
     let client = acquire.process;
     Some(Cause {
         text: format!("client {client} was granted token {token}. {origin}"),
+        writer: Some(at),
+    })
+}
+
+/// Finds an answer for the same key whose revision rules out that of the blocked operation.
+/// Prefers one that is `shown`, and then the greatest revision.
+fn earlier_revision<M: Model<Input: Values, Output: Values>>(
+    model: &M,
+    operations: &[Operation<M::Input, M::Output>],
+    blocked: usize,
+    shown: &[usize],
+) -> Option<Cause> {
+    // The revision, and whether it must be a new one. A delete may repeat the last revision.
+    let told = |operation: &Operation<M::Input, M::Output>| {
+        let Outcome::Ok(output) = &operation.output else {
+            return None;
+        };
+        let revision = output.revision()?;
+        let writes = |value: &Value| matches!(value, Value::Written(_) | Value::Sum);
+        let is_new = operation.input.values().iter().any(writes)
+            && !model.is_observation(&operation.input, output);
+        Some((revision, is_new))
+    };
+    let late = &operations[blocked];
+    let (revision, is_new) = told(late)?;
+    let key = model.key(&late.input);
+    let conflicts = operations.iter().enumerate().filter_map(|(at, other)| {
+        let (theirs, is_theirs_new) = told(other)?;
+        let conflicts = if other.ret < late.call {
+            theirs > revision || is_new && theirs == revision
+        } else {
+            other.call <= late.ret && is_new && is_theirs_new && theirs == revision
+        };
+        (conflicts && at != blocked && model.key(&other.input) == key).then_some((at, theirs))
+    });
+    let (at, theirs) = conflicts.max_by_key(|(at, theirs)| (shown.contains(at), *theirs))?;
+    let origin = if operations[at].ret >= late.call {
+        ". Another write got the same revision:".to_owned()
+    } else {
+        let relation = if is_new { "not above" } else { "below" };
+        format!(", which is {relation} {theirs}. That revision was returned before:")
+    };
+    let client = late.process;
+    Some(Cause {
+        text: format!("client {client} got revision {revision}{origin}"),
         writer: Some(at),
     })
 }

@@ -31,6 +31,11 @@ pub(crate) trait Values {
     fn register(&self, _index: usize) -> Option<&Bytes> {
         None
     }
+
+    /// The revision in an answer, unless it is 0, which stands for any key without a value.
+    fn revision(&self) -> Option<u64> {
+        None
+    }
 }
 
 macro_rules! values {
@@ -58,7 +63,6 @@ values! {
             [Asked(old), value.map_or(Nothing, Written)],
         Self::Put { value, .. } | Self::CompareAndSet { value: Some(value), .. } => [Written(value)],
     }
-    KeyValueOutput: { Self::Got { value: Some(value), .. } => [Found(value)] }
     QueueInput: { Self::Enqueue(value) => [Written(value)] }
     StackInput: { Self::Push(value) => [Written(value)] }
     FencedLeaseInput: { Self::Write { value, .. } => [Written(value)] }
@@ -77,6 +81,23 @@ values! {
     StringsInput: { Self::Put { value, .. } | Self::Append { value, .. } => [Written(value)] }
     StringsOutput: { Self::Got { value } | Self::Appended { value: Some(value) } => [Text(value)] }
     CounterInput, CounterOutput, MutexInput, MutexOutput: {}
+}
+
+impl Values for model::KeyValueOutput {
+    fn values(&self) -> Vec<Value> {
+        match self {
+            Self::Got { value, .. } => value.iter().cloned().map(Found).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    fn revision(&self) -> Option<u64> {
+        let (Self::Got { revision, .. }
+        | Self::Written { revision }
+        | Self::Swapped { revision, .. }
+        | Self::Counted { revision, .. }) = self;
+        revision.filter(|revision| *revision > 0)
+    }
 }
 
 impl<I: Values> Values for Keyed<I> {
