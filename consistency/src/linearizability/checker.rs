@@ -156,7 +156,7 @@ impl<'a, M: Model> Checker<'a, M> {
     /// If the search finds a violation, the remaining fuel is used to
     /// [shrink](crate::Violation::shrink) it, within limits. These steps come on top of the fuel:
     ///
-    /// - Checking short windows when the search has stalled: about 60 million at most, and usually
+    /// - Checking short windows when the search has stalled: about 120 million at most, and usually
     ///   a few hundred for each operation.
     /// - Finding the earliest violation: about 2,000 for each operation, and 20 million at most.
     /// - Shrinking a violation that needed no search: 20,000, plus 125 for each of its first 10,000

@@ -40,7 +40,7 @@
 //! If this takes long, a beam search gets half of the steps. It often finds an order among many
 //! clients, but cannot prove a violation. If both stall, short windows of the whole history are
 //! checked from every possible state, which finds a local contradiction behind the hard part.
-//! That needs an object with at most 128 states.
+//! That needs a register, a key of a map, or an object with at most 128 states.
 
 mod beam;
 mod certificate;

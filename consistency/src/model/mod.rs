@@ -216,6 +216,22 @@ pub trait Model {
         state
     }
 
+    /// Returns the state after an operation that replaces the content, as if its condition held.
+    /// `None` for other operations, and if the model cannot say.
+    ///
+    /// The result must allow every answer that is possible after the operation took effect, also if
+    /// other operations came between `state` and it. For the [widened](Self::widen) initial state,
+    /// that must hold whatever came before.
+    #[doc(hidden)]
+    fn overwrite(
+        &self,
+        _: &Self::State,
+        _: &Self::Input,
+        _: Option<&Self::Output>,
+    ) -> Option<Self::State> {
+        None
+    }
+
     /// Describes an operation as one on a counter that only grows.
     #[doc(hidden)]
     fn growth(&self, _: &Self::Input, _: Option<&Self::Output>) -> Option<Growth> {

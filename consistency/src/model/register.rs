@@ -179,6 +179,20 @@ impl<V: Clone + Eq + Hash> Model for Register<V> {
             .or_else(|| decide(operations, by_value, action))
     }
 
+    fn overwrite(
+        &self,
+        _: &Option<V>,
+        input: &RegisterInput<V>,
+        _: Option<&RegisterOutput<V>>,
+    ) -> Option<Option<V>> {
+        match input {
+            RegisterInput::Read => None,
+            RegisterInput::Write(value) | RegisterInput::CompareAndSet { value, .. } => {
+                Some(Some(value.clone()))
+            }
+        }
+    }
+
     fn answer(&self, state: &Option<V>, input: &RegisterInput<V>) -> Option<RegisterOutput<V>> {
         Some(match input {
             RegisterInput::Read => RegisterOutput::Value(state.clone()),

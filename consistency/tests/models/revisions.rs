@@ -467,6 +467,196 @@ fn a_lost_update_is_found_behind_many_timeouts() {
     }
 }
 
+/// Appends operations that run one after the other, when all others have been called or answered.
+fn append<I, O>(history: &mut History<I, O>, ending: impl IntoIterator<Item = (I, O)>) {
+    let last = |it: &Operation<I, O>| match it.output {
+        Outcome::Ok(_) => it.ret,
+        _ => it.call,
+    };
+    let end = history.operations.iter().map(last).max().unwrap();
+    for ((input, output), turn) in ending.into_iter().zip(1..) {
+        let call = end + turn * SPAN;
+        history.push(Operation::ok(1, input, output, call, call + 1));
+    }
+}
+
+fn create(value: &'static str, revision: u64) -> (KeyValueInput, KeyValueOutput) {
+    let input = KeyValueInput::CompareAndSet {
+        key: Bytes::new(),
+        expected: Expected::Absent,
+        value: Some(value.into()),
+    };
+    let output = KeyValueOutput::Swapped {
+        swapped: true,
+        revision: Some(revision),
+    };
+    (input, output)
+}
+
+/// A healthy key with unique values and timed-out deletes. Its last revision is 1,000,000.
+fn deleted_key(seed: u64, operations: u64) -> Recorded<Key> {
+    let mut history = record::<Key>(24 + seed % 8, 10, operations, 10);
+    let delete = KeyValueInput::Delete { key: Bytes::new() };
+    history.push(Operation::unknown(0, delete.clone(), 0));
+    let revision = Some(1_000_000);
+    append(
+        &mut history,
+        [(delete, KeyValueOutput::Written { revision })],
+    );
+    history
+}
+
+#[test]
+fn two_winners_of_one_create_need_no_search() {
+    for seed in seeds(0..bound(2, 8)) {
+        let verdict = |second, overlap| {
+            let mut history = deleted_key(seed, 2_000);
+            append(&mut history, [create("a", 1_000_001), create("b", second)]);
+            history.operations.last_mut().unwrap().call -= overlap;
+            check(&KeyValue, &history, Budget::steps(0))
+        };
+        for overlap in [0, SPAN] {
+            let kept = verdict(1_000_002, overlap)
+                .violation()
+                .map(|it| it.core.kept.clone());
+            assert_eq!(kept, Some(vec![2_002, 2_003]), "seed {seed}");
+        }
+        // A delete that timed out can have taken the free revision.
+        assert!(verdict(1_000_003, 0).violation().is_none(), "seed {seed}");
+    }
+}
+
+/// The kept operations of a violation that is found although the search runs out of memory.
+fn kept_by_windows<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> Vec<usize> {
+    let budget = Budget {
+        memory_bytes: 1 << 16,
+        ..Budget::default()
+    };
+    let verdict = check(model, history, budget);
+    verdict
+        .violation()
+        .map(|it| it.core.kept.clone())
+        .unwrap_or_default()
+}
+
+#[test]
+fn a_read_of_no_value_between_consecutive_revisions_is_found_behind_unique_values() {
+    for seed in seeds(0..bound(1, 8)) {
+        let mut history = deleted_key(seed, 600);
+        let nothing = KeyValueOutput::Got {
+            value: None,
+            revision: Some(0),
+        };
+        let get = KeyValueInput::Get { key: Bytes::new() };
+        let put = KeyValueInput::Put {
+            key: Bytes::new(),
+            value: "b".into(),
+        };
+        let revision = Some(1_000_002);
+        let written = KeyValueOutput::Written { revision };
+        append(
+            &mut history,
+            [create("a", 1_000_001), (get, nothing), (put, written)],
+        );
+        assert_eq!(
+            kept_by_windows(&KeyValue, &history),
+            [602, 603, 604],
+            "seed {seed}"
+        );
+    }
+}
+
+/// A register whose values are written once.
+#[derive(Clone)]
+struct UniqueValues(FiveValues);
+
+impl Store for UniqueValues {
+    type Model = Register<u64>;
+
+    fn new(seed: u64) -> Self {
+        Self(FiveValues::new(seed))
+    }
+
+    fn request(&self, value: u64, random: &mut SplitMix64) -> RegisterInput<u64> {
+        let expected = self.0.0.map(|held| held.saturating_sub(random.below(2)));
+        match random.below(3) {
+            0 => RegisterInput::Read,
+            1 => RegisterInput::Write(value),
+            _ => RegisterInput::CompareAndSet { expected, value },
+        }
+    }
+
+    fn apply(&mut self, input: &RegisterInput<u64>) -> RegisterOutput<u64> {
+        self.0.apply(input)
+    }
+}
+
+#[test]
+fn a_wrong_refusal_is_found_behind_unique_values() {
+    for seed in seeds(0..bound(1, 8)) {
+        let mut history = record::<UniqueValues>(seed, 10, 600, 10);
+        assert_eq!(
+            kept_by_windows(&Register::new(), &history),
+            [0; 0],
+            "seed {seed}"
+        );
+        // A timeout could explain the refusal, but none can write the value again.
+        let swap = RegisterInput::CompareAndSet {
+            expected: Some(1_000),
+            value: 1_001,
+        };
+        let ending = [
+            (RegisterInput::Write(1_000), RegisterOutput::Written),
+            (swap, RegisterOutput::Swapped(false)),
+            (RegisterInput::Read, RegisterOutput::Value(Some(1_000))),
+        ];
+        append(&mut history, ending);
+        assert_eq!(
+            kept_by_windows(&Register::new(), &history),
+            [600, 601, 602],
+            "seed {seed}"
+        );
+    }
+}
+
+/// Gives one write the condition of another request, so that it may no longer follow its revision.
+#[test]
+fn conditions_between_revisions_agree_with_the_oracle() {
+    let mut verdicts = [0; 2];
+    for seed in seeds(0..scaled(4_000).into()) {
+        let mut history = record::<Key>(seed | 8, 3, 7, 3);
+        let mut random = SplitMix64::new(!seed);
+        let other = Bytes::from(random.below(7).to_string());
+        let revision = Expected::Revision(random.below(5));
+        let conditions = [
+            Expected::Absent,
+            Expected::Present,
+            Expected::Value(other),
+            revision,
+        ];
+        let expected = conditions[random.below(4) as usize].clone();
+        let changed = &mut history.operations[random.below(7) as usize];
+        let value = match &changed.input {
+            KeyValueInput::Put { value, .. } => Some(value.clone()),
+            KeyValueInput::CompareAndSet { value, .. } => value.clone(),
+            KeyValueInput::Delete { .. } => None,
+            _ => continue,
+        };
+        let key = Bytes::new();
+        changed.input = KeyValueInput::CompareAndSet {
+            key,
+            expected,
+            value,
+        };
+        if let Outcome::Ok(KeyValueOutput::Written { revision }) = changed.output {
+            let swapped = true;
+            changed.output = Outcome::Ok(KeyValueOutput::Swapped { swapped, revision });
+        }
+        verdicts[usize::from(compare(&KeyValue, &history))] += 1;
+    }
+    assert!(verdicts.iter().all(|&count| count > 0), "{verdicts:?}");
+}
+
 #[test]
 fn a_few_timeouts_hide_no_stale_read_and_no_second_grant() {
     let key = Bytes::new;

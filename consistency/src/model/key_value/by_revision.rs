@@ -67,7 +67,7 @@ struct Place {
 }
 
 /// A delete that finds no value can return the revision of the one before it.
-const fn may_be_idle(input: &In) -> bool {
+pub(super) const fn may_be_idle(input: &In) -> bool {
     matches!(
         input,
         In::Delete { .. }

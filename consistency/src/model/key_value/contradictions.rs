@@ -5,11 +5,13 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::{Expected, KeyValueInput as In, KeyValueOutput as Out};
-use crate::Quick;
+use super::by_revision::may_be_idle;
+use super::{Content, Expected, KeyValue, KeyValueInput as In, KeyValueOutput as Out};
+use super::{KeyValueState, Revision};
 use crate::model::Asked;
 use crate::model::deduce::{Rise, rising, violated};
 use crate::quick::Timed;
+use crate::{Model, Quick};
 
 type Operation<'a> = Asked<'a, In, Out>;
 
@@ -25,7 +27,7 @@ pub(super) fn contradictions(operations: &[Operation<'_>]) -> Quick {
         .filter_map(|it| Some(it.with(rise(it.action)?)));
     let rises = Vec::from_iter(answered.chain(values.values().filter_map(Value::unanswered_rise)));
     rising(&rises, |rise, _| Some(*rise))
-        .or_else(|| one_content_for_each_revision(operations))
+        .or_else(|| between_known_states(operations))
         .or_else(|| one_write_for_each_revision(values))
 }
 
@@ -59,72 +61,78 @@ fn rise((input, output): (&In, Option<&Out>)) -> Option<Rise> {
     })
 }
 
-/// What an answer shows about the content of a revision. `None` is the absent value.
-#[derive(Clone, Copy)]
-enum Fact<'a> {
-    Is(Option<&'a Bytes>),
-    IsNot(Option<&'a Bytes>),
+/// The state after an operation, if its answer shows both the content and the revision.
+fn shown_state((input, output): (&In, Option<&Out>)) -> Option<KeyValueState> {
+    let told = telling(output?.revision())?;
+    let content = match (input, output?) {
+        (_, Out::Got { value, .. }) => value.clone().into(),
+        (In::Increment { .. }, Out::Counted { value, .. }) => Content::Counter((*value)?),
+        (In::CompareAndSet { expected, .. }, Out::Swapped { swapped: false, .. }) => {
+            let needs_only_a_value = [Expected::Present, Expected::Revision(told)];
+            needs_only_a_value
+                .contains(expected)
+                .then_some(Content::Absent)?
+        }
+        _ => input.content()?,
+    };
+    let revision = Revision::Exactly(told);
+    Some(KeyValueState { content, revision })
 }
 
-fn facts<'a>(input: &'a In, output: &'a Out) -> [Option<(u64, Fact<'a>)>; 2] {
-    let told = telling(output.revision());
-    let mut before = None;
-    let after = match (input, output) {
-        (In::Get { .. }, Out::Got { value, .. }) => Some(Fact::Is(value.as_ref())),
-        (In::Put { value, .. }, _) => Some(Fact::Is(Some(value))),
-        (In::Delete { .. }, _) => Some(Fact::Is(None)),
-        (
-            In::CompareAndSet {
-                expected, value, ..
-            },
-            Out::Swapped { swapped: true, .. },
-        ) => {
-            if let Expected::Revision(expected) = expected {
-                before = Some((*expected, Fact::IsNot(None)));
-            }
-            Some(Fact::Is(value.as_ref()))
-        }
-        (In::CompareAndSet { expected, .. }, _) => match expected {
-            Expected::Absent => Some(Fact::IsNot(None)),
-            Expected::Present => Some(Fact::Is(None)),
-            Expected::Value(value) => Some(Fact::IsNot(Some(value))),
-            Expected::Revision(expected) => (told == Some(*expected)).then_some(Fact::Is(None)),
-        },
+/// The revision of the state that an operation has found, if the operation names it.
+fn found_revision(input: &In, output: &Out) -> Option<u64> {
+    match input {
+        _ if KeyValue.is_observation(input, output) => telling(output.revision()),
+        In::CompareAndSet {
+            expected: Expected::Revision(expected),
+            ..
+        } => telling(Some(*expected)),
         _ => None,
-    };
-    [
-        before.filter(|it| telling(Some(it.0)).is_some()),
-        told.zip(after),
-    ]
+    }
 }
 
-fn one_content_for_each_revision(operations: &[Operation<'_>]) -> Quick {
-    let all = || {
-        operations.iter().flat_map(|operation| {
-            let (input, output) = operation.action;
-            let facts = output.into_iter().flat_map(|output| facts(input, output));
-            facts.flatten().map(|fact| (operation.position, fact))
-        })
+/// Asks the model whether each answer fits the nearest state that other answers show.
+///
+/// Revisions never fall, so they order these states, whatever the times are. Only a write of
+/// unknown revision or content can come between two of them, and only if a revision is free.
+fn between_known_states(operations: &[Operation<'_>]) -> Quick {
+    // Each state has the position of an answer that shows it.
+    let mut states = BTreeMap::from([(0, (KeyValue.initial(), None))]);
+    let mut unplaced = Vec::new();
+    for operation in operations {
+        let (input, output) = operation.action;
+        if let Some(state) = shown_state(operation.action) {
+            let value = state.content.value();
+            let (known, witness) =
+                (states.entry(state.revision.least())).or_insert((state, Some(operation.position)));
+            if !known.content.is(value.as_ref()) {
+                return violated(witness.iter().copied().chain([operation.position]));
+            }
+        } else if !output.map_or(input.is_read(), |it| KeyValue.is_observation(input, it)) {
+            unplaced.push(operation);
+        }
+    }
+    let conflict = |operation: &Operation<'_>| {
+        let (input, output) = operation.action;
+        let fits = |state: &KeyValueState| KeyValue.step(state, input, output).is_some();
+        if let Some(revision) = found_revision(input, output?) {
+            let (state, witness) = states.get(&revision)?;
+            return (!fits(state)).then_some(*witness);
+        }
+        let told = telling(output?.revision()).filter(|_| !may_be_idle(input))?;
+        let (previous, (state, witness)) = states.range(..told).next_back()?;
+        // Of several writes in between, only the last one matters.
+        let helps = |write: &&Operation<'_>| {
+            let after = || KeyValue.overwrite(state, write.action.0, None);
+            Some(write.call) <= operation.ret && after().is_none_or(|after| fits(&after))
+        };
+        let is_explained = fits(state) || previous + 1 < told && unplaced.iter().any(helps);
+        (!is_explained).then_some(*witness)
     };
-    let mut contents = BTreeMap::new();
-    for (position, (revision, fact)) in all() {
-        if let Fact::Is(content) = fact {
-            contents.entry(revision).or_insert((position, content));
-        }
-    }
-    for (position, (revision, fact)) in all() {
-        let Some(&(witness, content)) = contents.get(&revision) else {
-            continue;
-        };
-        let agrees = match fact {
-            Fact::Is(other) => other == content,
-            Fact::IsNot(other) => other != content,
-        };
-        if !agrees {
-            return violated([witness, position]);
-        }
-    }
-    Quick::Unsuited
+    let suspects = operations
+        .iter()
+        .find_map(|it| Some(conflict(it)?.into_iter().chain([it.position])));
+    suspects.map_or(Quick::Unsuited, violated)
 }
 
 #[derive(Default)]

@@ -112,6 +112,16 @@ impl KeyValueInput {
     pub const fn is_read(&self) -> bool {
         matches!(self, Self::Get { .. } | Self::Count { .. })
     }
+
+    /// The content that the request writes, if the request alone determines it.
+    fn content(&self) -> Option<Content> {
+        match self {
+            Self::Put { value, .. } => Some(Content::Value(value.clone())),
+            Self::Delete { .. } => Some(Content::Absent),
+            Self::CompareAndSet { value, .. } => Some(value.clone().into()),
+            Self::Get { .. } | Self::Increment { .. } | Self::Count { .. } => None,
+        }
+    }
 }
 
 /// The condition of a [`KeyValueInput::CompareAndSet`].
@@ -431,6 +441,15 @@ impl Model for KeyValue {
     fn widen(&self, state: KeyValueState) -> KeyValueState {
         let revision = Revision::AtLeast(0);
         KeyValueState { revision, ..state }
+    }
+
+    fn overwrite(
+        &self,
+        state: &KeyValueState,
+        input: &KeyValueInput,
+        output: Option<&KeyValueOutput>,
+    ) -> Option<KeyValueState> {
+        state.written(input.content()?, output.and_then(KeyValueOutput::revision))
     }
 
     fn growth(

@@ -36,6 +36,7 @@ impl<M: Model> Model for Independent<M> {
     forward! {
         step(state; input, output: Option<&M::Output>) -> Option<M::State>;
         step_within(state; input, output: Option<&M::Output>, fuel: &mut Fuel) -> Option<M::State>;
+        overwrite(state; input, output: Option<&M::Output>) -> Option<M::State>;
         answer(state; input) -> Option<M::Output>;
         is_read(; input) -> bool;
         is_observation(; input, output: &M::Output) -> bool;
