@@ -167,26 +167,30 @@ impl<K, O> Violation<K, O> {
         first.or_else(last_kept).map(|(_, at)| at)
     }
 
-    /// The kept operations, with the timeouts that their order needs if those are few. `None` if
-    /// the core is too large to show.
+    /// The kept operations, with the others that their order needs if those are few. `None` if the
+    /// core is too large to show.
     fn small_core<I>(&self, history: &History<I, O>) -> Option<Vec<usize>> {
         let kept = &self.core.kept;
         let is_small = kept.len() <= SMALL_CORE && self.core.perhaps.len() <= FEW;
         if kept.len() > TINY_CORE && !is_small {
             return None;
         }
-        // The order takes any operation that helps, even against its ignored answer. A timeout is
-        // as arbitrary a choice if a later change was answered.
-        let operation = |at: &usize| history.operations.get(*at);
-        let others = self.core.perhaps.iter().filter_map(operation);
-        let last_ignored = others.filter(|it| is_answered(it)).map(|it| it.call).max();
         let mut core = self.prefix.clone();
-        core.retain(|at| {
-            operation(at).is_some_and(|it| !is_answered(it) && Some(it.call) >= last_ignored)
-        });
+        core.retain(|at| kept.binary_search(at).is_err());
         if core.len() > FEW {
             core.clear();
         }
+        // The order takes any old operation that helps, even against its ignored answer. So one
+        // from before the kept operations is shown only if it timed out after all ignored ones.
+        let operation = |at: &usize| history.operations.get(*at);
+        let first_kept = kept.iter().filter_map(operation).map(|it| it.call).min();
+        let others = self.core.perhaps.iter().filter_map(operation);
+        let last_ignored = others.filter(|it| is_answered(it)).map(|it| it.call).max();
+        core.retain(|at| {
+            operation(at).is_some_and(|it| {
+                Some(it.call) >= first_kept || !is_answered(it) && Some(it.call) >= last_ignored
+            })
+        });
         core.extend(kept);
         core.retain(|at| *at < history.len());
         Some(core)
