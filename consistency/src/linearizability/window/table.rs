@@ -121,7 +121,7 @@ impl Table {
         self.search(window.inside, first_states, &reachable, fuel)
     }
 
-    /// Searches depth first. A configuration is a set of placed operations with their possible states.
+    /// Searches depth first. A configuration is a set of placed operations with their states.
     fn search(
         &self,
         window: &[&Answered],
