@@ -69,7 +69,8 @@ struct Sending {
     /// The offer of a copy with folders, until the members are known to read it. Its files are open
     /// meanwhile, so a later snapshot cannot take them away.
     withheld: Option<Manifest>,
-    _slot: OwnedSemaphorePermit,
+    /// `None` while the offer is withheld, so that other groups can send meanwhile.
+    slot: Option<OwnedSemaphorePermit>,
 }
 
 impl Sending {
@@ -219,7 +220,7 @@ impl<S: Replicated> Driver<'_, S> {
             snapshot: snapshot.clone(),
             whole_bytes: None,
             withheld: None,
-            _slot: slot,
+            slot: Some(slot),
         };
         self.transfers().sending.insert(to, sending);
         self.transfers().ask(TransferJob::Open {
@@ -278,6 +279,7 @@ impl<S: Replicated> Driver<'_, S> {
             return self.offer_files(to, manifest);
         }
         sending.withheld = Some(manifest);
+        sending.slot = None;
         if is_first {
             self.member.health.forget_census();
         }
@@ -288,7 +290,15 @@ impl<S: Replicated> Driver<'_, S> {
         let withheld = Vec::from_iter(sending.filter_map(|(to, it)| Some((*to, it.withheld?))));
         for (to, manifest) in withheld {
             match self.clear_folders(to) {
-                Clearance::Offer => self.offer_files(to, manifest),
+                Clearance::Offer => {
+                    let slot = self.common.pools.slots.take(to);
+                    let sending = self.transfers().sending.get_mut(&to);
+                    if let Some(sending) = sending.filter(|_| slot.is_some()) {
+                        sending.slot = slot;
+                        sending.withheld = None;
+                        self.offer_files(to, manifest);
+                    }
+                }
                 Clearance::Wait => {}
                 Clearance::Abandon => self.stop_sending(to),
             }
@@ -297,10 +307,6 @@ impl<S: Replicated> Driver<'_, S> {
 
     fn offer_files(&mut self, to: NodeId, manifest: Manifest) {
         let transfers = self.member.transfers(self.common);
-        transfers
-            .sending
-            .entry(to)
-            .and_modify(|it| it.withheld = None);
         if transfers.bulk.offer(to, manifest, self.now).is_err() {
             self.stop_sending(to);
         }
