@@ -40,6 +40,7 @@ struct State {
     /// Whether the key had the record of an earlier attempt.
     follows_another: bool,
     longest_run: Duration,
+    is_typed: bool,
     /// The state of the key as this attempt last wrote it. Each write holds the lock, so that an
     /// extension never changes the version under the write of an outcome.
     known: Mutex<Known>,
@@ -95,6 +96,7 @@ impl Run {
             in_doubt,
             follows_another: attempt.number > 1,
             longest_run: once.renews_for(),
+            is_typed: once.is_typed,
             known: Mutex::new(known),
             since,
             has_ended: AtomicBool::new(false),
@@ -382,7 +384,13 @@ impl State {
             Ok(extended.map_or(Decision::Keep(false), |_| Decision::Write(true)))
         };
         let period = policy.abandoned.max(policy.lease) / 2;
-        let mut pause = period.saturating_sub(self.since.elapsed());
+        // The record lasts a lease longer than `abandoned`, which leaves time for the first write.
+        let first = if self.is_typed {
+            period
+        } else {
+            period.max(policy.abandoned)
+        };
+        let mut pause = first.saturating_sub(self.since.elapsed());
         loop {
             sleep(pause).await;
             let mut known = self.known.lock().await;

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use quorate_cells::ListCells;
 use quorate_cells::driver::{Decision, Machine as _, Scan, Time, deadline_after};
 use quorate_clocks::Instant;
-use quorate_idempotency::{AttemptToken, Claim, Class, Key, KeyStore, Request};
+use quorate_idempotency::{AttemptToken, Claim, Class, Fingerprint, Key, KeyStore, Request};
 use tokio::time::{self, sleep, sleep_until};
 
 use crate::events::note;
@@ -125,6 +125,7 @@ impl Once {
                 machine.expire(now);
                 // For a job, a missing key proves nothing. An attempt without effect does.
                 if is_slot(key)
+                    && fingerprint == Fingerprint(0)
                     && let Claim::Run(own) = machine.claim(now, Request::new(key, fingerprint))?
                 {
                     let ended = machine.complete(now, key, own.token, Class::Transient, "".into());

@@ -1,5 +1,6 @@
 //! Jobs through outages of the store, and slots that fail, are late, or are repaired.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -138,6 +139,23 @@ fn an_outage_repeats_no_work_and_loses_no_success() {
             }
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_that_only_reads_gives_the_holder_the_same_time() {
+    let site = Site::new().await;
+    for _ in 0..3 {
+        site.replica(HOUR.into(), 20 * MINUTE, &[End::Success]);
+    }
+    for seconds in [45, 64, 83, 102, 121] {
+        sleep(2 * LEASE).await;
+        site.database.is_read_only.store(true, Ordering::SeqCst);
+        sleep(seconds * SECOND).await;
+        site.database.is_read_only.store(false, Ordering::SeqCst);
+    }
+    sleep(10 * MINUTE).await;
+    assert_eq!(site.attempts(), [0]);
+    assert!(site.has_success().await);
 }
 
 #[tokio::test(start_paused = true)]

@@ -26,6 +26,7 @@ pub(crate) struct Database {
     pub(crate) cells: MemoryCells,
     effects: Arc<AtomicUsize>,
     is_down: Arc<AtomicBool>,
+    pub(crate) is_read_only: Arc<AtomicBool>,
     panics: Arc<AtomicBool>,
 }
 
@@ -92,6 +93,9 @@ impl CellStore for Database {
     fn swap<'a>(&'a self, swap: &'a Swap) -> BoxFuture<'a, Result<Swapped, CellError>> {
         Box::pin(async {
             self.check()?;
+            if self.is_read_only.load(Ordering::SeqCst) {
+                return Err(CellError::NotDone("this is a standby".into()));
+            }
             swap.check(MOST_BYTES)?;
             self.cells.swap(swap).await
         })

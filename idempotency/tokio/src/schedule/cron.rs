@@ -104,6 +104,12 @@ pub(super) fn slot_at(pattern: &Cron, zone: &TimeZone, now: Instant) -> Slot {
     start.map_or(Instant::ORIGIN, instant)..end.map_or(Instant::MAX, instant)
 }
 
+/// Whether the stored text of a schedule restricts only minutes and seconds.
+pub(super) fn is_in_each_hour(text: &str) -> bool {
+    let mut fields = text.split(' ').rev().skip(2).take(4);
+    fields.all(|field| matches!(field, "*" | "?" | "@hourly"))
+}
+
 pub(super) fn offset_at(zone: &TimeZone, time: Instant) -> i32 {
     zone.to_offset(timestamp(time)).seconds()
 }
@@ -185,6 +191,16 @@ mod tests {
         // Berlin has a second 02:00, and afterwards its even hours are the odd ones of the other.
         let every_other = Vec::from_iter((1..=48).filter(|hour| hour % 2 == 0 || *hour == 13));
         assert_eq!(slots("0 */2 * * *", [BERLIN, "SUM-2"]), every_other);
+    }
+
+    #[test]
+    fn a_frequent_job_skips_nothing_after_a_machine_that_is_an_hour_ahead() {
+        let start = Instant::from_nanos(AUTUMN * SECOND);
+        for (expression, hours) in [("*/5 * * * *", 0), ("@hourly", 0), ("0 * * * SAT", 1)] {
+            let schedule = Schedule::cron(expression, "UTC").unwrap();
+            let later = schedule.own_start(start, 3_600).since(start);
+            assert_eq!(later.as_secs(), hours * 3_600, "{expression}");
+        }
     }
 
     #[test]

@@ -16,6 +16,9 @@ use super::progress::Progress;
 const MIN_TRIES: u32 = 5;
 const MAX_BACKOFF: Duration = Duration::from_secs(3_600);
 
+/// The shortest gap that ends a [`Watch`]. A step on a slow store can take so long.
+const MIN_GAP: Duration = Duration::from_secs(2);
+
 /// The settings of a job.
 pub(super) struct Rules {
     pub(super) schedule: Schedule,
@@ -113,12 +116,24 @@ impl Memory {
     /// Forgets a watch that has ended, so that a search finds equal states equal.
     #[cfg(test)]
     pub(super) fn normalise(&mut self, own: Instant, lease: Duration) {
-        self.watch.take_if(|it| own.since(it.end) > lease / 2);
+        self.watch
+            .take_if(|it| own.since(it.end) > MIN_GAP.max(lease / 2));
     }
 
     pub(super) const fn note_success(&mut self, slot: Instant, is_reported: bool) {
         self.succeeded = Some(slot);
         self.must_report = !is_reported;
+    }
+
+    /// Returns the time until the next step. A report must arrive within a lease after an outage.
+    pub(super) fn note_error(&mut self, lease: Duration) -> Duration {
+        self.watch = None;
+        let pause = Duration::from_secs(1);
+        if self.must_report {
+            pause.min(lease / 10)
+        } else {
+            pause
+        }
     }
 
     pub(super) const fn note_report(&mut self) {
@@ -130,7 +145,9 @@ impl Memory {
     /// An attempt renews its lease after each third, so a gap of half a lease cannot end it. A
     /// process that has just started or slept knows nothing of the time before.
     fn watch(&mut self, own: Instant, lease: Duration) -> Duration {
-        let unbroken = self.watch.filter(|it| own.since(it.end) <= lease / 2);
+        let unbroken = self
+            .watch
+            .filter(|it| own.since(it.end) <= MIN_GAP.max(lease / 2));
         let length = unbroken.map(|it| it.length.saturating_add(own.since(it.end)));
         let length = length.unwrap_or_default().min(lease);
         self.watch = Some(Watch { length, end: own });

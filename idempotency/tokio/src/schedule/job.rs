@@ -109,9 +109,10 @@ impl Once {
     ///   [`Run::in_doubt`], or set [`Schedule::max_attempts`]. The delay doubles from a second to
     ///   an hour. When a later slot is due, a slot is given up if it had five attempts, or none for
     ///   longer than its key is [kept](Self::keep_for).
-    /// - **An outage of the store repeats nothing.** A process reports its success until the store
-    ///   answers. Another one takes over from a silent attempt only when it has itself reached the
-    ///   store for a whole lease. A success is forgotten if its process ends during the outage.
+    /// - **After an outage of the store, an attempt has a lease of time** to renew or to report:
+    ///   another process takes over only when it has itself reached the store for that long. It can
+    ///   miss an outage of under 2 s, or a short one that refuses only writes. A process reports its
+    ///   success until the store answers, but not after its own end.
     /// - **The store's clock counts**, or that of the process if the store has none. If it goes
     ///   back, the job waits until it has caught up. After a start at a date far ahead, give the
     ///   job a new name.
@@ -184,7 +185,7 @@ impl Once {
                 }
                 Err(error) => {
                     tracing::warn!(name, %error, "cannot run the job; trying again");
-                    Duration::from_secs(1)
+                    job.memory.note_error(job.rules.lease)
                 }
             };
             sleep(pause.min(MAX_SLEEP)).await;
@@ -208,6 +209,9 @@ impl Job<'_> {
         let mut state = None;
         if sight.needs_key() {
             state = Some(self.look_at_key(&key).await?);
+        }
+        if state == Some(KeyState::Overdue) && seen.is_open {
+            self.check_writable().await?;
         }
         let own = self.driver.own_clock().now();
         match self.rules.decide(&mut self.memory, sight, state, own) {
@@ -279,6 +283,21 @@ impl Job<'_> {
             // The slot is done, or a caller of `next_slot` has it with another fingerprint.
             _ => KeyState::Done,
         })
+    }
+
+    /// A store that only reads, as during a failover, lets no holder renew or report.
+    async fn check_writable(&self) -> Result<(), OnceError> {
+        let deadline = deadline_after(PATIENCE);
+        let unchanged = |history: &mut History, _| {
+            let exists = history.schedule.is_some();
+            Ok(if exists {
+                Decision::Write(())
+            } else {
+                Decision::Keep(())
+            })
+        };
+        let written = self.driver.change(&self.history, None, deadline, unchanged);
+        written.await.map(drop)
     }
 
     /// Stores the schedule if it is new, and returns the history.

@@ -136,6 +136,13 @@ impl Schedule {
         match &self.rule {
             Rule::Period(_) => start,
             #[cfg(feature = "cron")]
+            // Both processes have the same slots, whatever the hour is called.
+            Rule::Cron(..)
+                if cron::is_in_each_hour(&self.text) && self.slot_at(start).start == start =>
+            {
+                start
+            }
+            #[cfg(feature = "cron")]
             Rule::Cron(_, zone) => cron::own_start(zone, start, offset),
         }
     }
