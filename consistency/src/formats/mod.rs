@@ -81,7 +81,7 @@ pub(crate) use input::{is_comment, unmarked};
 pub use limits::ReadLimits;
 pub use operations::{EventModel, read_events, read_events_noting};
 #[doc(hidden)]
-pub use operations::{Origins, read_events_with_origins};
+pub use operations::{Marks, Origins, read_events_with_marks, read_events_with_origins};
 #[doc(hidden)]
 pub use transactions::read_elle_packing;
 pub use transactions::{

@@ -184,6 +184,13 @@ pub struct Origins {
     pub has_only_pairs: bool,
     /// Whether the file was read as one object, but a `:cas` looks like `[key [old new]]`.
     pub has_keyed_cas: bool,
+}
+
+/// What `quorate check --eventual` needs of a file.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Marks {
     /// The numbers of the operations that the file marks as final.
     pub finals: BTreeSet<usize>,
     /// Pass `true` to count an element once if the read of a set repeats it. Otherwise such a file
@@ -200,6 +207,21 @@ pub fn read_events_with_origins<M: EventModel>(
     limits: ReadLimits,
     ignored: &mut Ignored,
     origins: &mut Origins,
+) -> Result<History<M::Input, M::Output>, FormatError> {
+    let marks = &mut Marks::default();
+    read_events_with_marks(model, reader, notation, limits, ignored, origins, marks)
+}
+
+/// Like [`read_events_with_origins`], and fills the empty `marks`.
+#[doc(hidden)]
+pub fn read_events_with_marks<M: EventModel>(
+    model: &M,
+    reader: impl BufRead,
+    notation: Notation,
+    limits: ReadLimits,
+    ignored: &mut Ignored,
+    origins: &mut Origins,
+    marks: &mut Marks,
 ) -> Result<History<M::Input, M::Output>, FormatError> {
     // An operation with a wrong value is still one, and is refused below.
     let is_operation = |event: &Event| names_an_operation(event) || model.read_input(event).is_ok();
@@ -223,7 +245,7 @@ pub fn read_events_with_origins<M: EventModel>(
         if events.rest.finals.front() == Some(&place) {
             events.rest.finals.pop_front();
             let request = open.get(&process).map_or(history.len(), |(at, _)| *at);
-            origins.finals.insert(request);
+            marks.finals.insert(request);
         }
         let name = || events.rest.clients.name(process);
         if let Some(keys) = &mut origins.keys {
@@ -297,7 +319,7 @@ pub fn read_events_with_origins<M: EventModel>(
             operation.output = match event.kind {
                 EventKind::Ok => {
                     let mut answer = model.read_answer(&operation.input, &event);
-                    if answer.is_err() && origins.allows_repeats {
+                    if answer.is_err() && marks.allows_repeats {
                         remove_repeats(&mut event.value);
                         answer = model.read_answer(&operation.input, &event).or(answer);
                     }

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::{JsonModel, Line, Told, field};
-use crate::formats::{Origins, is_comment, unmarked};
+use crate::formats::{Marks, is_comment, unmarked};
 use crate::{Operation, Outcome, ReadLimits, Record, Recording};
 
 /// Reads a history from a file with one JSON object per line. The objects may also have several
@@ -43,7 +43,7 @@ pub fn read_history<M: JsonModel>(
     reader: impl BufRead,
     limits: ReadLimits,
 ) -> Result<Recording<M>, ReadHistoryError> {
-    read_history_with_origins::<M>(reader, limits, &mut Origins::default())
+    read_history_with_lines::<M>(reader, limits, &mut Vec::new())
 }
 
 /// Like [`read_history`], and appends the first line of each record to `lines`.
@@ -53,27 +53,25 @@ pub fn read_history_with_lines<M: JsonModel>(
     limits: ReadLimits,
     lines: &mut Vec<u64>,
 ) -> Result<Recording<M>, ReadHistoryError> {
-    let mut origins = Origins::default();
-    let records = read_history_with_origins::<M>(reader, limits, &mut origins);
-    lines.append(&mut origins.lines);
-    records
+    read_history_with_marks::<M>(reader, limits, lines, &mut Marks::default())
 }
 
-/// Like [`read_history`], and fills the `lines` and `finals` of the empty `origins`.
+/// Like [`read_history_with_lines`], and fills the empty `marks`.
 #[doc(hidden)]
-pub fn read_history_with_origins<M: JsonModel>(
+pub fn read_history_with_marks<M: JsonModel>(
     reader: impl BufRead,
     limits: ReadLimits,
-    origins: &mut Origins,
+    lines: &mut Vec<u64>,
+    marks: &mut Marks,
 ) -> Result<Recording<M>, ReadHistoryError> {
     let mut records = Vec::new();
     read_lines(reader, limits, |at, line: Line<M::Op, Value>| {
-        origins.lines.push(at);
+        lines.push(at);
         if line.is_final == Some(true) {
-            origins.finals.insert(records.len());
+            marks.finals.insert(records.len());
         }
         records.push(line.into_record(M::read_input, |input, mut answer| {
-            if origins.allows_repeats {
+            if marks.allows_repeats {
                 remove_repeats(&mut answer);
             }
             M::read_output(input, answer).map_err(|error| without_line(&error))

@@ -309,6 +309,15 @@ fn exactly_the_marked_reads_are_judged() {
 }
 
 #[test]
+fn a_timeout_that_is_repeated_hides_no_read_of_another_key() {
+    let text = edn(
+        "0 add [1 5] ok; 0 add [2 5] ok; 1 read [1 #{}] ok; 1 read [2 nil] info; \
+         1 read [2 #{5}] ok; 2 read [1 #{5}] ok; 2 read [2 #{5}] ok",
+    );
+    says(1, "--model set --eventual", &text, "lacks \"5\"");
+}
+
+#[test]
 fn the_request_or_the_answer_may_have_the_mark() {
     let text = edn("0 add 1 ok; 0 read #{} ok!; 0 read #{1} ok");
     for (code, marked, other) in [

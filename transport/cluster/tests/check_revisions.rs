@@ -268,6 +268,15 @@ fn a_store_must_keep_to_one_meaning_of_revision_0() {
         (1, absent, [at_0("a", true, 2), got("a", 2), got("a", 0)]),
         (0, zero, [put("a", 0), at_0("b", true, 1), got("b", 1)]),
         (
+            0,
+            zero,
+            [
+                (Request::Put("a"), json!({})),
+                at_0("b", true, 1),
+                got("b", 1),
+            ],
+        ),
+        (
             1,
             zero,
             [put("a", 0), at_0("b", true, 1), at_0("c", true, 2)],

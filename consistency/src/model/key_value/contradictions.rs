@@ -108,7 +108,7 @@ fn between_known_states(operations: &[Operation<'_>]) -> Quick {
             if !known.content.is(value.as_ref()) {
                 return violated(witness.iter().copied().chain([operation.position]));
             }
-        } else if !output.map_or(input.is_read(), |it| KeyValue.is_observation(input, it)) {
+        } else if !output.map_or_else(|| input.is_read(), |it| KeyValue.is_observation(input, it)) {
             unplaced.push(operation);
         }
     }

@@ -5,13 +5,13 @@ use std::path::Path;
 
 use indicatif::{ProgressBar, ProgressBarIter, ProgressFinish};
 use quorate_consistency::formats::{
-    ElleFile, EventModel, Format, FormatError, Ignored, Notation, Origins, read_awdit,
-    read_awdit_file, read_elle_packing, read_events_with_origins, read_plume_file,
+    ElleFile, EventModel, Format, FormatError, Ignored, Marks, Notation, Origins, read_awdit,
+    read_awdit_file, read_elle_packing, read_events_with_marks, read_plume_file,
 };
 use quorate_consistency::isolation::Packed;
 use quorate_consistency::{
     FencedLease, History, JsonModel, Model, Operation, ReadHistoryError, ReadLimits, Times,
-    linearizable, read_history_with_origins, read_transactions_packing,
+    linearizable, read_history_with_marks, read_transactions_packing,
 };
 
 use super::args::AnyFormat;
@@ -22,6 +22,7 @@ use crate::terminal::progress_bar;
 pub(super) struct Loaded<I, O> {
     pub(super) history: History<I, O>,
     pub(super) origins: Origins,
+    pub(super) marks: Marks,
     /// Number of reads at weaker levels than linearizable, which are not in the history.
     pub(super) weaker: usize,
     /// What the file says beyond the history.
@@ -48,6 +49,7 @@ impl<I, O> Loaded<I, O> {
         Loaded {
             history: operations.zip(&self.origins.numbers).map(keyed).collect(),
             origins: self.origins,
+            marks: self.marks,
             weaker: self.weaker,
             ignored: self.ignored,
             format: self.format,
@@ -110,6 +112,14 @@ pub(super) enum Reads {
     Linearizable,
     /// Also reads at weaker levels, and reads of a set that repeat an element.
     All,
+}
+
+impl Reads {
+    fn marks(self) -> Marks {
+        let mut marks = Marks::default();
+        marks.allows_repeats = self == Self::All;
+        marks
+    }
 }
 
 /// A file with a progress bar.
@@ -227,11 +237,18 @@ where
     let mut origins = Origins::default();
     let limits = ReadLimits::default();
     origins.keys = has_keys.then(Vec::new);
-    origins.allows_repeats = reads == Reads::All;
+    let mut marks = reads.marks();
     let mut ignored = Ignored::default();
     let name = format.describe(reader.buffer());
-    let history =
-        read_events_with_origins(model, reader, notation, limits, &mut ignored, &mut origins);
+    let history = read_events_with_marks(
+        model,
+        reader,
+        notation,
+        limits,
+        &mut ignored,
+        &mut origins,
+        &mut marks,
+    );
     let history = history.map_err(|error| LoadError::Events {
         format: name,
         error,
@@ -241,6 +258,7 @@ where
     }
     Ok(Loaded {
         origins,
+        marks,
         history,
         weaker: 0,
         ignored,
@@ -262,11 +280,14 @@ fn load_json<M>(model: &M, reader: BufReader<Source>, is_guessed: bool, reads: R
 where
     M: JsonModel<Input: Clone, Output: Clone>,
 {
-    let mut origins = Origins {
-        allows_repeats: reads == Reads::All,
-        ..Origins::default()
-    };
-    let records = read_history_with_origins::<M>(reader, ReadLimits::default(), &mut origins);
+    let mut origins = Origins::default();
+    let mut marks = reads.marks();
+    let records = read_history_with_marks::<M>(
+        reader,
+        ReadLimits::default(),
+        &mut origins.lines,
+        &mut marks,
+    );
     let mut records = records.map_err(LoadError::Json)?;
     if reads == Reads::All {
         for record in &mut records {
@@ -287,6 +308,7 @@ where
     Ok(Loaded {
         history,
         origins,
+        marks,
         weaker,
         ignored: Ignored::default(),
         format: Format::Json,

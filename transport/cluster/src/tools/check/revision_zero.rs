@@ -27,10 +27,12 @@ struct Signs {
     refused: Option<u64>,
     /// A condition on revision 0 got no answer.
     unknown: Option<u64>,
+    /// A write was acknowledged without its revision, which may have been 0.
+    untold: Option<u64>,
 }
 
 /// Calls `check` with the history in the terms of the model. All keys share one convention.
-pub(super) fn check_kv<I>(
+pub(super) fn check_kv<I: Clone>(
     mut loaded: Loaded<I, KeyValueOutput>,
     request: Request<I>,
     found: Found<'_>,
@@ -38,14 +40,19 @@ pub(super) fn check_kv<I>(
 ) -> Result<Decided, CheckError> {
     let signs = signs(&mut loaded, request);
     if let Some(line) = signs.value {
-        for operation in &mut loaded.history.operations {
-            count_from_one(request(&mut operation.input), &mut operation.output);
-        }
-        loaded.note = Some(format!(
-            "line {line} shows a value at revision 0, so the store counts from 0. This report \
-             counts from 1: its revisions are 1 higher than those in the file"
-        ));
+        let reason = format!("line {line} shows a value at revision 0");
+        read_from_zero(&mut loaded, request, &reason);
     } else if let Some(line) = signs.held {
+        if let Some(untold) = signs.untold {
+            let original = loaded.history.operations.clone();
+            let reason = format!("the condition in line {line} fits the write in line {untold}");
+            read_from_zero(&mut loaded, request, &reason);
+            let from_zero = check(&loaded, &|_, _| {})?;
+            if from_zero.checked != Checked::Violated {
+                return Ok(from_zero);
+            }
+            loaded.history.operations = original;
+        }
         let reason = format!("such a write succeeded in line {line}");
         read_as_absent(&mut loaded, request, &reason);
     } else if let (Some(line), None) = (signs.unknown, signs.refused) {
@@ -77,6 +84,12 @@ fn signs<I>(loaded: &mut Loaded<I, KeyValueOutput>, request: Request<I>) -> Sign
                 .is_none_or(|time| operation.call <= *time)
         {
             signs.value.get_or_insert(line);
+        }
+        if matches!(
+            operation.output,
+            Outcome::Ok(KeyValueOutput::Written { revision: None })
+        ) {
+            signs.untold.get_or_insert(line);
         }
         if condition(input) != Some(&mut Expected::Revision(0)) {
             continue;
@@ -110,6 +123,16 @@ fn left_zero<I>(
         }
     }
     times
+}
+
+fn read_from_zero<I>(loaded: &mut Loaded<I, KeyValueOutput>, request: Request<I>, reason: &str) {
+    for operation in &mut loaded.history.operations {
+        count_from_one(request(&mut operation.input), &mut operation.output);
+    }
+    loaded.note = Some(format!(
+        "{reason}, so the store counts from 0. This report counts from 1: its revisions are 1 \
+         higher than those in the file"
+    ));
 }
 
 fn read_as_absent<I>(loaded: &mut Loaded<I, KeyValueOutput>, request: Request<I>, reason: &str) {

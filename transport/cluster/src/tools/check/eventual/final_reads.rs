@@ -27,7 +27,7 @@ impl FinalReads {
         let operations = &loaded.history.operations;
         let origins = &loaded.origins;
         let is_marked_read = |at: &usize| {
-            origins.finals.contains(&origins.numbers[*at])
+            loaded.marks.finals.contains(&origins.numbers[*at])
                 && model.is_read(&operations[*at].input.1)
         };
         let marked: BTreeSet<_> = (0..operations.len()).filter(is_marked_read).collect();
@@ -83,13 +83,15 @@ fn last_reads<M: Converges>(model: &M, loaded: &KeyedHistory<M>) -> BTreeSet<usi
     for at in positions {
         let operation = &operations[at];
         let by_key = by_client.entry(operation.process).or_default();
-        // A timeout ends a process, perhaps while it still waits for the replicas to converge.
-        if matches!(operation.output, Outcome::Unknown) {
-            by_key.retain(|_, earlier: &mut usize| {
-                !matches!(operations[*earlier].output, Outcome::Ok(_))
-            });
-        }
         by_key.insert(&operation.input.0, at);
+    }
+    // A timeout can end a process while it still waits for the replicas to converge.
+    for by_key in by_client.values_mut() {
+        let reads = by_key.values().map(|at: &usize| &operations[*at]);
+        let last = reads.max_by_key(|read| read.call);
+        if last.is_some_and(|read| matches!(read.output, Outcome::Unknown)) {
+            by_key.retain(|_, at| !matches!(operations[*at].output, Outcome::Ok(_)));
+        }
     }
     by_client
         .into_values()
