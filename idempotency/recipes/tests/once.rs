@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_cells::{CellStore as _, Faults, FaultyCells, Swap};
 use quorate_cells_sqlx::{PgCells, sql};
-use quorate_idempotency_tokio::{Fingerprint, Key, Once, Outcome};
+use quorate_idempotency_tokio::{Fingerprint, Key, Once, Outcome, Policy};
 use quorate_leases_tokio::Leases;
 use quorate_test_kit::{Process, Signal, soon};
 use quorate_test_servers::Postgres;
@@ -138,7 +138,12 @@ async fn a_slot_has_one_report_wherever_its_replica_is_killed() {
         // For the successor, the lease of the killed replica has ended.
         let later = FaultyCells::new(cells.clone(), Faults::NONE, 0);
         later.move_clock_forward(Duration::from_secs(60));
-        let once = Once::new(later);
+        // The successor watches the store for its own lease before it takes over.
+        let policy = Policy {
+            lease: Duration::from_secs(2),
+            ..Policy::default()
+        };
+        let once = Once::new(later).policy(policy).unwrap();
         let period = PERIOD.parse().unwrap();
         let successor = once.every("report", Duration::from_secs(period), async |_| {
             let report = query("insert into report values ('late')");

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use metrics_util::debugging::{DebugValue, DebuggingRecorder};
 use quorate_idempotency_tokio::{Fingerprint, Once, Outcome, Resolution, Run};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tracing::Level;
 
 use crate::world::{ANY, Database, SECOND, Transaction, fail, hang, key, listed, succeed};
@@ -129,6 +129,16 @@ async fn each_outcome_is_an_event_with_its_scope_and_key() {
             r#""bytes" longest_run=600s"#
         ]
     );
+
+    let job = |name, seconds: u32| once.every(name, seconds * SECOND, async |_| ());
+    let jobs = async { tokio::join!(job("twin", 60), job("twin", 90), job("single", 60)) };
+    timeout(600 * SECOND, jobs).await.unwrap_err();
+    let text = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
+    for warning in ["have one name", "has started with another schedule"] {
+        let lines = Vec::from_iter(text.lines().filter(|line| line.contains(warning)));
+        let is_once = matches!(lines[..], [line] if line.contains(r#"name="twin""#));
+        assert!(is_once, "{lines:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
