@@ -70,8 +70,8 @@
 //!   began, or 0. It comes from the store, so all replicas report it within a minute, also after a
 //!   restart. Alert when it is above 0, and older than the period of the job plus its longest run.
 //! - `quorate_job_failures_total` counts the attempts that failed in this process.
-//! - `quorate_job_abandoned_slots_total` counts the slots that this process has given up, also after
-//!   a crash of another one. Alert when it rises, which covers a job that has never succeeded.
+//! - `quorate_job_abandoned_slots_total` counts the slots that this process has given up, also
+//!   after a crash of another one. Alert when it rises, which covers a job that never succeeds.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 // The page of `Once` lists its methods in the order of the modules.

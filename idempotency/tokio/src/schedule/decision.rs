@@ -46,7 +46,7 @@ pub(super) enum KeyState {
     /// There is no key. That proves nothing: it can have expired, or the store can have lost it.
     Missing,
     Running,
-    /// An attempt has neither reported nor renewed its lease. It has crashed, or the store was away.
+    /// An attempt has neither reported nor renewed its lease. It crashed, or the store was away.
     Overdue,
     /// An attempt has failed, and may have taken effect.
     Failed,

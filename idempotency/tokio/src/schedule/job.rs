@@ -111,8 +111,8 @@ impl Once {
     ///   longer than its key is [kept](Self::keep_for).
     /// - **After an outage of the store, an attempt has a lease of time** to renew or to report:
     ///   another process takes over only when it has itself reached the store for that long. It can
-    ///   miss an outage of under 2 s, or a short one that refuses only writes. A process reports its
-    ///   success until the store answers, but not after its own end.
+    ///   miss an outage of under 2 s, or a short one that refuses only writes. A process reports
+    ///   its success until the store answers, but not after its own end.
     /// - **The store's clock counts**, or that of the process if the store has none. If it goes
     ///   back, the job waits until it has caught up. After a start at a date far ahead, give the
     ///   job a new name.
