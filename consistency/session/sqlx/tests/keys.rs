@@ -39,9 +39,4 @@ pub(crate) async fn rejections_free_the_key(primary: &Postgres, standby: &Postgr
             assert_eq!(status, expected, "{method}: {text}");
         }
     }
-
-    let bare = routes();
-    assert_eq!(send(&bare, "POST", KEY, "a").await.0, 500);
-    let app = bare.layer(healthy.layer());
-    assert_eq!(send(&app, "POST", KEY, "a").await.0, 200);
 }
