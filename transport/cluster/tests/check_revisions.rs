@@ -1,12 +1,14 @@
 //! `quorate check --model kv` takes the meaning of revision 0 from the history.
 
 use std::cell::{Cell, RefCell};
+use std::net::TcpStream;
+use std::process::{Command, Stdio};
 
 use axum::http::{Method, StatusCode};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures_util::future::join_all;
-use quorate_test_servers::Etcd;
+use quorate_test_kit::{Process, eventually, free_address, not_tested};
 use serde_json::{Value, json};
 
 use super::check_refusals::check;
@@ -132,8 +134,27 @@ async fn ask_etcd(http: &Http, key: &str, request: Request<'_>) -> Value {
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_healthy_etcd_passes() {
-    let Some(etcd) = Etcd::start() else { return };
-    let http = Http::new(format!("127.0.0.1:{}", etcd.port()));
+    if Command::new("etcd").arg("--version").output().is_err() {
+        return not_tested("`etcd` is not installed");
+    }
+    let dir = directory();
+    let address = free_address();
+    let peers = format!("http://{}", free_address());
+    let mut etcd = Command::new("etcd");
+    etcd.current_dir(dir.path()).stderr(Stdio::null()).args([
+        format!("--listen-client-urls=http://{address}"),
+        format!("--advertise-client-urls=http://{address}"),
+        format!("--listen-peer-urls={peers}"),
+        format!("--initial-advertise-peer-urls={peers}"),
+        format!("--initial-cluster=default={peers}"),
+    ]);
+    let _etcd = Process::start(&mut etcd);
+    let http = Http::new(address.to_string());
+    eventually("a healthy etcd", async || {
+        TcpStream::connect(address).ok()?;
+        (http.get("/health").await.status == StatusCode::OK).then_some(())
+    })
+    .await;
     let history = record(async |key, request| ask_etcd(&http, key, request).await).await;
     has(0, Some(AS_ABSENT), &history);
     // Now all clients that tried to create a key have won.
