@@ -192,6 +192,21 @@ impl Windows<'_> {
     }
 }
 
+/// The operations among `unplaced` that may come next, with their indexes: those that were called
+/// before any of the others returned. The window is in the order of the calls.
+fn candidates<'a>(
+    window: &[&'a Answered],
+    unplaced: Bits,
+) -> impl Iterator<Item = (usize, &'a Answered)> {
+    let mut first_return = u64::MAX;
+    members(unplaced).map_while(move |at| {
+        let one = window[at];
+        let is_candidate = one.call <= first_return;
+        first_return = first_return.min(one.ret);
+        is_candidate.then_some((at, one))
+    })
+}
+
 fn members(mut bits: Bits) -> impl Iterator<Item = usize> {
     core::iter::from_fn(move || {
         let lowest = (bits != 0).then(|| bits.trailing_zeros() as usize);

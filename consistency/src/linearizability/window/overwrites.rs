@@ -9,7 +9,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::{Answered, Bits, Window, members};
+use super::{Answered, Bits, Window, candidates};
 use crate::linearizability::interner::Interner;
 use crate::linearizability::part::{Judge, Part};
 use crate::linearizability::{answer_of, sorted};
@@ -75,13 +75,7 @@ impl<'a, M: Model> Overwrites<'a, M> {
                 continue;
             }
             let mut choices = Vec::new();
-            let mut first_return = u64::MAX;
-            for at in members(all & !placed) {
-                let one = window[at];
-                if one.call > first_return {
-                    break;
-                }
-                first_return = first_return.min(one.ret);
+            for (at, one) in candidates(window, all & !placed) {
                 fuel.spend(1);
                 let after = *steps.entry((state, at)).or_insert_with(|| {
                     let after = self.step(states.get(state)?, one, free, fuel)?;

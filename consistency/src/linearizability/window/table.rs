@@ -7,7 +7,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::{Answered, Bits, STEPS_PER_SIZE, Window, members};
+use super::{Answered, Bits, STEPS_PER_SIZE, Window, candidates, members};
 use crate::linearizability::answer_of;
 use crate::linearizability::interner::Interner;
 use crate::linearizability::part::Judge;
@@ -139,13 +139,7 @@ impl Table {
             }
             *known |= states;
             let mut choices = Vec::new();
-            let mut first_return = u64::MAX;
-            for at in members(all & !placed) {
-                let one = window[at];
-                if one.call > first_return {
-                    break;
-                }
-                first_return = first_return.min(one.ret);
+            for (at, one) in candidates(window, all & !placed) {
                 let after = members(states).filter_map(|state| self.rows[one.number].effect[state]);
                 let after = after.fold(0, |all, state| all | reachable[usize::from(state)]);
                 choices.push((one, placed | 1 << at, after));
