@@ -86,12 +86,7 @@ impl Keys {
     }
 
     /// What a claim of this request would return. Claims and writes nothing.
-    pub(crate) async fn look(&self, request: Request<'_>) -> Result<Claim, OnceError> {
-        Ok(self.look_closely(request).await?.claim)
-    }
-
-    /// Like [`look`](Self::look), with the details.
-    pub(crate) async fn look_closely(&self, request: Request<'_>) -> Result<Claimed, OnceError> {
+    pub(crate) async fn look(&self, request: Request<'_>) -> Result<Claimed, OnceError> {
         self.decide(request, None, PATIENCE, |_| false).await
     }
 

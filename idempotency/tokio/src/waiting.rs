@@ -58,7 +58,8 @@ impl Waiting {
                 return answer.clone();
             }
             sleep(POLL_INTERVAL).await;
-            match keys.look(Request::new(key, fingerprint)).await {
+            let found = keys.look(Request::new(key, fingerprint)).await;
+            match found.map(|found| found.claim) {
                 // The next try may reach the store.
                 Err(_) | Ok(Claim::InProgress { .. }) => {}
                 Ok(Claim::Run(_)) => return None,

@@ -112,12 +112,18 @@ impl Sight {
     }
 }
 
+impl Watch {
+    /// An attempt renews its lease after each third, so it survives a gap of half a lease.
+    fn has_ended(&self, own: Instant, lease: Duration) -> bool {
+        own.since(self.end) > MIN_GAP.max(lease / 2)
+    }
+}
+
 impl Memory {
     /// Forgets a watch that has ended, so that a search finds equal states equal.
     #[cfg(test)]
     pub(super) fn normalise(&mut self, own: Instant, lease: Duration) {
-        self.watch
-            .take_if(|it| own.since(it.end) > MIN_GAP.max(lease / 2));
+        self.watch.take_if(|it| it.has_ended(own, lease));
     }
 
     pub(super) const fn note_success(&mut self, slot: Instant, is_reported: bool) {
@@ -142,12 +148,9 @@ impl Memory {
 
     /// Notes an answer of the store, and returns for how long the store has been there.
     ///
-    /// An attempt renews its lease after each third, so a gap of half a lease cannot end it. A
-    /// process that has just started or slept knows nothing of the time before.
+    /// A process that has just started or slept knows nothing of the time before.
     fn watch(&mut self, own: Instant, lease: Duration) -> Duration {
-        let unbroken = self
-            .watch
-            .filter(|it| own.since(it.end) <= MIN_GAP.max(lease / 2));
+        let unbroken = self.watch.filter(|it| !it.has_ended(own, lease));
         let length = unbroken.map(|it| it.length.saturating_add(own.since(it.end)));
         let length = length.unwrap_or_default().min(lease);
         self.watch = Some(Watch { length, end: own });

@@ -273,7 +273,7 @@ impl Job<'_> {
 
     async fn look_at_key(&self, key: &Key) -> Result<KeyState, OnceError> {
         let request = Request::new(key, Fingerprint(0));
-        let found = self.once.keys.look_closely(request).await?;
+        let found = self.once.keys.look(request).await?;
         Ok(match found.claim {
             Claim::InProgress { .. } => KeyState::Running,
             Claim::Run(attempt) if attempt.number > 1 => KeyState::WithoutEffect,
@@ -414,7 +414,8 @@ impl Job<'_> {
         let once = self.once.clone().keep_for(self.rules.keep(sight));
         let lease = self.rules.lease;
         let mut succeeded = None;
-        let (job, success) = (&mut *self, &mut succeeded);
+        let success = &mut succeeded;
+        let job = &mut *self;
         let attempt = once.call(key, &(), |run: Run| async move {
             job.count(&run, sight.progress, tried).await?;
             job.is_established = true;
