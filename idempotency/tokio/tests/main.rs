@@ -16,3 +16,4 @@ mod runs;
 mod transactions;
 mod values;
 mod world;
+mod zones;
