@@ -619,7 +619,7 @@ fn a_wrong_refusal_is_found_behind_unique_values() {
     }
 }
 
-/// Gives one write the condition of another request, so that it may no longer follow its revision.
+/// One write gets the condition of another request, so that it may no longer follow its revision.
 #[test]
 fn conditions_between_revisions_agree_with_the_oracle() {
     let mut verdicts = [0; 2];

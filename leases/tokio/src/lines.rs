@@ -316,7 +316,7 @@ impl Line {
         }
     }
 
-    /// Gives `turn` to the next request that is the first one to wait in its group.
+    /// Passes `turn` to the next request that is the first one to wait in its group.
     fn wake_after(&mut self, turn: Turn) {
         debug_assert!(turn.number <= self.arrivals);
         let waiting = || self.requests.iter().filter(|(_, it)| it.waits);

@@ -382,7 +382,7 @@ pub trait App: Sized + Send + 'static {
 ///     }
 ///
 ///     fn copy(&mut self, directory: &Path) -> Result<Rest, StoreError> {
-///         // The own file can be older than the state.
+///         // The file in `self.directory` can be older than the state.
 ///         let bytes = serde_json::to_vec(&(&self.counts, &self.notes))?;
 ///         let file = directory.join("stock.json");
 ///         Ok(Rest::new(move |_| Ok(fs::write(file, bytes)?)))

@@ -151,7 +151,7 @@ async fn visit(habit: Habit, apps: [Router; 2], shared: Arc<Shared>, seed: u64) 
         let (status, text) = user.send(any_app(), &format!("GET /{id}")).await;
         let has_crashed = shared.is_crashing.load(SeqCst);
         match status {
-            // A crash can take a write on the own pool before the layer has recorded its position.
+            // A crash can lose a write on the program's pool before its position is recorded.
             200 if has_crashed && habit == Habit::OwnPool => {}
             200 if text.parse::<i64>().unwrap() >= saved => {}
             409 if reports == 0 && (has_crashed || is_excused) => {

@@ -83,9 +83,9 @@ impl Schedule {
         }
     }
 
-    /// Gives up a slot instead of beginning an attempt more than this long after the slot's start.
-    /// That covers retries, and a slot that was missed during downtime. Work that has begun goes
-    /// on. By default there is no limit.
+    /// Limits how long after the start of its slot an attempt may begin. After that time, the slot
+    /// is given up. That covers retries, and a slot that was missed during downtime. Work that has
+    /// begun goes on. By default there is no limit.
     ///
     /// Allow at least a second, because even a punctual attempt first needs the store.
     #[must_use]
