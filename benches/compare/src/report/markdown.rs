@@ -24,8 +24,9 @@ const COSTS: [(&str, &str); 2] = [
 pub(super) fn tables(results: &Results, extent: Extent) -> String {
     let machine = &results.machine;
     let mut out = wrapped(&format!(
-        "Measured on {} ({}), unless a table names another processor. The figures are medians. A \
-         ratio in brackets says how many times better Quorate is, so a rival is ahead below 1×.",
+        "Measured on {} ({}), unless a table names another processor. The figures are medians, \
+         except that most rows of the clusters cover all runs together. A ratio in brackets says \
+         how many times better Quorate is, so a rival is ahead below 1×.",
         machine.processor, machine.details
     ));
     let _ = write!(
