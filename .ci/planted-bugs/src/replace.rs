@@ -53,8 +53,8 @@ fn misfit(bug: &Bug, edit: &Edit, count: usize) -> String {
         before, old, after, ..
     } = edit;
     format!(
-        "{name}: {file} must contain this text once, but contains it {count} times. \
-         Mend .ci/planted-bugs/bugs/{list}.md\n{before}{old}{after}"
+        "{name}: {file} must contain this text once without a `!` in front, but contains it \
+         {count} times. Fix .ci/planted-bugs/bugs/{list}.md\n{before}{old}{after}"
     )
 }
 
@@ -127,9 +127,12 @@ impl Packed {
         let [before, old, after] =
             [&edit.before, &edit.old, &edit.after].map(|part| Self::new(part).text);
         let whole = [&before[..], &old, &after].concat();
-        let mut found = self.text.match_indices(&whole);
-        let (Some((at, _)), 0) = (found.next(), found.count()) else {
-            return Err(self.text.matches(&whole).count());
+        // A `!` in front would apply to the start of the new text, and change the code while the
+        // bug is off.
+        let found = self.text.match_indices(&whole).map(|(at, _)| at);
+        let found = Vec::from_iter(found.filter(|at| !self.text[..*at].ends_with('!')));
+        let [at] = found[..] else {
+            return Err(found.len());
         };
         let start = at + before.len();
         Ok(if old.is_empty() {
