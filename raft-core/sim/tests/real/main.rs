@@ -380,7 +380,7 @@ fn damage_and_recoveries_hide_no_command() {
         "several members heal at once",
         "states on disk are recovered",
     ];
-    sweep(damage, 0..bound(3, 32), &paths);
+    sweep(damage, 0..bound(3, 80), &paths);
 }
 
 #[test]
