@@ -46,7 +46,7 @@
 //! |---|---|
 //! | `lock` | empty; locked with `flock` while the log is open |
 //! | `owner` | the member's id and the initial members of its cluster |
-//! | `disk` | a random id of the disk, whether the member may vote on it, the disks of the other members, and in version 2 the id of the cluster. It ends with counts of starts, which reveal an older copy of the directory, and which 0.1.2 ignores |
+//! | `disk` | a random id of the disk, whether the member may vote on it, the disks of the other members, and in version 2 the id of the cluster. It also has counts of starts, which reveal an older copy of the directory, and which 0.1.2 ignores |
 //! | `segment-<number>.log` | records; the numbers have no gaps |
 //! | `end` | how far the segments were durable |
 //! | `damaged-<number>/` | the files that a repair has replaced. Its file `loss` has a line with the cluster and the last lost index. [`Log::tend`] removes an older folder once the log has reached that index in that cluster; the newest one stays |
