@@ -59,7 +59,7 @@ impl<A: Stored> Table<A> {
                 Vec::from_iter(group.birth.hosts.iter().map(|host| host.0))
             )));
         }
-        if !is_first || group.is_replacement {
+        if !is_first || group.is_replacement() {
             let member = group.member()?;
             let why = "it has no leader".to_owned();
             group

@@ -3,15 +3,19 @@
 //! The host has also lost the ids of its groups, so the other hosts tell it. To replace a copy, it
 //! saves an empty one, which then joins like a member that replaces itself. So a restart of any
 //! host only delays the replacement.
+//!
+//! A host can also have the empty copy of an invitation, while its id has taken part on another
+//! disk. That is a loss too, and the empty copy becomes the replacement.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_raft_node::{GroupId, NodeId};
 
+use super::moves::is_invited;
 use super::requests::HostRequest;
-use super::table::{Table, of_host};
+use super::table::{Group, Table, of_host};
 use crate::calls::Topic;
 use crate::{Error, Stored, lock};
 
@@ -83,6 +87,14 @@ impl<A: Stored> Table<A> {
         addresses: Vec<String>,
         is_voter: bool,
     ) -> Result<(), Error> {
+        match self.get(id) {
+            Some(copy) if is_invited(&copy) => {
+                return (self.check_invited(&copy, addresses, &mut BTreeSet::new())).await;
+            }
+            // The group has reached the copy since this host was asked.
+            Some(_) => return Ok(()),
+            None => {}
+        }
         let noted = self.exclusive(id, move |table| {
             // A group that the program deletes host by host must not come back.
             if table.get(id).is_some() || table.host.has_removed(id).map_err(of_host)? {
@@ -100,6 +112,30 @@ impl<A: Stored> Table<A> {
             return self.replace_copy(id, addresses).await;
         }
         Err(Error::Refused(self.describe_loss(id)))
+    }
+
+    /// Asks at the `addresses` whether an invited copy is lost, and acts on that.
+    pub(super) async fn check_invited(
+        self: &Arc<Self>,
+        copy: &Arc<Group<A>>,
+        addresses: Vec<String>,
+        silent: &mut BTreeSet<String>,
+    ) -> Result<(), Error> {
+        let id = copy.id;
+        let standing = self.ask_standing(id, &addresses, silent).await;
+        let Some(standing) = standing.filter(|standing| standing.passes_over(copy)) else {
+            return Ok(());
+        };
+        if self.settings.replaces_itself && standing.is_voter {
+            tracing::warn!(group = id.0, "this host has lost its copy of a group");
+            let copy = Arc::clone(copy);
+            let replace = move |table: &Arc<Self>| table.make_replacement(&copy, addresses);
+            return self.exclusive(id, replace).await;
+        }
+        // The copy keeps running, because it can still be added again, or become a replacement.
+        let why = self.describe_loss(id);
+        copy.member()?.local().roster.note_delay(why.clone());
+        Err(Error::Refused(why))
     }
 
     pub(super) fn describe_loss(&self, id: GroupId) -> String {

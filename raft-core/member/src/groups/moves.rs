@@ -40,6 +40,21 @@ pub(super) struct Standing {
     is_member: bool,
     /// Whether the group knows that the host has had a copy.
     has_taken_part: bool,
+    /// The disk of that copy. 0.1.2 tells neither this nor the next field.
+    #[serde(default)]
+    disk: Option<u128>,
+    #[serde(default)]
+    pub(super) is_voter: bool,
+}
+
+impl Standing {
+    /// Whether `copy` waits in vain for the leader, because the group counts on another disk of
+    /// this host.
+    pub(super) fn passes_over<A: Stored>(&self, copy: &Group<A>) -> bool {
+        let own = copy.member().ok().and_then(|member| member.status().disk);
+        let is_other = (own.zip(self.disk)).is_some_and(|((own, _), known)| own.0 != known);
+        is_other && self.birth == copy.birth && is_invited(copy)
+    }
 }
 
 /// Returns when `host` has a durable member that can be added to the group of `link`. The group
@@ -92,25 +107,25 @@ impl<A: Stored> Table<A> {
         // A move asks its target about itself, just before it removes a voter. A copy that replaces
         // a lost one is a learner for a moment, but is no further voter. So it answers only when it
         // votes again. The leader then refuses the move.
-        if host == raft.id && group.is_replacement && members.is_learner(host) {
+        if host == raft.id && group.is_replacement() && members.is_learner(host) {
             return None;
         }
-        let has_disk = members
-            .contact(host)
-            .is_some_and(|told| told.disk.is_some());
+        let disk = members.contact(host).and_then(|told| told.disk);
         Some(Standing {
             birth: group.birth.clone(),
             cluster: raft.cluster.map(|cluster| cluster.0),
             is_original: raft.previous_cluster.is_none(),
             version: version.await.ok()?,
             is_member: members.contains(host),
-            has_taken_part: has_disk || members.is_voter(host),
+            has_taken_part: disk.is_some() || members.is_voter(host),
+            disk: disk.map(|disk| disk.0),
+            is_voter: members.is_voter(host),
         })
     }
 
     /// Asks for this host's standing, until one of the hosts can tell. Skips the `silent` ones, and
     /// adds to them.
-    async fn ask_standing(
+    pub(super) async fn ask_standing(
         &self,
         id: GroupId,
         addresses: &[String],
@@ -151,6 +166,7 @@ impl<A: Stored> Table<A> {
                 "{me} has another group with the id {}. Use another host",
                 id.0
             ))),
+            Some(old) if standing.passes_over(&old) => Err(Error::Refused(self.describe_loss(id))),
             Some(old) if standing.is_member || is_empty(&old) => {
                 old.phase.send_modify(|phase| phase.invited_at = now);
                 let ended =
@@ -239,6 +255,11 @@ impl<A: Stored> Table<A> {
             for group in self.all() {
                 // Thousands of groups without an `await` would delay the program's tasks.
                 tokio::task::consume_budget().await;
+                // If its twin has another address, nobody asks this host about the group.
+                if is_invited(&group) {
+                    let addresses = self.settings.founders.values().cloned().collect();
+                    let _ = self.check_invited(&group, addresses, &mut silent).await;
+                }
                 if self.is_left_behind(&group, &mut silent).await
                     && let Err(error) = self.delete(&group).await
                 {
@@ -258,7 +279,7 @@ impl<A: Stored> Table<A> {
         // replacement of a lost copy adds itself.
         let is_awaited = || {
             let waited = self.link.env.now().since(group.phase.borrow().invited_at);
-            (waited < self.link.timeout || group.is_replacement) && is_empty(group)
+            (waited < self.link.timeout || group.is_replacement()) && is_empty(group)
         };
         let mut addresses = Vec::new();
         let mut cluster = None;
@@ -300,4 +321,9 @@ fn last_entry<A: Stored>(group: &Group<A>) -> Option<Position> {
 fn is_empty<A: Stored>(group: &Group<A>) -> bool {
     let raft = group.member().map(|member| member.status().raft);
     raft.is_ok_and(|raft| !raft.is_admitted && raft.last.index == Index::ZERO)
+}
+
+/// Whether a copy is empty, and waits for another host to add it.
+pub(super) fn is_invited<A: Stored>(group: &Group<A>) -> bool {
+    is_empty(group) && !group.is_replacement()
 }

@@ -9,6 +9,7 @@ use quorate_raft_node::{GroupId, NodeId};
 use quorate_tcp::CallError;
 use serde::{Deserialize, Serialize};
 
+use super::moves::is_invited;
 use super::table::Table;
 use crate::calls::{Link, Topic, reply};
 use crate::settings::RAISE_VERSION;
@@ -38,9 +39,10 @@ pub(super) enum HostRequest {
     },
     /// The answer is a [`Standing`](super::moves::Standing), or `None` if this host cannot tell.
     Standing { of: NodeId },
-    /// The answer lists those of the groups of which the host has no copy.
+    /// The answer lists those of the groups of which the host has no copy, or only an invited one.
     Missing { host: NodeId, ids: Vec<GroupId> },
-    /// The host is a member of the group, which runs at some of the `addresses`, but has no copy.
+    /// The host is a member of the group, which runs at some of the `addresses`, but has listed it
+    /// as missing.
     Lost {
         host: NodeId,
         addresses: Vec<String>,
@@ -87,7 +89,7 @@ impl<A: Stored> Table<A> {
             } => self.reserve(id, founder, version).await,
             HostRequest::Invite { addresses, .. } => self.accept(id, &addresses).await,
             HostRequest::Missing { mut ids, .. } => {
-                ids.retain(|id| self.get(*id).is_none());
+                ids.retain(|id| self.get(*id).is_none_or(|copy| is_invited(&copy)));
                 return reply(&ids);
             }
             HostRequest::Lost {

@@ -51,8 +51,6 @@ pub(super) struct Reservation {
 pub(super) struct Group<A> {
     pub(super) id: GroupId,
     pub(super) birth: Birth,
-    /// Whether this copy was started in place of a lost one.
-    pub(super) is_replacement: bool,
     /// The result of the start. It stays `Ok` after the member has ended: see `phase`.
     pub(super) started: Result<Member<A>, Error>,
     pub(super) phase: watch::Sender<Phase>,
@@ -66,12 +64,18 @@ pub(super) struct Phase {
     pub(super) unfinished: Option<String>,
     /// The start, or the last invitation.
     pub(super) invited_at: Instant,
+    /// Whether this copy takes the place of a lost one.
+    is_replacement: bool,
 }
 
 impl<A> Group<A> {
     pub(super) fn member(&self) -> Result<Member<A>, Error> {
         let end = self.phase.borrow().end.clone();
         end.map_or_else(|| self.started.clone(), Err)
+    }
+
+    pub(super) fn is_replacement(&self) -> bool {
+        self.phase.borrow().is_replacement
     }
 }
 
@@ -197,12 +201,7 @@ impl<A: Stored> Table<A> {
         debug_assert_eq!(record.host, self.host.id());
         // A joining host asks the contacts about the group. The members may not have recorded this
         // host's address yet.
-        let mut contacts = vec![self.options.address.clone()];
-        let is_replacement = !record.joins_at.is_empty();
-        if is_replacement {
-            contacts.extend(record.joins_at);
-            contacts.extend(self.settings.founders.values().cloned());
-        }
+        let contacts = vec![self.options.address.clone()];
         let link = self.link_of(id);
         let settings = Arc::clone(&self.settings);
         let limits = SessionLimits::default();
@@ -210,11 +209,11 @@ impl<A: Stored> Table<A> {
             end: None,
             unfinished: record.is_creating.then(|| "it has just begun".to_owned()),
             invited_at: self.link.env.now(),
+            is_replacement: !record.joins_at.is_empty(),
         };
         let group = Arc::new(Group {
             id,
             birth: record.birth,
-            is_replacement,
             started: node.map(|node| Member::around(node, link, settings, contacts, limits)),
             phase: watch::Sender::new(phase),
         });
@@ -223,16 +222,8 @@ impl<A: Stored> Table<A> {
         lock(&self.lost).remove(&id);
         if let Ok(member) = &group.started {
             member.local().suggest_addresses(&self.settings.founders);
-            if is_replacement {
-                member.local().roster.want_vote();
-                let local = Arc::clone(member.local());
-                let address = self.options.address.clone();
-                member.local().spawn_supervised(Box::pin(async move {
-                    let me = Some(local.roster.id());
-                    let gate = Gate::new(true);
-                    let version = local.announced_version();
-                    local.roster.join(&address, version, me, &gate).await;
-                }));
+            if group.is_replacement() {
+                self.ask_for_place(member, record.joins_at);
             }
             self.events.changed(id);
         }
@@ -242,6 +233,48 @@ impl<A: Stored> Table<A> {
             Err(_) => follow,
         });
         group
+    }
+
+    /// Lets an empty copy that runs take the place of a lost one, unless it does so or has ended.
+    /// Needs the lock of the group, and blocks.
+    pub(super) fn make_replacement(
+        &self,
+        group: &Group<A>,
+        joins_at: Vec<String>,
+    ) -> Result<(), Error> {
+        // The record would bring a deleted copy back.
+        let (Ok(member), false) = (group.member(), group.is_replacement()) else {
+            return Ok(());
+        };
+        let record = Record {
+            host: self.host.id(),
+            birth: group.birth.clone(),
+            is_creating: false,
+            joins_at,
+        };
+        let host = &self.host;
+        (host.set_metadata(group.id, record.encode())).map_err(of_host)?;
+        (host.sync()).map_err(|error| Error::Start(error.to_string()))?;
+        group.phase.send_modify(|phase| phase.is_replacement = true);
+        self.ask_for_place(&member, record.joins_at);
+        Ok(())
+    }
+
+    /// Starts the task with which a replacement gets the vote of the lost copy.
+    fn ask_for_place(&self, member: &Member<A>, joins_at: Vec<String>) {
+        let address = self.options.address.clone();
+        let mut contacts = vec![address.clone()];
+        contacts.extend(joins_at);
+        contacts.extend(self.settings.founders.values().cloned());
+        let local = Arc::clone(member.local());
+        local.roster.ask_through(contacts);
+        local.roster.want_vote();
+        member.local().spawn_supervised(Box::pin(async move {
+            let me = Some(local.roster.id());
+            let gate = Gate::new(true);
+            let version = local.announced_version();
+            local.roster.join(&address, version, me, &gate).await;
+        }));
     }
 
     /// Waits for the end of a member, and deletes a removed one.

@@ -1,8 +1,16 @@
 //! Lost disks, new addresses, and mistakes of operators.
 
+use quorate_raft::Member;
 use quorate_test_kit::eventually;
 
 use super::*;
+
+fn votes_on_its_disk(member: &Member<Lines>) -> bool {
+    let id = member.id();
+    let node = member.status();
+    let seat = node.raft.membership.contact(id).and_then(|it| it.disk);
+    node.raft.membership.is_voter(id) && seat == node.disk.map(|(disk, _)| disk)
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_move_to_a_host_that_has_the_group_is_refused() {
@@ -34,13 +42,7 @@ async fn hosts_replace_lost_copies_but_no_deleted_ones() {
         hosts.open_with(settings).await;
         let member = hosts.member(id);
         assert_eq!(lines(&member).await, ["a"]);
-        until("a vote", || {
-            let id = member.id();
-            let node = member.status();
-            let seat = node.raft.membership.contact(id).and_then(|it| it.disk);
-            node.raft.membership.is_voter(id) && seat == node.disk.map(|(disk, _)| disk)
-        })
-        .await;
+        until("a vote", || votes_on_its_disk(&member)).await;
     }
     // The hosts look for lost copies every 2 s.
     tokio::time::sleep(Duration::from_secs(3)).await;
@@ -103,4 +105,54 @@ async fn a_copy_that_does_not_open_is_deleted_after_its_removal_but_not_after_a_
     // A host asks about its copies in the order of their ids.
     until("a deletion", || !hosts.host(2).ids().contains(&removed)).await;
     assert_eq!(hosts.host(2).ids(), [GROUP]);
+}
+
+/// Host 3 gets an invitation on one volume, and becomes a voter on another. Then it is stopped, and
+/// has the first volume again.
+async fn invited_on_another_disk() -> Hosts<Lines> {
+    let mut hosts = Hosts::start(3).await;
+    let created = hosts.host(1).create(GROUP, &FIRST[..2], one_line("a"));
+    created.await.unwrap();
+    assert_refused(hosts.change(1, 3, Some(9)).await, "node 9 is not a member");
+    assert_eq!(hosts.host(3).ids(), [GROUP]);
+    hosts.stop(3).await;
+    fs::rename(hosts.path(3), hosts.path(9)).unwrap();
+    hosts.open(3).await;
+    hosts.change(1, 3, None).await.unwrap();
+    hosts.wipe(3).await;
+    fs::rename(hosts.path(9), hosts.path(3)).unwrap();
+    hosts
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_invited_copy_replaces_the_voter_that_had_its_id_on_another_disk() {
+    let mut hosts = invited_on_another_disk().await;
+    let mut settings = hosts.settings(3);
+    settings.replaces_itself = true;
+    // Only the other hosts can tell it where the group runs.
+    settings.founders.clear();
+    hosts.open_with(settings).await;
+    let member = hosts.member(3);
+    until("a vote", || votes_on_its_disk(&member)).await;
+    assert_eq!(lines(&member).await, ["a"]);
+    hosts.await_voters(1, &[1, 2, 3]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_invited_copy_is_lost_if_its_id_has_taken_part_on_another_disk() {
+    let mut hosts = invited_on_another_disk().await;
+    // No other host knows this address.
+    hosts.change_address(3);
+    hosts.open(3).await;
+    let advice = "n3 has lost its copy of g7. Remove n3 from the group, and then add it again";
+    let waiting = hosts.member(3).with_timeout(Duration::from_millis(50));
+    eventually("the advice on the host", async || {
+        let why = waiting.ready().await.unwrap_err().to_string();
+        why.contains(advice).then_some(())
+    })
+    .await;
+    assert_refused(hosts.change(1, 3, None).await, advice);
+    hosts.member(1).change(None, Some(NodeId(3))).await.unwrap();
+    hosts.change(1, 3, None).await.unwrap();
+    assert_eq!(lines(&hosts.member(3)).await, ["a"]);
 }

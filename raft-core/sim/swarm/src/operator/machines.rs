@@ -51,7 +51,7 @@ impl<P: Product> Operator<'_, P> {
     }
 
     /// Adds a machine that is off. Without `id`, it gets an unused one.
-    fn buy(&mut self, id: Option<NodeId>, is_read_replica: bool) -> Step<NodeId> {
+    pub(super) fn buy(&mut self, id: Option<NodeId>, is_read_replica: bool) -> Step<NodeId> {
         self.doubt_copies();
         self.last_machine += 1;
         self.last_id += u64::from(id.is_none());

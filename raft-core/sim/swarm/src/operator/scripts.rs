@@ -24,6 +24,8 @@ pub enum Script {
     HangingFounder,
     /// n4 joins after the read replica n3, and unknown to it. Then the other voters are lost.
     UnknownSurvivor,
+    /// A group invites two machines with one id at once. The one that gets the vote is lost.
+    InvitedTwins,
 }
 
 impl<P: Product> Operator<'_, P> {
@@ -94,6 +96,26 @@ impl<P: Product> Operator<'_, P> {
                 if plan.is_ok_and(|it| it.recover_on == Some(NodeId(4))) {
                     self.site.outside().count("a seed leads to the longest log");
                 }
+            }
+            Script::InvitedTwins => {
+                self.init_and_write()?;
+                let twins = [self.buy(None, false)?, self.buy(Some(third), false)?];
+                twins.into_iter().for_each(|it| self.boot(it));
+                self.pass(500)?;
+                let additions = twins.map(|it| {
+                    let add = Change::Add(third, self.site.setup(it).host);
+                    self.begin(self.product.clone().change(self.hosts(), add))
+                });
+                for addition in &additions {
+                    let _ = self.wait(addition)?;
+                }
+                for (machine, status) in self.statuses()? {
+                    if status.id == third && status.cluster.is_some() {
+                        self.lose(machine);
+                        self.site.outside().count("a twin with a copy is lost");
+                    }
+                }
+                self.size = 3;
             }
             Script::InitOmitsSurvivor => {
                 self.init_and_write()?;

@@ -34,6 +34,16 @@ fn the_recovery_of_a_group_finds_hosts_that_have_moved() {
 }
 
 #[test]
+fn the_empty_copy_of_an_invited_host_replaces_its_lost_twin() {
+    for seed in 0..bound(1, 20) {
+        let ran = run_script::<Hosts>(seed, Script::InvitedTwins);
+        let passed = ran.unwrap_or_else(|it| panic!("{}\n{}", it.story, it.what));
+        let never = passed.report.never(&["a twin with a copy is lost"]);
+        assert_eq!(never, [""; 0], "seed {seed}");
+    }
+}
+
+#[test]
 fn scripts_reach_their_situations() {
     for (script, path) in [
         (Script::MissingSecondVoter, "a sole voter asks for another"),
