@@ -31,7 +31,7 @@ use crate::entry::SessionLimits;
 use crate::local::Local;
 use crate::member::answerer;
 use crate::replica::{Replica, State};
-use crate::roster::{Applicant, Gate, is_empty};
+use crate::roster::{Applicant, Gate};
 use crate::{Error, Handles, Member, Settings, Stored, tcp};
 
 /// A Raft node that has just started.
@@ -163,11 +163,12 @@ fn follow(local: Arc<Local>, desk: Arc<Desk>, gate: Gate) -> Boxed<'static, ()> 
                     roster.ask_through(through);
                     let applicant = Applicant {
                         address: &address,
+                        data: &settings.data,
                         version: local.announced_version(),
                         replaces,
                         is_read_replica: settings.read_replica,
                     };
-                    let joined = join_unless_duplicate(&local, applicant, &gate).await;
+                    let joined = roster.try_to_join(applicant, &gate).await;
                     // By the next request for a vote, the replaced id may be a member again.
                     if joined == Joined::Done {
                         replaces = itself;
@@ -204,24 +205,6 @@ fn stop_if_superseded(local: Arc<Local>, desk: Arc<Desk>) -> Boxed<'static, ()> 
         desk.await_successor(&local.link, data, &addresses_of).await;
         local.roster.refuse(superseded::advice(data)).await;
     })
-}
-
-/// One round of a join.
-async fn join_unless_duplicate(local: &Local, applicant: Applicant<'_>, gate: &Gate) -> Joined {
-    let env = &local.link.env;
-    let data = &local.settings.data;
-    let id = local.settings.id;
-    if applicant.replaces == Some(id)
-        && is_empty(&local.roster.status())
-        && let Err(why) = duplicate::check(env, data, id).await
-    {
-        return Joined::Refused(why);
-    }
-    let mut joined = local.roster.try_to_join(applicant, gate).await;
-    if let Joined::Refused(why) = &mut joined {
-        duplicate::remember(env, data, id, why).await;
-    }
-    joined
 }
 
 /// What the simulator replaces or makes small.

@@ -193,7 +193,8 @@ impl<A: Stored> Groups<A> {
     ///
     /// The first events name the groups that [`open`](Self::open) has found. [`Error::Removed`]
     /// means that the copy is deleted. After any other error, the copy stays, and the next `open`
-    /// starts it again. A [lost copy](Self#lost-copies) is reported as [`Error::Start`].
+    /// starts it again. A [lost copy](Self#lost-copies) is reported as [`Error::Start`], unless an
+    /// empty member runs in its place.
     ///
     /// At most one event waits for each group, and it has the newest state. So a slow reader misses
     /// steps, but never keeps a wrong view: a member replaces the one before. If more than 1,024

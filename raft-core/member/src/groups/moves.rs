@@ -319,8 +319,8 @@ fn last_entry<A: Stored>(group: &Group<A>) -> Option<Position> {
 
 /// Whether a copy runs, and has never heard from its group.
 fn is_empty<A: Stored>(group: &Group<A>) -> bool {
-    let raft = group.member().map(|member| member.status().raft);
-    raft.is_ok_and(|raft| !raft.is_admitted && raft.last.index == Index::ZERO)
+    let is_new = group.with_status(|it| !it.raft.is_admitted && it.raft.last.index == Index::ZERO);
+    is_new == Some(true) && group.phase.borrow().end.is_none()
 }
 
 /// Whether a copy is empty, and waits for another host to add it.

@@ -7,11 +7,10 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_raft_node::{GroupId, NodeStatus};
+use quorate_raft_node::GroupId;
 
 use super::requests::HostRequest;
 use super::table::{Group, Table};
-use crate::any_node::on_node;
 use crate::calls::Topic;
 use crate::start::machine::{Card, Standing};
 use crate::start::peers::{CARD_TIMEOUT, join_all};
@@ -30,16 +29,6 @@ pub(super) struct Recoveries {
     recovered: Mutex<Vec<GroupId>>,
     /// The groups that may have a file `superseded-ID`.
     pub(super) superseded: Mutex<BTreeSet<GroupId>>,
-}
-
-impl<A: Stored> Group<A> {
-    /// Reads the status of a running copy without cloning it.
-    fn with_status<T>(&self, read: impl FnOnce(&NodeStatus) -> T) -> Option<T> {
-        let member = self.started.as_ref().ok()?;
-        let statuses = on_node!(&member.local().node, |node| node.subscribe());
-        let status = statuses.borrow();
-        (!status.stopped).then(|| read(&status))
-    }
 }
 
 impl<A: Stored> Table<A> {

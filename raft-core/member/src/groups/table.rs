@@ -6,17 +6,18 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
 
 use quorate_clocks::Instant;
-use quorate_raft_node::{Fault, GroupId, Host, NodeId, NodeOptions, StartError};
+use quorate_raft_node::{Fault, GroupId, Host, NodeId, NodeOptions, NodeStatus, StartError};
 use tokio::sync::watch;
 
 use super::events::Events;
+use super::moves::is_invited;
 use super::record::{Birth, Record};
 use super::successors::Recoveries;
 use crate::any_node::{AnyNode, on_node};
 use crate::calls::Link;
 use crate::entry::SessionLimits;
 use crate::replica::State;
-use crate::roster::Gate;
+use crate::roster::{Applicant, Gate};
 use crate::start::superseded;
 use crate::{Error, Member, Settings, Stored, lock};
 
@@ -68,7 +69,7 @@ pub(super) struct Phase {
     is_replacement: bool,
 }
 
-impl<A> Group<A> {
+impl<A: Stored> Group<A> {
     pub(super) fn member(&self) -> Result<Member<A>, Error> {
         let end = self.phase.borrow().end.clone();
         end.map_or_else(|| self.started.clone(), Err)
@@ -76,6 +77,14 @@ impl<A> Group<A> {
 
     pub(super) fn is_replacement(&self) -> bool {
         self.phase.borrow().is_replacement
+    }
+
+    /// Reads the status of a running copy without cloning it.
+    pub(super) fn with_status<T>(&self, read: impl FnOnce(&NodeStatus) -> T) -> Option<T> {
+        let member = self.started.as_ref().ok()?;
+        let statuses = on_node!(&member.local().node, |node| node.subscribe());
+        let status = statuses.borrow();
+        (!status.stopped).then(|| read(&status))
     }
 }
 
@@ -235,15 +244,15 @@ impl<A: Stored> Table<A> {
         group
     }
 
-    /// Lets an empty copy that runs take the place of a lost one, unless it does so or has ended.
+    /// Lets a copy take the place of a lost one, if it is still an invited one.
     /// Needs the lock of the group, and blocks.
     pub(super) fn make_replacement(
         &self,
         group: &Group<A>,
         joins_at: Vec<String>,
     ) -> Result<(), Error> {
-        // The record would bring a deleted copy back.
-        let (Ok(member), false) = (group.member(), group.is_replacement()) else {
+        // A deleted copy would come back, and a new learner would become a further voter.
+        let Some(member) = group.member().ok().filter(|_| is_invited(group)) else {
             return Ok(());
         };
         let record = Record {
@@ -270,10 +279,14 @@ impl<A: Stored> Table<A> {
         local.roster.ask_through(contacts);
         local.roster.want_vote();
         member.local().spawn_supervised(Box::pin(async move {
-            let me = Some(local.roster.id());
-            let gate = Gate::new(true);
-            let version = local.announced_version();
-            local.roster.join(&address, version, me, &gate).await;
+            let applicant = Applicant {
+                address: &address,
+                data: &local.settings.data,
+                version: local.announced_version(),
+                replaces: Some(local.roster.id()),
+                is_read_replica: false,
+            };
+            local.roster.join(applicant, &Gate::new(true)).await;
         }));
     }
 

@@ -3,6 +3,7 @@
 //! Each round starts from the member's own disk and the leader's members. So a restart completes a
 //! join after a crash at any point.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
@@ -17,8 +18,8 @@ use super::requests::{MemberChange, TURN};
 use super::{PAUSE, Roster, lost_identity};
 use crate::discovery::reached_version;
 use crate::settings::RAISE_VERSION;
-use crate::start::Desk;
 use crate::start::machine::Joined;
+use crate::start::{Desk, duplicate};
 use crate::{Error, lock};
 
 const WARN_EVERY: Duration = Duration::from_secs(10);
@@ -33,6 +34,8 @@ pub(super) struct Delay {
 #[derive(Clone, Copy)]
 pub(crate) struct Applicant<'a> {
     pub(crate) address: &'a str,
+    /// The directory of the member, or of its host.
+    pub(crate) data: &'a Path,
     pub(crate) version: u32,
     pub(crate) replaces: Option<NodeId>,
     pub(crate) is_read_replica: bool,
@@ -41,20 +44,8 @@ pub(crate) struct Applicant<'a> {
 impl Roster {
     /// Returns when this member votes, or has ended. A final refusal ends it.
     ///
-    /// `address` and `version` are this member's own. `gate` belongs to its transport.
-    pub(crate) async fn join(
-        &self,
-        address: &str,
-        version: u32,
-        replaces: Option<NodeId>,
-        gate: &Gate,
-    ) {
-        let applicant = Applicant {
-            address,
-            version,
-            replaces,
-            is_read_replica: false,
-        };
+    /// `gate` belongs to its transport.
+    pub(crate) async fn join(&self, applicant: Applicant<'_>, gate: &Gate) {
         while !self.status().stopped {
             match self.try_to_join(applicant, gate).await {
                 Joined::Done => return,
@@ -73,8 +64,13 @@ impl Roster {
         let Ok(node) = self.node.fresh_status().await else {
             return Joined::Unconfirmed;
         };
+        let (env, id) = (&self.link.env, self.id());
         if !is_empty(&node) {
             gate.open();
+        } else if applicant.replaces == Some(id)
+            && let Err(why) = duplicate::check(env, applicant.data, id).await
+        {
+            return Joined::Refused(why);
         }
         match self.round(&node, applicant, gate).await {
             Ok(Joined::Done) => {
@@ -82,7 +78,10 @@ impl Roster {
                 Joined::Done
             }
             Ok(joined) => joined,
-            Err(Error::Refused(why)) => Joined::Refused(why),
+            Err(Error::Refused(mut why)) => {
+                duplicate::remember(env, applicant.data, id, &mut why).await;
+                Joined::Refused(why)
+            }
             Err(Error::NotDone(why) | Error::Unknown(why)) => {
                 Joined::Later(lost_identity(&node).unwrap_or(why))
             }
@@ -148,6 +147,7 @@ impl Roster {
             version,
             replaces,
             is_read_replica,
+            ..
         } = applicant;
         let id = self.id();
         let raft = &node.raft;

@@ -329,7 +329,16 @@ impl Roster {
             (_, Some(why)) => Error::Start(why.clone()),
             (Some(Fault::Rejected(Rejection::Removed { .. })), _) => Error::Removed,
             (Some(Fault::Rejected(Rejection::OtherDisk { .. })), _) => {
-                Error::Start(Obstacle::Taken(self.id()).to_string())
+                let id = self.id();
+                Error::Start(match self.link.group {
+                    // An empty directory would cost the host its other groups.
+                    Some(group) => format!(
+                        "{id} has taken part in {group} on another disk. If another machine has \
+                         this id, stop this one. Otherwise remove {id} from the group, and then \
+                         add it again"
+                    ),
+                    None => Obstacle::Taken(id).to_string(),
+                })
             }
             (Some(fault), _) => Error::Fault(fault),
             (None, _) if is_removed(&self.status()) => Error::Removed,

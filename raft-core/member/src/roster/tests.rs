@@ -118,12 +118,22 @@ impl Seat {
         (roster, gate)
     }
 
+    fn applicant<'a>(&'a self, address: &'a str) -> Applicant<'a> {
+        Applicant {
+            address,
+            data: self.data.path(),
+            version: 1,
+            replaces: self.replaces,
+            is_read_replica: false,
+        }
+    }
+
     /// Returns when the member votes or has ended.
     async fn start(&self) -> Arc<Roster> {
         let (roster, gate) = self.open().await;
         if self.founders.is_empty() {
             let address = self.address.to_string();
-            soon("the join", roster.join(&address, 1, self.replaces, &gate)).await;
+            soon("the join", roster.join(self.applicant(&address), &gate)).await;
         }
         roster
     }
@@ -390,7 +400,7 @@ async fn the_leader_gives_no_vote_to_a_learner_below_the_version_of_the_cluster(
     let address = seat.address.to_string();
     let is_told = |delay: &Delay| delay.why.contains("has not announced `App::VERSION` 2");
     tokio::select! {
-        () = second.join(&address, 1, None, &gate) => panic!("the join has ended"),
+        () = second.join(seat.applicant(&address), &gate) => panic!("the join has ended"),
         () = until("a delay", || lock(&second.delay).as_ref().is_some_and(is_told)) => {}
     }
     assert_eq!(members_of(&second).await, "voters n1, learners n2");

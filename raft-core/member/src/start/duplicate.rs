@@ -1,5 +1,5 @@
-//! The empty file `duplicate-ID` in the directory of a node that has asked for the place of a
-//! running member. Earlier releases ignore it.
+//! The empty file `duplicate-ID` in the directory of a node or host that has asked for the place
+//! of a running member. Earlier releases ignore it.
 //!
 //! A supervisor such as Kubernetes restarts a refused node forever. Without the file, that node
 //! would replace the real member as soon as the member stops for a moment.
@@ -7,6 +7,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use quorate_raft_log::files::Mode;
 use quorate_raft_node::NodeId;
 use quorate_raft_node::env::Env;
 
@@ -39,7 +40,10 @@ pub async fn remember(env: &Arc<dyn Env>, data: &Path, id: NodeId, refusal: &mut
     let write = move || {
         // The service asks for its place before it creates its directory.
         files.establish(&directory)?;
-        files.replace(&directory, "duplicate.new", &name(id), &[])
+        // The groups of a host write at the same time, and would share a temporary file.
+        let file = files.open(&directory.join(name(id)), Mode::Create)?;
+        file.sync()?;
+        files.sync_directory(&directory)
     };
     let advice = match blocking(env, write).await {
         Ok(()) => advice(data, id),

@@ -1,6 +1,6 @@
 //! Lost disks, new addresses, and mistakes of operators.
 
-use quorate_raft::Member;
+use quorate_raft::{Member, Settings};
 use quorate_test_kit::eventually;
 
 use super::*;
@@ -155,4 +155,51 @@ async fn an_invited_copy_is_lost_if_its_id_has_taken_part_on_another_disk() {
     hosts.member(1).change(None, Some(NodeId(3))).await.unwrap();
     hosts.change(1, 3, None).await.unwrap();
     assert_eq!(lines(&hosts.member(3)).await, ["a"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_end_of_an_invited_copy_names_a_repair_that_keeps_the_other_groups() {
+    let mut hosts = invited_on_another_disk().await;
+    hosts.open(3).await;
+    let why = hosts.next_end(3).await.1.to_string();
+    assert!(
+        why.contains("n3 has taken part in g7 on another disk"),
+        "{why}"
+    );
+    hosts.member(1).change(None, Some(NodeId(3))).await.unwrap();
+    hosts.change(1, 3, None).await.unwrap();
+    assert_eq!(lines(&hosts.member(3)).await, ["a"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restarted_duplicate_does_not_replace_the_stopped_host() {
+    let mut hosts = Hosts::start(3).await;
+    let created = hosts.host(1).create(GROUP, &FIRST[..2], one_line("a"));
+    let member = created.await.unwrap();
+    let mut settings = hosts.settings(4);
+    settings.id = NodeId(3);
+    settings.replaces_itself = true;
+    let open = async |settings: &Settings| Groups::<Lines>::open(settings.clone()).await.unwrap();
+    let end_on = async |twin: Groups<Lines>| {
+        let next = async || twin.next_event().await.unwrap().1.err();
+        let end = eventually("the end of the copy", next).await;
+        twin.shutdown().await;
+        end.to_string()
+    };
+    let twin = open(&settings).await;
+    let invitation = member.change(Some((NodeId(3), hosts.address(4))), Some(NodeId(9)));
+    assert_refused(invitation.await, "node 9 is not a member");
+    hosts.change(1, 3, None).await.unwrap();
+    let why = end_on(twin).await;
+    assert!(why.contains("node 3 still answers"), "{why}");
+
+    hosts.stop(3).await;
+    // The other hosts look for n3 there.
+    settings.listen = hosts.address(3).to_owned();
+    let why = end_on(open(&settings).await).await;
+    assert!(why.contains("duplicate-3"), "{why}");
+
+    fs::remove_file(settings.data.join("duplicate-3")).unwrap();
+    let twin = open(&settings).await;
+    until("a vote", || votes_on_its_disk(&twin.get(GROUP).unwrap())).await;
 }

@@ -116,6 +116,9 @@ impl<P: Product> Operator<'_, P> {
                     }
                 }
                 self.size = 3;
+                // Their tables get the address of the other twin.
+                self.boot(first);
+                self.boot(second);
             }
             Script::InitOmitsSurvivor => {
                 self.init_and_write()?;

@@ -101,7 +101,11 @@ impl Product for Hosts {
         let end = self.serve(computer, network).await;
         let error = end.expect_err("nobody shuts it down");
         // On a host with one group, an empty volume follows this advice too.
-        let advice = ["`delete` the copy", "replace the members of this host"];
+        let advice = [
+            "`delete` the copy",
+            "replace the members of this host",
+            "on another disk",
+        ];
         match exit_of(error, site.was_damaged(machine)) {
             Exit::Failed(why) if advice.iter().any(|it| why.contains(it)) => {
                 Exit::NeedsEmptyVolume(why)
