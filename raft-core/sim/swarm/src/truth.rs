@@ -139,8 +139,11 @@ impl State {
             self.machines.iter().find_map(|(number, machine)| {
                 let status = machine.status()?;
                 let is_seated = status.disk.map(|(disk, _)| disk) == members.contact(*id)?.disk;
-                let is_reached =
-                    *number == leader || self.are_linked(leader, *number) && !machine.is_firewalled;
+                let is_reached = *number == leader
+                    || self.are_linked(leader, *number)
+                        && !machine.is_firewalled
+                        && !self.prefers_twin(leader, *number)
+                        && !self.prefers_twin(*number, leader);
                 (is_seated && is_reached).then_some((machine, status))
             })
         };

@@ -67,6 +67,13 @@ impl State {
             (answers && self.are_linked(from, to)).then_some((to, serial))
         })
     }
+
+    /// Whether one machine refuses another one, because it believes the process that answers at the
+    /// address of that id.
+    pub(crate) fn prefers_twin(&self, receiver: NodeId, sender: NodeId) -> bool {
+        let answering = self.dial(receiver, self.machines[&sender].setup.id);
+        answering.is_some_and(|(other, _)| other != sender)
+    }
 }
 
 impl<M> Transport for Wire<M> {
@@ -82,12 +89,7 @@ impl<M> Transport for Wire<M> {
         let Some((to, serial)) = state.dial(from, peer) else {
             return Err(Refused::Unreachable(transmit));
         };
-        // The receiver believes the process that answers at the address of this id.
-        let own_id = state.machines[&from].setup.id;
-        if state
-            .dial(to, own_id)
-            .is_some_and(|(other, _)| other != from)
-        {
+        if state.prefers_twin(to, from) {
             self.computer
                 .count("a second process with one id is refused");
             return Err(Refused::Unreachable(transmit));
