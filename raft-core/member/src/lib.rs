@@ -117,7 +117,8 @@
 //! among several, so delete the right ones yourself.
 //!
 //! A node that has asked for the place of a running member has the empty file `duplicate-ID`. It
-//! does not start until you delete that file, which 0.1.2 ignores.
+//! does not start until you delete that file, which 0.1.2 ignores. A host of groups with the file
+//! starts, but replaces no copy.
 //!
 //! The directory of [`Groups`] is that of a `Host`, with version 2 of the shared log. It also has a
 //! record of each group, in format 1. The file of a backup has format 1.

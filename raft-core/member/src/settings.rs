@@ -174,9 +174,10 @@ pub struct Settings {
     /// moves only when the seeds show a leader. No cluster is bootstrapped beside that folder.
     ///
     /// A host of `Groups` fetches its [lost copies](crate::Groups#lost-copies), except those that
-    /// your program has deleted. A replacement that has begun is completed, even if you move the
-    /// group away meanwhile. A move to that host waits for the replacement, and then fails, because
-    /// the host votes already.
+    /// your program has deleted. There, the file `duplicate-<id>` ends only the replacements.
+    /// Otherwise a replacement that has begun is completed, even if you move the group away
+    /// meanwhile. A move to that host waits for the replacement, and then fails, because the host
+    /// votes already.
     pub replaces_itself: bool,
     /// Whether a member with an empty directory joins as a read replica, a learner that stays one.
     /// It serves every read level and forwards writes, but never votes, and no commit waits for it.

@@ -22,7 +22,7 @@ use crate::start::superseded;
 use crate::{Error, Member, Settings, Stored, lock};
 
 /// Groups share this many locks. So at most this many threads of the program's runtime wait for
-/// files.
+/// the files of copies.
 const LOCKS: usize = 64;
 
 pub(super) struct Table<A> {

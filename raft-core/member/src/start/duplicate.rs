@@ -59,7 +59,7 @@ fn name(id: NodeId) -> String {
 fn advice(data: &Path, id: NodeId) -> String {
     let file = data.join(name(id));
     format!(
-        "To replace that node after it has stopped, delete {}",
+        "To replace that node after it has stopped, delete {}, and restart this one",
         file.display()
     )
 }

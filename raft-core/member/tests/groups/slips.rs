@@ -158,7 +158,7 @@ async fn an_invited_copy_is_lost_if_its_id_has_taken_part_on_another_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_end_of_an_invited_copy_names_a_repair_that_keeps_the_other_groups() {
+async fn the_end_of_an_invited_copy_names_the_repair_of_a_group() {
     let mut hosts = invited_on_another_disk().await;
     hosts.open(3).await;
     let why = hosts.next_end(3).await.1.to_string();
@@ -174,32 +174,38 @@ async fn the_end_of_an_invited_copy_names_a_repair_that_keeps_the_other_groups()
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restarted_duplicate_does_not_replace_the_stopped_host() {
     let mut hosts = Hosts::start(3).await;
-    let created = hosts.host(1).create(GROUP, &FIRST[..2], one_line("a"));
-    let member = created.await.unwrap();
+    let ids = [GROUP, GroupId(8)];
     let mut settings = hosts.settings(4);
     settings.id = NodeId(3);
     settings.replaces_itself = true;
     let open = async |settings: &Settings| Groups::<Lines>::open(settings.clone()).await.unwrap();
-    let end_on = async |twin: Groups<Lines>| {
-        let next = async || twin.next_event().await.unwrap().1.err();
-        let end = eventually("the end of the copy", next).await;
+    let assert_ends = async |twin: Groups<Lines>, expected: &str| {
+        for _ in ids {
+            let next = async || twin.next_event().await.unwrap().1.err();
+            let why = eventually("the end of a copy", next).await.to_string();
+            assert!(why.contains(expected), "{why}");
+        }
         twin.shutdown().await;
-        end.to_string()
     };
     let twin = open(&settings).await;
-    let invitation = member.change(Some((NodeId(3), hosts.address(4))), Some(NodeId(9)));
-    assert_refused(invitation.await, "node 9 is not a member");
-    hosts.change(1, 3, None).await.unwrap();
-    let why = end_on(twin).await;
-    assert!(why.contains("node 3 still answers"), "{why}");
+    for id in ids {
+        let created = hosts.host(1).create(id, &FIRST[..2], one_line("a"));
+        let member = created.await.unwrap();
+        let [real, other] = [3, 4].map(|at| Some((NodeId(3), hosts.address(at))));
+        let invited = member.change(other, Some(NodeId(9))).await;
+        assert_refused(invited, "node 9 is not a member");
+        member.change(real, None).await.unwrap();
+    }
+    assert_ends(twin, "duplicate-3, and restart").await;
 
     hosts.stop(3).await;
     // The other hosts look for n3 there.
     settings.listen = hosts.address(3).to_owned();
-    let why = end_on(open(&settings).await).await;
-    assert!(why.contains("duplicate-3"), "{why}");
+    assert_ends(open(&settings).await, "at an earlier start").await;
 
     fs::remove_file(settings.data.join("duplicate-3")).unwrap();
     let twin = open(&settings).await;
-    until("a vote", || votes_on_its_disk(&twin.get(GROUP).unwrap())).await;
+    for id in ids {
+        until("a vote", || votes_on_its_disk(&twin.get(id).unwrap())).await;
+    }
 }
