@@ -27,7 +27,7 @@ use self::join::Delay;
 pub use self::join::Gate;
 pub(crate) use self::join::{Applicant, is_empty};
 use self::recover::TokenReader;
-use self::requests::MemberChange;
+use self::requests::{MemberChange, WAS_REMOVED};
 use self::steps::Obstacle;
 use crate::address::host_and_port;
 use crate::audience::Audience;
@@ -326,6 +326,7 @@ impl Roster {
             () = removed(&*self.node) => self.node.shutdown().await.err(),
         };
         match (fault, self.refusal.get()) {
+            (_, Some(why)) if why.contains(WAS_REMOVED) => Error::Removed,
             (_, Some(why)) => Error::Start(why.clone()),
             (Some(Fault::Rejected(Rejection::Removed { .. })), _) => Error::Removed,
             (Some(Fault::Rejected(Rejection::OtherDisk { .. })), _) => {

@@ -19,6 +19,9 @@ use crate::calls::{Request, is_too_new, reply};
 /// The longest time that a leader works on one request. The caller then repeats it.
 pub(super) const TURN: Duration = Duration::from_secs(2);
 
+/// The refusal of a [`MemberChange::Move`] that ends the caller as a removed member.
+pub(super) const WAS_REMOVED: &str = "it was removed before its first entry";
+
 /// The body of a call with [`Topic::Members`](crate::calls::Topic::Members).
 #[derive(Deserialize, Serialize)]
 pub(super) struct Envelope {
@@ -215,6 +218,11 @@ impl Roster {
                 ref address,
                 disk,
             } => {
+                // The caller knows no member, so it gets no verdict of the core.
+                let raft = self.status().raft;
+                if raft.membership.removed().contains(&id) && raft.membership_index <= raft.commit {
+                    return Reply::Refused(WAS_REMOVED.to_owned());
+                }
                 let plan = |raft: &Status| {
                     if !raft.membership.contains(id) {
                         return Err(Obstacle::NotAdded(id));

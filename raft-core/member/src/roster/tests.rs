@@ -406,10 +406,9 @@ async fn the_leader_gives_no_vote_to_a_learner_below_the_version_of_the_cluster(
     assert_eq!(members_of(&second).await, "voters n1, learners n2");
 }
 
-#[tokio::test]
-async fn a_newcomer_that_moves_before_its_first_entry_completes_its_join() {
-    let (seats, members) = found::<1>(|_| {}).await;
-    let [before, after] = [(); 2].map(|()| Seat::joining(2, &seats[0], None));
+/// A learner that is stopped, and has a new address and an empty log on its admitted disk.
+async fn learner_without_entries(leader: &Seat) -> Seat {
+    let [before, after] = [(); 2].map(|()| Seat::joining(2, leader, None));
     let (second, gate) = before.open().await;
     gate.open();
     let add = MemberChange::Add {
@@ -422,16 +421,32 @@ async fn a_newcomer_that_moves_before_its_first_entry_completes_its_join() {
     second.retry(&add, deadline).await.unwrap();
     second.ready().await.unwrap();
     second.shutdown().await.unwrap();
-    // An empty log on the admitted disk. The restarted leader knows of no acknowledgement.
     after.open().await.0.shutdown().await.unwrap();
     fs::copy(
         before.data.path().join("disk"),
         after.data.path().join("disk"),
     )
     .unwrap();
+    after
+}
+
+#[tokio::test]
+async fn a_newcomer_that_moves_before_its_first_entry_completes_its_join() {
+    let (seats, members) = found::<1>(|_| {}).await;
+    let seat = learner_without_entries(&seats[0]).await;
+    // The restarted leader knows of no acknowledgement.
     members[0].shutdown().await.unwrap();
     let _first = seats[0].start().await;
-    assert_eq!(members_of(&*after.start().await).await, "voters n1 n2");
+    assert_eq!(members_of(&*seat.start().await).await, "voters n1 n2");
+}
+
+#[tokio::test]
+async fn a_newcomer_that_is_removed_before_its_first_entry_ends() {
+    let (seats, members) = found::<1>(|_| {}).await;
+    let seat = learner_without_entries(&seats[0]).await;
+    members[0].change(None, Some(seat.id)).await.unwrap();
+    let end = seat.start().await.end().await;
+    assert!(matches!(end, Error::Removed), "{end}");
 }
 
 #[tokio::test]
