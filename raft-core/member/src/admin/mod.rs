@@ -265,7 +265,7 @@ impl Admin {
     /// The survey of this process, and that of the member at `address`. 0.1.1 makes none.
     async fn surveys(&self, address: &str, report: Report) -> (Survey, Option<Survey>) {
         let cluster = report.cluster_id.clone();
-        let of_member = self.call(address, cluster, Ask::Survey, 8 * PATIENCE);
+        let of_member = self.call(address, cluster, Ask::Survey, 12 * PATIENCE);
         // This survey looks for members that the other one misses, so it uses no relay.
         let direct = self.routes.as_ref().map_or(&self.link, |it| &it.direct);
         let own = recovery::survey(direct, report.into(), self.addresses());

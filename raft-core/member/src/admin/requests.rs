@@ -223,6 +223,9 @@ async fn report(local: &Local) -> Result<Report, Error> {
         return Err(local.roster.end().await);
     };
     let mut report = Report::of(&node);
+    if let Some(details) = &mut report.survivor {
+        details.seeds = local.roster.seeds(&node);
+    }
     report.explanation = Report::explain(&of_raft, &node);
     report.explanation.extend(local.roster.hindrance());
     report.health = super::HealthReport::of(&local.roster.evidence(&node));

@@ -59,6 +59,9 @@ pub struct Details {
     /// Whether it runs on an older copy of its disk, and so does not vote.
     #[serde(default)]
     pub is_older_copy: bool,
+    /// The addresses in its settings. 0.1.2 tells none.
+    #[serde(default)]
+    pub seeds: Vec<String>,
 }
 
 impl Details {
@@ -82,6 +85,7 @@ impl Details {
             start: raft.start,
             state_ahead: node.state_ahead,
             is_older_copy: node.conditions(raft.id).contains(Condition::OlderCopy),
+            seeds: Vec::new(),
         })
     }
 }

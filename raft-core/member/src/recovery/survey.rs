@@ -61,7 +61,8 @@ pub struct Survey {
 }
 
 impl Survey {
-    /// Asks the `addresses`, those that `own` names, and those that other members name.
+    /// Asks the `addresses`, those that `own` names, and those that other members name. Then it
+    /// asks the seeds in their answers, which may be newer than any log.
     ///
     /// A seed can be the name of all nodes. Then each of its addresses is asked: a survivor may be
     /// known only there, and the plan's command must reach the right one.
@@ -71,34 +72,59 @@ impl Survey {
         resolve: impl Fn(String) -> R,
         ask: impl Fn(String) -> F,
     ) -> Self {
-        let resolved = join_all(addresses.iter().cloned().map(resolve).collect()).await;
-        let addresses = addresses
-            .into_iter()
-            .zip(resolved)
-            .flat_map(|(name, found)| {
-                found
-                    .filter(|it| !it.is_empty())
-                    .unwrap_or_else(|| vec![name])
-            });
-        let addresses = Vec::from_iter(addresses);
         let found = Vec::new();
         let mut survey = Self { own, found };
+        survey.extend(&addresses, &resolve, &ask).await;
+        let mut seeds = survey.seeds_of_others();
+        seeds.retain(|seed| !addresses.contains(seed));
+        let seeds = Vec::from_iter(seeds.into_iter().take(MAX_ADDRESSES));
+        survey.extend(&seeds, &resolve, &ask).await;
+        survey
+    }
+
+    /// Asks the addresses of the `seeds` and of the members, except those that were asked.
+    async fn extend<F: Future<Output = Sighting>, R: Future<Output = Option<Vec<String>>>>(
+        &mut self,
+        seeds: &[String],
+        resolve: &impl Fn(String) -> R,
+        ask: &impl Fn(String) -> F,
+    ) {
+        let resolved = join_all(seeds.iter().cloned().map(resolve).collect()).await;
+        let addresses = seeds.iter().zip(resolved).flat_map(|(name, found)| {
+            found
+                .filter(|it| !it.is_empty())
+                .unwrap_or_else(|| vec![name.clone()])
+        });
+        let addresses = BTreeSet::from_iter(addresses);
         loop {
-            let mut next = BTreeSet::from_iter(addresses.iter().cloned());
-            let others = survey.answers().flat_map(|answer| &answer.members);
-            let others = others.filter(|member| member.id != survey.own.id);
+            let mut next = addresses.clone();
+            let others = self.answers().flat_map(|answer| &answer.members);
+            let others = others.filter(|member| member.id != self.own.id);
             next.extend(others.filter_map(|member| member.address.clone()));
-            for (asked, _) in &survey.found {
+            for (asked, _) in &self.found {
                 next.remove(asked);
             }
-            let next = Vec::from_iter(next.into_iter().take(MAX_ADDRESSES - survey.found.len()));
+            let next = Vec::from_iter(next.into_iter().take(MAX_ADDRESSES - self.found.len()));
             if next.is_empty() {
-                return survey;
+                return;
             }
             // Silent addresses must not add up their timeouts.
-            let sightings = join_all(next.iter().cloned().map(&ask).collect()).await;
-            survey.found.extend(next.into_iter().zip(sightings));
+            let sightings = join_all(next.iter().cloned().map(ask).collect()).await;
+            self.found.extend(next.into_iter().zip(sightings));
         }
+    }
+
+    /// None if [`own`](Self::own) has no cluster: an outdated seed may lead to another one, and
+    /// nothing would tell the two apart.
+    fn seeds_of_others(&self) -> BTreeSet<String> {
+        let ours = self.own.cluster();
+        let details = self.found.iter().filter_map(|(_, found)| match found {
+            Sighting::Member(answer) if ours.is_some() && !answer.is_of_another_cluster(ours) => {
+                answer.details.as_ref()
+            }
+            _ => None,
+        });
+        details.flat_map(|it| it.seeds.iter().cloned()).collect()
     }
 
     pub(super) fn merge(&mut self, other: Option<Self>) {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_raft_node::{Membership, NodeId, ReadFailed, RecoverFailed, Recovery};
+use quorate_raft_node::{Membership, NodeId, NodeStatus, ReadFailed, RecoverFailed, Recovery};
 
 use super::Roster;
 use crate::calls::Boxed;
@@ -74,17 +74,23 @@ impl Roster {
             return Err(self.end().await);
         };
         let own = Report::of(&node);
+        Ok(recovery::survey(&self.link, own.into(), self.seeds(&node)).await)
+    }
+
+    /// The addresses that this member knows beside the recorded ones.
+    pub(crate) fn seeds(&self, node: &NodeStatus) -> Vec<String> {
+        let id = node.raft.id;
         let mut contacts = lock(&self.contacts).clone();
         // Without a leader, nobody can record a new address. A node that this log does not name may
         // have a newer log.
         if let Some(settings) = &self.settings {
             contacts.extend(settings.join.iter().cloned());
-            let mut hosts = Vec::from_iter(settings.founders.iter().filter(|it| *it.0 != own.id));
+            let mut hosts = Vec::from_iter(settings.founders.iter().filter(|it| *it.0 != id));
             hosts.sort_by_key(|(id, _)| !node.raft.membership.contains(**id));
             hosts.truncate(Membership::MAX_MEMBERS);
             contacts.extend(hosts.into_iter().map(|(_, address)| address.clone()));
         }
-        Ok(recovery::survey(&self.link, own.into(), contacts).await)
+        contacts
     }
 
     pub(crate) fn with_settings(mut self, settings: Arc<Settings>) -> Self {

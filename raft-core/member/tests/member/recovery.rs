@@ -110,6 +110,7 @@ fn survivor(id: u64, last: u64, change: impl FnOnce(&mut Details)) -> Answer {
         start: Position::ZERO,
         state_ahead: None,
         is_older_copy: false,
+        seeds: Vec::new(),
     };
     change(&mut details);
     Answer {

@@ -34,7 +34,11 @@ pub(super) async fn list(State(app): State<Arc<App>>) -> Answered {
 
 /// The members, as this node knows them.
 pub(super) fn members(app: &App, node: &NodeStatus) -> Members {
-    let mut view = members_of(&app.cluster, &Report::of(node));
+    let mut report = Report::of(node);
+    if let Some(details) = &mut report.survivor {
+        details.seeds.clone_from(&app.hints.joined_through);
+    }
+    let mut view = members_of(&app.cluster, &report);
     // A learner without entries knows no member. If it has moved, the others need its address.
     if view.members.is_empty() && view.cluster_id.is_some() {
         let mut own = Member::voter(app.id.0, None, None);

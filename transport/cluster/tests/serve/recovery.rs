@@ -182,3 +182,20 @@ async fn another_program_at_the_address_of_a_lost_member_gets_no_token() {
     let has_token = |headers: &HeaderMap| headers.contains_key("authorization");
     assert!(!requests.lock().unwrap().iter().any(has_token));
 }
+
+/// Node 4 joins while the read replicas 2 and 3 are down.
+#[tokio::test]
+#[ignore = "slow"]
+async fn the_seeds_of_another_survivor_lead_to_the_longest_log() {
+    let cluster = Cluster::new();
+    let first = cluster.start(1, &[]);
+    let join = |id, seed| cluster.start(id, &["--read-replica", "--join", &cluster.http(seed)]);
+    for (id, value) in [(3, "a"), (2, "b"), (4, "c")] {
+        let replica = join(id, 1);
+        put(&[&first], value).await;
+        replica.has_applied(value).await;
+    }
+    drop(first);
+    let _survivors = [join(4, 1), join(3, 4), join(2, 1)];
+    plan_with(&cluster, 2, &format!("--server {}", cluster.http(4)));
+}

@@ -169,3 +169,32 @@ async fn the_plan_and_the_result_name_a_survivor_that_is_left_out() {
     assert_eq!(result.lost, [1, 3, 4].map(NodeId));
     assert!(matches!(result.dropped[..], [(NodeId(4), _)]), "{result:?}");
 }
+
+/// n2 is stopped while n3 joins, and n1 comes back empty.
+#[tokio::test]
+async fn the_seeds_of_an_empty_node_lead_to_the_longest_log() {
+    let cluster = Cluster::of(1);
+    let first = cluster.found_all().await.remove(0);
+    let join = async |id, through| {
+        let seed = cluster.address(through);
+        let member = cluster.start_with(id, move |settings| {
+            settings.founders.clear();
+            settings.join = vec![seed];
+            settings.read_replica = true;
+            settings.insecure_admin = true;
+        });
+        member.await
+    };
+    let second = join(2, 1).await;
+    second.ready().await.unwrap();
+    stop(&second).await;
+    let third = join(3, 1).await;
+    third.ready().await.unwrap();
+    stop(&third).await;
+    stop(&first).await;
+    fs::remove_dir_all(cluster.settings(1).data).unwrap();
+    let _running = [join(3, 1).await, join(2, 1).await, join(1, 3).await];
+
+    let plan = cluster.admin_at(2).plan_recovery().await.unwrap();
+    assert_eq!(plan.recover_on, Some(NodeId(3)), "{plan}");
+}

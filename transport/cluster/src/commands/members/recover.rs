@@ -153,7 +153,7 @@ async fn surveys(args: &MembersArgs, client: &mut Client) -> Result<Surveys, Com
     let of_command = surveyor.survey(&name, answer_of(id, members), &servers);
     let of_node = async {
         let mut client = client.only_for(&address)?;
-        client.timeout = 5 * PATIENCE;
+        client.timeout = 8 * PATIENCE;
         let read = client.read_with_sender("/v1/recover", Route::Only(0));
         read.await.ok().map(|(_, _, survey)| survey)
     };
