@@ -93,6 +93,22 @@ fn a_recovery_without_an_unknown_disk_reports_its_entries() {
     assert_eq!(given_up.last(), Some(&(NodeId(5), Some(at(60)))));
 }
 
+/// n5 has joined after the last entry of n4. Only the lost entries of n3 named it.
+#[test]
+fn an_unknown_disk_that_the_chosen_log_has_not_seated_prevents_its_recovery() {
+    let mut behind = survivor(4, 9, |details| details.seats.truncate(4));
+    behind.members.truncate(4);
+    let damaged = survivor(3, 0, |details| {
+        details.lost = Some(at(60));
+        details.remembered = (1..=5).map(NodeId).collect();
+    });
+    let answers = [damaged, behind, unknown_disk(60)];
+    for own in &answers {
+        let plan = survey(own.clone(), answers.clone()).plan(None);
+        assert!(plan.to_string().contains("Stop n3, n4"), "{plan}");
+    }
+}
+
 #[test]
 fn an_admitted_disk_with_the_newest_log_gives_up_an_unknown_one() {
     let words = ["It gives up n1, n2, n3, n5."];
