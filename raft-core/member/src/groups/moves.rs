@@ -48,8 +48,8 @@ pub(super) struct Standing {
 }
 
 impl Standing {
-    /// Whether `copy` waits in vain for the leader, because the group counts on another disk of
-    /// this host.
+    /// Whether `copy` is an invited one, and the group has recorded another disk for this host.
+    /// The leader never admits such a copy.
     pub(super) fn passes_over<A: Stored>(&self, copy: &Group<A>) -> bool {
         let own = copy.member().ok().and_then(|member| member.status().disk);
         let is_other = (own.zip(self.disk)).is_some_and(|((own, _), known)| own.0 != known);

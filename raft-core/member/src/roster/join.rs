@@ -64,7 +64,8 @@ impl Roster {
         let Ok(node) = self.node.fresh_status().await else {
             return Joined::Unconfirmed;
         };
-        let (env, id) = (&self.link.env, self.id());
+        let env = &self.link.env;
+        let id = self.id();
         if !is_empty(&node) {
             gate.open();
         } else if applicant.replaces == Some(id)
