@@ -13,6 +13,7 @@ use quorate_raft_node::health::Condition;
 
 use super::answer::{Answered, json, typed};
 use super::app::{App, Usage};
+use super::start::UNLISTED;
 use super::{Failure, cards, front, gate, request};
 use crate::api::{Faults, MAX_FAULT_DELAY_MS, PeerProgress, ProblemKind, Status};
 use crate::service::Sizes;
@@ -85,7 +86,11 @@ pub(super) async fn explain(State(app): State<Arc<App>>) -> Answered {
 pub(super) async fn explanation(app: &App) -> Result<String, Failure> {
     let of_raft = app.node.explain().await.map_err(|_| Failure::stopped())?;
     let node = app.fresh_status().await?;
-    Ok(Report::explain(&of_raft, &node))
+    let mut text = Report::explain(&of_raft, &node);
+    if node.raft.last.index.0 == 0 && app.is_unlisted.load(Ordering::Relaxed) {
+        text.extend([UNLISTED, "\n"]);
+    }
+    Ok(text)
 }
 
 /// Does not wait for the state machine, which can be busy with a snapshot for minutes.

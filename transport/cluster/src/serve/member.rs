@@ -102,6 +102,7 @@ impl Member {
             gate,
             desk: decided.desk.clone(),
             peers: decided.peers,
+            is_unlisted: Arc::default(),
         };
         let options = settings.options;
         for (id, peer) in &options.peers {
@@ -129,6 +130,7 @@ impl Member {
             desk: decided.desk,
             credentials: settings.credentials,
             client: follower.peers.anonymous.clone(),
+            is_unlisted: follower.is_unlisted.clone(),
             is_stopping: AtomicBool::new(false),
             stopping: links.stop.subscribe(),
             running_keys: Default::default(),

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use quorate_clocks::NodeId;
 use quorate_raft::seam::Boxed;
@@ -19,6 +20,10 @@ use super::join::{explain, join, note_refusal, with_token};
 use super::{Front, HttpPeers, LOG_DIRECTORY, Replica, ServeError, Settings};
 use crate::api::MemberRole;
 use crate::client::{Client, Route};
+
+/// The node only says this. If it ended, its supervisor would restart it, and it would join again.
+pub(super) const UNLISTED: &str = "the cluster does not list this node, which has no entries yet. \
+    If it was removed, stop it. To let it join again, empty its directory, and restart it";
 
 /// A node that the machine has allowed to start.
 pub(crate) struct Decided {
@@ -114,6 +119,8 @@ pub(super) struct Follower {
     pub(super) gate: Gate,
     pub(super) desk: Arc<Desk>,
     pub(super) peers: HttpPeers,
+    /// Whether [`UNLISTED`] was true at the last look.
+    pub(super) is_unlisted: Arc<AtomicBool>,
 }
 
 impl Follower {
@@ -167,7 +174,7 @@ impl Follower {
     /// Asks the member `id` at its HTTP address where it listens for other nodes.
     ///
     /// A learner without entries knows no member to greet, so Raft cannot tell its new address. It
-    /// tells the leader here.
+    /// tells the leader here. Nor does it hear of its removal in any other way.
     async fn exchange_addresses(&self, id: NodeId, http: &str) -> Option<()> {
         let client = self.peers.anonymous.only_for(http)?.unpinned();
         let mut client = with_token(&self.settings, client, Needs::Data);
@@ -178,7 +185,14 @@ impl Follower {
 
         let raft = self.node.status().raft;
         let mut request = self.settings.as_member();
-        let own = member(request.id)?;
+        let own = member(request.id);
+        if raft.last.index.0 == 0 && view.leader.is_some() {
+            self.is_unlisted.store(own.is_none(), Ordering::Relaxed);
+            if own.is_none() {
+                self.desk.wait(UNLISTED.to_owned());
+            }
+        }
+        let own = own?;
         // Only the leader tells the progress.
         let is_unreached = own.role == MemberRole::Learner
             && !own.progress?.active
