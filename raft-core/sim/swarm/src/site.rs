@@ -71,6 +71,8 @@ pub(crate) struct Machine {
     pub(crate) is_lost: bool,
     /// Whether [`NAME`] leads to it.
     pub(crate) is_listed: bool,
+    /// Whether the operator has replaced its list of initial members with seeds.
+    pub(crate) has_only_seeds: bool,
     pub(crate) is_firewalled: bool,
     /// The pool of threads that hangs.
     pub(crate) hangs: Option<&'static str>,

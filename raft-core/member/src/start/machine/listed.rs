@@ -92,7 +92,8 @@ impl Start {
         }
         self.act(Action::Wait(format!(
             "this node has no data, and waits for the other initial members to tell whether the \
-             cluster exists{}",
+             cluster exists{}. If it has gone on without them, replace their list with seeds \
+             (--join) that lead to its members",
             failures(answers)
         )));
         self.act(self.survey(self.plan.contacts(), PAUSE));
@@ -203,7 +204,8 @@ impl Start {
         };
         self.act(Action::Wait(format!(
             "it has no data, and waits for {awaited}. `founding` (QUORATE_FOUND) is `{}`. It \
-             counts as `never` beside a folder `damaged-*`",
+             counts as `never` beside a folder `damaged-*`. If the cluster has gone on without the \
+             other initial members, name its members in `join` (QUORATE_JOIN)",
             self.founding
         )));
     }

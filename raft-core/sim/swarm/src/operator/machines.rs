@@ -69,6 +69,7 @@ impl<P: Product> Operator<'_, P> {
             is_on: false,
             is_lost: false,
             is_listed: true,
+            has_only_seeds: false,
             is_firewalled: false,
             hangs: None,
             process: None,
@@ -131,8 +132,8 @@ impl<P: Product> Operator<'_, P> {
         let fleet = state.machines.values().filter(|it| !it.is_lost);
         let table = fleet.map(|it| (it.setup.id, it.setup.host)).collect();
         let own = state.machine(machine);
-        let is_founder =
-            !self.is_manual && own.setup.id.0 <= self.size && !own.setup.is_read_replica;
+        let has_list = !self.is_manual && !own.setup.is_read_replica && !own.has_only_seeds;
+        let is_founder = has_list && own.setup.id.0 <= self.size;
         founders.retain(|id, _| is_founder && id.0 <= self.size);
         if !own.is_lost {
             own.setup.seeds = seeds;

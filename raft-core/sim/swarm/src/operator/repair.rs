@@ -65,6 +65,9 @@ impl<P: Product> Operator<'_, P> {
                 if self.is_healthy(leader, &statuses) && self.all_serve()? {
                     return self.end_repair();
                 }
+                if round % SEED_ROUNDS == 0 {
+                    self.replace_dead_lists(leader, &statuses)?;
+                }
                 self.tend_members(machine, &statuses)?;
             } else {
                 leaderless += 1;
@@ -116,6 +119,25 @@ impl<P: Product> Operator<'_, P> {
             self.tell_of("updates the seeds of", machine);
             self.boot(machine);
         }
+    }
+
+    /// Follows the advice of waiting nodes if no initial member answers for the leader's cluster.
+    fn replace_dead_lists(&mut self, leader: &Status, statuses: &Statuses) -> Step {
+        let mut answers = statuses.values();
+        if answers.any(|it| it.id.0 <= self.size && it.cluster == leader.cluster) {
+            return Ok(());
+        }
+        for machine in self.machines(|it| !it.is_lost && !it.setup.founders.is_empty()) {
+            let status = self.product.clone().status(self.site.setup(machine).host);
+            let status = self.wait(&self.begin(status))?;
+            if status.is_err_and(|why| why.contains("replace their list")) {
+                self.tell_of("replaces the list of", machine);
+                self.site.outside().count("seeds replace a list");
+                self.site.state().machine(machine).has_only_seeds = true;
+                self.boot(machine);
+            }
+        }
+        Ok(())
     }
 
     fn end_repair(&mut self) -> Step {

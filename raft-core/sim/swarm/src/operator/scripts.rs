@@ -26,15 +26,21 @@ pub enum Script {
     UnknownSurvivor,
     /// A group invites two machines with one id at once. The one that gets the vote is lost.
     InvitedTwins,
+    /// The operator removes n3 before its first entry, and leaves it running.
+    RemovedWhileEmpty,
+    /// Without a manual `init`, two new nodes take over. One initial member is lost, and the other
+    /// one is emptied.
+    InitialMembersGone,
 }
 
 impl<P: Product> Operator<'_, P> {
-    /// Each script begins with two machines, in the production settings.
+    /// Each script begins with two machines. All but one have the production settings.
     pub(crate) fn play(&mut self, script: Script) -> Step {
         let [first, second, third] = [1, 2, 3].map(NodeId);
         self.size = 2;
-        self.is_manual = true;
-        self.has_name = true;
+        self.is_manual = !matches!(script, Script::InitialMembersGone);
+        self.has_name = self.is_manual;
+        self.site.state().history.bootstraps_itself = !self.is_manual;
         self.calm();
         self.install()?;
         match script {
@@ -119,6 +125,24 @@ impl<P: Product> Operator<'_, P> {
                 // Their tables get the address of the other twin.
                 self.boot(first);
                 self.boot(second);
+            }
+            Script::RemovedWhileEmpty => {
+                self.init_and_write()?;
+                self.add(None, false)?;
+                self.site.state().machine(third).is_firewalled = true;
+                self.pass(2_000)?;
+                if self.change(self.hosts(), Change::Remove(third))? {
+                    self.site.outside().count("an empty learner is removed");
+                }
+            }
+            Script::InitialMembersGone => {
+                self.add(None, false)?;
+                self.add(None, false)?;
+                self.repair()?;
+                self.pass(3_000)?;
+                self.change(self.hosts(), Change::Remove(first))?;
+                self.lose(first);
+                self.wipe(second);
             }
             Script::InitOmitsSurvivor => {
                 self.init_and_write()?;

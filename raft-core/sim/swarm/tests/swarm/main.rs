@@ -50,6 +50,7 @@ fn scripts_reach_their_situations() {
         (Script::SlowWallClock, "a wall clock is corrected"),
         (Script::HangingFounder, "an init gives up"),
         (Script::EmptyLearner, "a cluster is recovered"),
+        (Script::RemovedWhileEmpty, "an empty learner is removed"),
         (Script::UnknownSurvivor, "a seed leads to the longest log"),
     ] {
         for seed in 0..bound(1, 6) {

@@ -16,8 +16,8 @@ use quorate_raft::{Index, Init, NodeId, RecoveryPlan};
 use quorate_raft_core::Message;
 use quorate_raft_sim::real::{Computer, Network};
 use quorate_swarm::{
-    Action, Applied, Change, Exit, Host, Listing, Product, Recovered, Role, Seat, Site, Status,
-    Verdict, Witness, Written, sweep,
+    Action, Applied, Change, Exit, Host, Listing, Product, Recovered, Role, Script, Seat, Site,
+    Status, Verdict, Witness, Written, run_script, sweep,
 };
 use quorate_test_kit::bound;
 
@@ -40,6 +40,19 @@ const PATIENCE: Duration = Duration::from_secs(3);
 #[ignore = "slow"]
 fn the_service_survives_its_operator() {
     sweep::<Service>(0..bound(2, 100));
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_empty_node_that_its_cluster_has_left_says_what_to_do() {
+    for (script, path) in [
+        (Script::RemovedWhileEmpty, "an empty learner is removed"),
+        (Script::InitialMembersGone, "seeds replace a list"),
+    ] {
+        let ran = run_script::<Service>(0, script);
+        let passed = ran.unwrap_or_else(|it| panic!("{script:?}: {}\n{}", it.story, it.what));
+        assert_eq!(passed.report.never(&[path]), [""; 0], "{script:?}");
+    }
 }
 
 #[derive(Clone)]
