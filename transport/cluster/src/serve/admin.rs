@@ -87,7 +87,8 @@ pub(super) async fn explanation(app: &App) -> Result<String, Failure> {
     let of_raft = app.node.explain().await.map_err(|_| Failure::stopped())?;
     let node = app.fresh_status().await?;
     let mut text = Report::explain(&of_raft, &node);
-    if node.raft.last.index.0 == 0 && app.is_unlisted.load(Ordering::Relaxed) {
+    let is_unreached = node.raft.last.index.0 == 0 && node.raft.leader.is_none();
+    if is_unreached && app.is_unlisted.load(Ordering::Relaxed) {
         text.extend([UNLISTED, "\n"]);
     }
     Ok(text)

@@ -103,6 +103,7 @@ impl Member {
             desk: decided.desk.clone(),
             peers: decided.peers,
             is_unlisted: Arc::default(),
+            unlisted_warning: Once::new(),
         };
         let options = settings.options;
         for (id, peer) in &options.peers {

@@ -2,8 +2,8 @@
 //! with `quorate_raft::Member`. [`Server`](super::Server) and `quorate sim --real` both run this.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Once};
 
 use quorate_clocks::NodeId;
 use quorate_raft::seam::Boxed;
@@ -18,12 +18,13 @@ use super::directory::{Directory, Prepared};
 use super::identity::Identity;
 use super::join::{explain, join, note_refusal, with_token};
 use super::{Front, HttpPeers, LOG_DIRECTORY, Replica, ServeError, Settings};
-use crate::api::MemberRole;
+use crate::api::{MemberRole, Members};
 use crate::client::{Client, Route};
 
 /// The node only says this. If it ended, its supervisor would restart it, and it would join again.
 pub(super) const UNLISTED: &str = "the cluster does not list this node, which has no entries yet. \
-    If it was removed, stop it. To let it join again, empty its directory, and restart it";
+    If it was removed, stop it. To let it join again, save any folder damaged-* in its \
+    directory, empty it, and restart the node";
 
 /// A node that the machine has allowed to start.
 pub(crate) struct Decided {
@@ -121,6 +122,7 @@ pub(super) struct Follower {
     pub(super) peers: HttpPeers,
     /// Whether [`UNLISTED`] was true at the last look.
     pub(super) is_unlisted: Arc<AtomicBool>,
+    pub(super) unlisted_warning: Once,
 }
 
 impl Follower {
@@ -176,29 +178,26 @@ impl Follower {
     /// A learner without entries knows no member to greet, so Raft cannot tell its new address. It
     /// tells the leader here. Nor does it hear of its removal in any other way.
     async fn exchange_addresses(&self, id: NodeId, http: &str) -> Option<()> {
-        let client = self.peers.anonymous.only_for(http)?.unpinned();
-        let mut client = with_token(&self.settings, client, Needs::Data);
-        let view = client.members(Route::Only(0)).await.ok()?;
+        let (client, view) = self.members_at(http).await?;
         let member = |id| view.members.iter().find(|it| it.id == id);
         self.node
             .suggest_address(id, member(id.0)?.address.clone()?);
 
         let raft = self.node.status().raft;
         let mut request = self.settings.as_member();
-        let own = member(request.id);
-        if raft.last.index.0 == 0 && view.leader.is_some() {
-            self.is_unlisted.store(own.is_none(), Ordering::Relaxed);
-            if own.is_none() {
-                self.desk.wait(UNLISTED.to_owned());
-            }
+        if raft.last.index.0 > 0 {
+            return None;
         }
-        let own = own?;
+        let Some(own) = member(request.id) else {
+            return self.check_listing(&view).await;
+        };
+        self.is_unlisted.store(false, Ordering::Relaxed);
         // Only the leader tells the progress.
         let is_unreached = own.role == MemberRole::Learner
             && !own.progress?.active
             && own.address.as_ref() != Some(&request.address);
         let is_own_cluster = view.cluster_id == Some(raft.cluster?.to_string());
-        if is_unreached && is_own_cluster && raft.last.index.0 == 0 {
+        if is_unreached && is_own_cluster {
             // So the member keeps its disk and its role.
             request.replaces_itself = false;
             request.read_replica = own.read_replica;
@@ -206,5 +205,24 @@ impl Follower {
             client.join(&request).await.ok()?;
         }
         Some(())
+    }
+
+    /// `view` lacks this node. It may be from a follower that lags, so its leader decides.
+    async fn check_listing(&self, view: &Members) -> Option<()> {
+        let leader = view.members.iter().find(|it| Some(it.id) == view.leader)?;
+        let (_, newest) = self.members_at(leader.http.as_ref()?).await?;
+        let id = self.settings.options.id.0;
+        if newest.leader == view.leader && newest.members.iter().all(|it| it.id != id) {
+            self.is_unlisted.store(true, Ordering::Relaxed);
+            (self.unlisted_warning).call_once(|| tracing::warn!(id, "{UNLISTED}"));
+        }
+        Some(())
+    }
+
+    async fn members_at(&self, http: &str) -> Option<(Client, Members)> {
+        let client = self.peers.anonymous.only_for(http)?.unpinned();
+        let mut client = with_token(&self.settings, client, Needs::Data);
+        let view = client.members(Route::Only(0)).await.ok()?;
+        Some((client, view))
     }
 }
