@@ -14,6 +14,7 @@ use quorate_raft_node::Node;
 use quorate_raft_node::env::Env;
 
 use super::access::Needs;
+use super::direct::find_leader;
 use super::directory::{Directory, Prepared};
 use super::identity::Identity;
 use super::join::{explain, join, note_refusal, with_token};
@@ -178,7 +179,9 @@ impl Follower {
     /// A learner without entries knows no member to greet, so Raft cannot tell its new address. It
     /// tells the leader here. Nor does it hear of its removal in any other way.
     async fn exchange_addresses(&self, id: NodeId, http: &str) -> Option<()> {
-        let (client, view) = self.members_at(http).await?;
+        let client = self.peers.anonymous.only_for(http)?.unpinned();
+        let mut client = with_token(&self.settings, client, Needs::Data);
+        let view = client.members(Route::Only(0)).await.ok()?;
         let member = |id| view.members.iter().find(|it| it.id == id);
         self.node
             .suggest_address(id, member(id.0)?.address.clone()?);
@@ -189,7 +192,7 @@ impl Follower {
             return None;
         }
         let Some(own) = member(request.id) else {
-            return self.check_listing(&view).await;
+            return self.check_listing(id, client, view).await;
         };
         self.is_unlisted.store(false, Ordering::Relaxed);
         // Only the leader tells the progress.
@@ -207,22 +210,20 @@ impl Follower {
         Some(())
     }
 
-    /// `view` lacks this node. It may be from a follower that lags, so its leader decides.
-    async fn check_listing(&self, view: &Members) -> Option<()> {
-        let leader = view.members.iter().find(|it| Some(it.id) == view.leader)?;
-        let (_, newest) = self.members_at(leader.http.as_ref()?).await?;
-        let id = self.settings.options.id.0;
-        if newest.leader == view.leader && newest.members.iter().all(|it| it.id != id) {
+    /// `view` lacks this node, and is from the member `id` that `client` leads to. A follower may
+    /// lag, so its leader decides.
+    async fn check_listing(&self, id: NodeId, client: Client, mut view: Members) -> Option<()> {
+        let leader = view.leader?;
+        if leader != id.0 {
+            let client = with_token(&self.settings, client, Needs::Admin);
+            let mut client = find_leader(client, &view, &self.peers.anonymous).await?;
+            view = client.members(Route::Only(0)).await.ok()?;
+        }
+        let own = self.settings.options.id.0;
+        if view.leader == Some(leader) && view.members.iter().all(|it| it.id != own) {
             self.is_unlisted.store(true, Ordering::Relaxed);
-            (self.unlisted_warning).call_once(|| tracing::warn!(id, "{UNLISTED}"));
+            (self.unlisted_warning).call_once(|| tracing::warn!(id = own, "{UNLISTED}"));
         }
         Some(())
-    }
-
-    async fn members_at(&self, http: &str) -> Option<(Client, Members)> {
-        let client = self.peers.anonymous.only_for(http)?.unpinned();
-        let mut client = with_token(&self.settings, client, Needs::Data);
-        let view = client.members(Route::Only(0)).await.ok()?;
-        Some((client, view))
     }
 }
