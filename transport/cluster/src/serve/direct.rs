@@ -50,13 +50,15 @@ pub(super) async fn candidates(State(app): State<Arc<App>>) -> Answered {
 }
 
 /// Returns a client for the leader. `member` is a client for the node that returned `members`.
-/// `anonymous` has no token.
+/// `anonymous` has no token. The search begins at `first`.
 pub(super) async fn find_leader(
     mut member: Client,
     members: &Members,
     anonymous: &Client,
+    first: Option<String>,
 ) -> Option<Client> {
-    let mut addresses = ask(&mut member).await?;
+    let mut addresses = Vec::from_iter(first);
+    addresses.extend(ask(&mut member).await.unwrap_or_default());
     for tried in 0..MAX_TRIED {
         let address = addresses.get(tried)?;
         // Another program or cluster may listen there, and must not get the token.

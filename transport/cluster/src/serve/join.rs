@@ -131,7 +131,7 @@ async fn ask(client: &mut Client, anonymous: &Client, settings: &Settings) -> Ou
         answered @ (Outcome::Ok(_)
         | Outcome::Refused(_)
         | Outcome::Failed(Failure::Unavailable(_))) => answered,
-        _ => match find_leader(member, &members, anonymous).await {
+        _ => match find_leader(member, &members, anonymous, None).await {
             Some(mut leader) => leader.join(request).await,
             None => redirected,
         },

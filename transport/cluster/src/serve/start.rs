@@ -216,7 +216,8 @@ impl Follower {
         let leader = view.leader?;
         if leader != id.0 {
             let client = with_token(&self.settings, client, Needs::Admin);
-            let mut client = find_leader(client, &view, &self.peers.anonymous).await?;
+            let recorded = view.members.iter().find(|it| it.id == leader)?.http.clone();
+            let mut client = find_leader(client, &view, &self.peers.anonymous, recorded).await?;
             view = client.members(Route::Only(0)).await.ok()?;
         }
         let own = self.settings.options.id.0;

@@ -376,6 +376,26 @@ async fn a_node_that_has_joined_with_a_wrong_address_corrects_it() {
 
 #[tokio::test]
 #[ignore = "slow"]
+async fn an_empty_node_learns_of_its_removal_although_its_only_seed_follows() {
+    let cluster = Cluster::new();
+    let first = cluster.start(1, &[]);
+    let _second = cluster.join(2, 1);
+    first.sees_voters(&[1, 2]).await;
+    cluster.members_after(1, &["transfer", "2"]);
+    let seeds = ["--init", "manual", "--join", &cluster.http(1)];
+    let unreachable = ["--advertise", &cluster.raft(4)];
+    let mut third = cluster.start(3, &[&seeds[..], &unreachable].concat());
+    eventually("a learner", async || {
+        let members: Members = first.http.get("/v1/members").await.json();
+        (members.members.len() == 3).then_some(())
+    })
+    .await;
+    cluster.members_after(1, &["remove", "3"]);
+    third.logs("the cluster does not list this node").await;
+}
+
+#[tokio::test]
+#[ignore = "slow"]
 async fn a_single_node_reports_a_peer_that_has_a_cluster_of_its_own() {
     let cluster = Cluster::new();
     put(&[&cluster.start(1, &[])], "first").await;
