@@ -98,7 +98,11 @@ impl<A: Stored> Table<A> {
         let noted = self.exclusive(id, move |table| {
             // A group that the program deletes host by host must not come back.
             if table.get(id).is_some() || table.host.has_removed(id).map_err(of_host)? {
-                return Err(Error::Refused(format!("the copy of {id} was deleted")));
+                let me = table.host.id();
+                return Err(Error::Refused(format!(
+                    "the copy of {id} was deleted. If the group shall stay, remove {me} from it, \
+                     and then add it again"
+                )));
             }
             if lock(&table.lost).insert(id) {
                 tracing::warn!(group = id.0, "this host has lost its copy of a group");

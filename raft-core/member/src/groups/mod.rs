@@ -142,8 +142,8 @@ impl<A: Stored> Groups<A> {
     /// | [`Error::Start`], [`Error::Fault`] | the state cannot be saved or opened here |
     ///
     /// Use each id once: the call asks only `hosts`, and they permanently remember each id that
-    /// they had. The group accepts commands before the call returns, while it has fewer copies than
-    /// hosts.
+    /// they had. An invitation that has come to nothing does not count. The group accepts commands
+    /// before the call returns, while it has fewer copies than hosts.
     ///
     /// The group has its own [format](crate#formats), and the version that its first host
     /// announces. An older host refuses to take part, so during an upgrade a move can be refused
@@ -237,7 +237,10 @@ impl<A: Stored> Groups<A> {
     /// recovered group, and starts again only after `quorate members undo-recovery DIR`.
     pub async fn delete(&self, id: GroupId) -> Result<(), Error> {
         match self.table.get(id) {
-            Some(group) => self.table.delete(&group).await,
+            Some(group) => {
+                group.phase.send_modify(|phase| phase.is_unwanted = true);
+                self.table.delete(&group).await
+            }
             None => Ok(()),
         }
     }

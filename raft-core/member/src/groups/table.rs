@@ -6,7 +6,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
 
 use quorate_clocks::Instant;
-use quorate_raft_node::{Fault, GroupId, Host, NodeId, NodeOptions, NodeStatus, StartError};
+use quorate_raft_node::{
+    DiskState, Fault, GroupId, Host, NodeId, NodeOptions, NodeStatus, StartError,
+};
 use tokio::sync::watch;
 
 use super::events::Events;
@@ -67,6 +69,8 @@ pub(super) struct Phase {
     pub(super) invited_at: Instant,
     /// Whether this copy takes the place of a lost one.
     is_replacement: bool,
+    /// Whether the program has asked to delete this copy.
+    pub(super) is_unwanted: bool,
 }
 
 impl<A: Stored> Group<A> {
@@ -77,6 +81,12 @@ impl<A: Stored> Group<A> {
 
     pub(super) fn is_replacement(&self) -> bool {
         self.phase.borrow().is_replacement
+    }
+
+    /// Whether the group has never admitted this copy, which may have stopped.
+    fn was_only_invited(&self) -> bool {
+        let disk = self.started.as_ref().ok().and_then(|it| it.status().disk);
+        matches!(disk, Some((_, DiskState::New))) && !self.is_replacement()
     }
 
     /// Reads the status of a running copy without cloning it.
@@ -219,6 +229,7 @@ impl<A: Stored> Table<A> {
             unfinished: record.is_creating.then(|| "it has just begun".to_owned()),
             invited_at: self.link.env.now(),
             is_replacement: !record.joins_at.is_empty(),
+            is_unwanted: false,
         };
         let group = Arc::new(Group {
             id,
@@ -337,7 +348,13 @@ impl<A: Stored> Table<A> {
         self.exclusive(id, move |table| {
             // Another call may have deleted this copy, and a new one may have started since.
             if table.get(id).is_some_and(|now| Arc::ptr_eq(&now, &group)) {
-                let removed = table.host.remove(id);
+                // A host that remembers the id ignores the loss of its copy on another disk.
+                let is_unwanted = group.phase.borrow().is_unwanted;
+                let removed = if group.was_only_invited() && !is_unwanted {
+                    table.host.remove_unused(id)
+                } else {
+                    table.host.remove(id)
+                };
                 removed.map_err(|error| Error::Unknown(error.to_string()))?;
                 lock(&table.groups).remove(&id);
                 table.events.deleted(id);

@@ -107,21 +107,70 @@ async fn a_copy_that_does_not_open_is_deleted_after_its_removal_but_not_after_a_
     assert_eq!(hosts.host(2).ids(), [GROUP]);
 }
 
-/// Host 3 gets an invitation on one volume, and becomes a voter on another. Then it is stopped, and
-/// has the first volume again.
-async fn invited_on_another_disk() -> Hosts<Lines> {
-    let mut hosts = Hosts::start(3).await;
+/// Host 3 gets an invitation, and is not added.
+async fn invited() -> Hosts<Lines> {
+    let hosts = Hosts::start(3).await;
     let created = hosts.host(1).create(GROUP, &FIRST[..2], one_line("a"));
     created.await.unwrap();
     assert_refused(hosts.change(1, 3, Some(9)).await, "node 9 is not a member");
     assert_eq!(hosts.host(3).ids(), [GROUP]);
+    hosts
+}
+
+/// Host 3 becomes a voter on another volume. Then it is stopped, and has the first volume again.
+async fn vote_on_another_disk(hosts: &mut Hosts<Lines>) {
     hosts.stop(3).await;
     fs::rename(hosts.path(3), hosts.path(9)).unwrap();
     hosts.open(3).await;
     hosts.change(1, 3, None).await.unwrap();
     hosts.wipe(3).await;
     fs::rename(hosts.path(9), hosts.path(3)).unwrap();
+}
+
+async fn invited_on_another_disk() -> Hosts<Lines> {
+    let mut hosts = invited().await;
+    vote_on_another_disk(&mut hosts).await;
     hosts
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_invitation_that_has_expired_does_not_keep_a_host_from_replacing_a_lost_copy() {
+    let mut hosts = invited().await;
+    hosts.stop(3).await;
+    let mut settings = hosts.settings(3);
+    settings.timeout = Duration::from_millis(100);
+    hosts.open_with(settings).await;
+    deletes_its_copy_and_replaces_a_later_one(hosts).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_invited_copy_that_has_ended_does_not_keep_a_host_from_replacing_a_lost_copy() {
+    let mut hosts = invited_on_another_disk().await;
+    hosts.open(3).await;
+    hosts.next_end(3).await;
+    hosts.member(1).change(None, Some(NodeId(3))).await.unwrap();
+    deletes_its_copy_and_replaces_a_later_one(hosts).await;
+}
+
+async fn deletes_its_copy_and_replaces_a_later_one(mut hosts: Hosts<Lines>) {
+    hosts.await_deletion(3).await;
+    vote_on_another_disk(&mut hosts).await;
+
+    let mut settings = hosts.settings(3);
+    settings.replaces_itself = true;
+    hosts.open_with(settings).await;
+    until("an empty copy", || hosts.host(3).get(GROUP).is_some()).await;
+    let member = hosts.member(3);
+    until("a vote", || votes_on_its_disk(&member)).await;
+    assert_eq!(lines(&member).await, ["a"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_host_remembers_an_invited_copy_that_the_program_has_deleted() {
+    let hosts = invited().await;
+    hosts.host(3).delete(GROUP).await.unwrap();
+    let again = hosts.host(3).create(GROUP, &FIRST[2..], one_line("b"));
+    assert!(matches!(again.await, Err(Error::Removed)));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -64,8 +64,7 @@ impl Folders {
         Ok(folder.on_host(Arc::clone(&self.directory)))
     }
 
-    /// Removes a group. Each step can be repeated. A group that has never run here gets no
-    /// tombstone.
+    /// Removes a group. Each step can be repeated. It gets a tombstone only if it `has_run` here.
     pub(super) fn remove(
         &mut self,
         group: GroupId,

@@ -307,11 +307,24 @@ impl Host {
     /// The host remembers the id for good, in 12 bytes. To return, the member must be added to the
     /// group again, and started without initial members.
     pub fn remove(&self, group: GroupId) -> Result<(), RemoveFailed> {
+        self.delete(group, true)
+    }
+
+    /// Like [`remove`](Self::remove), for a member that has never been admitted to its group. It
+    /// has no votes to forget, so the host does not remember the id.
+    #[doc(hidden)]
+    pub fn remove_unused(&self, group: GroupId) -> Result<(), RemoveFailed> {
+        self.delete(group, false)
+    }
+
+    fn delete(&self, group: GroupId, may_have_voted: bool) -> Result<(), RemoveFailed> {
         let mut open = self.0.open.write().unwrap_or_else(PoisonError::into_inner);
         let open = open.as_mut().ok_or(RemoveFailed::HostStopped)?;
         let identity = open.log.group(group)?.identity();
-        let removed = identity
-            .and_then(|identity| open.folders.remove(group, !identity.is_empty(), &open.log));
+        let removed = identity.and_then(|identity| {
+            let has_run = may_have_voted && !identity.is_empty();
+            open.folders.remove(group, has_run, &open.log)
+        });
         removed.map_err(|error| RemoveFailed::Disk { group, error })
     }
 
