@@ -221,7 +221,8 @@ impl<A: Stored> Groups<A> {
     /// Succeeds for an unknown id, too.
     ///
     /// To delete a group, call it on each of its hosts. To take one host out of a group, use
-    /// [`change`](crate::Roster::change).
+    /// [`change`](crate::Roster::change). A host without a copy does not remember the call, and may
+    /// be replacing a lost one. So repeat the calls until no host has the id in [`ids`](Self::ids).
     ///
     /// # Copies that stay
     ///
