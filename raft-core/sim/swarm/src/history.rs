@@ -67,6 +67,13 @@ impl History {
         self.clusters.contains_key(&id)
     }
 
+    /// Whether a known cluster comes from a backup, and has never answered.
+    pub(crate) fn is_unused_restore(&self, id: ClusterId) -> bool {
+        let cluster = &self.clusters[&id];
+        let origin = cluster.origin.map(|at| &self.origins[at].0);
+        cluster.first_answer.is_none() && matches!(origin, Some(Origin::Restore(_)))
+    }
+
     /// Credits a cluster to the last fitting call that one of its `machines` got, or else to the
     /// last fitting one. A machine that was away can complete a call after later ones.
     pub(crate) fn notice(

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_clocks::Instant;
 use quorate_raft::{Index, NodeId, NodeStatus, RecoveryPlan, Role};
+use quorate_raft_node::DiskState;
 
 use crate::history::Origin;
 use crate::printed::Printed;
@@ -31,6 +32,12 @@ impl State {
             self.history
                 .notice(id, raft, &members, self.intact_machine());
         }
+        // The next start discards a restored log that has not bootstrapped its cluster.
+        let is_prepared = status.as_ref().is_some_and(|it| {
+            let cluster = it.raft.membership.cluster();
+            matches!(it.disk, Some((_, DiskState::New)))
+                && cluster.is_some_and(|id| self.history.is_unused_restore(id))
+        });
         let machine = self.machine(number);
         let mut marked_since = None;
         if let (Some(status), Some(process)) = (status, &mut machine.process) {
@@ -40,9 +47,10 @@ impl State {
             if let Some(id) = status.raft.membership.cluster() {
                 volume.must_know_successor &= volume.cluster.replace(id) == Some(id);
             }
-            volume.committed = volume
-                .committed
-                .max(status.raft.commit.min(status.raft.durable));
+            if !is_prepared {
+                let committed = status.raft.commit.min(status.raft.durable);
+                volume.committed = volume.committed.max(committed);
+            }
         }
         Witness {
             machine: number,

@@ -22,6 +22,8 @@ pub enum Script {
     MovedSurvivors,
     /// The disk of the node that creates the cluster hangs.
     HangingFounder,
+    /// A restore hangs before it has created its cluster. An `init` without the backup follows.
+    InterruptedRestore,
     /// n4 joins after the read replica n3, and unknown to it. Then the other voters are lost.
     UnknownSurvivor,
     /// A group invites two machines with one id at once. The one that gets the vote is lost.
@@ -57,6 +59,18 @@ impl<P: Product> Operator<'_, P> {
                 if !self.init(false)? {
                     self.site.outside().count("an init gives up");
                 }
+            }
+            Script::InterruptedRestore => {
+                self.init_and_write()?;
+                self.take_backup(first)?;
+                self.hang(first, Some("disk"));
+                if !self.start_over()? {
+                    self.site.outside().count("a restore is interrupted");
+                }
+                self.stop(first);
+                self.hang(first, None);
+                self.boot(first);
+                self.init_and_write()?;
             }
             Script::SlowWallClock => {
                 self.set_clocks_forward();

@@ -49,6 +49,7 @@ fn scripts_reach_their_situations() {
         (Script::MissingSecondVoter, "a sole voter asks for another"),
         (Script::SlowWallClock, "a wall clock is corrected"),
         (Script::HangingFounder, "an init gives up"),
+        (Script::InterruptedRestore, "a restore is interrupted"),
         (Script::EmptyLearner, "a cluster is recovered"),
         (Script::RemovedWhileEmpty, "an empty learner is removed"),
         (Script::UnknownSurvivor, "a seed leads to the longest log"),
