@@ -13,7 +13,7 @@
 //! | was answered with success, or refused for good (status 400, 404, 422 and others) | the same status, body and headers that describe them, for 24 hours |
 //! | was refused with status 401, 403, 409, 423, 425 or 429 | runs |
 //! | was refused for its headers or its connection, with status 406, 407, 411, 412, 415, 416, 417, 421, 426, 428 or 431 | runs |
-//! | was rejected by an extractor of `quorate-session-sqlx`, before its handler ran | runs |
+//! | was rejected by an extractor of `quorate-session-sqlx`, before its handler ran, and the layer of sessions is outside of this one | runs |
 //! | was redirected with status 307 or 308 | runs, also at another path |
 //! | still runs | 409 with `Retry-After` |
 //! | failed with status 408 or 5xx, panicked, broke off its answer within a second, or was lost in a crash | 409: it [may have taken effect](#keys-in-doubt). On a `repeatable` route it runs |
