@@ -19,6 +19,7 @@ mod format_2;
 mod release_0_1_0;
 mod release_0_1_1;
 mod release_0_1_2;
+mod release_0_1_3;
 mod subfolders;
 
 use std::fs;

@@ -106,7 +106,8 @@
 //!
 //! Members with different versions of this crate understand each other. A new version opens the
 //! directories of all older ones. An old one may refuse the directory of a newer one. To roll back
-//! then, replace the member.
+//! then, replace the member. For example, the record of a snapshot has version 2 if its files are
+//! in subfolders, which 0.1.2 refuses.
 //!
 //! # Failures
 //!

@@ -2,7 +2,6 @@
 
 use std::process::{Command, Output};
 
-use quorate_clocks::internal::{FNV_BASIS, fnv_step};
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::recording::RecordedRaft;
 use quorate_raft_core::{Config, Raft, Recovered};
@@ -95,25 +94,12 @@ fn a_recording_of_0_1_2_is_refused() {
     );
 }
 
+/// The release 0.1.3 (commit 13be6e4a) wrote the file, with the calls of [`recording`].
 #[test]
 fn a_recording_of_another_version_with_the_same_format_is_refused() {
     const VERSION: &str = env!("CARGO_PKG_VERSION");
-    let own = recording();
-    let magic_and_format = &own[..12];
-    let content = &own[20 + VERSION.len()..own.len() - 8];
-    let mut other = [magic_and_format, &6_u64.to_le_bytes(), b"99.0.0", content].concat();
-    other.extend(hash_of(&other).to_le_bytes());
-    let expected = format!(r#"use that version ("99.0.0" wrote it, and this is "{VERSION}")"#);
-    assert_refused(&other, &expected);
-}
-
-/// The hash at the end of a recording.
-fn hash_of(bytes: &[u8]) -> u64 {
-    let (words, rest) = bytes.as_chunks();
-    let words = words.iter().copied().map(u64::from_le_bytes);
-    let words = words.chain(rest.iter().copied().map(u64::from));
-    words.fold(FNV_BASIS, |hash, word| {
-        let hash = fnv_step(hash, word);
-        hash ^ hash >> 32
-    })
+    assert_refused(
+        include_bytes!("format-0.1.3/raft.flight"),
+        &format!(r#"use that version ("0.1.3" wrote it, and this is "{VERSION}")"#),
+    );
 }

@@ -6,8 +6,8 @@
 use super::*;
 
 /// Keeps its file in a subfolder. A copy also has an empty folder.
-struct InFolder {
-    inner: OnDisk,
+pub(super) struct InFolder {
+    pub(super) inner: OnDisk,
     has_empty_folder: bool,
 }
 
@@ -50,13 +50,13 @@ impl Stored for InFolder {
     }
 }
 
-const FIRST: Add = Add {
+pub(super) const FIRST: Add = Add {
     more: 10,
     writer: Some(1),
 };
 
 /// Returns whether the state has the empty folder.
-async fn check(settings: Settings) -> bool {
+pub(super) async fn check(settings: Settings) -> bool {
     let member = Member::<InFolder>::start(settings).await.unwrap();
     assert_eq!(member.write(FIRST).await.unwrap(), 10_010, "a repetition");
     let view = |it: &InFolder, _| (it.inner.state.sum, it.has_empty_folder);
