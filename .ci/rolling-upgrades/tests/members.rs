@@ -54,9 +54,9 @@ impl Running {
     }
 }
 
-/// The same program on either version of the crate.
+/// The same program on either version of the crate. `has_write_many` is a condition for `cfg`.
 macro_rules! program {
-    ($name:ident, $raft:ident) => {
+    ($name:ident, $raft:ident, $has_write_many:meta) => {
         mod $name {
             use $raft::{App, Client, ClientSettings, GroupId, Groups};
             use $raft::{Member, NodeId, Settings, StoreError};
@@ -110,10 +110,14 @@ macro_rules! program {
                 let client = group.map(|id| client.group(GroupId(id))).unwrap_or(client);
                 let mut sums = Vec::new();
                 while !load.is_over.load(SeqCst) {
-                    // So many writes travel in a bundle, which an old member cannot read.
+                    // So many writes travel in a bundle, which 0.1.2 and earlier cannot read.
                     let write = |client: Client<Counter>| async move { client.write(1).await };
                     let writes = JoinSet::from_iter((0..8).map(|_| write(client.clone())));
                     sums.extend(writes.join_all().await.into_iter().map(Result::unwrap));
+                    #[cfg($has_write_many)]
+                    for sum in client.write_many([1; 4]).await {
+                        sums.push(sum.unwrap());
+                    }
                     load.written.fetch_add(1, SeqCst);
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
@@ -123,8 +127,8 @@ macro_rules! program {
     };
 }
 
-program!(old, old_raft);
-program!(new, new_raft);
+program!(old, old_raft, feature = "since-0-1-3");
+program!(new, new_raft, all());
 
 async fn progress(loads: &[Arc<Load>]) {
     let written = || loads.iter().map(|load| load.written.load(SeqCst));

@@ -1,10 +1,10 @@
-//! A state with subfolders travels only once all members are upgraded.
+//! A state with subfolders travels only once all members run 0.1.3 or later.
 #![cfg(feature = "since-0-1-2")]
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 
-use quorate_test_kit::{eventually, nowhere, soon, until};
+use quorate_test_kit::{eventually, nowhere, soon};
 
 struct Sum {
     file: PathBuf,
@@ -70,12 +70,60 @@ macro_rules! program {
 program!(old, old_raft);
 program!(new, new_raft);
 
+/// Makes `leader` lead, and adds 100, after which the member `stopped` needs a copy of the state.
+macro_rules! leave_behind {
+    ($leader:ident, $stopped:ident) => {
+        let lead = async || $leader.transfer(Some($leader.id())).await.ok();
+        eventually("the leadership", lead).await;
+        for _ in 0..100 {
+            $leader.write(1).await.unwrap();
+        }
+        let missed = $stopped.status().raft.last.index.0;
+        let is_shortened = $leader.wait_for(|status| status.raft.start.index.0 > missed);
+        soon("a shorter log", is_shortened).await.unwrap();
+    };
+}
+
+/// The version `receiver` gets a copy from the version `sender`, and then changes to that version.
+macro_rules! sends_subfolders {
+    ($name:ident, $sender:ident, $receiver:ident) => {
+        #[cfg(feature = "since-0-1-3")]
+        #[tokio::test(flavor = "multi_thread")]
+        async fn $name() {
+            let directory = tempfile::tempdir().unwrap();
+            let data = directory.path();
+            let addresses = [(); 3].map(|()| nowhere());
+            let first = $sender::start(data, &addresses, 0).await;
+            let _second = $sender::start(data, &addresses, 1).await;
+            let third = $receiver::start(data, &addresses, 2).await;
+            third.ready().await.unwrap();
+            third.shutdown().await.unwrap();
+            leave_behind!(first, third);
+
+            let third = $receiver::start(data, &addresses, 2).await;
+            let has_copy = third.wait_for(|status| status.counters.snapshots_restored > 0);
+            soon("a copy", has_copy).await.unwrap();
+            assert_eq!(third.write(1).await.unwrap(), 101);
+            third.shutdown().await.unwrap();
+
+            let third = $sender::start(data, &addresses, 2).await;
+            assert_eq!(third.write(1).await.unwrap(), 102);
+        }
+    };
+}
+
+sends_subfolders!(an_old_member_receives_subfolders_and_is_upgraded, new, old);
+sends_subfolders!(a_new_member_receives_subfolders_and_rolls_back, old, new);
+
+#[cfg(not(feature = "since-0-1-3"))]
 #[tokio::test(flavor = "multi_thread")]
 async fn the_leader_names_the_member_that_is_too_old_for_subfolders() {
+    use quorate_test_kit::until;
+
     let directory = tempfile::tempdir().unwrap();
     let data = directory.path();
     let log = data.join("log");
-    let writer = File::create(&log).unwrap();
+    let writer = fs::File::create(&log).unwrap();
     tracing_subscriber::fmt().with_writer(writer).init();
     let addresses = [(); 3].map(|()| nowhere());
     let first = new::start(data, &addresses, 0).await;
@@ -83,14 +131,7 @@ async fn the_leader_names_the_member_that_is_too_old_for_subfolders() {
     let third = new::start(data, &addresses, 2).await;
     third.ready().await.unwrap();
     third.shutdown().await.unwrap();
-    let lead = async || first.transfer(Some(first.id())).await.ok();
-    eventually("the leadership", lead).await;
-    for _ in 0..100 {
-        first.write(1).await.unwrap();
-    }
-    let missed = third.status().raft.last.index;
-    let is_shortened = first.wait_for(|status| status.raft.start.index > missed);
-    soon("a shorter log", is_shortened).await.unwrap();
+    leave_behind!(first, third);
     let is_logged = |text: &str| fs::read_to_string(&log).unwrap().contains(text);
 
     // The receiver is too old.

@@ -14,7 +14,7 @@ use self::nodes::Nodes;
 use self::nodes::Program::{self, New, Old};
 use super::init::Waiting;
 use super::process::failure;
-use super::processes::{Cluster, Node, get, put, voters};
+use super::processes::{Cluster, Node, get, put, serve, voters};
 use super::support::{Http, fresh_key};
 
 /// The versions in `.ci/releases`, oldest first.
@@ -27,6 +27,8 @@ enum Release {
     V0_1_1,
     /// Adds `init`, read replicas, and the reuse of snapshot files.
     V0_1_2,
+    /// Adds the file `duplicate-ID`.
+    V0_1_3,
 }
 
 /// Returns the version of the old program. Any other commit must do all that the last release does.
@@ -37,7 +39,8 @@ fn old_release() -> Release {
         "30c7e66" => Release::Preview,
         "616a96d" => Release::V0_1_0,
         "b2e991f" => Release::V0_1_1,
-        _ => Release::V0_1_2,
+        "cb5bbe8" => Release::V0_1_2,
+        _ => Release::V0_1_3,
     }
 }
 
@@ -388,6 +391,26 @@ async fn each_program_starts_on_the_spare_files_of_the_other() {
             assert!(get(&[&node], path).await.text() == value, "{path}");
         }
         assert!(!has_file("log", "damaged-"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the last release in QUORATE_OLD_PROGRAM; run `.ci/release upgrade`"]
+async fn a_duplicate_remembers_the_refusal_of_the_other_program() {
+    if old_release() < Release::V0_1_3 {
+        return println!("this old program does not remember that it is a duplicate");
+    }
+    for (first, second) in [(Old, New), (New, Old)] {
+        let cluster = Cluster::steady();
+        let leader = Node::start(first.with_arguments_of(&cluster.command(1, &[])));
+        put(&[&leader], "1").await;
+        let options = ["--id", "1", "--join", &cluster.http(1), "--replaces-itself"];
+        let duplicate = serve(&cluster.data(2), &options);
+        for (program, expected) in [(second, "still answers"), (first, "at an earlier start")] {
+            let (code, said) = failure(program.with_arguments_of(&duplicate));
+            assert_eq!(code, Some(7), "{said}");
+            assert!(said.contains(expected), "{said}");
+        }
     }
 }
 
