@@ -32,6 +32,8 @@ mod machine;
 mod memory;
 #[cfg(feature = "std")]
 pub mod mux;
+#[doc(hidden)]
+pub mod phrases;
 pub mod recorded;
 mod transport;
 mod wire;

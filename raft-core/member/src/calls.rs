@@ -17,6 +17,7 @@ use quorate_clocks::codec::{Reader, Truncated};
 use quorate_raft_node::env::Env;
 use quorate_raft_node::{GroupId, NodeId};
 use quorate_tcp::{CallError, Connections, Origin, TcpCalls};
+use quorate_transport::phrases::UNKNOWN_REQUEST;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -258,12 +259,12 @@ impl Request {
 /// Whether the process that was called is too old to know the request. Every release says so with
 /// the text of [`is_newer`].
 pub(crate) fn is_too_new(error: &CallError) -> bool {
-    matches!(error, CallError::Refused(why) if why.contains(": cannot read the request ("))
+    matches!(error, CallError::Refused(why) if why.contains(&format!(": {UNKNOWN_REQUEST}")))
 }
 
 fn is_newer(what: String) -> CallError {
     CallError::Refused(format!(
-        "cannot read the request ({what}). Upgrade quorate-raft on this member"
+        "{UNKNOWN_REQUEST}{what}). Upgrade quorate-raft on this member"
     ))
 }
 

@@ -6,6 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use quorate_clocks::NodeId;
+use quorate_transport::phrases::{IGNORE_EACH_OTHER, RECOVERED_WITHOUT};
 
 use super::peers::{Peer, Said};
 use crate::{Cause, ClusterId, DiskId, Event, Membership, Raft, Rejection, Role};
@@ -37,7 +38,7 @@ const SUPERSEDED_FOR: u32 = 4;
 pub enum Conflict {
     #[error(
         "there are two clusters: {peer} was started with the initial members {theirs}, and this \
-         member with {ours}. They ignore each other. Decide which one stays, and let the members \
+         member with {ours}. {IGNORE_EACH_OTHER}. Decide which one stays, and let the members \
          of the other join it with empty disks"
     )]
     OtherFounders {
@@ -56,7 +57,7 @@ pub enum Conflict {
     },
     /// An id is `None` if that cluster has none yet.
     #[error(
-        "a node with the id {peer} belongs to {}, and this member to {}. They ignore each other. \
+        "a node with the id {peer} belongs to {}, and this member to {}. {IGNORE_EACH_OTHER}. \
          Check the address and the data directory of both",
         named(*theirs),
         named(*ours)
@@ -67,7 +68,7 @@ pub enum Conflict {
         theirs: Option<ClusterId>,
     },
     #[error(
-        "{peer} has recovered the cluster without this member, as cluster {by}. This member does \
+        "{peer} {RECOVERED_WITHOUT} this member, as cluster {by}. This member does \
          not vote while it reaches {peer}. If the recovery was a mistake, stop the members of \
          {by}. Otherwise stop this one"
     )]

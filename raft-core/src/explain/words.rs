@@ -4,6 +4,9 @@ use core::fmt;
 use core::time::Duration;
 
 use quorate_clocks::NodeId;
+use quorate_transport::phrases::{
+    IS_PROBED, NEEDS_SNAPSHOT, RECEIVES_SNAPSHOT, RECOVERED_WITHOUT, REFUSES_SNAPSHOT,
+};
 
 use super::{Commitment, Explanation, Leadership, PeerState};
 
@@ -82,7 +85,7 @@ impl fmt::Display for Explanation {
             }
             Leadership::Superseded { by } => write!(
                 f,
-                "{by} has recovered the cluster without {id}, so {id} does not vote; stop {id}, \
+                "{by} {RECOVERED_WITHOUT} {id}, so {id} does not vote; stop {id}, \
                  or the recovered cluster if that was a mistake"
             )?,
             Leadership::Paused { by } => write!(
@@ -170,7 +173,7 @@ impl fmt::Display for PeerState {
             Self::Silent { since } => write!(f, "has not answered for {}", Rounded(*since)),
             Self::Probing { next } => write!(
                 f,
-                "is asked where its log agrees with the leader's, before entry {next}"
+                "{IS_PROBED} agrees with the leader's, before entry {next}"
             ),
             Self::Streaming {
                 behind,
@@ -189,14 +192,14 @@ impl fmt::Display for PeerState {
                 Ok(())
             }
             Self::NeedsSnapshot => {
-                f.write_str("needs a snapshot, which this node has not provided yet")
+                write!(f, "{NEEDS_SNAPSHOT}, which this node has not provided yet")
             }
             Self::TakesSnapshot { arrived, total } => {
-                write!(f, "has received {arrived} of {total} bytes of a snapshot")
+                write!(f, "has received {arrived} of {total} {RECEIVES_SNAPSHOT}")
             }
             Self::RefusesSnapshot { bytes, limit_bytes } => write!(
                 f,
-                "refuses its snapshot of {bytes} bytes: the limit is {limit_bytes}; raise \
+                "{REFUSES_SNAPSHOT} of {bytes} bytes: the limit is {limit_bytes}; raise \
                  `Config::max_snapshot_bytes` on every member"
             ),
         }

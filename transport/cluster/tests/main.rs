@@ -23,6 +23,7 @@ mod demo;
 mod layers;
 mod must_use;
 mod pages;
+mod phrases;
 mod replay;
 mod serve;
 mod sim;

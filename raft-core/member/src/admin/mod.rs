@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use quorate_raft_node::{NodeId, Recovery};
 use quorate_tcp::CallError;
+use quorate_transport::phrases::WRONG_CLUSTER;
 use serde::de::DeserializeOwned;
 
 pub use self::download::Download;
@@ -381,13 +382,11 @@ impl Admin {
                  or name an upgraded member"
             )),
             // The transport knows only the hashes of the names.
-            CallError::Refused(why) if why.contains("belongs to cluster 0x") => {
-                Error::Refused(format!(
-                    "the cluster at {address} is not named {:?}. Use the name that its members \
-                     have in `cluster` (QUORATE_CLUSTER)",
-                    self.settings.cluster
-                ))
-            }
+            CallError::Refused(why) if why.contains(WRONG_CLUSTER) => Error::Refused(format!(
+                "the cluster at {address} is not named {:?}. Use the name that its members \
+                 have in `cluster` (QUORATE_CLUSTER)",
+                self.settings.cluster
+            )),
             CallError::Refused(why) => Error::Refused(why),
             CallError::NotSent(why) => Error::NotDone(why),
             error => Error::Unknown(error.to_string()),

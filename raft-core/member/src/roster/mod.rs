@@ -21,13 +21,14 @@ use std::time::Duration;
 use quorate_raft_node::{
     DiskState, Fault, Index, Node, NodeId, NodeStatus, Rejection, Replicated, Status,
 };
+use quorate_transport::phrases::WAS_REMOVED;
 
 use self::handle::{Handle, catch_up, hand_over, is_removed, removed};
 use self::join::Delay;
 pub use self::join::Gate;
 pub(crate) use self::join::{Applicant, is_empty};
 use self::recover::TokenReader;
-use self::requests::{MemberChange, WAS_REMOVED};
+use self::requests::MemberChange;
 use self::steps::Obstacle;
 use crate::address::host_and_port;
 use crate::audience::Audience;

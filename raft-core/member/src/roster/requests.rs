@@ -7,6 +7,7 @@ use bytes::Bytes;
 use quorate_clocks::Instant;
 use quorate_raft_node::{ChangeError, ChangeFailed, NodeId, Role, Status};
 use quorate_tcp::CallError;
+use quorate_transport::phrases::WAS_REMOVED;
 use serde::{Deserialize, Serialize};
 
 use super::Roster;
@@ -18,9 +19,6 @@ use crate::calls::{Request, is_too_new, reply};
 
 /// The longest time that a leader works on one request. The caller then repeats it.
 pub(super) const TURN: Duration = Duration::from_secs(2);
-
-/// The refusal of a [`MemberChange::Move`] that ends the caller as a removed member.
-pub(super) const WAS_REMOVED: &str = "it was removed before its first entry";
 
 /// The body of a call with [`Topic::Members`](crate::calls::Topic::Members).
 #[derive(Deserialize, Serialize)]

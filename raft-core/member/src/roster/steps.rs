@@ -9,6 +9,7 @@ use quorate_raft_node::{
     ChangeError, ChangeFailed, Index, Membership, MembershipChange, NodeId, NodeStatus, Role,
     Status,
 };
+use quorate_transport::phrases::STILL_ANSWERS;
 
 use super::Handle;
 use crate::settings::RAISE_VERSION;
@@ -44,10 +45,7 @@ pub enum Obstacle {
     Taken(NodeId),
     #[error("node {} is a member already, at {address}. Use another id", id.0)]
     OtherAddress { id: NodeId, address: String },
-    #[error(
-        "node {} still answers on its old disk. Stop it before you replace it, or use another id",
-        .0.0
-    )]
+    #[error("node {} {STILL_ANSWERS}", .0.0)]
     Answers(NodeId),
     #[error(
         "node {} votes already, so it cannot take the place of node {old}. Name a new member. To \

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use quorate_raft_log::files::Mode;
 use quorate_raft_node::NodeId;
 use quorate_raft_node::env::Env;
+use quorate_transport::phrases::STILL_ANSWERS;
 
 use crate::backup::blocking;
-use crate::roster::steps::Obstacle;
 
 /// Fails if an earlier start in the directory `data` was refused as a duplicate of `id`.
 pub async fn check(env: &Arc<dyn Env>, data: &Path, id: NodeId) -> Result<(), String> {
@@ -32,7 +32,7 @@ pub async fn check(env: &Arc<dyn Env>, data: &Path, id: NodeId) -> Result<(), St
 /// Writes the file if the leader's `refusal` says that `id` runs, and adds advice to the refusal.
 pub async fn remember(env: &Arc<dyn Env>, data: &Path, id: NodeId, refusal: &mut String) {
     // A refusal travels as text, which is the same in all releases.
-    if !refusal.contains(&Obstacle::Answers(id).to_string()) {
+    if !refusal.contains(&format!("node {} {STILL_ANSWERS}", id.0)) {
         return;
     }
     let files = Arc::clone(env.files());

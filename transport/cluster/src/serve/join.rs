@@ -8,6 +8,7 @@ use std::time::Duration;
 use quorate_clocks::NodeId;
 use quorate_raft::seam::start::duplicate;
 use quorate_raft_node::env::Env;
+use quorate_transport::phrases::READ_REPLICA_FIELD;
 
 use super::access::Needs;
 use super::direct::find_leader;
@@ -141,7 +142,7 @@ async fn ask(client: &mut Client, anonymous: &Client, settings: &Settings) -> Ou
 fn refusal(server: String, problem: Problem) -> ServeError {
     let what = problem.detail;
     let advice = match problem.status {
-        400 if what.contains("read_replica") => {
+        400 if what.contains(READ_REPLICA_FIELD) => {
             let what = "its leader runs a release without read replicas. Upgrade all members first";
             let what = what.to_owned();
             return ServeError::Join { server, what };

@@ -3,6 +3,10 @@
 use quorate_raft::seam::HealthReport;
 use quorate_raft::{Membership, NodeId, Verdict};
 use quorate_raft_node::health::{Condition, Conditions, Evidence};
+use quorate_transport::phrases::{
+    IGNORE_EACH_OTHER, IS_PROBED, NEEDS_SNAPSHOT, RECEIVES_SNAPSHOT, RECOVERED_WITHOUT,
+    REFUSES_SNAPSHOT,
+};
 
 use super::{Answer, Survey, answer_of};
 use crate::api::{Member, MemberRole};
@@ -116,7 +120,8 @@ impl Survey {
 }
 
 // Nodes of 0.1.2 send no `HealthReport`. They tell of snapshots and of other clusters only in the
-// text of their explanation.
+// text of their explanation. The text of later nodes counts too: they omit an empty report, and a
+// member that gives way to a recovered cluster can say so longer than it reports the conflict.
 impl Answer {
     fn health(&self) -> HealthReport {
         let health = self.view.health.clone().unwrap_or_default();
@@ -128,10 +133,7 @@ impl Answer {
             "disk" => Condition::DiskStalls,
             _ => Condition::StateMachineStalls,
         });
-        let conflicts = [
-            "They ignore each other",
-            "has recovered the cluster without",
-        ];
+        let conflicts = [IGNORE_EACH_OTHER, RECOVERED_WITHOUT];
         let sees_other = conflicts.iter().any(|it| self.explanation.contains(it));
         Conditions::from_iter(stall)
             .with(Condition::SlowDisk, self.view.slow_disk)
@@ -147,18 +149,13 @@ impl Answer {
             .into_iter()
             .find(|(of, _)| *of == id);
         let subject = format!("{id} ");
-        let phrases = [
-            "needs a snapshot",
-            "bytes of a snapshot",
-            "refuses its snapshot",
-        ];
+        let phrases = [NEEDS_SNAPSHOT, RECEIVES_SNAPSHOT, REFUSES_SNAPSHOT];
         let says = |phrase: &str| {
             let mut lines = self.explanation.lines();
             lines.any(|line| line.starts_with(&subject) && line.contains(phrase))
         };
         // A marked leader of 0.1.2 shows a withheld snapshot only by probing without end.
-        let is_withheld =
-            self.view.diverged && self.view.health.is_none() && says("is asked where its log");
+        let is_withheld = self.view.diverged && self.view.health.is_none() && says(IS_PROBED);
         let needs_snapshot = is_withheld || phrases.into_iter().any(says);
         Conditions(told.map_or(0, |(_, bits)| bits)).with(Condition::NeedsSnapshot, needs_snapshot)
     }

@@ -1,0 +1,182 @@
+//! The texts that released programs search for in the messages of other processes.
+//!
+//! **Never change a text in this file.** If a test fails, put the phrase back into its message.
+
+use std::fmt::Display;
+
+use quorate::api::Join;
+use quorate_clocks::Instant;
+use quorate_raft::seam::cluster_number;
+use quorate_raft::seam::steps::Obstacle;
+use quorate_raft::{
+    Admin, App, ClientSettings, ClusterId, Index, Member, Membership, NodeId, Report, Settings,
+    StoreError,
+};
+use quorate_raft_core::{Config, Conflict, Explanation, Leadership, PeerState, Raft, Recovered};
+use quorate_tcp::TcpCalls;
+use quorate_test_kit::{eventually, nowhere, soon};
+use quorate_transport::phrases;
+use serde_json::json;
+use tempfile::TempDir;
+
+const ID: NodeId = NodeId(1);
+const PEER: NodeId = NodeId(2);
+
+#[derive(Default, serde::Deserialize, serde::Serialize)]
+struct Idle;
+
+impl App for Idle {
+    type Command = ();
+    type Response = ();
+
+    fn apply(&mut self, (): ()) -> Result<(), StoreError> {
+        Ok(())
+    }
+}
+
+async fn start(directory: &TempDir, address: &str) -> Member<Idle> {
+    let mut settings = Settings::new(ID, directory.path().join("data"), address);
+    settings.cluster = "shop".to_owned();
+    settings.founders = [(ID, address.to_owned())].into();
+    Member::start(settings).await.unwrap()
+}
+
+fn explanation() -> Explanation {
+    let now = Instant::ORIGIN;
+    let raft = Raft::new(Config::new(ID, [ID]), Recovered::default(), 0, now);
+    raft.unwrap().explain(now)
+}
+
+#[track_caller]
+fn assert_says(message: impl Display, phrase: &str) {
+    let message = message.to_string();
+    assert!(message.contains(phrase), "{message:?} lacks {phrase:?}");
+}
+
+#[test]
+fn each_phrase_has_its_released_text() {
+    for (phrase, released) in [
+        (
+            phrases::STILL_ANSWERS,
+            "still answers on its old disk. Stop it before you replace it, or use another id",
+        ),
+        (phrases::UNKNOWN_REQUEST, "cannot read the request ("),
+        (
+            phrases::WAS_REMOVED,
+            "it was removed before its first entry",
+        ),
+        (phrases::WRONG_CLUSTER, "belongs to cluster 0x"),
+        (phrases::READ_REPLICA_FIELD, "read_replica"),
+        (phrases::IGNORE_EACH_OTHER, "They ignore each other"),
+        (
+            phrases::RECOVERED_WITHOUT,
+            "has recovered the cluster without",
+        ),
+        (phrases::NEEDS_SNAPSHOT, "needs a snapshot"),
+        (phrases::RECEIVES_SNAPSHOT, "bytes of a snapshot"),
+        (phrases::REFUSES_SNAPSHOT, "refuses its snapshot"),
+        (phrases::IS_PROBED, "is asked where its log"),
+    ] {
+        assert_eq!(phrase, released);
+    }
+}
+
+#[test]
+fn the_refusal_of_a_duplicate_has_its_id_before_the_phrase() {
+    let released = format!("node 2 {}", phrases::STILL_ANSWERS);
+    assert_says(Obstacle::Answers(PEER), &released);
+}
+
+#[test]
+fn a_join_has_the_field_that_old_leaders_refuse() {
+    let join = Join {
+        id: PEER.0,
+        address: String::new(),
+        http: None,
+        replaces_itself: false,
+        read_replica: true,
+    };
+    assert_eq!(json!(join)[phrases::READ_REPLICA_FIELD], true);
+}
+
+#[tokio::test]
+async fn the_refusal_of_an_unknown_request_begins_with_its_phrase() {
+    let directory = tempfile::tempdir().unwrap();
+    let address = nowhere();
+    let member = start(&directory, &address).await;
+    member.ready().await.unwrap();
+    let calls = TcpCalls::new(cluster_number("shop"));
+    let unknown_topic: &[u8] = b"\x01\xff\0";
+    let unknown_body: &[u8] = b"\x01\0\0\xa5Later";
+    for request in [unknown_topic, unknown_body] {
+        let call = async || calls.call(&address, request.into()).await.ok();
+        let answer = eventually("an answer", call).await;
+        let released = format!("\x02{}", phrases::UNKNOWN_REQUEST);
+        assert!(answer.starts_with(released.as_bytes()), "{answer:?}");
+    }
+}
+
+#[tokio::test]
+async fn the_phrase_of_a_wrong_cluster_leads_to_advice() {
+    let directory = tempfile::tempdir().unwrap();
+    let address = nowhere();
+    let _member = start(&directory, &address).await;
+    let admin = Admin::new(ClientSettings::new([address.clone()])).unwrap();
+    let refused = soon("a refusal", admin.status_of(&address)).await;
+    assert_says(refused.unwrap_err(), "QUORATE_CLUSTER");
+}
+
+#[tokio::test]
+async fn an_explanation_has_a_phrase_for_each_other_cluster() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut status = start(&directory, &nowhere()).await.status();
+    let other_founders = Conflict::OtherFounders {
+        peer: PEER,
+        ours: Membership::default(),
+        theirs: Membership::default(),
+    };
+    let other_cluster = Conflict::OtherCluster {
+        peer: PEER,
+        ours: None,
+        theirs: Some(ClusterId(7)),
+    };
+    let superseded = Conflict::Superseded {
+        peer: PEER,
+        by: ClusterId(7),
+    };
+    let mut explanation = explanation();
+    for (conflict, phrase) in [
+        (other_founders, phrases::IGNORE_EACH_OTHER),
+        (other_cluster, phrases::IGNORE_EACH_OTHER),
+        (superseded, phrases::RECOVERED_WITHOUT),
+    ] {
+        status.raft.conflicts = vec![conflict];
+        assert_says(Report::explain(&explanation, &status), phrase);
+    }
+    explanation.leadership = Leadership::Superseded { by: PEER };
+    assert_says(explanation, phrases::RECOVERED_WITHOUT);
+}
+
+#[test]
+fn the_line_of_a_follower_begins_with_its_id_and_has_its_phrase() {
+    let receives = PeerState::TakesSnapshot {
+        arrived: 1,
+        total: 2,
+    };
+    let refuses = PeerState::RefusesSnapshot {
+        bytes: 2,
+        limit_bytes: 1,
+    };
+    let mut explanation = explanation();
+    for (state, phrase) in [
+        (PeerState::NeedsSnapshot, phrases::NEEDS_SNAPSHOT),
+        (receives, phrases::RECEIVES_SNAPSHOT),
+        (refuses, phrases::REFUSES_SNAPSHOT),
+        (PeerState::Probing { next: Index(3) }, phrases::IS_PROBED),
+    ] {
+        explanation.peers = vec![(PEER, state)];
+        let text = explanation.to_string();
+        let line = text.lines().find(|line| line.starts_with("n2 "));
+        assert_says(line.expect(&text), phrase);
+    }
+}
