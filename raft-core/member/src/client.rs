@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::Instant;
-use quorate_raft_node::env::System;
 use quorate_raft_node::{ClusterId, GroupId, Index, NodeId};
 use quorate_tcp::{CallError, TcpCalls};
 
@@ -23,6 +22,7 @@ use crate::calls::{self, Boxed, Link, Topic, is_too_new};
 use crate::entry::{Command, Purpose};
 use crate::serve::{Ask, Reply};
 use crate::settings::{CLUSTER, TIMEOUT};
+use crate::standby::StandbyThread;
 use crate::writer::{self, Missed, Retries, Writer, error_of, read_response};
 use crate::{App, Changes, Connections, Error, lock};
 
@@ -126,8 +126,12 @@ impl ClientSettings {
             }
             None => calls,
         };
+        let standby = StandbyThread::get();
+        let standby =
+            standby.map_err(|error| refused(format!("cannot start a thread: {error}")))?;
+        standby.back_connections(&calls);
         Ok(Link {
-            env: System::without_runtime(),
+            env: standby.env(None),
             calls: calls::shared(calls, self.connections.as_ref()),
             group: None,
             timeout: self.timeout,

@@ -188,6 +188,7 @@ mod roster;
 mod serve;
 mod settings;
 mod snapshot;
+mod standby;
 mod survey;
 mod tcp;
 #[cfg(test)]

@@ -96,14 +96,19 @@ impl Local {
     /// Runs a task until the node has ended. So a task that holds a handle keeps nothing alive
     /// after that.
     pub(crate) fn spawn(&self, task: Boxed<'static, ()>) {
+        self.link.env.spawn(self.until_ended(task));
+    }
+
+    /// Cancels `task` when the node ends.
+    pub(crate) fn until_ended(&self, task: Boxed<'static, ()>) -> Boxed<'static, ()> {
         let ended: Boxed<'static, _> = on_node!(&self.node, |node| Box::pin(node.failed()));
-        self.link.env.spawn(Box::pin(async move {
+        Box::pin(async move {
             tokio::select! {
                 biased;
                 _ = ended => {}
                 () = task => {}
             }
-        }));
+        })
     }
 
     /// Like [`spawn`](Self::spawn), for a task whose panic must stop the member.

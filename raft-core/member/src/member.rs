@@ -142,6 +142,10 @@ impl<A: Stored> Member<A> {
     /// travel in bundles, which saves processor time, and return when their bundle is applied. If
     /// 4,096 are open on this member, a further one fails at once.
     ///
+    /// No write depends on another caller. If a caller blocks its worker, is no longer polled, or
+    /// loses its runtime, the thread `quorate-standby` continues its work after about 10 ms, or
+    /// 100 ms under heavy load. So a write that was polled once goes on until it is dropped.
+    ///
     /// The call runs in a `tracing` span `write` at the level `debug`.
     pub fn write(
         &self,

@@ -21,19 +21,19 @@ impl RaftThread {
     /// Starts the thread.
     pub fn start() -> Result<Self, StartError> {
         let name = "Raft";
-        Self::spawn().map_err(|source| StartError::Thread { name, source })
+        Self::named("quorate-raft").map_err(|source| StartError::Thread { name, source })
     }
 
     #[allow(
         clippy::disallowed_types,
         reason = "the simulator does not use this thread"
     )]
-    fn spawn() -> io::Result<Self> {
+    pub(crate) fn named(name: &str) -> io::Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let handle = runtime.handle().clone();
         let (alive, ended) = oneshot::channel();
         thread::Builder::new()
-            .name("quorate-raft".into())
+            .name(name.to_owned())
             .spawn(move || runtime.block_on(ended))?;
         Ok(Self {
             runtime: handle,

@@ -12,6 +12,7 @@ use tokio::sync::mpsc;
 use crate::calls::{Link, is_too_new};
 use crate::local::Local;
 use crate::lock;
+use crate::writer::Route;
 
 const PATIENCE: Duration = Duration::from_secs(2);
 /// How often a member that proposes commands asks again.
@@ -130,14 +131,16 @@ impl Calendar {
             estimate.refresh_at = now.saturating_add(REFRESH);
             let survey = local.survey(Survey::agrees);
             let estimate = Arc::clone(&self.0);
-            local.spawn(Box::pin(async move {
+            let refresh = Box::pin(async move {
                 let (survey, members) = survey.await;
                 let mut estimate = lock(&estimate);
                 match survey.median(&members) {
                     Some(median) => estimate.median_at = Some((median, survey.began)),
                     None => estimate.refresh_at = survey.began.saturating_add(PAUSE),
                 }
-            }));
+            });
+            // All writes may depend on this survey, and the caller of one begins it.
+            local.standby().spawn(local.until_ended(refresh));
         }
         let (median, at) = estimate.median_at?;
         (now.since(at) < MAX_AGE).then(|| median.saturating_add(micros_since(at, now)))

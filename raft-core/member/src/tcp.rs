@@ -8,16 +8,19 @@ use std::time::Duration;
 
 use quorate_clocks::Incarnation;
 use quorate_raft_log::files::{FileSystem, Kind};
+use quorate_raft_node::StartError;
 use quorate_raft_node::env::{Env, System};
 use quorate_tcp::{TcpCalls, TcpOptions, TcpTransport};
 use quorate_transport::Transport as _;
 use quorate_transport::Wire;
 use tokio::net::TcpListener;
+use tokio::runtime::Handle;
 
 use crate::address::{cluster_number, ipv4_fallback};
 use crate::backup::blocking;
 use crate::calls::{self, Link};
 use crate::raft_thread::RaftThread;
+use crate::standby::StandbyThread;
 use crate::{Error, Settings};
 
 /// A transport that listens, on a thread of its own.
@@ -27,7 +30,7 @@ pub(crate) struct Port<M> {
     pub(crate) node_env: Arc<dyn Env>,
     pub(crate) transport: TcpTransport<M>,
     pub(crate) calls: TcpCalls,
-    /// Uses the caller's runtime.
+    /// Spawns its tasks on the caller's runtime.
     pub(crate) link: Link,
 }
 
@@ -35,7 +38,12 @@ pub(crate) struct Port<M> {
 pub(crate) async fn bind<M: Wire + Send + 'static>(
     settings: &mut Settings,
 ) -> Result<Port<M>, Error> {
-    let env = System::current().map_err(Error::of_start)?;
+    let runtime = Handle::try_current().map_err(|_| Error::of_start(StartError::NoRuntime))?;
+    let standby = StandbyThread::get().map_err(|source| {
+        let name = "standby";
+        Error::of_start(StartError::Thread { name, source })
+    })?;
+    let env = standby.env(Some(runtime));
     await_unlock(&settings.data, &env).await;
     let listener = match settings.connections {
         Some(_) => None,
@@ -66,6 +74,7 @@ pub(crate) async fn bind<M: Wire + Send + 'static>(
         .map_err(|error| Error::Start(error.to_string()))?;
     let (transport, node_env) = bound?;
     let calls = transport.calls();
+    standby.back_connections(&calls);
     let link = Link {
         env,
         calls: calls::shared(calls.clone(), settings.connections.as_ref()),

@@ -3,34 +3,35 @@
 //!
 //! Writes travel in bundles, which share a timer, a stamp and a request. Each command keeps its own
 //! [`Ticket`], entry and result. `bundles` gathers the writes of several callers, `window` numbers
-//! them, and `attempts` retries them until each has run once.
+//! them, and `attempts` retries them until each has run once. The [standby](crate::standby) backs
+//! each delivery, so none depends on its caller.
 
 mod attempts;
 mod bundles;
 mod retries;
 mod window;
 
-use std::future::poll_fn;
+use std::iter;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
-use std::task::Poll;
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
-use std::{iter, mem};
 
 use bytes::Bytes;
 use quorate_raft_node::NodeId;
-use quorate_raft_node::env::Env;
+use quorate_tcp::yield_by_waking;
 use serde::de::DeserializeOwned;
-use tokio::runtime::{self, Handle};
+use tokio::runtime;
+use tokio::task::coop::{consume_budget, unconstrained};
 
-use self::attempts::{Answer, Write, deliver};
+use self::attempts::{Answer, Unclaimed, Write, deliver};
 use self::bundles::{Bundle, Bundles, Caller};
 pub(crate) use self::retries::{Missed, Retries};
 use self::window::Window;
 use crate::answer::{Effect, Failure};
-use crate::calls::{Boxed, Link};
+use crate::calls::Link;
 use crate::control::{MAX_WRITERS, WINDOW};
 use crate::entry::{Command, Session, Ticket};
+use crate::standby::{CallerJob, Standby};
 use crate::{Error, codec, lock};
 
 /// Further writes of a handle are refused at once.
@@ -47,6 +48,10 @@ pub(crate) trait Route: Send + Sync + 'static {
     fn writer(&self) -> &Writer;
 
     fn link(&self) -> &Link;
+
+    fn standby(&self) -> &Arc<Standby> {
+        (self.writer().standby).get_or_init(|| Standby::of(&self.link().env))
+    }
 
     fn retries(&self, timeout: Duration) -> Retries<'_>;
 
@@ -71,7 +76,12 @@ pub(crate) trait Route: Send + Sync + 'static {
 /// The session of a handle, and its open writes.
 #[derive(Default)]
 pub(crate) struct Writer {
+    /// The writes whose calls have not returned.
     open_writes: AtomicUsize,
+    /// Those that have their result. The limit ignores them, because their callers may never be
+    /// polled again.
+    unclaimed: Unclaimed,
+    standby: OnceLock<Arc<Standby>>,
     bundles: Arc<Bundles<Terms, Write>>,
     window: Window<WINDOW>,
     session: Mutex<Option<Session>>,
@@ -83,7 +93,7 @@ pub(crate) struct Writer {
 #[derive(PartialEq)]
 struct Terms {
     timeout: Duration,
-    /// It runs the task of the bundle. Another runtime may be idle, blocked or gone.
+    /// It runs the task of the bundle, which then wakes the callers without a thread switch.
     runtime: Option<runtime::Id>,
 }
 
@@ -108,7 +118,10 @@ impl Writer {
                 "the call has {count} commands, and the limit is {MAX_OPEN_WRITES}. Split it"
             )));
         }
-        let add = |open| Some(open + count).filter(|sum| *sum <= MAX_OPEN_WRITES);
+        let add = |open| {
+            let limit = MAX_OPEN_WRITES + self.unclaimed.count();
+            Some(open + count).filter(|sum| *sum <= limit)
+        };
         match (self.open_writes).fetch_update(Ordering::Relaxed, Ordering::Relaxed, add) {
             Ok(others) => Ok(Admission {
                 writer: self,
@@ -139,7 +152,12 @@ pub(crate) async fn write(
         )
     };
     sent.drive().await;
-    receive(answer).await
+    let (result, unclaimed) = receive(answer).await;
+    drop((admission, unclaimed));
+    if result.is_err() {
+        yield_after_error().await;
+    }
+    result
 }
 
 /// A command that is an error keeps it as its result.
@@ -165,22 +183,38 @@ pub(crate) async fn write_many(
     let mut sent = send(route, &admission, writes.into_iter(), bytes, timeout);
     sent.drive().await;
     let mut results = Vec::with_capacity(answers.len());
+    let mut all_unclaimed = Vec::with_capacity(answers.len());
     for answer in answers {
-        results.push(async { receive(answer?).await }.await);
+        let (result, unclaimed) = match answer {
+            Ok(answer) => receive(answer).await,
+            Err(refused) => (Err(refused), None),
+        };
+        results.push(result);
+        all_unclaimed.push(unclaimed);
+    }
+    drop((admission, all_unclaimed));
+    if results.iter().all(Result::is_err) {
+        yield_after_error().await;
     }
     results
 }
 
+/// A write ignores tokio's budget, which is never renewed for a caller that blocks. But an error
+/// can come without any wait, and a loop of retries must let other tasks run.
+async fn yield_after_error() {
+    consume_budget().await;
+}
+
 /// Writes on their way. Keep it until their answers have arrived.
-enum Sent<'a> {
-    /// A shared bundle has its own task, so that no caller depends on another one being polled.
+enum Sent {
+    /// A shared bundle has its own task.
     Shared {
         _caller: Caller,
     },
-    Alone(Boxed<'a, ()>),
+    Alone(CallerJob),
 }
 
-impl Sent<'_> {
+impl Sent {
     async fn drive(&mut self) {
         if let Self::Alone(delivery) = self {
             delivery.await;
@@ -189,32 +223,28 @@ impl Sent<'_> {
 }
 
 /// Adds the writes to a shared bundle, or gives them bundles of their own.
-fn send<'a>(
-    route: &'a Arc<impl Route>,
+fn send(
+    route: &Arc<impl Route>,
     admission: &Admission<'_>,
     mut writes: impl ExactSizeIterator<Item = Write>,
     bytes: usize,
     timeout: Duration,
-) -> Sent<'a> {
-    let env = &route.link().env;
-    if admission.others + 1 >= env.limits().many_callers as usize {
-        let runtime = env.has_tokio_timers().then(Handle::current);
+) -> Sent {
+    let standby = route.standby();
+    if admission.others + 1 >= route.link().env.limits().many_callers as usize {
         let terms = Terms {
             timeout,
-            runtime: runtime.as_ref().map(Handle::id),
+            runtime: standby.current_runtime().map(|it| it.id()),
         };
         if let Some((caller, begun)) = route.writer().bundles.join(terms, &mut writes, bytes) {
             if let Some(bundle) = begun {
-                let task = Box::pin(carry(Arc::clone(route), bundle, timeout));
-                match runtime {
-                    Some(runtime) => drop(runtime.spawn(task)),
-                    None => env.spawn(task),
-                }
+                standby.spawn(Box::pin(carry(Arc::clone(route), bundle, timeout)));
             }
             return Sent::Shared { _caller: caller };
         }
     }
-    Sent::Alone(Box::pin(deliver(route, writes.collect(), timeout)))
+    let delivery = deliver(Arc::clone(route), writes.collect(), timeout);
+    Sent::Alone(standby.back(Box::pin(delivery)))
 }
 
 /// The task of a shared bundle. It ends with its last caller.
@@ -228,34 +258,22 @@ async fn carry(route: Arc<impl Route>, mut bundle: Bundle<Terms, Write>, timeout
             let limit = env.limits().max_hold.min(timeout / 16);
             let _ = env.timeout(limit, before.closed()).await;
         }
-        let_others_run(&**env).await;
+        yield_by_waking().await;
     };
     let writes = bundle.gather(wait).await;
-    let task = async move { deliver(&route, writes, timeout).await };
-    bundle.deliver(Box::pin(task)).await;
+    bundle
+        .deliver(Box::pin(deliver(route, writes, timeout)))
+        .await;
 }
 
-async fn let_others_run(env: &dyn Env) {
-    if env.has_tokio_timers() {
-        return tokio::task::yield_now().await;
-    }
-    // A simulation may run inside a runtime, which would keep the waker of `yield_now`.
-    let mut has_yielded = false;
-    poll_fn(|cx| {
-        if mem::replace(&mut has_yielded, true) {
-            return Poll::Ready(());
+async fn receive(answer: Answer) -> (Result<Bytes, Error>, Option<Unclaimed>) {
+    match unconstrained(answer).await {
+        Ok((result, unclaimed)) => (result, Some(unclaimed)),
+        Err(_) => {
+            let why = "the task that sent the command has panicked";
+            (Err(Error::Unknown(why.to_owned())), None)
         }
-        cx.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
-}
-
-async fn receive(answer: Answer) -> Result<Bytes, Error> {
-    answer.await.unwrap_or_else(|_| {
-        let why = "the task that sent the command has panicked, or its runtime has shut down";
-        Err(Error::Unknown(why.to_owned()))
-    })
+    }
 }
 
 pub(crate) fn read_response<R: DeserializeOwned>(response: &[u8]) -> Result<R, Error> {

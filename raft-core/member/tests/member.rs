@@ -6,6 +6,7 @@ mod agreement;
 mod apps;
 mod backups;
 mod bundles;
+mod callers;
 mod calls;
 mod certificates;
 mod clients;

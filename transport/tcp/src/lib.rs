@@ -133,6 +133,8 @@ mod tls;
 mod transport;
 mod twin;
 
+#[doc(hidden)]
+pub use calls::yield_by_waking;
 pub use calls::{CallError, Origin, TcpCalls};
 pub use counters::TcpCounts;
 pub use options::{BindError, TcpOptions};

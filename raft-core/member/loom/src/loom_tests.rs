@@ -4,12 +4,14 @@
 #[path = "../../src/writer/bundles.rs"]
 #[allow(dead_code, reason = "no model waits for an earlier bundle")]
 mod bundles;
+#[path = "../../src/standby/job.rs"]
+mod job;
 #[path = "../../src/writer/window.rs"]
 mod window;
 
 use std::future::{pending, poll_fn, ready};
 use std::ops::Range;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
@@ -17,6 +19,7 @@ use loom::sync::{Mutex, MutexGuard, Notify};
 use loom::thread;
 
 use self::bundles::{Bundles, FULL_WRITES};
+use self::job::{Job, Step};
 use self::window::Window;
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -143,5 +146,71 @@ fn a_delivery_and_its_task_end_with_the_last_caller() {
         drop(caller);
         block_on(poll_fn(|cx| next.poll_room(cx)));
         task.join().unwrap();
+    });
+}
+
+type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+/// Queues its work until a model calls [`catch_up`](Self::catch_up).
+#[derive(Default)]
+struct Standby(Mutex<Vec<Task>>);
+
+impl Standby {
+    fn watch(&self, job: &Arc<Job>, events: u64) {
+        let job = Arc::clone(job);
+        self.run(Box::pin(async move { job.check(events) }));
+    }
+
+    fn run(&self, task: Task) {
+        lock(&self.0).push(task);
+    }
+
+    fn catch_up(&self) {
+        let next = || lock(&self.0).pop();
+        while let Some(task) = next() {
+            block_on(task);
+        }
+    }
+}
+
+/// Lets `owner` poll a job that waits for two events, beside the standby.
+fn job_with(owner: fn(&Arc<Job>)) {
+    let standby = Arc::<Standby>::default();
+    let window = Arc::new(Window::<1>::default());
+    let first = window.take(1);
+    let second_window = Arc::new(Window::<1>::default());
+    let second = second_window.take(1);
+    let windows = [&window, &second_window].map(Arc::clone);
+    let work = Box::pin(async move {
+        for window in windows {
+            let numbers = window.take(1);
+            poll_fn(|cx| numbers.poll_room(cx)).await;
+        }
+    });
+    let job = Job::new(&standby, work, |_, owner| owner.wake());
+    let owned = Arc::clone(&job);
+    let owner = thread::spawn(move || owner(&owned));
+    for event in [first, second] {
+        drop(event);
+        standby.catch_up();
+    }
+    owner.join().unwrap();
+    standby.catch_up();
+    assert!(job.take_work().is_none(), "the work is unfinished");
+}
+
+#[test]
+fn an_owner_learns_of_the_end_of_its_job() {
+    model(|| {
+        job_with(|job| while block_on(poll_fn(|cx| job.poll_as_owner(cx))) == Step::Yielded {})
+    });
+}
+
+#[test]
+fn the_standby_finishes_a_job_that_its_owner_polls_only_once() {
+    model(|| {
+        job_with(|job| {
+            let _ = job.poll_as_owner(&Context::from_waker(Waker::noop()));
+        });
     });
 }

@@ -152,7 +152,7 @@ impl Remote {
         }
         let follower = follower.to_owned();
         let remote = Arc::clone(self);
-        self.link.env.spawn(Box::pin(async move {
+        self.standby().spawn(Box::pin(async move {
             let ask = async |at: &str| remote.call(at, &Ask::Leader, REFRESH_TIMEOUT, None).await;
             if let Ok(Reply::Leader(Some(leader))) = ask(&follower).await
                 && let Ok(Reply::Leader(_)) = ask(&leader).await

@@ -9,6 +9,7 @@ mod marked;
 mod notes;
 mod older;
 mod packed;
+mod paused;
 mod retries;
 mod routes;
 mod running;

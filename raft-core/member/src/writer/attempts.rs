@@ -14,7 +14,9 @@ use bytes::Bytes;
 use quorate_raft_node::NodeId;
 use tokio::sync::oneshot;
 
-use super::{Effects, MAX_BUNDLE_BYTES, MAX_BUNDLE_WRITES, Missed, Retries, Route, error_of, ids};
+use super::{
+    Effects, MAX_BUNDLE_BYTES, MAX_BUNDLE_WRITES, Missed, Retries, Route, Writer, error_of, ids,
+};
 use crate::answer::{Effect, Failure, Outcome};
 use crate::entry::{Command, Session, Ticket};
 use crate::{Error, lock};
@@ -22,11 +24,21 @@ use crate::{Error, lock};
 const NO_ROOM: &str = "the sessions had no room";
 
 /// Receives the encoded response. Dropping it ends the retries of the write.
-pub(super) type Answer = oneshot::Receiver<Result<Bytes, Error>>;
+pub(super) type Answer = oneshot::Receiver<(Result<Bytes, Error>, Unclaimed)>;
+
+/// Counts the results that their callers have not returned yet. Each one holds a clone.
+#[derive(Clone, Default)]
+pub(super) struct Unclaimed(Arc<()>);
+
+impl Unclaimed {
+    pub(super) fn count(&self) -> usize {
+        Arc::strong_count(&self.0) - 1
+    }
+}
 
 pub(super) struct Write {
     command: Command,
-    caller: oneshot::Sender<Result<Bytes, Error>>,
+    caller: oneshot::Sender<(Result<Bytes, Error>, Unclaimed)>,
     sequence: u64,
     /// Whether an earlier attempt may have run, or may still run.
     is_in_doubt: bool,
@@ -47,12 +59,12 @@ impl Write {
         (write, answer)
     }
 
-    fn answer(self, result: Result<Bytes, Error>) {
-        let _ = self.caller.send(result);
+    fn answer(self, writer: &Writer, result: Result<Bytes, Error>) {
+        let _ = self.caller.send((result, writer.unclaimed.clone()));
     }
 
     /// For a failure that knows nothing about earlier attempts.
-    fn fail(mut self, error: Error) {
+    fn fail(mut self, writer: &Writer, error: Error) {
         let error = match error {
             Error::NotDone(why) if self.is_in_doubt => Error::Unknown(why),
             _ if self.is_in_doubt => Error::Unknown(format!("an answer was lost; then, {error}")),
@@ -61,15 +73,15 @@ impl Write {
             }
             _ => error,
         };
-        self.answer(Err(error));
+        self.answer(writer, Err(error));
     }
 }
 
 /// Returns when each write has its result, or has lost its caller. Writes that exceed one bundle
 /// wait until that is settled, which keeps their order.
-pub(super) async fn deliver(route: &Arc<impl Route>, writes: Vec<Write>, timeout: Duration) {
+pub(super) async fn deliver(route: Arc<impl Route>, writes: Vec<Write>, timeout: Duration) {
     let mut delivery = Delivery {
-        route,
+        route: &route,
         retries: route.retries(timeout),
         waiting: writes.into(),
         open: Vec::new(),
@@ -78,7 +90,7 @@ pub(super) async fn deliver(route: &Arc<impl Route>, writes: Vec<Write>, timeout
     if let Err(error) = delivery.run().await {
         let rest = delivery.open.into_iter().chain(delivery.waiting);
         for write in rest.chain(delivery.deferred) {
-            write.fail(error.clone());
+            write.fail(route.writer(), error.clone());
         }
     }
 }
@@ -195,7 +207,7 @@ impl<R: Route> Delivery<'_, R> {
                     continue;
                 }
                 Err(Missed::Final(error)) => {
-                    write.fail(error);
+                    write.fail(self.route.writer(), error);
                     continue;
                 }
                 Ok(Effect::NoSession) => "the session had ended".to_owned(),
@@ -214,6 +226,7 @@ impl<R: Route> Delivery<'_, R> {
     }
 
     fn finish(&mut self, mut write: Write, outcome: &Outcome) {
+        let writer = self.route.writer();
         match outcome.open() {
             // The members announce their versions within a second after a start or an election.
             Ok(Err(Failure::NeedsUpgrade(older))) if older.iter().all(|(_, told)| *told == 0) => {
@@ -222,8 +235,8 @@ impl<R: Route> Delivery<'_, R> {
                 write.silent = ids(&older);
                 self.deferred.push(write);
             }
-            Ok(result) => write.answer(result.map_err(error_of)),
-            Err(unreadable) => write.answer(Err(Error::Unknown(unreadable))),
+            Ok(result) => write.answer(writer, result.map_err(error_of)),
+            Err(unreadable) => write.answer(writer, Err(Error::Unknown(unreadable))),
         }
     }
 
@@ -234,7 +247,7 @@ impl<R: Route> Delivery<'_, R> {
         for write in mem::take(&mut self.open) {
             if write.is_in_doubt {
                 let why = "an answer was lost, and the session has ended since";
-                write.answer(Err(Error::Unknown(why.to_owned())));
+                write.answer(self.route.writer(), Err(Error::Unknown(why.to_owned())));
             } else {
                 self.open.push(write);
             }

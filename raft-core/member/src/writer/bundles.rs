@@ -1,9 +1,6 @@
 //! Gathers the writes of several callers into bundles.
 
-use std::future::poll_fn;
-use std::pin::Pin;
-use std::sync::{Arc, Weak};
-use std::task::Poll;
+use std::sync::Arc;
 
 use tokio::sync::{oneshot, watch};
 
@@ -18,17 +15,11 @@ const MAX_FILLING: usize = 8;
 
 /// Each caller of a bundle holds one until it returns or gives up.
 pub(super) struct Caller {
-    _delivery: Arc<SharedTask>,
     _presence: watch::Receiver<()>,
 }
 
 /// Closes when all callers of a bundle are gone. No value is ever sent.
 pub(super) type Callers = watch::Sender<()>;
-
-/// The future that sends a bundle. Its callers own it, because the runtime of its task may stay
-/// idle after they have given up. Its sequence numbers would then block the window for all threads.
-type SharedTask = Mutex<Option<Task>>;
-type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Only writes `W` with equal terms `T` share a bundle.
 pub(super) struct Bundles<T, W>(Mutex<State<T, W>>);
@@ -45,16 +36,14 @@ struct Filling<T, W> {
     writes: Vec<W>,
     bytes: usize,
     callers: Callers,
-    delivery: Arc<SharedTask>,
     task: oneshot::Sender<Vec<W>>,
 }
 
-/// The side of the task that sends a bundle. Dropping it drops the writes and their delivery.
+/// The side of the task that sends a bundle. Dropping it drops the writes.
 pub(super) struct Bundle<T, W> {
     bundles: Arc<Bundles<T, W>>,
     writes: oneshot::Receiver<Vec<W>>,
     callers: Callers,
-    delivery: Weak<SharedTask>,
     /// The callers of the bundle that had last left when this one began.
     pub(super) before: Option<Callers>,
 }
@@ -89,7 +78,6 @@ impl<T: PartialEq, W> Bundles<T, W> {
         };
         let filling = &mut state.filling[at];
         let caller = Caller {
-            _delivery: Arc::clone(&filling.delivery),
             _presence: filling.callers.subscribe(),
         };
         filling.writes.extend(writes);
@@ -105,13 +93,11 @@ impl<T: PartialEq, W> Bundles<T, W> {
     fn begin(self: &Arc<Self>, state: &mut State<T, W>, terms: T) -> Bundle<T, W> {
         let (task, writes) = oneshot::channel();
         let callers = Callers::new(());
-        let delivery = Arc::new(Mutex::new(None));
         state.filling.push(Filling {
             terms,
             writes: Vec::with_capacity(state.newest_len),
             bytes: 0,
             callers: callers.clone(),
-            delivery: Arc::clone(&delivery),
             task,
         });
         Bundle {
@@ -119,7 +105,6 @@ impl<T: PartialEq, W> Bundles<T, W> {
             writes,
             before: state.newest.clone(),
             callers,
-            delivery: Arc::downgrade(&delivery),
         }
     }
 }
@@ -153,21 +138,12 @@ impl<T, W> Bundle<T, W> {
         writes.expect("a bundle leaves the list only through `Filling::leave`")
     }
 
-    /// Polls `task` until it ends, or until the last caller has dropped it.
-    pub(super) async fn deliver(self, task: Task) {
-        let mut first = Some(task);
-        let delivered = poll_fn(|cx| {
-            let Some(delivery) = self.delivery.upgrade() else {
-                return Poll::Ready(());
-            };
-            let mut task = lock(&delivery);
-            let task = task.get_or_insert_with(|| first.take().expect("only a drop removes it"));
-            task.as_mut().poll(cx)
-        });
+    /// Polls `delivery` until it ends, or until the last caller is gone.
+    pub(super) async fn deliver(self, delivery: impl Future<Output = ()>) {
         tokio::select! {
             biased;
-            () = delivered => {}
             () = self.callers.closed() => {}
+            () = delivery => {}
         }
     }
 
@@ -185,8 +161,5 @@ impl<T, W> Bundle<T, W> {
 impl<T, W> Drop for Bundle<T, W> {
     fn drop(&mut self) {
         self.close();
-        if let Some(delivery) = self.delivery.upgrade() {
-            *lock(&delivery) = None;
-        }
     }
 }

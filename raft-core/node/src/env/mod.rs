@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use quorate_clocks::{Instant, SystemClock, WallTime};
 use quorate_raft_log::files::FileSystem;
+use tokio::runtime::Handle;
 
 #[doc(hidden)]
 pub use crate::frozen::Draft;
@@ -36,6 +37,10 @@ pub trait Env: Debug + Send + Sync {
     /// Whether the timers are those of tokio. Then sleeps and timeouts allocate nothing.
     fn has_tokio_timers(&self) -> bool {
         false
+    }
+    /// The runtime that has tokio's timers. `None` is the runtime of the task that waits.
+    fn timer_runtime(&self) -> Option<&Handle> {
+        None
     }
     /// Starts a task. It can be dropped at each `await`, for example with its runtime.
     ///

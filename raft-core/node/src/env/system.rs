@@ -24,6 +24,7 @@ pub struct System {
     clock: SystemClock,
     /// `None` is the runtime of the caller.
     runtime: Option<Runtime>,
+    timers: Option<Runtime>,
     files: Arc<dyn FileSystem>,
 }
 
@@ -31,18 +32,20 @@ impl System {
     /// The system with the current runtime. Its clock begins now.
     pub fn current() -> Result<Arc<dyn Env>, StartError> {
         let runtime = Runtime::try_current().map_err(|_| StartError::NoRuntime)?;
-        Ok(Self::with(Some(runtime)))
+        Ok(Self::on(Some(runtime), None))
     }
 
     /// The system for work that needs no tasks and no timers.
     pub fn without_runtime() -> Arc<dyn Env> {
-        Self::with(None)
+        Self::on(None, None)
     }
 
-    fn with(runtime: Option<Runtime>) -> Arc<dyn Env> {
+    /// The system with one runtime for tasks, and one for timers. `None` is that of the caller.
+    pub fn on(runtime: Option<Runtime>, timers: Option<Runtime>) -> Arc<dyn Env> {
         Arc::new(Self {
             clock: SystemClock::new(),
             runtime,
+            timers,
             files: Arc::new(files::System),
         })
     }
@@ -62,6 +65,7 @@ impl Env for System {
     }
 
     fn timer(&self) -> Box<dyn Timer> {
+        let _inside = self.timers.as_ref().map(Runtime::enter);
         Box::new(TokioTimer {
             clock: self.clock,
             sleep: Box::pin(sleep(Duration::ZERO)),
@@ -71,6 +75,10 @@ impl Env for System {
 
     fn has_tokio_timers(&self) -> bool {
         true
+    }
+
+    fn timer_runtime(&self) -> Option<&Runtime> {
+        self.timers.as_ref()
     }
 
     fn spawn(&self, task: Task) {

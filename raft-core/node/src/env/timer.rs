@@ -6,6 +6,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use quorate_clocks::Instant;
+use tokio::runtime::Handle;
 
 use super::Env;
 
@@ -32,7 +33,11 @@ impl dyn Env {
     /// Waits until a deadline.
     pub async fn sleep_until(&self, deadline: Instant) {
         if self.has_tokio_timers() {
-            return tokio::time::sleep(deadline.since(self.now())).await;
+            let sleep = || {
+                let _inside = self.timer_runtime().map(Handle::enter);
+                tokio::time::sleep(deadline.since(self.now()))
+            };
+            return sleep().await;
         }
         let mut timer = self.timer();
         timer.set(Some(deadline));

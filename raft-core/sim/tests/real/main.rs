@@ -276,6 +276,7 @@ fn ledgers_apply_each_command_once() {
         "a writer repeats a command that has run",
         "an answer is lost",
         "several callers share a request",
+        "a write ends while its caller is not polled",
         "the outcome of a write is unknown",
         "the power fails",
     ];

@@ -10,8 +10,10 @@ mod tests;
 mod watch;
 
 use std::fmt;
-use std::future::pending;
-use std::sync::Arc;
+use std::future::{pending, poll_fn};
+use std::mem;
+use std::sync::{Arc, OnceLock};
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,7 +23,7 @@ use crate::setup::Setup;
 pub(crate) use hello::CallHello;
 pub(crate) use incoming::CallListener;
 pub(crate) use limits::Limits;
-use outgoing::{Dialer, Pool};
+use outgoing::{Dialer, Pool, Task};
 
 /// Sends requests to nodes, and answers those that arrive on the port of a transport. Cheap to
 /// clone.
@@ -89,6 +91,7 @@ impl TcpCalls {
             hello: CallHello::new(cluster, Origin::Client),
             security,
             limits,
+            spawn: OnceLock::new(),
         };
         Self {
             pool: Arc::new(Pool::new(dialer)),
@@ -101,6 +104,7 @@ impl TcpCalls {
             hello: CallHello::new(setup.identity.cluster, Origin::Node),
             security: setup.security.clone(),
             limits,
+            spawn: OnceLock::new(),
         };
         Self {
             pool: Arc::new(Pool::new(dialer)),
@@ -136,6 +140,13 @@ impl TcpCalls {
         self.pool.call(address, request, expired).await
     }
 
+    /// Lets `spawn` start the task of each outgoing connection. Only the first call has an effect.
+    /// These tasks [yield by waking](yield_by_waking), so `spawn` can see all their wake-ups.
+    #[doc(hidden)]
+    pub fn spawn_with(&self, spawn: fn(Task)) {
+        let _ = self.pool.dialer.spawn.set(spawn);
+    }
+
     /// Answers the calls that arrive on the transport's port. The transport refuses calls until you
     /// call this.
     ///
@@ -165,6 +176,19 @@ impl fmt::Debug for TcpCalls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("TcpCalls").finish_non_exhaustive()
     }
+}
+
+/// Lets other tasks run. Unlike tokio's `yield_now`, it leaves no waker with the current runtime.
+pub async fn yield_by_waking() {
+    let mut has_yielded = false;
+    poll_fn(|cx| {
+        if mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
 }
 
 /// Who sent a request. With [`Connections`](crate::Connections), the program says so.

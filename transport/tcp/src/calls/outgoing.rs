@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,11 +15,11 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::yield_now;
 use tokio::time::Instant;
 
-use super::CallError;
 use super::hello::{CallHello, Verdict};
 use super::limits::{Budget, Charge, Limits, REQUEST_BYTES};
 use super::message::{self, End, Kind, Reader, Writer};
 use super::watch::{Watch, until_dead};
+use super::{CallError, yield_by_waking};
 use crate::attempt::Attempt;
 use crate::handshake::HandshakeError;
 use crate::liveness::{Activity, Periods, Silence};
@@ -27,9 +28,11 @@ use crate::security::Security;
 use crate::seldom::seldom;
 use crate::stream::Stream;
 
+pub(super) type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
+
 /// The connections of a caller. Dropping it ends them.
 pub(super) struct Pool {
-    dialer: Arc<Dialer>,
+    pub(super) dialer: Arc<Dialer>,
     total: Arc<Semaphore>,
     connections: Mutex<BTreeMap<String, Connection>>,
 }
@@ -154,7 +157,13 @@ impl Pool {
     fn open(&self, address: &str, attempts: u32) -> Connection {
         let (queue, queued) = mpsc::unbounded_channel();
         let run = Arc::clone(&self.dialer).run(address.to_owned(), attempts, queued);
-        tokio::spawn(survive("an outgoing connection for calls", run));
+        let task: Task = Box::pin(async {
+            survive("an outgoing connection for calls", run).await;
+        });
+        match self.dialer.spawn.get() {
+            Some(spawn) => spawn(task),
+            None => drop(tokio::spawn(task)),
+        }
         Connection {
             queue,
             budget: Budget::new(self.dialer.limits.connection_bytes, &self.total),
@@ -168,6 +177,8 @@ pub(super) struct Dialer {
     pub(super) hello: CallHello,
     pub(super) security: Security,
     pub(super) limits: Limits,
+    /// Replaces `tokio::spawn`.
+    pub(super) spawn: OnceLock<fn(Task)>,
 }
 
 type Queue = mpsc::UnboundedReceiver<(Bytes, Waiter)>;
@@ -210,7 +221,7 @@ impl Dialer {
                     biased;
                     end = read_answers(reader, &sent, &address) => end,
                     dead = dead, if is_probed => Err(End::Dead(dead)),
-                    end = write_requests(writer, &sent, &mut queue, watch, limits) => end,
+                    end = write_requests(writer, &sent, &mut queue, watch, &self) => end,
                 };
                 // Before any caller wakes up, so that its retry opens a new connection.
                 queue.close();
@@ -284,8 +295,9 @@ async fn write_requests(
     sent: &Sent,
     queue: &mut Queue,
     mut watch: Watch<'_>,
-    limits: Limits,
+    dialer: &Dialer,
 ) -> Result<Infallible, End> {
+    let limits = dialer.limits;
     let is_awaited = || lock(sent).values().any(|sent| !sent.answer.is_closed());
     let mut is_drained = false;
     let mut call = 0;
@@ -326,7 +338,10 @@ async fn write_requests(
         // Other callers run first, so that their requests share the next write.
         let has_other_callers = lock(sent).len() > 1;
         if has_other_callers {
-            yield_now().await;
+            match dialer.spawn.get() {
+                Some(_) => yield_by_waking().await,
+                None => yield_now().await,
+            }
         }
     }
 }

@@ -3,6 +3,7 @@
 use tokio::runtime::{Builder, Runtime};
 
 use super::*;
+use crate::writer::Route;
 
 async fn concurrently(script: &Arc<Script>, count: usize) -> Vec<Result<u64, Error>> {
     join_all((0..count).map(|_| begin(script.write())).collect()).await
@@ -131,20 +132,40 @@ fn a_write_does_not_join_a_bundle_on_the_idle_runtime_of_another_thread() {
     assert_eq!(result.unwrap().unwrap(), 1);
 }
 
+/// A script whose timers and standby are on the returned runtime.
+fn with_standby(steps: &[Step]) -> (Arc<Script>, Runtime) {
+    let standby = runtime();
+    let script = standby.block_on(async { Script::sharing(steps) });
+    standby.block_on(async { script.standby() });
+    (script, standby)
+}
+
 #[test]
 fn a_cancelled_write_releases_its_number_although_its_runtime_is_idle() {
-    let script = Script::sharing(&[Hang]);
+    let (script, standby) = with_standby(&[Hang]);
     let idle = runtime();
     idle.block_on(async { timeout(SECOND, script.write()).await.unwrap_err() });
-    assert_eq!(runtime().block_on(script.write()).unwrap(), 1);
+    standby.block_on(run_tasks());
+    assert_eq!(standby.block_on(script.write()).unwrap(), 1);
     assert_eq!(script.sent()[1].first_open, 1);
 }
 
 #[test]
-fn a_write_is_unknown_when_the_runtime_of_its_bundle_shuts_down() {
-    let script = Script::sharing(&[Hang]);
+fn a_bundle_goes_on_when_its_runtime_shuts_down() {
+    let (script, standby) = with_standby(&[Hang]);
     let mut write = Box::pin(script.write());
     runtime().block_on(async { timeout(SECOND, &mut write).await.unwrap_err() });
-    let result = poll(write.as_mut());
-    assert!(matches!(result, Poll::Ready(Err(Error::Unknown(_)))));
+    script.resume();
+    assert_eq!(standby.block_on(write).unwrap(), 1);
+    assert_eq!(script.sizes(), [1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lone_write_that_is_not_polled_is_retried_and_releases_its_number() {
+    let script = Script::new(&[NoLeader, LoseAnswer]);
+    let first = begin(script.write());
+    run_tasks().await;
+    let others = timeout(SECOND, script.write_many(MAX_OPEN_WRITES)).await;
+    assert!(others.unwrap().iter().all(Result::is_ok));
+    assert_eq!(first.await.unwrap(), 1);
 }

@@ -1,11 +1,8 @@
 //! A route that fails as a test says, on tokio's clock.
 
 use std::collections::VecDeque;
-use std::io;
 
-use quorate_clocks::{Instant, SystemClock, WallTime};
-use quorate_raft_log::files::FileSystem;
-use quorate_raft_node::env::{Env, Limits, Schedule, Stop, Task, Timer};
+use quorate_raft_node::env::Limits;
 use tokio::sync::Notify;
 
 use super::*;
@@ -51,11 +48,7 @@ impl Script {
     }
 
     fn with(limits: Limits, steps: &[Step]) -> Arc<Self> {
-        let env = Arc::new(TokioTime {
-            system: System::without_runtime(),
-            origin: tokio::time::Instant::now(),
-            limits,
-        });
+        let env = paused::env(limits);
         Arc::new(Self {
             link: Link { env, ..link() },
             writer: Writer::default(),
@@ -160,7 +153,7 @@ impl Route for Script {
                     Ok(self.apply(&entry))
                 }
                 Hang => {
-                    let resumed = timeout(patience, self.resumed.notified());
+                    let resumed = self.link.env.timeout(patience, self.resumed.notified());
                     resumed.await.map_err(|_| no_answer())?;
                     Ok(self.apply(&entry))
                 }
@@ -169,55 +162,5 @@ impl Route for Script {
             });
         }
         Ok(effects)
-    }
-}
-
-/// Unlike the clock of [`System`], this one pauses with tokio's.
-#[derive(Debug)]
-struct TokioTime {
-    system: Arc<dyn Env>,
-    origin: tokio::time::Instant,
-    limits: Limits,
-}
-
-impl Env for TokioTime {
-    fn now(&self) -> Instant {
-        Instant::ORIGIN + self.origin.elapsed()
-    }
-
-    fn has_tokio_timers(&self) -> bool {
-        true
-    }
-
-    fn limits(&self) -> &Limits {
-        &self.limits
-    }
-
-    fn wall(&self) -> WallTime {
-        self.system.wall()
-    }
-
-    fn clock(&self) -> SystemClock {
-        self.system.clock()
-    }
-
-    fn timer(&self) -> Box<dyn Timer> {
-        unreachable!("sleeps and timeouts use tokio directly")
-    }
-
-    fn spawn(&self, task: Task) {
-        self.system.spawn(task);
-    }
-
-    fn pool(&self, name: String, threads: usize) -> io::Result<Arc<dyn Schedule>> {
-        self.system.pool(name, threads)
-    }
-
-    fn wait(&self, until: Instant, stop: &Stop) {
-        self.system.wait(until, stop);
-    }
-
-    fn files(&self) -> &Arc<dyn FileSystem> {
-        self.system.files()
     }
 }

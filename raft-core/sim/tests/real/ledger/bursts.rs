@@ -1,6 +1,8 @@
 //! Callers of one handle that write at the same moment, so that their commands travel in bundles.
 
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,6 +18,8 @@ use super::record::with;
 /// The number of commands in a call of `write_many`.
 const MANY: usize = 3;
 
+type Results = Vec<Result<u64, Error>>;
+
 enum Handle<A: Ledger> {
     Member(Member<A>),
     Client(Client<A>),
@@ -29,7 +33,7 @@ impl<A: Ledger> Handle<A> {
         }
     }
 
-    async fn write(&self, commands: &[A::Command]) -> Vec<Result<u64, Error>> {
+    async fn write(&self, commands: &[A::Command]) -> Results {
         match (self, commands) {
             (Self::Member(member), [one]) => vec![member.write(*one).await],
             (Self::Client(client), [one]) => vec![client.write(*one).await],
@@ -72,7 +76,7 @@ async fn call<A: Ledger>(computer: Computer, handle: Handle<A>) {
         _ => Command::Add(entry(&computer)),
     }));
     let seen = with(|record| record.seen);
-    let results = handle.write(&commands).await;
+    let results = sometimes_neglected(&computer, handle.write(&commands)).await;
     assert_eq!(results.len(), count);
     let has_run = results.iter().any(Result::is_ok);
     for (command, result) in commands.iter().zip(&results) {
@@ -101,6 +105,23 @@ async fn call<A: Ledger>(computer: Computer, handle: Handle<A>) {
     if !results.iter().flatten().is_sorted() {
         computer.count("a part of a bundle runs in a retry");
     }
+}
+
+/// Some callers begin their write, and then do not poll it for a second.
+async fn sometimes_neglected(computer: &Computer, write: impl Future<Output = Results>) -> Results {
+    let mut write = pin!(write);
+    if computer.below(8) == 0 {
+        let mut poll = || write.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+        if let Poll::Ready(results) = poll() {
+            return results;
+        }
+        computer.sleep(Duration::from_secs(1)).await;
+        if let Poll::Ready(results) = poll() {
+            computer.count("a write ends while its caller is not polled");
+            return results;
+        }
+    }
+    write.await
 }
 
 /// Counts what a client's callers cannot see. MessagePack has the names of variants as text.
