@@ -50,10 +50,36 @@ pub trait Calls: Send + Sync {
     ) -> Boxed<'a, Result<Bytes, CallError>> {
         Box::pin(async move {
             let answer = env.timeout(limit, self.call(address, request)).await;
-            answer.map_err(|_| {
-                CallError::Unanswered(format!("{address} did not answer within {limit:.1?}"))
-            })?
+            answer.map_err(|_| unanswered(address, limit))?
         })
+    }
+
+    /// Like [`call_within`](Self::call_within), until `expired` returns the time that has passed.
+    fn call_until<'a>(
+        &'a self,
+        address: &'a str,
+        request: Bytes,
+        expired: Boxed<'a, Duration>,
+    ) -> Boxed<'a, Result<Bytes, CallError>> {
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                answer = self.call(address, request) => answer,
+                waited = expired => Err(unanswered(address, waited)),
+            }
+        })
+    }
+
+    /// Like [`call_within`](Self::call_within), but arriving bytes restart `limit`. Echoes arrive
+    /// for as long as the process runs, so use it only for requests that it always answers soon.
+    fn call_while_heard<'a>(
+        &'a self,
+        env: &'a Arc<dyn Env>,
+        address: &'a str,
+        request: Bytes,
+        limit: Duration,
+    ) -> Boxed<'a, Result<Bytes, CallError>> {
+        self.call_within(env, address, request, limit)
     }
 
     /// Waits for at most `limit` until a call to `address` needs no lookup.
@@ -66,6 +92,10 @@ pub trait Calls: Send + Sync {
     fn resolve<'a>(&'a self, address: &'a str) -> Boxed<'a, Vec<String>> {
         Box::pin(async move { vec![address.to_owned()] })
     }
+}
+
+fn unanswered(address: &str, limit: Duration) -> CallError {
+    CallError::Unanswered(format!("{address} did not answer within {limit:.1?}"))
 }
 
 /// Answers the calls that arrive at a port.
@@ -96,6 +126,25 @@ impl Calls for WithoutDns {
     ) -> Boxed<'a, Result<Bytes, CallError>> {
         self.0.call_within(env, address, request, limit)
     }
+
+    fn call_until<'a>(
+        &'a self,
+        address: &'a str,
+        request: Bytes,
+        expired: Boxed<'a, Duration>,
+    ) -> Boxed<'a, Result<Bytes, CallError>> {
+        Calls::call_until(&self.0, address, request, expired)
+    }
+
+    fn call_while_heard<'a>(
+        &'a self,
+        env: &'a Arc<dyn Env>,
+        address: &'a str,
+        request: Bytes,
+        limit: Duration,
+    ) -> Boxed<'a, Result<Bytes, CallError>> {
+        self.0.call_while_heard(env, address, request, limit)
+    }
 }
 
 impl Calls for TcpCalls {
@@ -112,6 +161,35 @@ impl Calls for TcpCalls {
     ) -> Boxed<'a, Result<Bytes, CallError>> {
         Box::pin(self.call_until(address, request, async move {
             env.sleep(limit).await;
+            limit
+        }))
+    }
+
+    fn call_until<'a>(
+        &'a self,
+        address: &'a str,
+        request: Bytes,
+        expired: Boxed<'a, Duration>,
+    ) -> Boxed<'a, Result<Bytes, CallError>> {
+        Box::pin(Self::call_until(self, address, request, expired))
+    }
+
+    fn call_while_heard<'a>(
+        &'a self,
+        env: &'a Arc<dyn Env>,
+        address: &'a str,
+        request: Bytes,
+        limit: Duration,
+    ) -> Boxed<'a, Result<Bytes, CallError>> {
+        const LOOKS: u32 = 10;
+        Box::pin(self.call_until(address, request, async move {
+            let mut silent_looks = 0;
+            while silent_looks < LOOKS {
+                let before = self.arrivals(address);
+                env.sleep(limit / LOOKS).await;
+                let is_silent = self.arrivals(address) == before;
+                silent_looks = if is_silent { silent_looks + 1 } else { 0 };
+            }
             limit
         }))
     }
@@ -136,6 +214,15 @@ impl Calls for TcpCalls {
             found.iter().map(ToString::to_string).collect()
         })
     }
+}
+
+/// How long a call waits for its answer.
+pub(crate) enum Limit<'a> {
+    Fixed(Duration),
+    /// See [`Calls::call_while_heard`].
+    Silence(Duration),
+    /// See [`Calls::call_until`].
+    Until(Boxed<'a, Duration>),
 }
 
 /// How a process reaches the members of one cluster or group.
@@ -193,15 +280,38 @@ impl Link {
         request: &Q,
         patience: Duration,
     ) -> impl Future<Output = Result<R, CallError>> + Send + use<'a, Q, R> {
+        self.ask_within(address, topic, request, Limit::Fixed(patience))
+    }
+
+    pub(crate) fn call<'a>(
+        &'a self,
+        address: &'a str,
+        request: Bytes,
+        limit: Limit<'a>,
+    ) -> Boxed<'a, Result<Bytes, CallError>> {
+        match limit {
+            Limit::Fixed(limit) => self.calls.call_within(&self.env, address, request, limit),
+            Limit::Silence(limit) => self
+                .calls
+                .call_while_heard(&self.env, address, request, limit),
+            Limit::Until(expired) => self.calls.call_until(address, request, expired),
+        }
+    }
+
+    /// Like [`ask`](Self::ask), with any limit.
+    pub(crate) fn ask_within<'a, Q: Serialize, R: DeserializeOwned>(
+        &'a self,
+        address: &'a str,
+        topic: Topic,
+        request: &Q,
+        limit: Limit<'a>,
+    ) -> impl Future<Output = Result<R, CallError>> + Send + use<'a, Q, R> {
         let mut head = Vec::with_capacity(USUAL_BYTES);
         head.extend([FORMAT, topic as u8, self.group.is_some().into()]);
         head.extend(self.group.iter().flat_map(|group| group.0.to_le_bytes()));
         let request = codec::write_own(head, request).into();
         async move {
-            let answer = self
-                .calls
-                .call_within(&self.env, address, request, patience);
-            let answer = answer.await?;
+            let answer = self.call(address, request, limit).await?;
             let text = |text| format!("{address}: {}", String::from_utf8_lossy(text));
             match &answer[..] {
                 [0, body @ ..] => codec::read(body).map_err(|error| {

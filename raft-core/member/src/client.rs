@@ -1,6 +1,7 @@
 //! Calls a cluster from a process that is not a member.
 
 mod feed;
+mod progress;
 mod query;
 mod writes;
 
@@ -142,8 +143,7 @@ impl ClientSettings {
 impl<A: App> Client<A> {
     /// Creates a client of the cluster at the addresses in `settings`.
     ///
-    /// Fails if an address or a certificate is unusable. The first call connects, and needs a tokio
-    /// runtime with I/O and time.
+    /// Fails if an address or a certificate is unusable. The first call connects.
     pub fn new(settings: ClientSettings) -> Result<Self, Error> {
         let link = settings.link()?;
         let client = client(settings.addresses, link);
@@ -152,6 +152,11 @@ impl<A: App> Client<A> {
     }
 
     /// Runs a command exactly once, like [`Member::write`](crate::Member::write).
+    ///
+    /// The client waits while its member makes progress: bytes of the request or the answer are on
+    /// their way, or the member applies commands. After 2 s without progress, it retries at the
+    /// next member, which gets twice as long. It also leaves a member that would need over half of
+    /// the remaining time to catch up with the others. No progress extends the timeout.
     pub fn write(
         &self,
         command: A::Command,
@@ -303,6 +308,16 @@ enum Release {
     WithBundles,
 }
 
+/// Whether a request can outlast the timeout of its attempt, and until which deadline.
+#[derive(Clone, Copy)]
+enum Wait {
+    Fixed,
+    /// See [`query`].
+    ForQuery(Instant),
+    /// See [`progress`].
+    ForProgress(Instant),
+}
+
 impl Known {
     /// One stale address may lead to another cluster or program, so only a refusal by all is final.
     fn refused(&mut self, address: &str, why: String, now: Instant) -> Missed {
@@ -363,11 +378,13 @@ impl Remote {
         debug_assert!(matches!(ask, Ask::Read { .. } | Ask::Changes { .. }));
         let unable = &Mutex::new(BTreeSet::new());
         let mut retries = Retries::within(&self.link, timeout);
-        let has_query = !matches!(ask, Ask::Changes { query: None, .. });
-        let query_deadline = has_query.then_some(retries.deadline());
+        let wait = match ask {
+            Ask::Changes { query: None, .. } => Wait::Fixed,
+            _ => Wait::ForQuery(retries.deadline()),
+        };
         let attempt = |patience| async move {
             let address = lock(&self.known).addresses[0].clone();
-            let why = match self.ask(&address, ask, patience, query_deadline).await? {
+            let why = match self.ask(&address, ask, patience, wait).await? {
                 Reply::Unable(why) => why,
                 reply => return Ok(reply),
             };
@@ -383,17 +400,15 @@ impl Remote {
     }
 
     /// Asks the member in use. After a failure, the next call asks another one.
-    ///
-    /// A request with a `query_deadline` can take longer than `patience`: see [`query`].
     async fn ask(
         &self,
         address: &str,
         ask: &Ask,
         patience: Duration,
-        query_deadline: Option<Instant>,
+        wait: Wait,
     ) -> Result<Reply, Missed> {
         self.refresh(address, patience).await;
-        let reply = self.call(address, ask, patience, query_deadline).await;
+        let reply = self.call(address, ask, patience, wait).await;
         let mut known = lock(&self.known);
         let stranger = known.stranger.take();
         known.refused_at.remove(address);
@@ -442,7 +457,7 @@ impl Remote {
         address: &str,
         ask: &Ask,
         patience: Duration,
-        query_deadline: Option<Instant>,
+        wait: Wait,
     ) -> Result<Reply, CallError> {
         debug_assert!(!matches!(ask, Ask::Pinned(..)));
         let send = |ask: &Ask| self.link.ask(address, Topic::Commands, ask, patience);
@@ -465,9 +480,15 @@ impl Remote {
             return send_old().await;
         }
         let pinned = Ask::Pinned(pin, Box::new(ask.clone()));
-        let reply = match query_deadline {
-            Some(deadline) => Box::pin(self.query(address, &pinned, patience, deadline)).await,
-            None => send(&pinned).await,
+        let reply = match wait {
+            Wait::ForQuery(deadline) => {
+                Box::pin(self.query(address, &pinned, patience, deadline)).await
+            }
+            Wait::ForProgress(deadline) => {
+                self.await_progress(address, &pinned, patience, deadline)
+                    .await
+            }
+            Wait::Fixed => send(&pinned).await,
         };
         let (theirs, reply) = match reply {
             Err(error) if is_too_new(&error) && has_old_form => {
@@ -498,7 +519,7 @@ impl Remote {
             known.refresh_at = now.saturating_add(REFRESH);
         }
         let patience = patience.min(REFRESH_TIMEOUT);
-        let reply = Box::pin(self.call(address, &Ask::Members, patience, None)).await;
+        let reply = Box::pin(self.call(address, &Ask::Members, patience, Wait::Fixed)).await;
         let mut known = lock(&self.known);
         match reply {
             Ok(Reply::Members(members)) if !members.is_empty() => {

@@ -67,7 +67,8 @@ pub(crate) enum Ask {
     /// A pinned request with a query. The member drops it unless the query begins within this time.
     /// Members of 0.1.1 cannot read this and the next requests.
     BeginWithin(Duration, Box<Self>),
-    /// Whether a client should keep waiting for its query.
+    /// Whether a client should keep waiting for its query or its bundle. A client announces with a
+    /// pin that it reads [`Reply::Applying`]. Clients up to 0.1.3 never pin a ping.
     Ping,
     /// Like `Card`, with all that a start needs. A member answers it while it loads or waits, too.
     StartCard,
@@ -107,6 +108,8 @@ pub(crate) enum Reply {
     Outcomes(usize, Bytes),
     /// The address of the leader, if that is another member and has room for the client.
     Leader(Option<String>),
+    /// In place of `Pong`: this member, and the last command that it has begun.
+    Applying(NodeId, Index),
 }
 
 pub(crate) fn answer<'a>(
@@ -144,6 +147,7 @@ pub(crate) fn answer<'a>(
                 Some(cluster) => Reply::Pinned(cluster, answer),
                 None => Reply::Answer(answer),
             }),
+            Reply::Applying(..) if is_old => reply(&Reply::Pong),
             Reply::Refused(why) if is_old => Err(CallError::Refused(why)),
             Reply::Unable(why) if is_old => Err(CallError::NotSent(why)),
             other => reply(&other),
@@ -224,7 +228,7 @@ async fn handle(
             Some(stall @ Condition::DiskStalls) => {
                 return Err(Missed::NotDone(format!("it {stall}")));
             }
-            _ => Reply::Pong,
+            _ => Reply::Applying(local.roster.id(), on_node!(&local.node, |it| it.applying())),
         },
         Ask::StartCard => match local.roster.desk() {
             Some(desk) => Reply::StartCard(desk.card().into()),

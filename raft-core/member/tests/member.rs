@@ -19,6 +19,7 @@ mod joins;
 mod leading;
 mod lost;
 mod migrations;
+mod progress;
 mod recovery;
 mod replicas;
 mod slips;

@@ -1,7 +1,6 @@
 //! The owner of the application's state. It applies commands, serves reads, and takes and restores
 //! snapshots.
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -77,8 +76,6 @@ impl<V> Read<V> {
 
 pub(crate) struct Apply<S: Replicated> {
     state: S::Running,
-    /// The last command that the state machine has taken.
-    taken: Cell<Index>,
     /// After the state, because it keeps the directory locked.
     folder: Folder,
     /// All members compare their states at the same indexes. 0 is never.
@@ -102,7 +99,7 @@ impl<S: Replicated> Work for Apply<S> {
         let failed = match catch_unwind(AssertUnwindSafe(|| self.run(job))) {
             Ok(Ok(())) => return ControlFlow::Continue(()),
             Ok(Err(fault)) => fault,
-            Err(panic) => Fault::panicked_at(self.taken.get(), panic.as_ref()),
+            Err(panic) => Fault::panicked_at(self.inbox.published.last_taken(), panic.as_ref()),
         };
         tracing::warn!(error = %failed, "the state machine failed, so the node stops");
         self.inbox.report(ApplyReport::Failed(failed));
@@ -119,7 +116,6 @@ impl<S: Replicated> Apply<S> {
     ) -> Self {
         Self {
             state,
-            taken: Cell::default(),
             folder,
             digest_every,
             waiting: BTreeMap::new(),
@@ -168,7 +164,7 @@ impl<S: Replicated> Apply<S> {
         debug_assert!(entries[0].position > self.state.applied());
         let mut callers = callers.into_iter().peekable();
         while !entries.is_empty() {
-            let batch = Batch::noting(self.until_digest(entries), &self.taken);
+            let batch = Batch::noting(self.until_digest(entries), &self.inbox.published.taken);
             let (count, responses) = self.state.apply(batch)?;
             let (applied, rest) = entries.split_at(count);
             let is_command = |entry: &&EntryRef<'_>| command(entry.payload).is_some();

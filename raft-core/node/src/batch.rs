@@ -1,4 +1,4 @@
-use std::cell::Cell;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use quorate_raft_core::{Entry, EntryRef, Index, Payload, Position};
@@ -20,8 +20,8 @@ use quorate_raft_core::{Entry, EntryRef, Index, Payload, Position};
 #[derive(Clone, Copy, Debug)]
 pub struct Batch<'a> {
     entries: Slice<'a>,
-    /// Where to note the last command that was taken, to name it after a panic.
-    taken: Option<&'a Cell<Index>>,
+    /// Where to note the last command that was taken.
+    taken: Option<&'a AtomicU64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -40,7 +40,7 @@ impl<'a> Batch<'a> {
         }
     }
 
-    pub(crate) const fn noting(entries: &'a [EntryRef<'a>], taken: &'a Cell<Index>) -> Self {
+    pub(crate) const fn noting(entries: &'a [EntryRef<'a>], taken: &'a AtomicU64) -> Self {
         Self {
             entries: Slice::Borrowed(entries),
             taken: Some(taken),
@@ -53,7 +53,7 @@ impl<'a> Batch<'a> {
             let (Position { index, .. }, payload) = self.entry(at);
             let command = command(payload)?;
             if let Some(taken) = self.taken {
-                taken.set(index);
+                taken.store(index.0, Ordering::Relaxed);
             }
             Some((index, command))
         })

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use crate::command::{Command, Outcome, Reply};
 use crate::inbox::Inbox;
 use crate::work::lock;
-use crate::{Applied, Node, ProposeFailed, Replicated};
+use crate::{Applied, Index, Node, ProposeFailed, Replicated};
 
 type Proposals<R> = Vec<(Bytes, Reply<R>)>;
 
@@ -77,6 +77,13 @@ impl<S: Replicated> Node<S> {
     ) -> Vec<Result<Applied<S::Response>, ProposeFailed>> {
         let call = |proposals| Command::ProposeEach { proposals };
         propose_all(self.inbox(), commands, call, expired).await
+    }
+
+    /// The last command that the state machine has begun. Unlike the status, it also advances
+    /// within a batch.
+    #[doc(hidden)]
+    pub fn applying(&self) -> Index {
+        self.inbox().published.last_taken()
     }
 
     /// Whether a round trip is so short that calls wait for the batch before them.

@@ -5,7 +5,7 @@
 //! caller, and a channel exists only while somebody subscribes.
 
 use std::mem;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate_raft_core::{Index, Raft};
@@ -24,6 +24,8 @@ pub(crate) struct Published {
     may_answer: AtomicBool,
     /// Whether calls may [wait for each other](crate::group_commit).
     pub(crate) is_near: AtomicBool,
+    /// The index of the last command that the state machine has taken.
+    pub(crate) taken: AtomicU64,
 }
 
 struct State {
@@ -78,6 +80,7 @@ impl Published {
             ended: Notify::new(),
             may_answer: AtomicBool::new(true),
             is_near: AtomicBool::new(false),
+            taken: AtomicU64::new(0),
         }
     }
 }
@@ -97,6 +100,10 @@ impl Published {
 
     pub(crate) fn may_answer(&self) -> bool {
         self.may_answer.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn last_taken(&self) -> Index {
+        Index(self.taken.load(Ordering::Relaxed))
     }
 
     pub(crate) fn subscribe(&self) -> watch::Receiver<NodeStatus> {

@@ -10,7 +10,7 @@
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -59,15 +59,25 @@ impl Periods {
 
 /// Whether bytes have moved since the last look.
 #[derive(Default)]
-pub(crate) struct Activity(AtomicBool);
+pub(crate) struct Activity {
+    count: AtomicU64,
+    /// The count at the last look.
+    seen: AtomicU64,
+}
 
 impl Activity {
     pub(crate) fn note(&self) {
-        self.0.store(true, Relaxed);
+        self.count.fetch_add(1, Relaxed);
     }
 
     pub(crate) fn take(&self) -> bool {
-        self.0.swap(false, Relaxed)
+        let count = self.count();
+        self.seen.swap(count, Relaxed) != count
+    }
+
+    /// How often bytes have moved. This is no look.
+    pub(crate) fn count(&self) -> u64 {
+        self.count.load(Relaxed)
     }
 }
 

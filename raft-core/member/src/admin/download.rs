@@ -2,6 +2,7 @@
 //! member keeps only the newest one, for a retry.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -21,6 +22,8 @@ use crate::{Backup, Error, lock};
 const MAX_OPEN: usize = 2;
 /// The least time that a member waits for the next request.
 const MIN_IDLE: Duration = Duration::from_secs(5);
+/// No chunk has this number. In each release, a request for it keeps the backup open.
+const NO_CHUNK: u64 = 0;
 
 #[derive(Clone, Deserialize, Serialize)]
 pub(super) enum Chunk {
@@ -95,21 +98,47 @@ impl Download<'_> {
 
     /// The next bytes of the file, unchecked. `None` at its end.
     pub async fn chunk(&mut self) -> Result<Option<Bytes>, Error> {
+        let chunk = tokio::select! {
+            biased;
+            chunk = self.fetch(self.received + 1) => chunk?,
+            never = self.keep_open() => match never {},
+        };
+        self.received += u64::from(chunk.is_some());
+        Ok(chunk)
+    }
+
+    /// On a slow link, one chunk can take longer than the member waits for the next request.
+    async fn keep_open(&self) -> Infallible {
+        let env = &self.admin.link.env;
+        loop {
+            env.sleep(MIN_IDLE / 4).await;
+            let ask = Ask::Chunk(self.key, NO_CHUNK);
+            let call = self.admin.call::<Chunk>(&self.address, None, ask, MAX_RTT);
+            // The answer waits behind the chunk.
+            let _ = env.timeout(MIN_IDLE / 4, call).await;
+        }
+    }
+
+    async fn fetch(&self, number: u64) -> Result<Option<Bytes>, Error> {
         let link = &self.admin.link;
         let Self { address, key, .. } = self;
-        let mut heard_at = link.env.now();
+        let mut silent_since = None;
         let mut wait = MAX_RTT;
         let why = loop {
-            let ask = Ask::Chunk(*key, self.received + 1);
-            match self.admin.call(address, None, ask, wait).await {
-                Ok(Chunk::NotYet) => heard_at = link.env.now(),
-                Ok(Chunk::Bytes(bytes)) => {
-                    self.received += 1;
-                    return Ok(Some(bytes));
-                }
+            let asked_at = link.env.now();
+            let ask = Ask::Chunk(*key, number);
+            let answer = self.admin.call(address, None, ask, wait).await;
+            // A call outlasts its limit only while bytes arrive.
+            let now = link.env.now();
+            let arriving_for = now.since(asked_at).saturating_sub(wait + MAX_RTT);
+            let heard_at =
+                *silent_since.get_or_insert_with(|| asked_at.saturating_add(arriving_for));
+            match answer {
+                Ok(Chunk::NotYet) => silent_since = None,
+                Ok(Chunk::Bytes(bytes)) => return Ok(Some(bytes)),
                 Ok(Chunk::End) => return Ok(None),
-                // The network may be too slow for the first attempt.
-                Err(_) if link.env.now().since(heard_at) < link.timeout => wait = link.timeout / 2,
+                // The link behind a relay may be too slow for the first attempt.
+                Err(_) if now.since(heard_at) < link.timeout => wait = link.timeout / 2,
                 Ok(Chunk::Failed(why)) | Err(Error::NotDone(why) | Error::Unknown(why)) => {
                     break why;
                 }

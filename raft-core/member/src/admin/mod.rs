@@ -25,7 +25,7 @@ use self::relay::Routes;
 pub use self::report::{HealthReport, Report, Seat};
 use self::requests::{Ask, Envelope};
 pub(crate) use self::requests::{answer, answer_init, request_init};
-use crate::calls::{Link, Topic, is_too_new};
+use crate::calls::{Limit, Link, Topic, is_too_new};
 use crate::init::initialize;
 use crate::recovery::{self, PATIENCE, Sighting, Survey};
 use crate::{Backup, ClientSettings, Error, Init, Initialized, RecoveryPlan, lock};
@@ -194,7 +194,8 @@ impl Admin {
     }
 
     /// Saves a backup on this machine, like [`Member::backup`](crate::Member::backup). Once it has
-    /// begun, the timeout only limits how long the member may be silent.
+    /// begun, the timeout only limits how long the member may be silent. Each arriving byte ends
+    /// the silence.
     ///
     /// A member sends at most two backups at once. It gives one up when its caller has been silent
     /// for [`Settings::timeout`](crate::Settings::timeout), and for at least 5 s.
@@ -371,7 +372,11 @@ impl Admin {
     ) -> Result<R, Error> {
         let envelope = Envelope { cluster, wait, ask };
         let patience = wait.saturating_add(MAX_RTT);
-        let answer = self.link.ask(address, Topic::Admin, &envelope, patience);
+        let limit = match envelope.ask {
+            Ask::Chunk(..) => Limit::Silence(patience),
+            _ => Limit::Fixed(patience),
+        };
+        let answer = (self.link).ask_within(address, Topic::Admin, &envelope, limit);
         answer.await.map_err(|error| match error {
             // Each other request follows one for the status.
             error if is_too_new(&error) && !matches!(envelope.ask, Ask::Status) => Error::Refused(

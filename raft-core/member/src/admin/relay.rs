@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::MAX_RTT;
 use super::requests::{Ask, Envelope};
-use crate::calls::{self, Boxed, Calls, Link, Request, Topic, reply};
+use crate::calls::{self, Boxed, Calls, Limit, Link, Request, Topic, reply};
 use crate::{lock, serve};
 
 /// The body of a call with [`Topic::Admin`], in place of an [`Envelope`]. Releases up to 0.1.2
@@ -129,6 +129,39 @@ impl Routes {
             *lock(&self.relay) = Some(address.to_owned());
         }
     }
+
+    /// Between a relay and the other member, `limit` is fixed, whatever its `kind`.
+    async fn call_by_route(
+        &self,
+        address: &str,
+        request: Bytes,
+        limit: Duration,
+        kind: fn(Duration) -> Limit<'static>,
+    ) -> Result<Bytes, CallError> {
+        let link = &self.direct;
+        let is_named = lock(&self.named).contains(address);
+        if !is_named && let Some(relay) = self.relay() {
+            let ask = RelayAsk::Call {
+                to: address.to_owned(),
+                // The relay gives up first, because it knows whether the request has left.
+                wait: limit.saturating_sub(MAX_RTT / 8),
+                request: request.clone(),
+            };
+            match link
+                .ask_within(&relay, Topic::Admin, &ask, kind(limit))
+                .await
+            {
+                // The relay has passed nothing on, and the address may work from here.
+                Err(CallError::NotSent(_) | CallError::Refused(_)) => {}
+                answer => return answer,
+            }
+        }
+        let answer = link.call(address, request, kind(limit)).await?;
+        if is_named {
+            self.note_answer_of(address).await;
+        }
+        Ok(answer)
+    }
 }
 
 impl Calls for Routes {
@@ -138,33 +171,22 @@ impl Calls for Routes {
 
     fn call_within<'a>(
         &'a self,
-        env: &'a Arc<dyn Env>,
+        _: &'a Arc<dyn Env>,
         address: &'a str,
         request: Bytes,
         limit: Duration,
     ) -> Boxed<'a, Result<Bytes, CallError>> {
-        Box::pin(async move {
-            let link = &self.direct;
-            let is_named = lock(&self.named).contains(address);
-            if !is_named && let Some(relay) = self.relay() {
-                let ask = RelayAsk::Call {
-                    to: address.to_owned(),
-                    // The relay gives up first, because it knows whether the request has left.
-                    wait: limit.saturating_sub(MAX_RTT / 8),
-                    request: request.clone(),
-                };
-                match link.ask(&relay, Topic::Admin, &ask, limit).await {
-                    // The relay has passed nothing on, and the address may work from here.
-                    Err(CallError::NotSent(_) | CallError::Refused(_)) => {}
-                    answer => return answer,
-                }
-            }
-            let answer = link.calls.call_within(env, address, request, limit).await?;
-            if is_named {
-                self.note_answer_of(address).await;
-            }
-            Ok(answer)
-        })
+        Box::pin(self.call_by_route(address, request, limit, Limit::Fixed))
+    }
+
+    fn call_while_heard<'a>(
+        &'a self,
+        _: &'a Arc<dyn Env>,
+        address: &'a str,
+        request: Bytes,
+        limit: Duration,
+    ) -> Boxed<'a, Result<Bytes, CallError>> {
+        Box::pin(self.call_by_route(address, request, limit, Limit::Silence))
     }
 
     fn await_address<'a>(&'a self, address: &'a str, limit: Duration) -> Boxed<'a, ()> {

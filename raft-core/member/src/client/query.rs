@@ -10,7 +10,7 @@ use quorate_clocks::Instant;
 use quorate_tcp::CallError;
 
 use super::{Release, Remote};
-use crate::calls::{Topic, is_too_new};
+use crate::calls::{Limit, Topic, is_too_new};
 use crate::lock;
 use crate::serve::{Ask, Reply};
 
@@ -46,7 +46,9 @@ impl Remote {
         let half = period / 2;
         loop {
             link.env.sleep(half).await;
-            let ping = link.ask::<_, Reply>(address, Topic::Commands, &Ask::Ping, half);
+            // On a slow link, the pong waits behind a large answer.
+            let limit = Limit::Silence(half);
+            let ping = link.ask_within::<_, Reply>(address, Topic::Commands, &Ask::Ping, limit);
             let (pong, ()) = tokio::join!(ping, link.env.sleep(half));
             if let Err(error) = pong {
                 return CallError::Unanswered(format!("a ping has failed during a read: {error}"));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_raft_node::NodeId;
 
-use super::{Known, OTHER_ANSWER, REFRESH, REFRESH_TIMEOUT, Release, Remote};
+use super::{Known, OTHER_ANSWER, REFRESH, REFRESH_TIMEOUT, Release, Remote, Wait};
 use crate::answer::Effect;
 use crate::calls::Link;
 use crate::entry::{Command, Ticket};
@@ -54,7 +54,8 @@ impl Route for Remote {
         let address = lock(&self.known).address_for_writes();
         if lock(&self.known).release_at(&address) >= Release::WithBundles {
             let ask = Ask::Bundle(pack_writes(&writes));
-            match self.ask(&address, &ask, patience, None).await? {
+            let wait = Wait::ForProgress(retries.deadline());
+            match self.ask(&address, &ask, patience, wait).await? {
                 Reply::Bundle(_, leader, receipts) => {
                     let receipts = unpack_receipts(&receipts, writes.len());
                     let mut receipts = receipts.ok_or_else(other_answer)?;
@@ -87,7 +88,7 @@ impl Route for Remote {
 impl Remote {
     /// Sends a request with one entry, which each release reads.
     async fn propose(&self, address: &str, ask: Ask, patience: Duration) -> Result<Effect, Missed> {
-        match self.ask(address, &ask, patience, None).await? {
+        match self.ask(address, &ask, patience, Wait::Fixed).await? {
             Reply::Answer(answer) => Ok(answer),
             _ => Err(other_answer()),
         }
@@ -106,10 +107,11 @@ impl Remote {
         let all = writes.iter().map(|(it, _)| it.sequence).zip(receipts);
         let (mut sequences, mut places): (Vec<_>, Vec<_>) =
             all.filter(|(_, it)| **it == Receipt::Unsent).unzip();
+        let wait = Wait::ForProgress(retries.deadline());
         while !sequences.is_empty() {
             let left = Some(retries.patience()).filter(|it| !it.is_zero())?;
             let ask = Ask::Outcomes(session, sequences.clone());
-            let (count, page) = match self.call(address, &ask, left, None).await {
+            let (count, page) = match self.call(address, &ask, left, wait).await {
                 Ok(Reply::Outcomes(count @ 1.., page)) if count <= places.len() => (count, page),
                 _ => return None,
             };
@@ -153,7 +155,11 @@ impl Remote {
         let follower = follower.to_owned();
         let remote = Arc::clone(self);
         self.standby().spawn(Box::pin(async move {
-            let ask = async |at: &str| remote.call(at, &Ask::Leader, REFRESH_TIMEOUT, None).await;
+            let ask = async |at: &str| {
+                remote
+                    .call(at, &Ask::Leader, REFRESH_TIMEOUT, Wait::Fixed)
+                    .await
+            };
             if let Ok(Reply::Leader(Some(leader))) = ask(&follower).await
                 && let Ok(Reply::Leader(_)) = ask(&leader).await
             {

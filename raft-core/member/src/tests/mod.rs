@@ -10,6 +10,7 @@ mod notes;
 mod older;
 mod packed;
 mod paused;
+mod progress;
 mod retries;
 mod routes;
 mod running;

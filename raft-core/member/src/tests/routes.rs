@@ -3,6 +3,7 @@
 use std::mem;
 use std::time::Duration;
 
+use quorate_raft_node::env::Limits;
 use tokio::time::{sleep, timeout};
 
 use super::packed::pack;
@@ -79,6 +80,7 @@ impl Members {
         }
         let effect = match ask {
             Ask::Members => return Ok(Reply::Members([N1, N2, N3].map(String::from).into())),
+            Ask::Ping => return Ok(Reply::Pong),
             Ask::Bundle(writes) => return self.answer_bundle(to, &writes),
             Ask::Outcomes(..) => return Ok(self.answer_page(to)),
             Ask::Leader => {
@@ -140,6 +142,7 @@ fn start() -> (Arc<Mutex<Members>>, Client<Counter>) {
         wasted_calls: 0,
     }));
     let mut link = link();
+    link.env = paused::env(Limits::REAL);
     link.calls = members.clone();
     (members, client(vec![N1.to_owned()], link))
 }

@@ -84,6 +84,15 @@ impl Calls for Direct {
     ) -> Boxed<'a, Result<Bytes, CallError>> {
         self.call(to, request)
     }
+
+    fn call_until<'a>(
+        &'a self,
+        to: &'a str,
+        request: Bytes,
+        _: Boxed<'a, Duration>,
+    ) -> Boxed<'a, Result<Bytes, CallError>> {
+        self.call(to, request)
+    }
 }
 
 #[tokio::test]

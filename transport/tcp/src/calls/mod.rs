@@ -140,6 +140,12 @@ impl TcpCalls {
         self.pool.call(address, request, expired).await
     }
 
+    /// A number that changes when bytes arrive from `address`, including the echoes of probes.
+    #[doc(hidden)]
+    pub fn arrivals(&self, address: &str) -> u64 {
+        self.pool.arrivals(address)
+    }
+
     /// Lets `spawn` start the task of each outgoing connection. Only the first call has an effect.
     /// These tasks [yield by waking](yield_by_waking), so `spawn` can see all their wake-ups.
     #[doc(hidden)]

@@ -44,6 +44,7 @@ struct Connection {
     budget: Budget,
     /// The number of earlier connections to this address.
     attempts: u32,
+    heard: Arc<Activity>,
 }
 
 /// A call without an answer. It keeps its charge when the caller gives up, because the node still
@@ -74,6 +75,11 @@ impl Pool {
 
     pub(super) fn limits(&self) -> Limits {
         self.dialer.limits
+    }
+
+    pub(super) fn arrivals(&self, address: &str) -> u64 {
+        let connections = lock(&self.connections);
+        connections.get(address).map_or(0, |it| it.heard.count())
     }
 
     pub(super) async fn call(
@@ -156,7 +162,9 @@ impl Pool {
 
     fn open(&self, address: &str, attempts: u32) -> Connection {
         let (queue, queued) = mpsc::unbounded_channel();
-        let run = Arc::clone(&self.dialer).run(address.to_owned(), attempts, queued);
+        let heard = Arc::default();
+        let dialer = Arc::clone(&self.dialer);
+        let run = dialer.run(address.to_owned(), attempts, queued, Arc::clone(&heard));
         let task: Task = Box::pin(async {
             survive("an outgoing connection for calls", run).await;
         });
@@ -168,6 +176,7 @@ impl Pool {
             queue,
             budget: Budget::new(self.dialer.limits.connection_bytes, &self.total),
             attempts,
+            heard,
         }
     }
 }
@@ -189,7 +198,13 @@ type Sent = Mutex<BTreeMap<u64, Waiter>>;
 impl Dialer {
     /// Runs one connection. A call is either in `queue` or in `sent`, and that decides its error at
     /// the end.
-    async fn run(self: Arc<Self>, address: String, attempts: u32, mut queue: Queue) {
+    async fn run(
+        self: Arc<Self>,
+        address: String,
+        attempts: u32,
+        mut queue: Queue,
+        heard: Arc<Activity>,
+    ) {
         let limits = self.limits;
         let attempt = Attempt {
             security: &self.security,
@@ -202,7 +217,6 @@ impl Dialer {
         };
         let error = match self.connect(attempt).await {
             Ok((stream, is_probed)) => {
-                let heard = Activity::default();
                 let (reader, writer) = message::split(stream, limits.write_timeout, &heard);
                 let is_silent = AtomicBool::new(false);
                 let dead = seldom(until_dead(&heard, attempt, &is_silent, limits.idle));
