@@ -288,6 +288,10 @@ pub enum ReadError {
 pub struct StoreError(Box<dyn Error + Send + Sync>);
 
 impl StoreError {
+    pub(crate) fn is_full(&self) -> bool {
+        self.0.downcast_ref().is_some_and(WriteError::is_full)
+    }
+
     #[doc(hidden)]
     pub fn io_kind(&self) -> Option<io::ErrorKind> {
         self.0.downcast_ref().map(io::Error::kind)
@@ -316,4 +320,17 @@ impl fmt::Display for StoreError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(&self.0, f)
     }
+}
+
+impl WriteError {
+    pub(crate) fn is_full(&self) -> bool {
+        matches!(self, Self::Io { source, .. } if is_full(source))
+    }
+}
+
+pub(crate) fn is_full(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+    )
 }

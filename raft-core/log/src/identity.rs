@@ -170,4 +170,21 @@ impl dyn LogStore {
         identity.disk = Some(record.clone());
         self.save_identity(&identity.encode())
     }
+
+    /// Like `write_record`, but returns false and keeps the old record if the disk is full and the
+    /// new one only counts starts. The member works without such a record, but not without others.
+    #[doc(hidden)]
+    pub fn try_write_record(&mut self, record: &DiskRecord) -> Result<bool, StoreError> {
+        let mut identity = Identity::decode(&self.identity()?)?;
+        let saved = identity.disk.replace(record.clone());
+        let may_wait = saved.is_some_and(|saved| record.only_counts_starts_since(&saved));
+        if may_wait && self.lacks_room_for_identity() {
+            return Ok(false);
+        }
+        match self.save_identity(&identity.encode()) {
+            // By rule 5, the sync fails if the error has also hit entries.
+            Err(error) if may_wait && error.is_full() && self.sync().is_ok() => Ok(false),
+            written => written.map(|()| true),
+        }
+    }
 }

@@ -13,6 +13,7 @@
 use quorate_raft_core::{DiskRecord, Position};
 
 use crate::disk::LockedDirectory;
+use crate::error::is_full;
 use crate::identity::{Identity, new_disk, version_for};
 use crate::owner::Owner;
 use crate::small_file::{BadFile, SmallFile};
@@ -67,11 +68,22 @@ impl Log {
     ///
     /// # Errors
     ///
-    /// If the disk fails.
+    /// If the disk fails. If it only has no room for the new file, the log stays usable, and the
+    /// call can be repeated.
     pub fn remember(&mut self, record: &DiskRecord) -> Result<(), WriteError> {
         self.check_health()?;
         let written = write(&self.disk, record);
-        self.done("write", FILE.name, written)?;
+        match written {
+            // While the old file is in place, the content of the directory is known.
+            Err(source) if is_full(&source) && read(&self.disk).ok() == self.disk_record => {
+                return Err(WriteError::Io {
+                    doing: "write",
+                    path: self.disk.path(FILE.name),
+                    source,
+                });
+            }
+            written => self.done("write", FILE.name, written)?,
+        }
         self.disk_record = Some(record.clone());
         Ok(())
     }

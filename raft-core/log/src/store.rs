@@ -1,6 +1,5 @@
 //! The interface of a log, for nodes that keep it in a storage engine of their own.
 
-use std::io;
 use std::path::PathBuf;
 
 use bytes::Bytes;
@@ -8,7 +7,7 @@ use quorate_raft_core::{Entry, HardState, Index, Persist, Snapshot};
 
 use crate::files::{FileSystem, System};
 use crate::identity::Identity;
-use crate::{Log, StoreError, WriteError};
+use crate::{Log, StoreError};
 
 /// Where a Raft member keeps its vote, its entries and its snapshots. [`Log`] is one; implement the
 /// trait for another storage engine. The test kit [`contract`](crate::contract) checks the rules
@@ -121,6 +120,12 @@ pub trait LogStore: Send + 'static {
         Ok(())
     }
 
+    /// Whether a new identity would take the last room from entries.
+    #[doc(hidden)]
+    fn lacks_room_for_identity(&self) -> bool {
+        false
+    }
+
     /// Random bits for the id of a new disk. A store on a simulated disk takes them from its seed.
     #[doc(hidden)]
     fn random_for_disk_id(&self) -> u64 {
@@ -175,7 +180,7 @@ impl LogStore for Log {
         let written = self.snapshot_writer().write(snapshot);
         // If the disk has no room for the file, the log can still be used.
         if let Err(error) = &written
-            && !is_full(error)
+            && !error.is_full()
         {
             self.poison = Some(error.to_string());
         }
@@ -211,11 +216,4 @@ impl LogStore for Log {
     fn random_for_disk_id(&self) -> u64 {
         self.disk.random()
     }
-}
-
-fn is_full(error: &WriteError) -> bool {
-    matches!(error, WriteError::Io { source, .. } if matches!(
-        source.kind(),
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
-    ))
 }

@@ -102,6 +102,11 @@ pub(crate) enum DiskReport {
     Remembered {
         number: u64,
     },
+    /// The disk is too full for this record, which the member does not need at once.
+    NotRemembered {
+        record: Box<DiskRecord>,
+        number: u64,
+    },
     /// No further job of this member is done, except [`DiskJob::Close`].
     Failed(Box<Fault>),
     Closed,
@@ -204,7 +209,7 @@ impl Disk {
             }
             DiskJob::Remember { record, number } => {
                 self.written.push(slot);
-                self.with(slot, |log| log.remember(&record, number));
+                self.with(slot, |log| log.remember(record, number));
             }
             DiskJob::Load(load) => self.loads.push((slot, load)),
             DiskJob::Save(snapshot) if self.is_shared => {
@@ -328,14 +333,17 @@ impl InUse<'_> {
         Ok(())
     }
 
-    fn remember(&mut self, record: &DiskRecord, number: u64) -> Result<(), Fault> {
+    fn remember(&mut self, record: Box<DiskRecord>, number: u64) -> Result<(), Fault> {
         // Each record gets its own report.
         if self.batch.record.is_some() {
             self.sync()?;
         }
-        let written = self.store.write_record(record);
-        written.map_err(Fault::of_log("save the record of the disk"))?;
-        self.batch.record = Some(number);
+        let written = self.store.try_write_record(&record);
+        if written.map_err(Fault::of_log("save the record of the disk"))? {
+            self.batch.record = Some(number);
+        } else {
+            self.report(DiskReport::NotRemembered { record, number });
+        }
         Ok(())
     }
 

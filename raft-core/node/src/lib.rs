@@ -130,7 +130,8 @@
 //!
 //! A node whose log is deleted stops within two seconds, and an idle host at its next write. A file
 //! that is overwritten in place, or a replaced older segment, counts as damage. On a full disk, a
-//! node skips snapshots, and stops when a write fails. A start first removes spare files.
+//! node or a host skips snapshots, and records the restarts of members once it has room again. It
+//! stops when any other write fails. A start first removes spare files.
 //!
 //! A leader whose disk or state machine [stalls](NodeStatus::stall) hands over, if another member
 //! does better.

@@ -122,6 +122,20 @@ impl DiskRecord {
         self.lost = self.lost.max((last.index > Index::ZERO).then_some(last));
     }
 
+    /// Whether this record differs from `saved` in the counts of starts, and in nothing else. The
+    /// core holds no message back for such a change. It only tells no start of its own meanwhile.
+    #[doc(hidden)]
+    pub fn only_counts_starts_since(&self, saved: &Self) -> bool {
+        let (Some(new), Some(old)) = (&self.starts, &saved.starts) else {
+            return false;
+        };
+        let uncounted = Self {
+            starts: Some(old.clone()),
+            ..self.clone()
+        };
+        new != old && new.series == old.series && new.is_copy == old.is_copy && uncounted == *saved
+    }
+
     /// Whether another member can send lost entries again.
     #[doc(hidden)]
     pub fn has_peers(&self) -> bool {

@@ -18,6 +18,7 @@ use super::{Back, Shared, SharedLog};
 use crate::identity::Identity;
 use crate::kept::Loss;
 use crate::owner::Owner;
+use crate::segment::ZERO_STEP_BYTES;
 use crate::sync::MutexGuard;
 use crate::{LogStore, Repair, StoreError};
 
@@ -310,6 +311,15 @@ impl LogStore for GroupLog {
 
     fn location(&self) -> PathBuf {
         self.shared.disk.path("")
+    }
+
+    /// A failed write stops all groups, and the restart of a peer changes the identities of all.
+    /// So the disk needs room for those that wait, and for the next steps of the segment.
+    fn lacks_room_for_identity(&self) -> bool {
+        let frame_bytes = 2 * self.content(|content| content.identity.len());
+        let waiting_bytes = self.shared.front().pending.len() as u64 * frame_bytes as u64;
+        let free = self.shared.disk.files.free_bytes(&self.location());
+        free.is_ok_and(|bytes| bytes < waiting_bytes + 2 * ZERO_STEP_BYTES)
     }
 
     fn random_for_disk_id(&self) -> u64 {

@@ -142,6 +142,10 @@ impl TestDisk {
         self.disk.set_capacity(self.disk.used_bytes());
     }
 
+    pub(crate) fn enlarge(&self) {
+        self.disk.set_capacity(u64::MAX);
+    }
+
     /// Removes a file behind the back of the log.
     pub(crate) fn remove(&self, name: &str) -> io::Result<()> {
         let process = self.process.lock().unwrap().clone();

@@ -10,7 +10,7 @@ use quorate_raft_core::{
 use super::{TestDisk, entries, open};
 use crate::identity::Identity;
 use crate::small_file::SmallFile;
-use crate::{OpenError, own_disk, owner};
+use crate::{LogStore, OpenError, own_disk, owner};
 
 fn founders() -> Membership {
     Membership::of_voters([1, 2, 3].map(NodeId)).unwrap()
@@ -171,4 +171,26 @@ fn a_record_with_a_charter_has_version_3() {
         disk: Some(record),
     };
     assert_eq!(identity.encode()[0], 3);
+}
+
+#[test]
+fn a_record_that_the_member_needs_fails_on_a_full_disk_and_can_be_repeated() {
+    let disk = TestDisk::default();
+    let (mut log, _) = open(&disk).unwrap();
+    let old = log.disk_record().unwrap();
+    let new = DiskRecord::of_member(old.disk);
+    let after_crash = || open(&disk.crash(0)).unwrap().0.disk_record().unwrap();
+    let store: &mut dyn LogStore = &mut log;
+    disk.fill();
+    assert!(store.try_write_record(&new).unwrap_err().is_full());
+    disk.enlarge();
+    assert_eq!(after_crash(), old);
+    assert!(store.try_write_record(&new).unwrap());
+    assert_eq!(after_crash(), new);
+
+    // After any other error, the content of the disk is unknown.
+    disk.fail_after(0);
+    store.try_write_record(&old).unwrap_err();
+    disk.heal();
+    store.sync().unwrap_err();
 }

@@ -31,6 +31,8 @@ pub(crate) struct Common {
     pub(super) warned_at: Option<Instant>,
     /// When the transport began to refuse a peer as unknown.
     pub(super) unknown_since: BTreeMap<NodeId, Instant>,
+    /// The earliest time for the next warning about a record that has no room.
+    pub(super) warn_of_record_at: Instant,
     pub(super) tend_at: Instant,
     /// Whether the disk has had a job since the log was last tended.
     pub(crate) is_untended: bool,
@@ -55,6 +57,7 @@ impl Common {
             disk_jobs: Vec::new(),
             warned_at: None,
             unknown_since: BTreeMap::new(),
+            warn_of_record_at: Instant::ORIGIN,
             is_untended: false,
         }
     }

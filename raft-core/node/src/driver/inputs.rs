@@ -23,13 +23,19 @@ impl<S: Replicated> Driver<'_, S> {
         let stop = &mut self.member.stop;
         stop.is_due |= arrived.is_abandoned;
         let is_running = stop.stage <= Stage::Running;
-        if stop.stage == Stage::BeforeFirstTurn {
+        let is_first = stop.stage == Stage::BeforeFirstTurn;
+        if is_first {
             stop.stage = Stage::Running;
             self.connect_members(&self.raft.membership().clone());
         }
         self.take_batches();
         self.note_idle_workers();
         self.publish_role(Cause::TimeoutOrHeartbeat);
+        if is_first && self.common.is_host {
+            // The core greets nobody until its first record is confirmed. A host can pass a
+            // greeting to this turn, which would replace that record by one that waits for room.
+            self.drain_events();
+        }
         self.take_reports(arrived.reports);
         for input in inputs {
             match input {
@@ -260,6 +266,7 @@ impl<S: Replicated> Driver<'_, S> {
                 self.raft.remembered(number, self.now);
                 self.remember_next();
             }
+            DiskReport::NotRemembered { record, number } => self.postpone_record(record, number),
             DiskReport::Failed(fault) => self.fail(*fault),
             DiskReport::Closed => self.member.stop.stage = Stage::Stopped,
         }

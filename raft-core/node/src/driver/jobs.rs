@@ -1,6 +1,9 @@
 //! The jobs of the disk and of the state machine that are not done yet. Only sending a job and
 //! learning of its end change the counts.
 
+use std::time::Duration;
+
+use quorate_clocks::Instant;
 use quorate_raft_core::{DiskRecord, Index, Raft};
 
 use super::Driver;
@@ -8,6 +11,9 @@ use crate::Replicated;
 use crate::apply::ApplyJob;
 use crate::disk::{DiskJob, DiskReport, Slot};
 use crate::work::Worker;
+
+const RETRY_RECORD_AFTER: Duration = Duration::from_secs(1);
+const WARN_OF_RECORD_EVERY: Duration = Duration::from_secs(60);
 
 /// A number of jobs that are not done.
 #[derive(Default)]
@@ -30,8 +36,10 @@ pub(super) struct DiskJobs {
     is_remembering: bool,
     /// The saved record says that the log has lost entries, or is an older copy.
     is_healing: bool,
-    /// The newest record, while an older one is being saved.
+    /// The newest record, while an older one is being saved or the disk is full.
     next_record: Option<(Box<DiskRecord>, u64)>,
+    /// When to retry a record that had no room.
+    retry_at: Instant,
 }
 
 fn is_healing(raft: &Raft) -> bool {
@@ -57,6 +65,7 @@ impl DiskJobs {
             | DiskReport::Saved { .. }
             | DiskReport::Purged
             | DiskReport::Tended
+            | DiskReport::NotRemembered { .. }
             | DiskReport::Remembered { .. } => self.others.close(1),
             DiskReport::Failed(_) | DiskReport::Closed => {}
         }
@@ -68,6 +77,10 @@ impl DiskJobs {
 
     pub(super) const fn is_freeing(&self) -> bool {
         self.frees.0 > 0
+    }
+
+    pub(super) const fn has_postponed_record(&self) -> bool {
+        !self.is_remembering && self.next_record.is_some()
     }
 
     pub(super) const fn is_idle(&self) -> bool {
@@ -99,6 +112,34 @@ impl<S: Replicated> Driver<'_, S> {
         self.member.disk.is_healing |= self.raft.is_older_copy();
         self.member.disk.next_record = Some((record, number));
         if !self.member.disk.is_remembering {
+            self.remember_next();
+        }
+    }
+
+    /// Keeps a record that had no room. The core gets no confirmation, so it tells no peer of a
+    /// start that a crash could take back.
+    #[cold]
+    pub(super) fn postpone_record(&mut self, record: Box<DiskRecord>, number: u64) {
+        if self.now >= self.common.warn_of_record_at {
+            self.common.warn_of_record_at = self.now + WARN_OF_RECORD_EVERY;
+            tracing::error!(
+                id = self.member.id.0,
+                "the disk is too full to record that a member has restarted. Free some space: the \
+                 node retries, and stops when its log cannot grow"
+            );
+        }
+        let disk = &mut self.member.disk;
+        // A newer record replaces this one, and the member may need it at once.
+        if disk.next_record.is_some() {
+            return self.remember_next();
+        }
+        disk.next_record = Some((record, number));
+        disk.is_remembering = false;
+        disk.retry_at = self.now + RETRY_RECORD_AFTER;
+    }
+
+    pub(super) fn retry_record_when_due(&mut self) {
+        if self.member.disk.has_postponed_record() && self.now >= self.member.disk.retry_at {
             self.remember_next();
         }
     }

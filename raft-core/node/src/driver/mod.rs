@@ -15,6 +15,8 @@ mod compaction;
 mod copies;
 mod due;
 mod end;
+#[cfg(all(test, not(loom)))]
+mod full_disk;
 mod health;
 mod holds;
 mod inputs;
@@ -123,8 +125,8 @@ pub(crate) trait AnyMember: Send {
 
     fn has_failed(&self) -> bool;
 
-    /// Whether the member needs a turn now and then: to notice a stall, to act on its health, or to
-    /// give a spare file back.
+    /// Whether the member needs a turn now and then: to notice a stall, to act on its health, to
+    /// retry a record, or to give a spare file back.
     fn needs_watching(&self) -> bool;
 
     /// The status after the last turn.
@@ -286,6 +288,7 @@ impl<S: Replicated> AnyMember for MemberState<S> {
         self.health.needs_turns()
             || self.snapshots.spare.is_some()
             || !self.disk.is_idle()
+            || self.disk.has_postponed_record()
             || batches > 0 && batches > self.inbox.0.published.batches()
     }
 

@@ -130,7 +130,7 @@ impl<S: Replicated> Driver<'_, S> {
             && now.since(*unknown.entry(peer).or_insert(now)) < patience
     }
 
-    fn drain_events(&mut self) -> bool {
+    pub(super) fn drain_events(&mut self) -> bool {
         let mut moved = false;
         while let Some(event) = self.next_event() {
             moved = true;

@@ -29,6 +29,7 @@ impl<S: Replicated> Driver<'_, S> {
         if (self.member.snapshots.spare.as_ref()).is_some_and(|spare| self.now >= spare.tend_at) {
             self.tend_spare();
         }
+        self.retry_record_when_due();
         // The groups of a host share their files, so any of them does this for all.
         if self.now >= self.common.tend_at
             && !mem::replace(&mut self.member.upkeep.is_tending, true)

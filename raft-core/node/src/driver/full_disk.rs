@@ -1,0 +1,145 @@
+//! Two voters on simulated disks. One restarts while the disk of the other is full.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_raft_log::files::{Fate, Simulated};
+use quorate_raft_log::{LogStore, SharedLog};
+use quorate_test_kit::{eventually, soon, until};
+
+use crate::env::{Env, System};
+use crate::snapshots::crashes::on_simulated;
+use crate::{
+    Config, GroupId, Host, HostOptions, Index, Log, LogOptions, Memory, Node, NodeId, NodeOptions,
+    RestoreError, StateMachine,
+};
+
+const IDS: [NodeId; 2] = [NodeId(0), NodeId(1)];
+const DIRECTORY: &str = "/data";
+
+struct Empty;
+
+impl StateMachine for Empty {
+    type Response = ();
+
+    fn apply(&mut self, _: Index, _: &Bytes) {}
+
+    fn snapshot(&self) -> Bytes {
+        Bytes::new()
+    }
+
+    fn restore(&mut self, _: &Bytes) -> Result<(), RestoreError> {
+        Ok(())
+    }
+}
+
+/// `attempts` counts the operations on the next version of the file `disk`.
+fn process(disk: &Simulated, attempts: &Arc<AtomicUsize>) -> Arc<dyn Env> {
+    let attempts = Arc::clone(attempts);
+    let files = disk.start(move |_, path| {
+        attempts.fetch_add(path.ends_with("disk.tmp").into(), Ordering::Relaxed);
+        Fate::Succeeds
+    });
+    on_simulated(System::current().unwrap(), files)
+}
+
+const fn hasten(config: &mut Config) {
+    config.heartbeat_interval = Duration::from_millis(20);
+    config.election_timeout = Duration::from_millis(200);
+}
+
+/// Each commit needs both voters.
+async fn commit(voters: [&Node<Empty>; 2]) {
+    eventually("a commit", async || {
+        for node in voters {
+            assert!(!node.status().stopped, "{} has stopped", node.id());
+            if node.propose(Bytes::new()).await.is_ok() {
+                return Some(());
+            }
+        }
+        None
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_node_keeps_working_and_saves_the_start_of_its_peer_when_it_has_room() {
+    let disks = [0, 1].map(Simulated::new);
+    let attempts: [Arc<AtomicUsize>; 2] = Default::default();
+    let network = Memory::mesh([0, 1, 2].map(NodeId), 1_024).remove(2);
+    let start = |at: usize| {
+        let env = process(&disks[at], &attempts[at]);
+        let files = Arc::clone(env.files());
+        let (log, opened) = Log::open_in(files, DIRECTORY.as_ref(), LogOptions::default()).unwrap();
+        let mut options = NodeOptions::new(Config::new(IDS[at], IDS));
+        hasten(&mut options.raft);
+        let transport = network.rejoin(IDS[at]).unwrap();
+        Node::start_in(env, options, log, opened, transport, Empty).unwrap()
+    };
+    let saved = || disks[0].bytes(&Path::new(DIRECTORY).join("disk"));
+    let mut nodes = [0, 1].map(start);
+    commit(nodes.each_ref()).await;
+    commit(nodes.each_ref()).await;
+    let before = saved();
+    disks[0].set_capacity(disks[0].used_bytes());
+
+    // The full node must also greet, stop and start while its record waits.
+    for at in [1, 1, 0] {
+        soon("a shutdown", nodes[at].shutdown()).await.unwrap();
+        attempts[0].store(0, Ordering::Relaxed);
+        nodes[at] = start(at);
+        until("an attempt", || attempts[0].load(Ordering::Relaxed) > 0).await;
+        commit(nodes.each_ref()).await;
+    }
+    // If the node had told a start that it has not saved, it would now pass for an older copy. Two
+    // voters would then commit nothing.
+    soon("a shutdown", nodes[0].shutdown()).await.unwrap();
+    nodes[0] = start(0);
+    commit(nodes.each_ref()).await;
+    assert_eq!(saved(), before);
+
+    disks[0].set_capacity(u64::MAX);
+    until("the new record", || saved() != before).await;
+}
+
+#[tokio::test]
+async fn a_host_leaves_the_room_in_its_log_to_entries_and_saves_the_start_later() {
+    const GROUP: GroupId = GroupId(7);
+    let disks = [0, 1].map(Simulated::new);
+    let network = Memory::mesh([0, 1, 2].map(NodeId), 1_024).remove(2);
+    let start = |at: usize| {
+        let env = process(&disks[at], &Arc::default());
+        let mut options = HostOptions::new(IDS[at]);
+        hasten(&mut options.groups.raft);
+        let transport = network.rejoin(IDS[at]).unwrap();
+        let host = Host::open_in(env, DIRECTORY.as_ref(), options, transport).unwrap();
+        let member = host.group(GROUP, IDS, Empty).unwrap();
+        (host, member)
+    };
+    let saved = || {
+        let copy = disks[0].fork(0);
+        copy.set_capacity(u64::MAX);
+        let end = copy.sizes().into_keys().find(|it| it.ends_with("end"));
+        let files = copy.start(|_, _| Fate::Succeeds);
+        let log = SharedLog::open_in(files, end.unwrap().parent().unwrap(), LogOptions::default());
+        log.unwrap().group(GROUP).unwrap().identity().unwrap()
+    };
+    let mut hosts = [0, 1].map(start);
+    commit(hosts.each_ref().map(|(_, member)| member)).await;
+    commit(hosts.each_ref().map(|(_, member)| member)).await;
+    let before = saved();
+    disks[0].set_capacity(disks[0].used_bytes());
+
+    for at in [1, 1, 0, 0] {
+        soon("a shutdown", hosts[at].0.shutdown()).await;
+        hosts[at] = start(at);
+        commit(hosts.each_ref().map(|(_, member)| member)).await;
+    }
+    assert_eq!(saved(), before);
+
+    disks[0].set_capacity(u64::MAX);
+    until("the new record", || saved() != before).await;
+}
