@@ -5,20 +5,23 @@
 //!
 //! For whole states, the caller asks each member to hash its state at the next [`MARKER`], writes
 //! one, and collects the hashes. Nobody has asked a member that replays its log, so old markers
-//! cost nothing. At last, all learn the usual hash. A member with another one marks itself as
-//! diverged, as it does when a quorum outvotes its responses.
+//! cost nothing. [`Tally`] judges the hashes, as it judges the responses. If a quorum has the same
+//! one, all learn it, and a member with another one marks itself as diverged. Otherwise the voters
+//! learn of the tie, and nobody is marked.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_raft_node::health::Tally;
 use quorate_raft_node::{Index, NodeId, ReadLevel};
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
 use crate::any_node::{AnyNode, on_node};
 use crate::audience::Audience;
+use crate::discovery::Card;
 use crate::entry::Entry;
 use crate::error::list;
 use crate::local::Local;
@@ -126,8 +129,8 @@ impl Hashes {
 }
 
 impl Local {
-    /// The hash of the state at a marker. If that is not the `usual` one, this member marks itself
-    /// as diverged.
+    /// The hash of the state at a marker. The `usual` one is that of a quorum, so it ends a tie.
+    /// If the two differ, this member marks itself as diverged.
     ///
     /// Without a marker, asks for a hash at the next one, and returns the index of this member's
     /// mark, or 0.
@@ -156,7 +159,15 @@ impl Local {
         if usual.is_some_and(|usual| usual != hash) {
             self.set_mark(at).await.map_err(Missed::NotDone)?;
         }
+        if let (Some(at), Some(_)) = (at, usual) {
+            self.note_comparison(at, false).await?;
+        }
         Ok(hash)
+    }
+
+    pub(crate) async fn note_comparison(&self, at: Index, is_tie: bool) -> Result<(), Missed> {
+        let noted = on_node!(&self.node, |node| node.note_comparison(at, is_tie).await);
+        noted.map_err(|stopped| Missed::NotDone(stopped.to_string()))
     }
 
     /// Marks this member as diverged, or with `None` clears the mark.
@@ -166,7 +177,8 @@ impl Local {
         saved.map_err(|error| format!("cannot save whether {id} has diverged: {error}"))
     }
 
-    /// Returns and marks the members outside the [usual](usual_hash) group of equal states.
+    /// Returns the members outside the [largest group](most_common_hash) of equal states. Marks
+    /// only those that a quorum outvotes.
     pub(crate) async fn verify(&self, timeout: Duration) -> Result<Vec<NodeId>, Error> {
         let deadline = self.link.env.now().saturating_add(timeout);
         let left = move || deadline.since(self.link.env.now());
@@ -175,8 +187,10 @@ impl Local {
             let marks = self.announce_marker(patience).await?;
             let ids = Vec::from_iter(marks.keys().copied());
             // A large state takes long, and a retry would hash it again.
-            let at = Some(self.propose(&MARKER, left()).await?.position.index);
-            let hashes = self.ask_each(&ids, Ask::Hash(at, None), left()).await?;
+            let at = self.propose(&MARKER, left()).await?.position.index;
+            let hashes = self
+                .ask_each(&ids, Ask::Hash(Some(at), None), left())
+                .await?;
             Ok((marks, at, hashes))
         };
         let (marks, at, hashes) = Retries::within(&self.link, timeout).repeat(attempt).await?;
@@ -184,31 +198,66 @@ impl Local {
         let raft = self.roster.status().raft;
         let mut of_voters = hashes.clone();
         of_voters.retain(|id, _| raft.membership.is_voter(*id));
-        let usual = usual_hash(&of_voters, is_marked, raft.leader);
-        let differs = |id: &NodeId| Some(hashes[id]) != usual;
+        let common = most_common_hash(&of_voters, is_marked, raft.leader);
+        let differs = |id: &NodeId| Some(hashes[id]) != common;
         let different = Vec::from_iter(hashes.keys().copied().filter(differs));
-        if different.is_empty() {
-            return Ok(different);
-        }
-        let members = list(&different);
-        let group = self.link.group.map(|group| group.0);
-        tracing::error!(
-            members,
-            group,
-            "these members have another state. Fix the cause, and replace them"
-        );
-        let ids = Vec::from_iter(hashes.keys().copied());
-        let tell = |patience| self.ask_each(&ids, Ask::Hash(at, usual), patience);
-        // The result stands even if a member misses it.
-        if let Err(error) = Retries::within(&self.link, left() / 2).repeat(tell).await {
-            tracing::error!(
-                members,
-                group,
-                %error,
-                "cannot mark all of them. Repeat the comparison"
-            );
+
+        let mut ids = Vec::from_iter(hashes.keys().copied());
+        let result = match Tally::of(&raft.membership, &hashes, is_marked) {
+            Tally::Quorum(usual) => {
+                self.log_outvoted(&hashes, usual);
+                Ask::Hash(Some(at), Some(usual))
+            }
+            // No further hash comes: a voter without one has joined during the comparison.
+            Tally::Tie | Tally::Open => {
+                // A read replica could miss the comparison that ends the tie.
+                ids.retain(|id| *id == self.roster.id() || !raft.membership.is_read_replica(*id));
+                Ask::Tie(at)
+            }
+            Tally::TooFew => return Ok(different),
+        };
+        // A member that hangs must leave time for the others.
+        let share = left() / (2 * ids.len().max(1) as u32);
+        for id in ids {
+            let tell = |patience| self.tell_result(id, &result, patience);
+            // The result stands even if a member misses it.
+            if let Err(error) = Retries::within(&self.link, share).repeat(tell).await {
+                tracing::warn!(
+                    member = id.0,
+                    group = self.link.group.map(|group| group.0),
+                    %error,
+                    "a member has missed the result of a comparison. Repeat the comparison"
+                );
+            }
         }
         Ok(different)
+    }
+
+    fn log_outvoted(&self, hashes: &BTreeMap<NodeId, u64>, usual: u64) {
+        let outvoted = Vec::from_iter(hashes.keys().copied().filter(|id| hashes[id] != usual));
+        if !outvoted.is_empty() {
+            tracing::error!(
+                members = list(&outvoted),
+                group = self.link.group.map(|group| group.0),
+                "these members have another state. Fix the cause, and replace them"
+            );
+        }
+    }
+
+    /// Skips a member that is too old to learn of a tie.
+    async fn tell_result(&self, id: NodeId, result: &Ask, timeout: Duration) -> Result<(), Missed> {
+        if matches!(result, Ask::Tie(_)) && id != self.roster.id() {
+            let (_, places) = self.members();
+            let card = async { Card::at(&self.link, places.get(&id)?).await };
+            let Ok(Some(card)) = self.link.env.timeout(timeout, card).await else {
+                return Err(Missed::NotDone(format!("{id} does not answer")));
+            };
+            if !card.reads_ties {
+                return Ok(());
+            }
+        }
+        self.ask_each(&[id], result.clone(), timeout).await?;
+        Ok(())
     }
 
     /// Asks the members to hash their states at the next marker, and returns their marks. Leaves
@@ -253,7 +302,7 @@ impl Local {
 /// The hash of the most unmarked members. So a wrong state does not win because marked members
 /// share it. Among equals, a hash that no marked member has counts, then that of more members, and
 /// then that of the leader, whose responses the clients have seen.
-fn usual_hash(
+fn most_common_hash(
     hashes: &BTreeMap<NodeId, u64>,
     is_marked: impl Fn(NodeId) -> bool,
     leader: Option<NodeId>,
@@ -274,8 +323,9 @@ mod tests {
     #[test]
     fn marked_members_do_not_outvote_a_sound_one() {
         let hashes = [1, 2, 3].map(NodeId).into_iter().zip([7, 8, 8]).collect();
-        let usual =
-            |marked: &[u64]| usual_hash(&hashes, |id| marked.contains(&id.0), Some(NodeId(1)));
+        let usual = |marked: &[u64]| {
+            most_common_hash(&hashes, |id| marked.contains(&id.0), Some(NodeId(1)))
+        };
         assert_eq!([usual(&[]), usual(&[1]), usual(&[1, 2, 3])], [Some(8); 3]);
         assert_eq!([usual(&[2]), usual(&[2, 3])], [Some(7); 2]);
     }

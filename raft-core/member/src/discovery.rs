@@ -25,6 +25,9 @@ pub(crate) struct Card {
     /// Identifies the first state with which this empty initial member waits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     first: Option<u32>,
+    /// Whether it reads [`Ask::Tie`], which 0.1.3 does not.
+    #[serde(default)]
+    pub(crate) reads_ties: bool,
 }
 
 impl Card {
@@ -38,6 +41,7 @@ impl Card {
         };
         Self {
             first,
+            reads_ties: true,
             id: Some(local.roster.id()),
             clusters: local.roster.clusters().into_iter().flatten().collect(),
             is_empty: is_empty(&local.roster.status()) || first.is_some(),

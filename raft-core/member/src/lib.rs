@@ -111,6 +111,9 @@
 //! `diverged`, whose line is `index=` and an index. The membership in the log records the read
 //! replicas. 0.1.1 ignores that record and both files.
 //!
+//! A member or group that knows of a [tie](Member::verify) has a file `tie`, which 0.1.3 ignores.
+//! Its line is `states=`, or `digests=` for responses, and the index of the comparison.
+//!
 //! A member that a [recovery](Roster::recover) has given up has the empty file `superseded`. It
 //! does not start until `quorate members undo-recovery DIR` removes the file, which 0.1.2 ignores.
 //! A host of groups has a file `superseded-ID` for each such copy. The command refuses to choose

@@ -359,7 +359,7 @@ impl<A: Stored> Member<A> {
     ///
     /// # The mark
     ///
-    /// A member that this call returns, or whose responses differ from those of a quorum, is marked
+    /// A member whose state or responses differ from those of a quorum of unmarked voters is marked
     /// on its disk. It lists itself, and each leader lists it, until you replace it or call
     /// [`clear_diverged`](Self::clear_diverged). It hands over the leadership, unless no unmarked
     /// voter can take it. Fix the cause, and then replace the member.
@@ -376,10 +376,19 @@ impl<A: Stored> Member<A> {
     /// program running after those errors. If it exits, you can clear the mark only by deleting the
     /// [file `diverged`](crate#formats) before the next start.
     ///
+    /// # A tie
+    ///
+    /// If the members differ and no such quorum agrees, as with two voters, nobody is marked, and
+    /// all keep serving. The call returns the members outside the largest group of equal states.
+    /// Among groups of the same size, the leader's counts as the largest.
+    ///
+    /// The [verdict](crate::Verdict) needs attention until a quorum agrees in a later comparison,
+    /// also after elections and restarts. Equal responses do not end a tie of whole states. So fix
+    /// the cause, replace the members with a wrong state, and call this again.
+    ///
     /// # What it cannot see
     ///
-    /// - A mistake that most members share. It then blames the sound ones. In a tie, the leader
-    ///   counts as right.
+    /// - A mistake that most members share. It then blames the sound ones.
     /// - Fields that serde skips, and anything outside the state.
     /// - **The order of maps and sequences**: to serde, a `HashSet` looks like a `Vec`.
     /// - A state on disk. Only its responses are compared.
@@ -388,7 +397,8 @@ impl<A: Stored> Member<A> {
     }
 
     /// Removes this member's [mark](Self::verify), if you know that its state is right.
-    /// The next comparison that finds a difference marks it again.
+    /// The next comparison in which a quorum outvotes the member marks it again. The member also
+    /// stops reporting a tie.
     pub async fn clear_diverged(&self) -> Result<(), Error> {
         self.local.set_mark(None).await.map_err(Error::NotDone)
     }

@@ -56,6 +56,9 @@ pub(crate) enum Ask {
     Pinned(Option<u128>, Box<Self>),
     /// See [`Local::hash`].
     Hash(Option<Index>, Option<u64>),
+    /// No quorum had the same hash at this marker. Only for a member whose card says that it reads
+    /// this.
+    Tie(Index),
     Snapshot,
     /// The changes after an entry or after the current state, which also answers `query`. If there
     /// are none, the member waits for one.
@@ -236,12 +239,16 @@ async fn handle(
         },
         Ask::Card => Reply::Card(Card::of(local).await),
         Ask::Members => Reply::Members(addresses(local)),
-        Ask::Hash(..) | Ask::Snapshot if origin != Origin::Node => {
+        Ask::Hash(..) | Ask::Tie(_) | Ask::Snapshot if origin != Origin::Node => {
             Reply::Refused("only a member may ask for that".to_owned())
         }
         Ask::Snapshot => Reply::Number(local.roster.id(), local.snapshot(patience).await?),
         Ask::Hash(at, usual) => {
             Reply::Number(local.roster.id(), local.hash(at, usual, patience).await?)
+        }
+        Ask::Tie(at) => {
+            local.note_comparison(at, true).await?;
+            Reply::Number(local.roster.id(), at.0)
         }
         Ask::Read { since, .. } if since > local.program.version => {
             Reply::TooOld(local.roster.id())
@@ -289,7 +296,7 @@ impl Local {
         ask: Ask,
         patience: Duration,
     ) -> Result<BTreeMap<NodeId, u64>, Missed> {
-        debug_assert!(matches!(ask, Ask::Hash(..) | Ask::Snapshot));
+        debug_assert!(matches!(ask, Ask::Hash(..) | Ask::Tie(_) | Ask::Snapshot));
         let env = &self.link.env;
         let (_, places) = self.members();
         let deadline = env.now().saturating_add(patience);

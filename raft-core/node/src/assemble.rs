@@ -81,6 +81,8 @@ pub(crate) fn assemble<S: Replicated>(
     }
     let mark = options.marks_diverged.then(|| folder.read_mark());
     let mark = (mark.transpose()).map_err(|error| StartError::Store(error.into()))?;
+    let tie = options.marks_diverged.then(|| folder.read_tie());
+    let tie = (tie.transpose()).map_err(|error| StartError::Store(error.into()))?;
     let (standing, with_state) = Standing::at_start(snapshot);
     let mut state = state.start(&folder, with_state.as_ref())?;
     let state_bytes = with_state.and_then(|snapshot| folder.state_bytes(&snapshot));
@@ -149,6 +151,7 @@ pub(crate) fn assemble<S: Replicated>(
         applied: applied.index,
         standing,
         mark: mark.flatten(),
+        tie: tie.flatten(),
         has_repaired: has_repaired || lost.is_some(),
     };
     Ok(Assembled {

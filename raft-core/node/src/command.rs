@@ -105,6 +105,12 @@ pub(crate) enum Command<S: Replicated> {
         found_at: Option<Index>,
         reply: MarkReply,
     },
+    /// The result of a comparison of whole states.
+    Compared {
+        at: Index,
+        is_tie: bool,
+        reply: oneshot::Sender<()>,
+    },
     SetFounding(Founding),
     SuggestAddress(NodeId, String),
     Explain {

@@ -114,6 +114,22 @@ impl<S: Replicated> Node<S> {
         }
     }
 
+    /// Notes that a comparison of whole states has ended in a tie, or else with a quorum. A tie
+    /// needs attention until a later comparison has a quorum, or the mark is cleared.
+    #[doc(hidden)]
+    pub fn note_comparison(
+        &self,
+        at: Index,
+        is_tie: bool,
+    ) -> impl Future<Output = Result<(), Stopped>> + Send + use<S> {
+        let inbox = self.inbox();
+        async move {
+            let (reply, answer) = oneshot::channel();
+            inbox.send(Command::Compared { at, is_tie, reply }).await?;
+            answer.await.map_err(|_| Stopped)
+        }
+    }
+
     /// Offers an address to try while `peer` is silent. On a host, it serves all groups.
     #[doc(hidden)]
     pub fn suggest_address(&self, peer: NodeId, address: String) {

@@ -15,6 +15,7 @@ mod retries;
 mod routes;
 mod running;
 mod snapshots;
+mod ties;
 mod writer;
 
 use std::sync::{Arc, Mutex};

@@ -145,6 +145,7 @@ impl<S: Replicated> Driver<'_, S> {
                 Command::ForgetLeader { .. }
                 | Command::Snapshot
                 | Command::Mark { .. }
+                | Command::Compared { .. }
                 | Command::SetFounding(_)
                 | Command::SuggestAddress(..)
                 | Command::Explain { .. }

@@ -82,6 +82,7 @@ impl<S: Replicated> Driver<'_, S> {
                     let reply = mark_reply.take();
                     self.transfers().ask(TransferJob::Mark { mark, reply });
                 }
+                Action::SaveTie(tie) => self.transfers().ask(TransferJob::Tie(tie)),
                 Action::SetHandicaps(handicaps) => self.raft.set_handicaps(handicaps),
                 // After a refusal, the machine tries again.
                 Action::HandOver(to) => _ = self.raft.transfer_leadership(to, self.now),
@@ -178,6 +179,13 @@ fn log(id: u64, digest_every: u64, notice: Notice) {
              no client, snapshot or backup. Fix the cause, and replace the member"
         ),
         Notice::MarkCleared => tracing::warn!(id, "the mark of a divergence is cleared on request"),
+        Notice::Tie(index) => tracing::error!(
+            id,
+            index = index.0,
+            "the members have different states, and no quorum agrees on one. They keep serving. \
+             Fix the cause, and replace those with a wrong state"
+        ),
+        Notice::TieEnded => tracing::info!(id, "the tie between the members' states has ended"),
         Notice::SnapshotWithheld(to) => tracing::warn!(
             id,
             "{to} needs a snapshot, but the state of this leader has diverged. Start a member \

@@ -184,6 +184,10 @@ impl<S: Replicated> Driver<'_, S> {
                     self.snapshot_when_due();
                 }
                 Command::Mark { found_at, reply } => self.set_mark(found_at, reply),
+                Command::Compared { at, is_tie, reply } => {
+                    self.tell_health(|health, _| health.handle_compared_states(at, is_tie));
+                    let _ = reply.send(());
+                }
                 Command::SetFounding(founding) => self.raft.set_founding(founding, self.now),
                 Command::SuggestAddress(peer, address) => {
                     self.offer(peer, Source::Settings, &address)

@@ -46,7 +46,7 @@ use quorate_transport::{Received, Refused, Transmit};
 use crate::addresses::Clue;
 use crate::apply::ApplyJob;
 use crate::disk::{DiskReport, Slot};
-use crate::health::{Facts, Health};
+use crate::health::{Compared, Facts, Health};
 use crate::inbox::{Inbox, OwnInbox};
 use crate::mailbox::Mailbox;
 use crate::snapshots::Folder;
@@ -180,6 +180,7 @@ pub(crate) struct Parts<S: Replicated> {
     pub(crate) standing: Standing,
     /// The index at which the state was found to differ.
     pub(crate) mark: Option<Index>,
+    pub(crate) tie: Option<Compared>,
     pub(crate) has_repaired: bool,
 }
 
@@ -218,7 +219,7 @@ impl<S: Replicated> MemberState<S> {
             snapshots: Snapshots::new(parts.folder, parts.snapshot, parts.seed, options)
                 .sized(parts.state_bytes),
             transfers: None,
-            health: Health::new(parts.mark, facts),
+            health: Health::new(parts.mark, parts.tie, facts),
             counters: Counters::default(),
             publisher: Publisher::new(raft, now),
             upkeep: Upkeep::default(),

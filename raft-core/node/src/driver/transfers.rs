@@ -604,6 +604,7 @@ impl<S: Replicated> Driver<'_, S> {
             }
             TransferReport::CopiesRemoved => self.send_copy(None),
             TransferReport::MarkNotSaved => self.member.health.handle_unsaved_mark(self.now),
+            TransferReport::TieNotSaved => self.member.health.handle_unsaved_tie(self.now),
             TransferReport::NotWritten { from } => {
                 if transfers.receiving.as_ref().is_some_and(|it| it.is_ready) {
                     transfers.stop_receiving(from);

@@ -144,7 +144,7 @@ impl Exchange {
         }
     }
 
-    /// Judges the members as soon as the digests at one index differ.
+    /// Judges the members by the digests that have arrived for one index.
     fn count_vote(&mut self, from: NodeId, theirs: StateDigest, facts: Facts<'_>) {
         let Comparison { own, votes, .. } = &mut self.comparison;
         let own = own.iter().find(|own| own.index == theirs.index);
@@ -152,10 +152,8 @@ impl Exchange {
         digests.extend(own.map(|own| (facts.seat(facts.id()), own.digest)));
         digests.insert(facts.seat(from), theirs.digest);
         digests.retain(|of, _| *of == facts.seat(of.0));
-        if digests.values().any(|digest| *digest != theirs.digest) {
-            let digests = BTreeMap::from_iter(digests.iter().map(|(of, digest)| (of.0, *digest)));
-            self.judge(theirs.index, &digests, facts);
-        }
+        let digests = BTreeMap::from_iter(digests.iter().map(|(of, digest)| (of.0, *digest)));
+        self.judge(theirs.index, &digests, facts);
     }
 }
 

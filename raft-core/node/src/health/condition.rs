@@ -57,18 +57,21 @@ conditions! {
     NeedsSnapshot = 13,
     /// It runs on an older copy of its disk, which no leader has repaired yet.
     OlderCopy = 14,
+    /// It knows of a comparison in which the states differed, and no quorum had the same one.
+    Tied = 15,
 }
 
 use Condition::{
     AwaitsSecondVoter, Differs, DiskStalls, Diverged, LacksVote, NeedsSnapshot, OlderCopy,
     OpenSeat, Paused, Repairing, SeesOtherCluster, Silent, SlowDisk, StateMachineStalls, Stopping,
+    Tied,
 };
 
 impl Condition {
     /// Whether a load balancer should send clients to the member.
     pub const fn is_ready(self) -> bool {
         match self {
-            Differs | SeesOtherCluster | SlowDisk => true,
+            Differs | Tied | SeesOtherCluster | SlowDisk => true,
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
             | OlderCopy | Diverged | Silent | LacksVote | OpenSeat | NeedsSnapshot => false,
         }
@@ -79,8 +82,8 @@ impl Condition {
         match self {
             Diverged => false,
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
-            | OlderCopy | Silent | LacksVote | Differs | SeesOtherCluster | SlowDisk | OpenSeat
-            | NeedsSnapshot => true,
+            | OlderCopy | Silent | LacksVote | Differs | Tied | SeesOtherCluster | SlowDisk
+            | OpenSeat | NeedsSnapshot => true,
         }
     }
 
@@ -88,7 +91,7 @@ impl Condition {
     pub const fn may_lead(self) -> bool {
         match self {
             // Another leader would be in the same situation.
-            AwaitsSecondVoter | Paused | Differs | SeesOtherCluster | SlowDisk => true,
+            AwaitsSecondVoter | Paused | Differs | Tied | SeesOtherCluster | SlowDisk => true,
             Stopping | DiskStalls | StateMachineStalls | Repairing | OlderCopy | Diverged
             | Silent | LacksVote | OpenSeat | NeedsSnapshot => false,
         }
@@ -99,15 +102,16 @@ impl Condition {
         match self {
             Diverged => false,
             Stopping | AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
-            | OlderCopy | Silent | LacksVote | Differs | SeesOtherCluster | SlowDisk | OpenSeat
-            | NeedsSnapshot => true,
+            | OlderCopy | Silent | LacksVote | Differs | Tied | SeesOtherCluster | SlowDisk
+            | OpenSeat | NeedsSnapshot => true,
         }
     }
 
     /// Whether the cluster can rely on the member's votes and acknowledgements.
     pub const fn counts_in_quorum(self) -> bool {
         match self {
-            AwaitsSecondVoter | Paused | Diverged | Differs | SeesOtherCluster | SlowDisk => true,
+            AwaitsSecondVoter | Paused | Diverged | Differs | Tied | SeesOtherCluster
+            | SlowDisk => true,
             // Without its state machine, a member acknowledges only until its log is full. Under
             // repair, it refuses its vote to some candidates.
             Stopping | DiskStalls | StateMachineStalls | Repairing | OlderCopy | Silent
@@ -120,8 +124,8 @@ impl Condition {
         match self {
             Stopping => false,
             AwaitsSecondVoter | Paused | DiskStalls | StateMachineStalls | Repairing
-            | OlderCopy | Diverged | Silent | LacksVote | Differs | SeesOtherCluster | SlowDisk
-            | OpenSeat | NeedsSnapshot => true,
+            | OlderCopy | Diverged | Silent | LacksVote | Differs | Tied | SeesOtherCluster
+            | SlowDisk | OpenSeat | NeedsSnapshot => true,
         }
     }
 
@@ -152,6 +156,7 @@ impl fmt::Display for Condition {
             Silent => "is silent",
             LacksVote => "does not vote yet",
             Differs => "has other data than the leader",
+            Tied => "reports a tie: the members have different data, and no quorum agrees",
             SeesOtherCluster => "has met a node of another cluster",
             SlowDisk => "has a slow disk",
             OpenSeat => "has never taken part",
@@ -282,7 +287,8 @@ mod tests {
             11 SlowDisk            ready  answers  leads  sends  counts  attention
             12 OpenSeat            -      answers  -      sends  -       attention
             13 NeedsSnapshot       -      answers  -      sends  -       attention
-            14 OlderCopy           -      answers  -      sends  -       attention";
+            14 OlderCopy           -      answers  -      sends  -       attention
+            15 Tied                ready  answers  leads  sends  counts  attention";
         let word = |yes, word| if yes { word } else { "-" };
         let rows = ALL.iter().map(|&it| {
             let answers = [

@@ -13,9 +13,9 @@ use quorate_raft_core::Index;
 
 use super::note::Note;
 use super::reports::NEWS_ARRIVES;
-use super::{Action, Exchange, Facts, Health, Notice};
+use super::{Action, Compared, Exchange, Facts, Health, Notice, Tally};
 
-const SAVE_AGAIN_AFTER: Duration = Duration::from_secs(1);
+pub(super) const SAVE_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct OwnMark {
@@ -39,9 +39,13 @@ impl OwnMark {
 }
 
 impl Health {
-    /// Marks this member, or clears its mark. The next poll returns one `SaveMark` for it.
+    /// Marks this member, or clears its mark and its tie. The next polls return one `SaveMark`.
     pub(crate) fn set_mark(&mut self, found_at: Option<Index>, now: Instant) {
-        self.wake().set_mark(found_at, now);
+        let exchange = self.wake();
+        if found_at.is_none() {
+            exchange.end_tie();
+        }
+        exchange.set_mark(found_at, now);
     }
 
     pub(crate) fn handle_unsaved_mark(&mut self, now: Instant) {
@@ -112,13 +116,13 @@ impl Exchange {
         digests: &BTreeMap<NodeId, u64>,
         facts: Facts<'_>,
     ) {
-        let has_quorum = |digest: &u64| {
-            let agrees = |id| digests.get(&id) == Some(digest) && self.mark_of(id, facts).is_none();
-            facts.raft.membership().is_quorum(agrees)
+        let is_marked = |id| self.mark_of(id, facts).is_some();
+        let usual = match Tally::of(facts.raft.membership(), digests, is_marked) {
+            Tally::Quorum(usual) => usual,
+            Tally::Tie => return self.take_tie(Compared::Digests(index)),
+            Tally::TooFew | Tally::Open => return,
         };
-        let Some(usual) = digests.values().copied().find(has_quorum) else {
-            return;
-        };
+        self.announce_agreement(index, facts);
         for (&id, &digest) in digests {
             if digest == usual || self.mark_of(id, facts).is_some() {
                 continue;

@@ -8,7 +8,8 @@
 //! |---|---|
 //! | what a condition means | `condition` |
 //! | whether the disk or the state machine stalls | `workers` |
-//! | whose state differs, and who is marked for it | `comparison`, `marks` |
+//! | whose state differs, and who is marked for it | `comparison`, `tally`, `marks` |
+//! | how long a comparison without a quorum needs attention | `ties` |
 //! | what followers tell their leader | `reports`, `note` |
 //! | whether the members can read a copy with folders | `census` |
 //! | when a leader hands over, and whom it avoids | `succession` |
@@ -23,6 +24,8 @@ mod reports;
 #[cfg(all(test, not(loom)))]
 mod search;
 mod succession;
+mod tally;
+mod ties;
 mod verdict;
 mod workers;
 
@@ -40,6 +43,9 @@ use marks::OwnMark;
 use note::{Fitness, Note};
 use reports::{Followers, Reported};
 use succession::Succession;
+pub use tally::Tally;
+pub(crate) use ties::Compared;
+use ties::Tie;
 pub use verdict::{Evidence, Verdict};
 pub(crate) use workers::StallTimeout;
 use workers::{Copying, Workers};
@@ -55,6 +61,7 @@ pub(crate) struct Health {
 #[derive(Clone, Debug, Default, Hash)]
 struct Exchange {
     mark: OwnMark,
+    tie: Tie,
     copying: Copying,
     comparison: Comparison,
     reported: Reported,
@@ -98,6 +105,8 @@ pub(crate) enum Action {
     Send(NodeId, StateDigest),
     /// Write or remove the file of the mark.
     SaveMark(Option<Index>),
+    /// Write or remove the file of the tie.
+    SaveTie(Option<Compared>),
     /// Give these to the core, which chooses each successor with them.
     SetHandicaps(Vec<(NodeId, Handicap)>),
     HandOver(NodeId),
@@ -119,19 +128,23 @@ pub(crate) enum Notice {
     Differs(NodeId, Index),
     Marked(Index),
     MarkCleared,
+    Tie(Index),
+    TieEnded,
     SnapshotWithheld(NodeId),
     FoldersWithheld { to: NodeId, older: NodeId },
 }
 
-// Inputs. Those about the workers and the mark are in their files.
+// Inputs. Those about the workers, the mark and ties are in their files.
 impl Health {
-    pub(crate) fn new(mark: Option<Index>, facts: Facts<'_>) -> Self {
+    pub(crate) fn new(mark: Option<Index>, tie: Option<Compared>, facts: Facts<'_>) -> Self {
         let mut health = Self::default();
         health.handle_disk_progress(facts.now);
         health.handle_apply_progress(facts.now);
         let is_fit = health.fitness(facts) == Fitness::default();
-        if facts.options.state_version > 0 || mark.is_some() || !is_fit {
-            health.wake().mark.found_at = mark;
+        if facts.options.state_version > 0 || mark.is_some() || tie.is_some() || !is_fit {
+            let exchange = health.wake();
+            exchange.mark.found_at = mark;
+            exchange.tie.found_in = tie;
         }
         health
     }
@@ -156,6 +169,7 @@ impl Health {
             match Note::decode(theirs) {
                 Note::Applied(_) => exchange.reported.is_asked = true,
                 Note::Outvoted(index) => exchange.take_outvoted(index, facts),
+                Note::Agreed(index) => exchange.take_agreement(Compared::Digests(index)),
                 // The leader has sent these as a follower.
                 Note::Mark(_) | Note::Fitness(_) | Note::State { .. } => {}
             }
@@ -236,6 +250,9 @@ impl Health {
     fn fitness(&self, facts: Facts<'_>) -> Fitness {
         let conditions = Conditions::from_iter(self.stall().map(Condition::from))
             .with(Condition::SlowDisk, self.workers.slow_sync.is_some())
+            .with(Condition::Tied, self.knows_tie())
+            // A leader or a `quorate status` of 0.1.3 knows only this condition.
+            .with(Condition::Differs, self.knows_tie())
             .with(Condition::OlderCopy, facts.raft.is_older_copy())
             .with(Condition::Repairing, facts.raft.lacks_lost_entries());
         Fitness::new(conditions, facts.raft.config().election_delay)
@@ -261,6 +278,7 @@ impl Health {
 impl Exchange {
     fn decide(&mut self, own: Fitness, facts: Facts<'_>) {
         self.tend_mark(facts);
+        self.tend_tie(facts);
         let next_report = if facts.leads() {
             self.review_followers(facts);
             self.plan_succession(own, facts);
@@ -273,7 +291,7 @@ impl Exchange {
     }
 
     fn needs_turns(&self) -> bool {
-        self.mark.needs_turns() || !self.followers.are_well()
+        self.mark.needs_turns() || self.tie.needs_turns() || !self.followers.are_well()
     }
 
     fn send(&mut self, to: NodeId, note: Note, facts: Facts<'_>) {

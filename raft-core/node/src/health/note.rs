@@ -6,6 +6,7 @@
 //! | 2^64 - 1 | the index of the sender's mark, or 0 | 0.1.2 |
 //! | 2^64 - 2 | the index at which the receiver was outvoted | 0.1.2 |
 //! | 2^64 - 3 | bits 0 to 31: conditions. Bits 32 to 63: the election delay in milliseconds | 0.1.3 |
+//! | 2^64 - 4 | the index at which a quorum had equal digests | 0.1.4 |
 //!
 //! No log reaches these indexes, so an older version never compares such a digest. As the leader,
 //! it keeps the last 64, and counts the others in `digests_skipped`. At index 0, version 0.1.0
@@ -20,6 +21,7 @@ use super::Conditions;
 const MARK: Index = Index(u64::MAX);
 const OUTVOTED: Index = Index(u64::MAX - 1);
 const FITNESS: Index = Index(u64::MAX - 2);
+const AGREED: Index = Index(u64::MAX - 3);
 
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub(super) enum Note {
@@ -29,6 +31,8 @@ pub(super) enum Note {
     Mark(Option<Index>),
     /// From the leader: at this index, a quorum had another state than the receiver.
     Outvoted(Index),
+    /// From the leader, only to a follower that reports a tie: at this index, a quorum agreed.
+    Agreed(Index),
     /// From a follower.
     Fitness(Fitness),
     /// From a follower: the digest of its state after an entry.
@@ -61,6 +65,7 @@ impl Note {
             Index::ZERO => Self::Applied(Index(digest)),
             MARK => Self::Mark((digest > 0).then_some(Index(digest))),
             OUTVOTED => Self::Outvoted(Index(digest)),
+            AGREED => Self::Agreed(Index(digest)),
             FITNESS => Self::Fitness(Fitness {
                 conditions: Conditions(digest as u32),
                 delay_ms: (digest >> 32) as u32,
@@ -75,6 +80,7 @@ impl Note {
             Self::Applied(applied) => (Index::ZERO, applied.0),
             Self::Mark(mark) => (MARK, mark.unwrap_or(Index::ZERO).0),
             Self::Outvoted(index) => (OUTVOTED, index.0),
+            Self::Agreed(index) => (AGREED, index.0),
             Self::Fitness(it) => {
                 let bits = u64::from(it.delay_ms) << 32 | u64::from(it.conditions.0);
                 (FITNESS, bits)
@@ -108,6 +114,7 @@ mod tests {
             (Note::Mark(None), u64::MAX, 0),
             (Note::Outvoted(Index(7)), u64::MAX - 1, 7),
             (Note::Fitness(fitness), u64::MAX - 2, 0x500_0000_0008),
+            (Note::Agreed(Index(7)), u64::MAX - 3, 7),
             (state, 5, 9),
         ] {
             let sent = note.encode(3);

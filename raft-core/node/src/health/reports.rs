@@ -181,7 +181,7 @@ impl Exchange {
             }
             Note::State { .. } => self.compare_digest(from, theirs, facts),
             // The follower has sent it as a leader.
-            Note::Outvoted(_) => {}
+            Note::Outvoted(_) | Note::Agreed(_) => {}
         }
     }
 }

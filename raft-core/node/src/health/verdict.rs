@@ -149,8 +149,9 @@ impl Evidence {
             None => findings.push("no leader is known. Check that most voters run".to_owned()),
         }
         for (&id, conditions) in &self.conditions {
-            // A mark says more than the difference that has led to it.
-            let is_implied = |it| it == Condition::Differs && self.has(id, Condition::Diverged);
+            // A mark or a tie says more than the difference that has led to it.
+            let is_judged = self.has(id, Condition::Diverged) || self.has(id, Condition::Tied);
+            let is_implied = |it| it == Condition::Differs && is_judged;
             let named = conditions
                 .iter()
                 .filter(|it| it.needs_attention() && !is_implied(*it));
@@ -213,6 +214,10 @@ impl Evidence {
             }
             Condition::AwaitsSecondVoter => ". Start the other nodes",
             Condition::Differs => ". Find out which of them is wrong, and replace that one",
+            Condition::Tied => {
+                ". Fix the cause, let a node with the right data lead, and replace those that \
+                 differ from it. A later comparison that agrees ends this finding"
+            }
             Condition::SeesOtherCluster => ". There are two clusters: stop the wrong one",
             Condition::SlowDisk => ": check whether its volume is throttled or failing",
             Condition::OlderCopy if self.leader.is_none() => {

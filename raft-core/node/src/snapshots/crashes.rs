@@ -86,7 +86,7 @@ fn start(disk: &Simulated, left: usize) -> Folder {
     folder_on(dying(disk, left))
 }
 
-fn folder_on(files: Arc<dyn FileSystem>) -> Folder {
+pub(super) fn folder_on(files: Arc<dyn FileSystem>) -> Folder {
     let env = on_simulated(System::without_runtime(), files);
     Folder::in_directory(env, Path::new("/node"))
 }

@@ -1,50 +1,109 @@
-//! The file `diverged` beside the folder of the snapshots. Its line is `index=` and the index at
-//! which the state was found to differ.
+//! The results of comparisons, in two files beside the folder of the snapshots. Each has one line.
+//!
+//! | file | line |
+//! |---|---|
+//! | `diverged` | `index=` and the index at which the state was found to differ |
+//! | `tie` | `digests=` or `states=`, and the index of the comparison that had no quorum |
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use quorate_raft_core::Index;
 use quorate_raft_log::files::Mode;
 
 use super::{Folder, about};
+use crate::health::Compared;
 
-const NAME: &str = "diverged";
+const MARK: &str = "diverged";
+const TIE: &str = "tie";
 const MAX_BYTES: u64 = 64;
 
 impl Folder {
-    fn mark_path(&self) -> PathBuf {
-        self.path().with_file_name(NAME)
-    }
-
     /// A damaged file is still a mark, at the first index.
     pub(crate) fn read_mark(&self) -> io::Result<Option<Index>> {
-        let path = self.mark_path();
+        let line = self.read_line(MARK)?;
+        Ok(line.map(|line| index_after("index=", &line)))
+    }
+
+    pub(super) fn write_mark(&self, mark: Option<Index>) -> io::Result<()> {
+        self.write_line(MARK, mark.map(|Index(index)| format!("index={index}\n")))
+    }
+
+    /// A damaged file is still a tie, at the first index.
+    pub(crate) fn read_tie(&self) -> io::Result<Option<Compared>> {
+        Ok(self.read_line(TIE)?.map(|line| {
+            if line.starts_with("states=") {
+                Compared::States(index_after("states=", &line))
+            } else {
+                Compared::Digests(index_after("digests=", &line))
+            }
+        }))
+    }
+
+    pub(super) fn write_tie(&self, tie: Option<Compared>) -> io::Result<()> {
+        let line = tie.map(|tie| match tie {
+            Compared::Digests(Index(index)) => format!("digests={index}\n"),
+            Compared::States(Index(index)) => format!("states={index}\n"),
+        });
+        self.write_line(TIE, line)
+    }
+
+    fn read_line(&self, name: &str) -> io::Result<Option<String>> {
+        let path = self.path().with_file_name(name);
         let file = match self.files().open(&path, Mode::Read) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             opened => opened.map_err(about(&path))?,
         };
         let mut bytes = vec![0; file.size()?.min(MAX_BYTES) as usize];
         file.read_to_check(&mut bytes, 0).map_err(about(&path))?;
-        let text = String::from_utf8_lossy(&bytes);
-        let index = text.trim().strip_prefix("index=");
-        let index = index.and_then(|index| index.parse().ok());
-        Ok(Some(Index(index.unwrap_or(1).max(1))))
+        Ok(Some(String::from_utf8_lossy(&bytes).trim().to_owned()))
     }
 
-    /// Saves or removes the mark durably.
-    pub(super) fn write_mark(&self, mark: Option<Index>) -> io::Result<()> {
-        let path = self.mark_path();
+    /// Saves or removes a file durably.
+    fn write_line(&self, name: &str, line: Option<String>) -> io::Result<()> {
+        let path = self.path().with_file_name(name);
         let directory = path.parent().unwrap_or_else(|| Path::new("."));
         // A group gets its directory with its first file.
         self.files().establish(directory)?;
-        let written = match mark {
-            Some(Index(index)) => {
-                let line = format!("index={index}\n");
-                (self.files()).replace(directory, "diverged.new", NAME, line.as_bytes())
+        let written = match line {
+            Some(line) => {
+                let temporary = format!("{name}.new");
+                (self.files()).replace(directory, &temporary, name, line.as_bytes())
             }
             None => (self.remove(&path)).and_then(|()| self.files().sync_directory(directory)),
         };
         written.map_err(about(&path))
+    }
+}
+
+fn index_after(prefix: &str, line: &str) -> Index {
+    let index = line.strip_prefix(prefix).and_then(|it| it.parse().ok());
+    Index(index.unwrap_or(1).max(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_raft_log::files::{Fate, Simulated};
+
+    use super::*;
+    use crate::snapshots::crashes::folder_on;
+
+    #[test]
+    fn a_tie_has_its_released_form() {
+        let disk = Simulated::new(0);
+        let folder = folder_on(disk.start(|_, _| Fate::Succeeds));
+        let path = Path::new("/node/tie");
+        for (tie, fixture) in [
+            (Compared::Digests(Index(7)), "digests=7\n"),
+            (Compared::States(Index(8)), "states=8\n"),
+        ] {
+            folder.write_tie(Some(tie)).unwrap();
+            assert_eq!(disk.bytes(path), fixture.as_bytes());
+            assert_eq!(folder.read_tie().unwrap(), Some(tie));
+        }
+        disk.damage(path, Vec::clear);
+        assert!(folder.read_tie().unwrap().is_some());
+        folder.write_tie(None).unwrap();
+        assert_eq!(folder.read_tie().unwrap(), None);
     }
 }

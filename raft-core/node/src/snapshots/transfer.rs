@@ -16,6 +16,7 @@ use super::incoming::{Incoming, check_room};
 use super::outgoing::Outgoing;
 use super::{FilesOf, Folder, Pace};
 use crate::command::MarkReply;
+use crate::health::Compared;
 use crate::work::{Reports, Work};
 
 #[derive(Debug)]
@@ -57,6 +58,8 @@ pub(crate) enum TransferJob {
         mark: Option<Index>,
         reply: Option<MarkReply>,
     },
+    /// Save or remove the record of a tie.
+    Tie(Option<Compared>),
     /// Remove the copies of the state.
     RemoveCopies,
     /// Remove the spare if the node is quiet, or the disk is short of room.
@@ -95,6 +98,7 @@ pub(crate) enum TransferReport {
     Written(Receipt),
     CopiesRemoved,
     MarkNotSaved,
+    TieNotSaved,
     /// The disk has failed, or is full.
     NotWritten {
         from: NodeId,
@@ -229,6 +233,12 @@ impl TransferFiles {
                 if let Some(reply) = reply {
                     // Fails if the caller has dropped the future.
                     let _ = reply.send(written);
+                }
+            }
+            TransferJob::Tie(tie) => {
+                if let Err(error) = self.folder.write_tie(tie) {
+                    tracing::error!(%error, "cannot save a comparison's result. Check the disk");
+                    self.done.report(TransferReport::TieNotSaved);
                 }
             }
             TransferJob::RemoveCopies => {

@@ -33,7 +33,7 @@
 //! the other nodes.
 //!
 //! `quorate-raft-log` lists the files in `log` and their format versions. The files `bootstrap`,
-//! `diverged` and `superseded` there have the [formats of a `Member`](quorate_raft#formats).
+//! `diverged`, `tie` and `superseded` there have the [formats of a `Member`](quorate_raft#formats).
 //! The file `duplicate-ID` is in the data directory itself.
 //!
 //! `docs/operations.md` says how to deploy the service. The rest of this page has the rare cases.

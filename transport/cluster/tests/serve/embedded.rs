@@ -145,11 +145,15 @@ async fn an_operator_changes_the_members_and_finds_a_difference() {
 
     members[0].write(None).await.unwrap();
     shows(run("members verify --raft @"), 1, "different state: n").await;
-    shows(run("status --raft @"), 4, "differs from the leader's").await;
-    let marked = members.iter().find(|it| it.status().mark().is_some());
-    let clear = format!("members clear-diverged {} --raft @", marked.unwrap().id().0);
-    shows(quorate(&clear, &address), 0, "leads").await;
-    until("no mark", || marked.unwrap().status().mark().is_none()).await;
+    // Two voters that differ have no quorum.
+    shows(run("status --raft @"), 4, "reports a tie").await;
+    for member in &members[..2] {
+        assert_eq!(member.status().mark(), None);
+        let clear = format!("members clear-diverged {} --raft @", member.id().0);
+        shows(quorate(&clear, &address), 0, "leads").await;
+    }
+    let is_well = |it: &Member<Sum>| !it.status().verdict().needs_attention();
+    until("no finding", || members[..2].iter().all(is_well)).await;
 }
 
 #[tokio::test]

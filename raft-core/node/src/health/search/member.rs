@@ -94,7 +94,7 @@ impl Member {
             truth: Truth::default(),
             options: Rc::new(options),
         };
-        member.health = member.with_health(now, |_, facts| Health::new(None, facts));
+        member.health = member.with_health(now, |_, facts| Health::new(None, None, facts));
         member
     }
 

@@ -9,6 +9,7 @@
 
 mod member;
 mod properties;
+mod ties;
 mod world;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -182,7 +182,7 @@ impl World {
         truth.is_down = truth.is_stopping;
     }
 
-    fn write(&mut self, trail: &mut Trail) {
+    pub(super) fn write(&mut self, trail: &mut Trail) {
         if let Some(leader) = self.leader().map(Member::id) {
             self.input(leader, trail, |it, now| {
                 _ = it.raft.propose(Bytes::new(), now)

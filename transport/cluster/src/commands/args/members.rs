@@ -129,7 +129,8 @@ pub enum MembersCommand {
     /// Compare the states of all members. Needs --raft.
     ///
     /// The exit code is 1 if they differ, and 3 if they cannot be compared. A read replica that
-    /// does not answer is skipped.
+    /// does not answer is skipped. A member is marked as diverged only if a quorum agrees on
+    /// another state.
     #[command(after_help = "EXAMPLE:\n  quorate members verify --raft 127.0.0.1:7001")]
     Verify,
     /// Switch a cluster that quorate-raft 0.1.0 has bootstrapped to the newest encoding. Needs
@@ -141,7 +142,8 @@ pub enum MembersCommand {
     /// Remove the mark of a member whose state was found to differ, if you know that it is right.
     ///
     /// A marked member hands over the leadership, and sends no snapshot or backup. Usually, you
-    /// replace it instead. The next comparison that finds a difference marks it again.
+    /// replace it instead. The next comparison in which a quorum outvotes it marks it again. The
+    /// command also makes a member stop reporting a tie.
     #[command(after_help = "EXAMPLE:\n  quorate members clear-diverged 2")]
     ClearDiverged {
         /// The --id of the member. It must answer.

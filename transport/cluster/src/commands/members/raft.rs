@@ -63,7 +63,8 @@ pub(super) async fn have_same_state(cluster: &Embedded) -> Result<bool, CommandE
         );
     } else {
         let names = Vec::from_iter(differing.iter().map(NodeId::to_string)).join(", ");
-        let advice = "Correct the program, and then replace them";
+        let advice = "Correct the program, and then replace them. If `quorate status` reports a \
+                      tie, first find out whose state is right";
         say(
             "members",
             format!("these members have a different state: {names}. {advice}"),
