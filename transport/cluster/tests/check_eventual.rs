@@ -87,12 +87,14 @@ fn the_final_reads_of_a_set_have_what_was_acknowledged() {
         (
             0,
             "0 add 1 ok; 0 remove 1 ok; 1 read #{1} ok",
-            "have \"1\", whose last update is the removal in line 4",
+            "have \"1\", whose last update is the removal in line 4. That is correct if the set \
+             resolves conflicts in another way, such as add-wins.",
         ),
         (
             0,
             "0 add 1 ok; 0 remove 1 ok; 0 add 1 ok; 1 read #{} ok",
-            "lack \"1\", whose last update is the addition in line 6",
+            "lack \"1\", whose last update is the addition in line 6. That is correct if the set \
+             resolves conflicts in another way, such as remove-wins.",
         ),
         (
             1,

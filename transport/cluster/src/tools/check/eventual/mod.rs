@@ -86,6 +86,8 @@ pub(super) struct Fault {
 pub(super) struct Overruled {
     /// What the final reads show.
     text: String,
+    /// A rule for conflicts under which the update may lose.
+    rule: &'static str,
     /// The position of the update in the history.
     update: usize,
 }
@@ -122,11 +124,12 @@ pub(super) fn check<M: Converges>(
             if let Some(first) = overruled.first() {
                 overview.notes.push(format!(
                     "last-writer-wins would give another result: in {}, {} in line {}. That is \
-                     correct if the set resolves conflicts in another way, such as add-wins. \
+                     correct if the set resolves conflicts in another way, such as {}. \
                      Otherwise the update was lost. Such elements: {}",
                     name(&operations[first.update].input.0),
                     first.text,
                     loaded.origins.lines[first.update],
+                    first.rule,
                     overruled.len(),
                 ));
             }

@@ -81,6 +81,11 @@ impl Converges for Set {
             };
             Some(Overruled {
                 text,
+                rule: if is_present {
+                    "add-wins"
+                } else {
+                    "remove-wins"
+                },
                 update: loser.at,
             })
         };
