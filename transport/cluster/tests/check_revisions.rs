@@ -1,4 +1,6 @@
-//! `quorate check --model kv` takes the meaning of revision 0 from the history.
+//! `quorate check --model kv` takes the meaning of revision 0 from its option, or from the history.
+
+mod stores;
 
 use std::cell::{Cell, RefCell};
 use std::net::TcpStream;
@@ -289,8 +291,8 @@ fn a_store_must_keep_to_one_meaning_of_revision_0() {
         (1, absent, [at_0("a", true, 2), got("a", 2), got("a", 0)]),
         (0, zero, [put("a", 0), at_0("b", true, 1), got("b", 1)]),
         (
-            0,
-            zero,
+            3,
+            None,
             [
                 (Request::Put("a"), json!({})),
                 at_0("b", true, 1),
@@ -354,4 +356,87 @@ fn the_note_is_also_in_json_on_the_page_and_with_an_initial_value() {
         "{said}"
     );
     assert!(std::fs::read_to_string(page).unwrap().contains(reason));
+}
+
+fn untold(value: &str) -> (Request<'_>, Value) {
+    (Request::Put(value), json!({}))
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_history_is_undecided_only_if_it_needs_a_revision_0_that_it_does_not_show() {
+    let lost = || (Request::Put("a"), Value::Null);
+    let won = |value| (Request::Swap(0, value), json!({"swapped": true}));
+    let refused = || at_0("x", false, 0);
+    // The exit codes without the option, and with absent, first and never.
+    for (codes, operations) in [
+        ([3, 1, 0, 1], vec![untold("a"), won("b"), got("b", 90)]),
+        ([3, 1, 0, 1], vec![untold("a"), put("b", 1), got("b", 1)]),
+        ([3, 1, 0, 1], vec![refused(), lost(), won("b"), got("b", 1)]),
+        (
+            [0, 1, 0, 1],
+            vec![refused(), untold("a"), won("b"), got("b", 1)],
+        ),
+        ([0, 1, 0, 1], vec![untold("a"), got("a", 0), won("b")]),
+        ([0, 0, 0, 1], vec![lost(), won("b"), got("b", 1)]),
+        ([0, 0, 1, 1], vec![won("a"), untold("b"), got("b", 7)]),
+        ([0, 1, 0, 0], vec![refused(), lost(), got("a", 7)]),
+        ([0, 1, 1, 1], vec![put("a", 0), put("b", 1), refused()]),
+        ([1, 1, 1, 1], vec![lost(), put("b", 7), refused()]),
+        ([1, 1, 1, 1], vec![won("a"), won("b"), got("b", 7)]),
+        ([1, 1, 1, 1], vec![untold("a"), won("b"), won("c")]),
+        ([1, 1, 1, 1], vec![untold("a"), put("b", 7), got("a", 3)]),
+    ] {
+        let history = in_turn(&operations);
+        let found = [None, Some("absent"), Some("first"), Some("never")].map(|meaning| {
+            let mut arguments = vec!["--model", "kv"];
+            arguments.extend(meaning.into_iter().flat_map(|it| ["--revision-zero", it]));
+            check(&arguments, &history).0
+        });
+        assert_eq!(found, codes, "{history}");
+    }
+}
+
+#[test]
+fn another_key_can_show_that_a_create_has_overwritten_a_value() {
+    let overwritten = in_turn(&[untold("a"), at_0("b", true, 4)]);
+    let (create, answer) = at_0("c", true, 5);
+    let other = line(9, [8, 9], "other", create, &answer);
+    has(1, Some(AS_ABSENT), &(overwritten + &other));
+}
+
+#[test]
+fn an_initial_value_may_have_revision_0() {
+    let history = in_turn(&[at_0("b", true, 1), got("b", 1)]);
+    let arguments = ["--model=kv", "--initial=a", "--revision-zero=first"];
+    assert_eq!(check(&arguments[..2], &history).0, 3);
+    assert_eq!(check(&arguments, &history).0, 0);
+}
+
+#[test]
+fn an_undecided_history_names_the_option_in_text_in_json_and_on_the_page() {
+    let dir = directory();
+    let page = dir.path().join("page.html");
+    let history = in_turn(&[untold("a"), at_0("b", true, 1)]);
+    let html = page.to_str().unwrap();
+    let (code, said) = check(&["--model=kv", "--json", "--html", html], history);
+    assert_eq!(code, 3, "{said}");
+    let (json, text) = said.split_once('\n').unwrap();
+    let json: Value = serde_json::from_str(json).unwrap();
+    assert_eq!(json["verdict"], "unknown");
+    let page = std::fs::read_to_string(page).unwrap();
+    for said in [text, json["reason"].as_str().unwrap(), &page] {
+        assert!(
+            said.contains("--revision-zero") && !said.contains("note:"),
+            "{said}"
+        );
+    }
+}
+
+#[test]
+fn only_the_model_kv_takes_the_option() {
+    for other in ["--model=register", "--expect=serializable", "--json"] {
+        let (code, said) = check(&[other, "--revision-zero=never"], "");
+        assert!(code == 2 && said.contains("--revision-zero"), "{said}");
+    }
 }

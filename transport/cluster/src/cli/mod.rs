@@ -132,7 +132,7 @@ pub enum Command {
         --eventual converge; 1 one does not; 2 one cannot be read or used, or an option is wrong; 3 one\n\
         was not decided, for example within --seconds and --memory, or proves nothing: no write had a\n\
         visible effect, with --model all its reads failed, a set was never read, or --eventual found no\n\
-        final read, or one without an answer.\n\
+        final read, or one without an answer. 3 also means that the verdict depends on --revision-zero.\n\
         Anomalies that the expected level allows are shown, but exit with 0.")]
     Check(CheckArgs),
     /// Simulate clusters on faulty networks, disks and clocks, and check every promise after every

@@ -44,6 +44,10 @@ pub struct CheckOptions {
     /// undecided.
     #[arg(long, value_name = "VALUE")]
     pub initial: Option<String>,
+    /// What revision 0 means in the store, with --model kv. By default, the history must show the
+    /// meaning. If it does not, and the verdict depends on the meaning, it stays undecided.
+    #[arg(long, value_enum, value_name = "MEANING", requires = "model")]
+    pub(super) revision_zero: Option<RevisionZero>,
     /// The time limit for each history, in seconds, from opening its file to the report.
     #[arg(long, value_name = "S", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub seconds: u64,
@@ -115,6 +119,7 @@ impl From<CheckArgs> for CheckOptions {
                 HistoryFormat::Edn => AnyFormat::Edn,
             }),
             initial: args.initial,
+            revision_zero: None,
             seconds: args.seconds,
             memory_mib: Some(args.memory_mib),
             json: args.json,
@@ -122,6 +127,17 @@ impl From<CheckArgs> for CheckOptions {
             files: args.files,
         }
     }
+}
+
+/// What revision 0 means in a key-value store.
+#[derive(Clone, Copy, Debug, Eq, PartialEq, ValueEnum)]
+pub(super) enum RevisionZero {
+    /// A condition on revision 0 holds if the key has no value, as in etcd and Consul.
+    Absent,
+    /// The first value of a key has revision 0, as in ZooKeeper.
+    First,
+    /// A condition on revision 0 never holds, as in Quorate's service.
+    Never,
 }
 
 /// The format of a recorded history of an object.

@@ -76,26 +76,42 @@ pub(super) enum Undecided {
          or smaller amounts"
     )]
     TooManySums,
+    #[error(
+        "the history is linearizable only if the first value of a key has revision 0, but no \
+         answer shows such a value. Say what revision 0 means in this store, with --revision-zero \
+         absent, first or never"
+    )]
+    RevisionZero,
+    /// Has the reason why the search under that meaning ended.
+    #[error(
+        "the history is not linearizable, unless the first value of a key has revision 0. If the \
+         store does not count from 0, give --revision-zero absent or never. Otherwise: {0}"
+    )]
+    CountedFromZero(Box<Self>),
     #[error("{0}")]
     Inconclusive(Inconclusive),
 }
 
+/// An order, or a violation that has not been shrunk.
+pub(super) struct Searched<M: Model> {
+    pub(super) verdict: Linearizability<M::Key, M::Output>,
+    took: Duration,
+}
+
 impl Limits {
-    /// Checks a history. Shrinks a violation as far as the time allows, and shows it to
-    /// `before_shrinking` first.
-    pub(super) fn decide<M: Model>(
+    /// Searches for an order of the operations.
+    pub(super) fn search<M: Model>(
         self,
         model: &M,
         history: &History<M::Input, M::Output>,
-        before_shrinking: impl FnOnce(&Linearizability<M::Key, M::Output>),
-    ) -> Result<Linearizability<M::Key, M::Output>, Undecided> {
+    ) -> Result<Searched<M>, Undecided> {
         if !history.has_answers() {
             return Err(Undecided::Inconclusive(Inconclusive::NoAnswers));
         }
         let start = Instant::now();
         let mut bar = Bar::new(self.opened, "operations");
         let mut checker = Checker::new(model, history).memory_bytes(self.search_bytes());
-        let mut verdict = loop {
+        let verdict = loop {
             if let Some(verdict) = checker.run(&mut Fuel::new(SLICE)) {
                 break verdict;
             }
@@ -109,15 +125,30 @@ impl Limits {
                 });
             }
         };
-        // Shrinking needs the memory of the search.
-        drop(checker);
+        let took = start.elapsed();
+        match verdict {
+            Verdict::Unknown(Inconclusive::Memory { .. }) => Err(Undecided::Memory {
+                mib: self.memory_mib(),
+            }),
+            Verdict::Unknown(reason) => Err(Undecided::Inconclusive(reason)),
+            verdict => Ok(Searched { verdict, took }),
+        }
+    }
+
+    /// Refuses an order that proves nothing. Shrinks a violation as far as the time allows, and
+    /// shows it to `before_shrinking` first.
+    pub(super) fn conclude<M: Model>(
+        self,
+        model: &M,
+        history: &History<M::Input, M::Output>,
+        Searched { mut verdict, took }: Searched<M>,
+        before_shrinking: impl FnOnce(&Linearizability<M::Key, M::Output>),
+    ) -> Result<Linearizability<M::Key, M::Output>, Undecided> {
         if verdict.violation().is_some() {
             before_shrinking(&verdict);
         }
         if let Verdict::Violated(violation) = &mut verdict {
-            let most = (start.elapsed() * 2)
-                .max(MIN_SHRINK_TIME)
-                .min(self.left() / 2);
+            let most = (took * 2).max(MIN_SHRINK_TIME).min(self.left() / 2);
             let found = Instant::now();
             // Each attempt starts again with twice the steps, and takes about as long as all
             // attempts before it. So the last one must start in the first half of the time.
@@ -129,10 +160,6 @@ impl Limits {
             }
         }
         match verdict {
-            Verdict::Unknown(Inconclusive::Memory { .. }) => Err(Undecided::Memory {
-                mib: self.memory_mib(),
-            }),
-            Verdict::Unknown(reason) => Err(Undecided::Inconclusive(reason)),
             Verdict::Holds(_) if history.lacks_writes(model) => Err(Undecided::NoWrites),
             Verdict::Holds(_) if history.lacks_reads(model) => Err(Undecided::NoReads),
             verdict => Ok(verdict),

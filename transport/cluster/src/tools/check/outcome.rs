@@ -44,6 +44,8 @@ pub(super) enum CheckError {
     NoNumber,
     #[error("--eventual is only for the models set and counter")]
     NoEventual,
+    #[error("--revision-zero is only for the model kv")]
+    NoRevisions,
     #[error("{0}")]
     Load(#[from] LoadError),
     /// The error, and the lines of its transactions.
@@ -65,6 +67,7 @@ impl CheckError {
             | Self::Unusable(..)
             | Self::NoInitial
             | Self::NoNumber
+            | Self::NoRevisions
             | Self::NoEventual => Checked::Unreadable,
             Self::Undecided(_) | Self::Contradiction(_) => Checked::Undecided,
         }

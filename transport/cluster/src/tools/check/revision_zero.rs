@@ -3,19 +3,33 @@
 //! In the model, and in Quorate's service, no value has revision 0, so a condition on it never
 //! holds. In etcd, that condition means "absent". Other stores give the first value of a key
 //! revision 0. This module translates the histories of both into the terms of the model.
+//!
+//! Without `--revision-zero`, these observations show the meaning:
+//!
+//! - `first`: an answer has a value at revision 0. Or the condition was refused for an absent key,
+//!   and held for a key with a value.
+//! - `absent`: the condition held, and an order exists in which the key was absent each time.
+//! - `never`: an order exists in which the condition never held.
+//!
+//! An order under `first` alone shows nothing. It assumes a revision that no client saw, and a
+//! store in which "create if absent" overwrites a key gives the same answers.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use quorate_consistency::{Expected, KeyValueInput, KeyValueOutput, Outcome};
+use quorate_consistency::{
+    Expected, History, KeyValueInput, KeyValueOutput, Model, Operation, Outcome,
+};
 
+use super::args::{CheckOptions, RevisionZero};
+use super::decide::{Searched, Undecided};
+use super::limits::Limits;
 use super::load::Loaded;
-use super::outcome::{CheckError, Checked, Decided, Found};
 
 /// Returns the request in an input, which may also have the key of an independent object.
-type Request<I> = fn(&mut I) -> &mut KeyValueInput;
+pub(super) type Request<I> = fn(&mut I) -> &mut KeyValueInput;
 
-/// For each sign of a convention, the first line that shows it.
+/// What the operations say about revision 0. Each `Option` has the first line with its sign.
 #[derive(Default)]
 struct Signs {
     /// A key had a value at revision 0, before any answer showed a higher revision of that key. A
@@ -23,79 +37,218 @@ struct Signs {
     value: Option<u64>,
     /// A condition on revision 0 held.
     held: Option<u64>,
+    /// A condition on revision 0 held, after an answer had shown that its key has a value.
+    replaced: Option<u64>,
     /// A condition on revision 0 was refused, although the answer has revision 0.
     refused: Option<u64>,
     /// A condition on revision 0 got no answer.
     unknown: Option<u64>,
-    /// A write was acknowledged without its revision, which may have been 0.
-    untold: Option<u64>,
+    /// The first value of a key may have had revision 0: it is the initial value, or from a write
+    /// without a recorded revision.
+    may_hide_zero: bool,
+    /// An answer or a condition has a revision.
+    has_revisions: bool,
+    /// The positions of the operations with a condition on revision 0.
+    conditions: Vec<usize>,
+    /// For each operation, whether it began before any answer showed a higher revision of its key.
+    may_be_at_zero: Vec<bool>,
 }
 
-/// Calls `check` with the history in the terms of the model. All keys share one convention.
-pub(super) fn check_kv<I: Clone>(
-    mut loaded: Loaded<I, KeyValueOutput>,
-    request: Request<I>,
-    found: Found<'_>,
-    check: impl Fn(&Loaded<I, KeyValueOutput>, Found<'_>) -> Result<Decided, CheckError>,
-) -> Result<Decided, CheckError> {
-    let signs = signs(&mut loaded, request);
-    if let Some(line) = signs.value {
-        let reason = format!("line {line} shows a value at revision 0");
-        read_from_zero(&mut loaded, request, &reason);
-    } else if let Some(line) = signs.held {
-        if let Some(untold) = signs.untold {
-            let original = loaded.history.operations.clone();
-            let reason = format!("the condition in line {line} fits the write in line {untold}");
-            read_from_zero(&mut loaded, request, &reason);
-            let from_zero = check(&loaded, &|_, _| {})?;
-            if from_zero.checked != Checked::Violated {
-                return Ok(from_zero);
-            }
-            loaded.history.operations = original;
+/// Searches for an order, and leaves the history in the terms of the result. All keys share one
+/// meaning.
+pub(super) fn search<M: Model<Input: Clone, Output = KeyValueOutput>>(
+    limits: Limits,
+    model: &M,
+    loaded: &mut Loaded<M::Input, KeyValueOutput>,
+    request: Request<M::Input>,
+    args: &CheckOptions,
+) -> Result<Searched<M>, Undecided> {
+    let mut signs = signs(loaded, request);
+    signs.may_hide_zero |= args.initial_value().is_some();
+    let mut reader = Reader {
+        limits,
+        model,
+        loaded,
+        request,
+        signs,
+    };
+    match (args.revision_zero, reader.signs.value) {
+        (Some(RevisionZero::Absent), _) => reader.read_as_absent("--revision-zero says so"),
+        (Some(RevisionZero::First), _) => reader.read_from_zero("--revision-zero is first"),
+        (Some(RevisionZero::Never), _) => {}
+        (None, Some(line)) => {
+            // Without the option, such a history may record any refusal with revision 0.
+            reader.signs.may_be_at_zero.fill(true);
+            reader.read_from_zero(&format!("line {line} shows a value at revision 0"));
         }
-        let reason = format!("such a write succeeded in line {line}");
-        read_as_absent(&mut loaded, request, &reason);
-    } else if let (Some(line), None) = (signs.unknown, signs.refused) {
-        // Only the other answers can show that such a write took effect. A violation is not yet the
-        // verdict, so `found` must not get it.
-        let literal = check(&loaded, &|_, _| {})?;
-        if literal.checked != Checked::Violated {
-            return Ok(literal);
-        }
-        let reason = format!(
-            "such a write got no answer in line {line}, and no order fits if none took effect"
-        );
-        read_as_absent(&mut loaded, request, &reason);
+        (None, None) => return reader.search_all_meanings(),
     }
-    check(&loaded, found)
+    reader.search()
+}
+
+/// Reads a history under one meaning after the other. It begins with `never`.
+struct Reader<'a, M: Model> {
+    limits: Limits,
+    model: &'a M,
+    loaded: &'a mut Loaded<M::Input, KeyValueOutput>,
+    request: Request<M::Input>,
+    signs: Signs,
+}
+
+impl<M: Model<Input: Clone, Output = KeyValueOutput>> Reader<'_, M> {
+    fn search(&self) -> Result<Searched<M>, Undecided> {
+        self.limits.search(self.model, &self.loaded.history)
+    }
+
+    /// For a history that shows no value at revision 0. A violation counts only if no possible
+    /// meaning has an order.
+    fn search_all_meanings(&mut self) -> Result<Searched<M>, Undecided> {
+        let from_one = self.search_from_one()?;
+        let may_count_from_zero = self.signs.may_hide_zero && self.signs.has_revisions;
+        let Some(violation) = from_one.verdict.violation().filter(|_| may_count_from_zero) else {
+            return Ok(from_one);
+        };
+        let from_zero = self.order_from_zero(&violation.key);
+        let Some(order) = from_zero.map_err(|why| Undecided::CountedFromZero(why.into()))? else {
+            if let Some(note) = &mut self.loaded.note {
+                *note += ". No order fits either if the store counts from 0: --revision-zero \
+                          first shows that violation";
+            }
+            return Ok(from_one);
+        };
+        self.set_conditions(&Expected::Revision(0));
+        self.loaded.note = None;
+        let (Some(refused), Some(replaced)) = (self.signs.refused, self.signs.replaced) else {
+            return Err(Undecided::RevisionZero);
+        };
+        self.read_from_zero(&format!(
+            "a condition on revision 0 was refused for an absent key in line {refused}, and held \
+             for a key with a value in line {replaced}"
+        ));
+        Ok(order)
+    }
+
+    /// Searches under `absent` if a condition on revision 0 took effect, and else under `never`.
+    fn search_from_one(&mut self) -> Result<Searched<M>, Undecided> {
+        if let Some(line) = self.signs.held {
+            self.read_as_absent(&format!("such a write succeeded in line {line}"));
+        } else if let (Some(line), None) = (self.signs.unknown, self.signs.refused) {
+            // Only the other answers can show that such a write took effect.
+            let never = self.search()?;
+            if never.verdict.holds() {
+                return Ok(never);
+            }
+            self.read_as_absent(&format!(
+                "such a write got no answer in line {line}, and no order fits if none took effect"
+            ));
+        }
+        self.search()
+    }
+
+    /// Returns an order under `first`, if one exists. Most violations do not depend on the meaning,
+    /// so the search begins with the key that has one.
+    fn order_from_zero(&self, violated: &M::Key) -> Result<Option<Searched<M>>, Undecided> {
+        let search = |only| self.limits.search(self.model, &self.copy_from_zero(only));
+        if !search(Some(violated))?.verdict.holds() {
+            return Ok(None);
+        }
+        let all = search(None)?;
+        Ok(all.verdict.holds().then_some(all))
+    }
+
+    /// The operations on one key or on all keys, read under `first`.
+    fn copy_from_zero(&self, only: Option<&M::Key>) -> History<M::Input, KeyValueOutput> {
+        let translate = |(at, operation): (usize, &Operation<M::Input, KeyValueOutput>)| {
+            let mut operation = operation.clone();
+            let input = (self.request)(&mut operation.input);
+            // The history may be in the terms of `absent`.
+            if let Some(expected) = condition(input)
+                && self.signs.conditions.binary_search(&at).is_ok()
+            {
+                *expected = Expected::Revision(0);
+            }
+            count_from_one(input, &mut operation.output, self.signs.may_be_at_zero[at]);
+            operation
+        };
+        let operations = self.loaded.history.operations.iter().enumerate();
+        operations
+            .filter(|(_, it)| only.is_none_or(|key| self.model.key(&it.input) == *key))
+            .map(translate)
+            .collect()
+    }
+
+    fn read_from_zero(&mut self, reason: &str) {
+        for (at, operation) in self.loaded.history.operations.iter_mut().enumerate() {
+            let input = (self.request)(&mut operation.input);
+            count_from_one(input, &mut operation.output, self.signs.may_be_at_zero[at]);
+        }
+        self.loaded.note = Some(format!(
+            "{reason}, so the store counts from 0. This report counts from 1: its revisions are 1 \
+             higher than those in the file"
+        ));
+    }
+
+    fn read_as_absent(&mut self, reason: &str) {
+        self.set_conditions(&Expected::Absent);
+        self.loaded.note = Some(format!(
+            "a condition on revision 0 is read as \"absent\", as in etcd, because {reason}"
+        ));
+    }
+
+    /// Replaces each condition that is on revision 0 in the file.
+    fn set_conditions(&mut self, new: &Expected) {
+        for &at in &self.signs.conditions {
+            let input = (self.request)(&mut self.loaded.history.operations[at].input);
+            if let Some(expected) = condition(input) {
+                expected.clone_from(new);
+            }
+        }
+    }
 }
 
 fn signs<I>(loaded: &mut Loaded<I, KeyValueOutput>, request: Request<I>) -> Signs {
-    let left_zero = left_zero(loaded, request);
+    let left_zero = first_answers(loaded, request, |_, output| *revision(output) > Some(0));
+    let got_value = first_answers(loaded, request, |input, output| {
+        has_value(input, output) == Some(true)
+    });
     let mut signs = Signs::default();
-    let operations = loaded.history.operations.iter_mut();
-    for (operation, &line) in operations.zip(&loaded.origins.lines) {
+    for (at, operation) in loaded.history.operations.iter_mut().enumerate() {
+        let line = loaded.origins.lines[at];
         let input = request(&mut operation.input);
-        if let Outcome::Ok(output) = &mut operation.output
-            && has_value(input, output) == Some(true)
-            && *revision(output) == Some(0)
-            && left_zero
+        let is_after = |times: &BTreeMap<Bytes, u64>| {
+            times
                 .get(input.key())
-                .is_none_or(|time| operation.call <= *time)
-        {
-            signs.value.get_or_insert(line);
+                .is_some_and(|time| operation.call > *time)
+        };
+        let may_be_at_zero = !is_after(&left_zero);
+        signs.may_be_at_zero.push(may_be_at_zero);
+        let had_value = is_after(&got_value);
+        let may_be_first = may_be_at_zero && can_create(input);
+        match &mut operation.output {
+            Outcome::Ok(output) => {
+                let told = *revision(output);
+                let has_value = has_value(input, output) == Some(true);
+                if has_value && told == Some(0) && may_be_at_zero {
+                    signs.value.get_or_insert(line);
+                }
+                signs.may_hide_zero |= has_value && told.is_none() && may_be_first;
+                signs.has_revisions |= told.is_some();
+            }
+            Outcome::Unknown => signs.may_hide_zero |= may_be_first,
+            Outcome::Failed => {}
         }
-        if matches!(
-            operation.output,
-            Outcome::Ok(KeyValueOutput::Written { revision: None })
-        ) {
-            signs.untold.get_or_insert(line);
-        }
+        signs.has_revisions |= matches!(condition(input), Some(Expected::Revision(_)));
         if condition(input) != Some(&mut Expected::Revision(0)) {
             continue;
         }
+        signs.conditions.push(at);
         let sign = match operation.output {
-            Outcome::Ok(KeyValueOutput::Swapped { swapped: true, .. }) => &mut signs.held,
+            Outcome::Ok(KeyValueOutput::Swapped { swapped: true, .. }) => {
+                if had_value {
+                    signs.replaced.get_or_insert(line);
+                }
+                &mut signs.held
+            }
             Outcome::Ok(KeyValueOutput::Swapped {
                 revision: Some(0), ..
             }) => &mut signs.refused,
@@ -107,47 +260,45 @@ fn signs<I>(loaded: &mut Loaded<I, KeyValueOutput>, request: Request<I>) -> Sign
     signs
 }
 
-/// For each key, the time of the first answer with a revision above 0.
-fn left_zero<I>(
+/// For each key, the time of the first answer that `counts`.
+fn first_answers<I>(
     loaded: &mut Loaded<I, KeyValueOutput>,
     request: Request<I>,
+    counts: fn(&KeyValueInput, &mut KeyValueOutput) -> bool,
 ) -> BTreeMap<Bytes, u64> {
     let mut times = BTreeMap::new();
     for operation in &mut loaded.history.operations {
+        let input = request(&mut operation.input);
         if let Outcome::Ok(output) = &mut operation.output
-            && *revision(output) > Some(0)
+            && counts(input, output)
         {
-            let key = request(&mut operation.input).key().clone();
-            let time = times.entry(key).or_insert(operation.ret);
+            let time = times.entry(input.key().clone()).or_insert(operation.ret);
             *time = operation.ret.min(*time);
         }
     }
     times
 }
 
-fn read_from_zero<I>(loaded: &mut Loaded<I, KeyValueOutput>, request: Request<I>, reason: &str) {
-    for operation in &mut loaded.history.operations {
-        count_from_one(request(&mut operation.input), &mut operation.output);
-    }
-    loaded.note = Some(format!(
-        "{reason}, so the store counts from 0. This report counts from 1: its revisions are 1 \
-         higher than those in the file"
-    ));
-}
-
-fn read_as_absent<I>(loaded: &mut Loaded<I, KeyValueOutput>, request: Request<I>, reason: &str) {
-    for operation in &mut loaded.history.operations {
-        if let Some(expected @ Expected::Revision(0)) = condition(request(&mut operation.input)) {
-            *expected = Expected::Absent;
-        }
-    }
-    loaded.note = Some(format!(
-        "a condition on revision 0 is read as \"absent\", as in etcd, because {reason}"
-    ));
+/// Whether a request can give a key its first value, in a store that counts from 0.
+const fn can_create(input: &KeyValueInput) -> bool {
+    matches!(
+        input,
+        KeyValueInput::Put { .. }
+            | KeyValueInput::Increment { .. }
+            | KeyValueInput::CompareAndSet {
+                expected: Expected::Absent,
+                value: Some(_),
+                ..
+            }
+    )
 }
 
 /// Raises the revisions of an operation by 1. A key without a value keeps revision 0.
-fn count_from_one(input: &mut KeyValueInput, output: &mut Outcome<KeyValueOutput>) {
+fn count_from_one(
+    input: &mut KeyValueInput,
+    output: &mut Outcome<KeyValueOutput>,
+    may_be_at_zero: bool,
+) {
     if let Some(Expected::Revision(expected)) = condition(input) {
         *expected = expected.saturating_add(1);
     }
@@ -155,9 +306,9 @@ fn count_from_one(input: &mut KeyValueInput, output: &mut Outcome<KeyValueOutput
         let has_value = has_value(input, output);
         let revision = revision(output);
         *revision = match (*revision, has_value) {
-            (Some(0), Some(false)) => Some(0),
             // This 0 can stand for the first value, or for no value.
-            (Some(0), None) => None,
+            (Some(0), None) if may_be_at_zero => None,
+            (Some(0), None | Some(false)) => Some(0),
             (told, _) => told.map(|told| told.saturating_add(1)),
         };
     }

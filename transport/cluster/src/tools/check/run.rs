@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::args::{CheckArgs, CheckOptions, Model};
-use super::decide::Undecided;
+use super::decide::{Searched, Undecided};
 use super::describe::Describe;
 use super::eventual::{self, Converges};
 use super::hint::hinted;
@@ -25,13 +25,14 @@ use super::name::Name;
 use super::outcome::{CheckError, Checked, Decided, Found};
 use super::picture;
 use super::report::{Report, report};
-use super::revision_zero::check_kv;
+use super::revision_zero::{self, Request};
 use super::source::is_stdin;
 use super::transactions;
 
 /// Checks every file and prints the result of each. Returns exit code 0 if all are linearizable or
 /// keep what is expected, 1 if one does not, 2 if one cannot be read or holds nothing to check, 3
-/// if one cannot be decided within its time and memory, or proves nothing.
+/// if one cannot be decided within its time and memory, proves nothing, or does not show what
+/// revision 0 means although its verdict depends on that.
 ///
 /// The check runs on the calling thread, and the limits apply to the search. Only the `quorate`
 /// command also gives up a file that exceeds them while it is read.
@@ -170,15 +171,21 @@ fn with_verdict(args: &CheckOptions, path: &Path, decided: &Decided) -> FileResu
 }
 
 fn check_path(args: &CheckOptions, path: &Path, found: Found<'_>) -> Result<Decided, CheckError> {
-    let limits = Limits::start(args);
+    if args.revision_zero.is_some() && args.model != Some(Model::Kv) {
+        return Err(CheckError::NoRevisions);
+    }
+    let job = Job {
+        args,
+        limits: Limits::start(args),
+        path,
+        found,
+    };
     let hinted = |error| hinted(error, path, args);
     /// Checks a file with a model. With a name, the model has a single object for each key.
     macro_rules! with {
         ($model:expr) => {{
             let loaded = read(&$model, path, args.format, Reads::Linearizable).map_err(hinted)?;
-            check_file(args, limits, &$model, &loaded, path, found, |key| {
-                Name::of_key(key)
-            })
+            job.check(&$model, &loaded, |key| Name::of_key(key))
         }};
         ($model:expr, $name:literal) => {{
             let model = Independent {
@@ -188,7 +195,7 @@ fn check_path(args: &CheckOptions, path: &Path, found: Found<'_>) -> Result<Deci
             let loaded = read(&model.model, path, args.format, Reads::Linearizable);
             let loaded = loaded.map_err(hinted)?.keyed();
             let name = |(key, ()): &_| name_of(key, $name);
-            check_file(args, limits, &model, &loaded, path, found, name)
+            job.check(&model, &loaded, name)
         }};
     }
     let initial = args.initial_value();
@@ -214,18 +221,13 @@ fn check_path(args: &CheckOptions, path: &Path, found: Found<'_>) -> Result<Deci
                 Some(Ok(sum)) => Counter::starting_at(sum),
                 Some(Err(_)) => return Err(CheckError::NoNumber),
             };
-            check_converging(args, limits, counter, path, found, "the counter")
+            check_converging(job, counter, "the counter")
         }
         Model::Kv => {
             let loaded = read(&KeyValue, path, args.format, Reads::Linearizable).map_err(hinted)?;
             let Some(value) = initial.map(bytes) else {
                 let name = |key: &Bytes| Name::of_key(key);
-                return check_kv(
-                    loaded,
-                    |input| input,
-                    found,
-                    |loaded, found| check_file(args, limits, &KeyValue, loaded, path, found, name),
-                );
+                return job.check_kv(&KeyValue, loaded, |input| input, name);
             };
             let key = Bytes::new();
             let put = KeyValueInput::Put { key, value };
@@ -234,16 +236,11 @@ fn check_path(args: &CheckOptions, path: &Path, found: Found<'_>) -> Result<Deci
                 setup: Some((put, KeyValueOutput::Written { revision: None })),
             };
             let name = |(_, key): &(_, Bytes)| Name::of_key(key);
-            check_kv(
-                loaded.keyed(),
-                |input| &mut input.1,
-                found,
-                |loaded, found| check_file(args, limits, &model, loaded, path, found, name),
-            )
+            job.check_kv(&model, loaded.keyed(), |input| &mut input.1, name)
         }
         _ if initial.is_some() => Err(CheckError::NoInitial),
         Model::Strings => with!(Strings),
-        Model::Set => check_converging(args, limits, Set::new(), path, found, "the set"),
+        Model::Set => check_converging(job, Set::new(), "the set"),
         Model::Queue => with!(Queue::new(), "the queue"),
         Model::Stack => with!(Stack::new(), "the stack"),
         Model::PriorityQueue => with!(PriorityQueue::new(), "the queue"),
@@ -251,15 +248,7 @@ fn check_path(args: &CheckOptions, path: &Path, found: Found<'_>) -> Result<Deci
         Model::Lease => {
             let loaded = read_lease(path, args.format).map_err(hinted)?;
             let name = |_: &()| Name::Only("the lease");
-            check_file(
-                args,
-                limits,
-                &FencedLease::new(),
-                &loaded,
-                path,
-                found,
-                name,
-            )
+            job.check(&FencedLease::new(), &loaded, name)
         }
     }
 }
@@ -270,17 +259,11 @@ fn name_of(key: &Option<Bytes>, only: &'static str) -> Name {
 }
 
 /// Checks a set or a counter. They have `--eventual`, and a hint at that option.
-fn check_converging<M>(
-    args: &CheckOptions,
-    limits: Limits,
-    model: M,
-    path: &Path,
-    found: Found<'_>,
-    only: &'static str,
-) -> Result<Decided, CheckError>
+fn check_converging<M>(job: Job<'_>, model: M, only: &'static str) -> Result<Decided, CheckError>
 where
     M: Converges<Key = ()> + EventModel + JsonModel<Input: Clone, Output: Clone>,
 {
+    let Job { args, path, .. } = job;
     let independent = Independent { model, setup: None };
     let model = &independent.model;
     let load = |reads| {
@@ -293,7 +276,7 @@ where
     }
     let loaded = load(Reads::Linearizable)?;
     let name = |(key, ()): &_| name_of(key, only);
-    let mut decided = check_file(args, limits, &independent, &loaded, path, found, name)?;
+    let mut decided = job.check(&independent, &loaded, name)?;
     if decided.checked == Checked::Violated {
         let converges = if loaded.weaker == 0 {
             eventual::holds(model, &loaded)
@@ -309,21 +292,66 @@ where
     Ok(decided)
 }
 
-fn check_file<M>(
-    args: &CheckOptions,
+/// The check of one file.
+#[derive(Clone, Copy)]
+struct Job<'a> {
+    args: &'a CheckOptions,
     limits: Limits,
+    path: &'a Path,
+    found: Found<'a>,
+}
+
+impl Job<'_> {
+    fn check<M>(
+        self,
+        model: &M,
+        loaded: &Loaded<M::Input, M::Output>,
+        name: impl Fn(&M::Key) -> Name,
+    ) -> Result<Decided, CheckError>
+    where
+        M: quorate_consistency::Model<Input: Describe, Output: Describe>,
+    {
+        let searched = self.limits.search(model, &loaded.history);
+        present(self, model, loaded, searched, name)
+    }
+
+    fn check_kv<M>(
+        self,
+        model: &M,
+        mut loaded: Loaded<M::Input, KeyValueOutput>,
+        request: Request<M::Input>,
+        name: impl Fn(&M::Key) -> Name,
+    ) -> Result<Decided, CheckError>
+    where
+        M: quorate_consistency::Model<Input: Clone + Describe, Output = KeyValueOutput>,
+    {
+        let searched = revision_zero::search(self.limits, model, &mut loaded, request, self.args);
+        present(self, model, &loaded, searched, name)
+    }
+}
+
+/// Makes the report and the page from the result of a search.
+fn present<M>(
+    job: Job<'_>,
     model: &M,
     loaded: &Loaded<M::Input, M::Output>,
-    path: &Path,
-    found: Found<'_>,
+    searched: Result<Searched<M>, Undecided>,
     name: impl Fn(&M::Key) -> Name,
 ) -> Result<Decided, CheckError>
 where
     M: quorate_consistency::Model<Input: Describe, Output: Describe>,
 {
+    let Job {
+        args,
+        limits,
+        path,
+        found,
+    } = job;
     let describe = |verdict: &_| report(model, path, &name, loaded, verdict);
-    let decided = limits.decide(model, &loaded.history, |verdict| {
-        found(Checked::Violated, describe(verdict).0);
+    let decided = searched.and_then(|searched| {
+        limits.conclude(model, &loaded.history, searched, |verdict| {
+            found(Checked::Violated, describe(verdict).0);
+        })
     });
     let only_confirms = loaded
         .history
