@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use http_body_util::BodyExt;
+use hyper::body::Body as _;
 use hyper::header::HeaderMap;
 use hyper::{Response, StatusCode};
 
@@ -30,13 +31,25 @@ impl Answer {
         }
     }
 
-    /// Waits for the whole body.
-    pub(crate) async fn collect(&mut self) -> Result<(), Failure> {
+    /// Waits for the whole body. `arrived` gets the size of each piece, and the number of bytes
+    /// that are known to follow.
+    pub(crate) async fn collect(&mut self, arrived: impl Fn(usize, u64)) -> Result<(), Failure> {
         let lost = |source: hyper::Error| Failure::ConnectionLost {
             node: self.node.clone(),
             source: source.into(),
         };
-        self.body = (&mut self.stream).collect().await.map_err(lost)?.to_bytes();
+        let mut pieces = Vec::new();
+        while let Some(frame) = self.stream.frame().await {
+            // Trailers have no data.
+            if let Ok(piece) = frame.map_err(lost)?.into_data() {
+                arrived(piece.len(), self.stream.size_hint().lower());
+                pieces.push(piece);
+            }
+        }
+        self.body = match pieces.as_slice() {
+            [whole] => whole.clone(),
+            pieces => pieces.concat().into(),
+        };
         Ok(())
     }
 

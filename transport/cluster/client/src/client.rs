@@ -68,6 +68,9 @@ pub struct Client {
     /// How long a request for one certain node may wait for a lookup, despite its timeout.
     #[doc(hidden)]
     pub lookup_patience: Duration,
+    /// Whether a read goes on after the patience while its answer arrives.
+    #[doc(hidden)]
+    pub finishes_downloads: bool,
     /// Whether the last answer was the stored one of an earlier request.
     #[doc(hidden)]
     pub was_replayed: bool,
@@ -117,6 +120,7 @@ impl Client {
             startup_patience: None,
             lookup_grace: Duration::ZERO,
             lookup_patience: Duration::ZERO,
+            finishes_downloads: false,
             learned: None,
             token_file: None,
             was_admitted: false,
@@ -135,6 +139,10 @@ impl Client {
 
     /// Retries each request for the leader at one node after another, for about `patience`. The
     /// timeout of [`new`](Self::new) is then for one attempt, and doubles when all nodes miss it.
+    ///
+    /// An attempt whose answer is arriving goes on until nothing has arrived for that timeout, or
+    /// until `patience` ends. If the answer is too slow to be complete by then, a client with
+    /// several nodes asks the next one.
     ///
     /// A write that may have run is repeated only if that is harmless, or if it has an
     /// [idempotency key](crate::WriteOptions::idempotency_key). The outcome covers all attempts: it

@@ -11,6 +11,7 @@ use serde::Serialize;
 use crate::address::{self, normalize};
 use crate::answer::Answer;
 use crate::api::header as names;
+use crate::arrival::{Arrival, Overtime};
 use crate::client::{Client, Route};
 use crate::env::{Stage, Unsent};
 use crate::options::WriteOptions;
@@ -93,7 +94,14 @@ impl Client {
         self.env.prepare(&self.nodes);
         loop {
             let timeout = retries.as_ref().map_or(self.timeout, Retries::timeout);
-            let outcome = self.attempt(&call, timeout).await.and_then(&read);
+            let overtime = retries
+                .as_ref()
+                .map_or(Overtime::None, |it| it.overtime(self));
+            let arrival = Arrival::default();
+            let outcome = self
+                .attempt(&call, timeout, overtime, &arrival)
+                .await
+                .and_then(&read);
             if !is_for_leader
                 && matches!(outcome, Outcome::Failed(Failure::Lookup { .. }))
                 && self.env.now() - start < self.lookup_patience
@@ -108,22 +116,30 @@ impl Client {
             let Some(retries) = &mut retries else {
                 return outcome;
             };
+            retries.discount(self, arrival.span());
             if let Some(outcome) = retries.judge(self, outcome).await {
                 return outcome;
             }
         }
     }
 
-    async fn attempt(&mut self, call: &Call<'_>, timeout: Duration) -> Outcome<Answer> {
+    async fn attempt(
+        &mut self,
+        call: &Call<'_>,
+        timeout: Duration,
+        overtime: Overtime,
+        arrival: &Arrival,
+    ) -> Outcome<Answer> {
         let env = self.env.clone();
         let unsent = Unsent::default();
-        let answer = env.timeout(timeout, async {
+        let answer = arrival.wait(&*env, timeout, overtime, async {
             let mut answer = self.follow(call, &unsent).await?;
             if matches!(answer.status.as_u16(), 401 | 403) && self.reload_token() {
                 answer = self.follow(call, &unsent).await?;
             }
             if !call.streams || !answer.status.is_success() {
-                answer.collect().await?;
+                let arrived = |bytes, missing| arrival.note(env.now(), bytes, missing);
+                answer.collect(arrived).await?;
             }
             Ok(answer)
         });
@@ -135,7 +151,7 @@ impl Client {
                 Stage::Connection => Failure::Timeout(timeout),
             });
         }
-        let outcome = match answer.unwrap_or(Err(Failure::Timeout(timeout))) {
+        let outcome = match answer.unwrap_or_else(|waited| Err(Failure::Timeout(waited))) {
             Ok(answer) if answer.status.is_success() || answer.is_absent() => Outcome::Ok(answer),
             Ok(answer) => answer.error(call.path),
             // Only a request that was sent may have run.
@@ -216,7 +232,7 @@ impl Client {
             let location = headers.get(LOCATION).and_then(|l| l.to_str().ok());
             let location = location.unwrap_or_default().to_owned();
             // The connection can be used again only after the whole body.
-            let _ = answer.collect().await;
+            let _ = answer.collect(|_, _| {}).await;
             let target = if matches!(route, Route::Only(_)) {
                 Err("Route::Only allows no redirects")
             } else if redirects >= MAX_REDIRECTS {

@@ -16,6 +16,7 @@ pub mod api;
 
 mod address;
 mod answer;
+mod arrival;
 mod calls;
 mod cells;
 mod client;

@@ -7,6 +7,7 @@ use std::mem;
 use std::time::Duration;
 
 use crate::api::ProblemKind;
+use crate::arrival::Overtime;
 use crate::client::Client;
 use crate::outcome::{Failure, Outcome};
 
@@ -51,6 +52,8 @@ struct Tried {
     attempts: usize,
     timeouts: usize,
     unconnected: usize,
+    /// Attempts whose download has moved the deadline.
+    downloads: usize,
     /// Attempts that found something other than a node that this client can use.
     wrong: usize,
     may_run: bool,
@@ -77,6 +80,29 @@ impl Retries {
     pub fn timeout(&self) -> Duration {
         let left = self.deadline.saturating_sub(self.sent);
         self.timeout.min(left.max(LAST_ATTEMPT))
+    }
+
+    /// How long the next attempt may go on while its answer arrives.
+    pub(crate) fn overtime(&self, client: &Client) -> Overtime {
+        if client.finishes_downloads && self.repeat == Repeat::Read {
+            Overtime::Unlimited
+        } else if client.nodes() > 1 {
+            Overtime::IfCompleteBy(self.deadline)
+        } else {
+            Overtime::Until(self.deadline)
+        }
+    }
+
+    /// Moves the deadline by the time of an unlimited download, so that a retry can follow if it
+    /// broke off. A request ends although all its downloads break, since only one per node counts.
+    pub(crate) fn discount(&mut self, client: &Client, download: Duration) {
+        if matches!(self.overtime(client), Overtime::Unlimited)
+            && !download.is_zero()
+            && self.tried.downloads < client.nodes()
+        {
+            self.tried.downloads += 1;
+            self.deadline = self.deadline.saturating_add(download);
+        }
     }
 
     /// Takes the outcome of an attempt. Returns that of the request, or `None` when the next

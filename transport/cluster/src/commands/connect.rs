@@ -52,6 +52,7 @@ pub(crate) fn connect(
     if args.timeout.is_default {
         client.startup_patience = Some(STARTUP);
         client.lookup_grace = LOOKUPS;
+        client.finishes_downloads = true;
     }
     #[cfg(test)]
     if let Some(env) = &args.env {

@@ -1,6 +1,7 @@
 //! `quorate kv`, `quorate lease` and `quorate status` as processes.
 
 mod client;
+mod slow_link;
 
 use std::process::{Output, Stdio};
 use std::time::Duration;

@@ -27,7 +27,8 @@ pub struct ConnectArgs {
     pub(crate) client: ClientArgs,
     /// How long to retry until the cluster answers, in seconds. A retry never repeats a write that
     /// was done. Without this option, the command ends after 2 s if no address has ever accepted a
-    /// connection, and waits 10 s longer for slow name servers.
+    /// connection, waits 10 s longer for slow name servers, and downloads a value or a list for as
+    /// long as bytes arrive.
     #[arg(long, value_name = "S", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600), global = true)]
     pub timeout: u64,
     /// Print JSON.
