@@ -21,7 +21,7 @@ use quorate_transport::phrases::UNKNOWN_REQUEST;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::codec;
+use crate::{codec, standby};
 
 const FORMAT: u8 = 1;
 /// Enough for the request or the answer of one small write.
@@ -103,6 +103,7 @@ pub type Answerer = Arc<dyn Fn(Origin, Bytes) -> Boxed<'static, Bytes> + Send + 
 
 /// `own` are the streams of the program, if `calls` use them.
 pub(crate) fn shared(calls: TcpCalls, own: Option<&Connections>) -> Arc<dyn Calls> {
+    calls.set_backing(standby::BACKING);
     match own {
         Some(_) => Arc::new(WithoutDns(calls)),
         None => Arc::new(calls),

@@ -23,9 +23,8 @@ use crate::calls::{self, Boxed, Link, Topic, is_too_new};
 use crate::entry::{Command, Purpose};
 use crate::serve::{Ask, Reply};
 use crate::settings::{CLUSTER, TIMEOUT};
-use crate::standby::StandbyThread;
 use crate::writer::{self, Missed, Retries, Writer, error_of, read_response};
-use crate::{App, Changes, Connections, Error, lock};
+use crate::{App, Changes, Connections, Error, lock, standby};
 
 /// How often a client that is in use asks for the addresses of the members.
 const REFRESH: Duration = Duration::from_secs(10);
@@ -127,12 +126,8 @@ impl ClientSettings {
             }
             None => calls,
         };
-        let standby = StandbyThread::get();
-        let standby =
-            standby.map_err(|error| refused(format!("cannot start a thread: {error}")))?;
-        standby.back_connections(&calls);
         Ok(Link {
-            env: standby.env(None),
+            env: standby::env(None),
             calls: calls::shared(calls, self.connections.as_ref()),
             group: None,
             timeout: self.timeout,
@@ -143,7 +138,8 @@ impl ClientSettings {
 impl<A: App> Client<A> {
     /// Creates a client of the cluster at the addresses in `settings`.
     ///
-    /// Fails if an address or a certificate is unusable. The first call connects.
+    /// Fails if an address or a certificate is unusable. The first call connects, and needs a tokio
+    /// runtime with I/O and time.
     pub fn new(settings: ClientSettings) -> Result<Self, Error> {
         let link = settings.link()?;
         let client = client(settings.addresses, link);

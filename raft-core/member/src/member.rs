@@ -143,8 +143,9 @@ impl<A: Stored> Member<A> {
     /// 4,096 are open on this member, a further one fails at once.
     ///
     /// No write depends on another caller. If a caller blocks its worker, is no longer polled, or
-    /// loses its runtime, the thread `quorate-standby` continues its work after about 10 ms, or
-    /// 100 ms under heavy load. So a write that was polled once goes on until it is dropped.
+    /// loses its runtime, the thread `quorate-standby` continues its work. The delay is usually
+    /// 10 ms, and for a [`Client`](crate::Client) up to about half a second. So a write that was
+    /// polled once goes on until it is dropped. Each caller still needs a free worker to return.
     ///
     /// The call runs in a `tracing` span `write` at the level `debug`.
     pub fn write(

@@ -5,7 +5,7 @@ use std::io;
 use std::thread;
 
 use quorate_raft_node::StartError;
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::oneshot;
 
 /// A thread with a tokio runtime of its own, for the Raft node and its connections. So the
@@ -32,9 +32,14 @@ impl RaftThread {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let handle = runtime.handle().clone();
         let (alive, ended) = oneshot::channel();
-        thread::Builder::new()
-            .name(name.to_owned())
-            .spawn(move || runtime.block_on(ended))?;
+        // The runtime follows the start of the thread. A task that drops one would panic.
+        let (give, given) = oneshot::channel::<Runtime>();
+        let run = move || given.blocking_recv().map(|it| it.block_on(ended));
+        if let Err(error) = thread::Builder::new().name(name.to_owned()).spawn(run) {
+            runtime.shutdown_background();
+            return Err(error);
+        }
+        give.send(runtime).expect("the thread waits for it");
         Ok(Self {
             runtime: handle,
             alive,

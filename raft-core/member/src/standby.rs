@@ -6,21 +6,20 @@
 //! worker, no other worker can steal the task that it has spawned or woken last.
 //!
 //! So each piece of shared work is a [`Job`], which the standby polls whenever its owner is late.
-//! The standby has one thread for the whole process. That thread also has the timers and sockets
-//! of the jobs, so their wake-ups never depend on a runtime of the program.
+//! The standby has one thread for the whole process. That thread also has the timers of the jobs,
+//! and their sockets when needed, so no wake-up depends on a runtime of the program.
 
 mod job;
 
 use std::cell::Cell;
 use std::future::poll_fn;
-use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::{Arc, Mutex, Once, OnceLock, Weak};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use quorate_raft_node::env::{Env, System, Task};
-use quorate_tcp::TcpCalls;
+use quorate_tcp::Backing;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
@@ -43,41 +42,49 @@ thread_local! {
     static IS_IN_CALLER: Cell<bool> = const { Cell::new(false) };
 }
 
+/// Makes each connection for calls a job.
+pub(crate) const BACKING: Backing = Backing {
+    steady: runtime,
+    spawn: |connection| {
+        let thread = THREAD.get().expect("`steady` has started it");
+        thread.standby.spawn(connection);
+    },
+};
+
+/// Its timers are on the standby's thread. Without `tasks`, it spawns on the current runtime.
+pub(crate) fn env(tasks: Option<Handle>) -> Arc<dyn Env> {
+    System::on(tasks, runtime)
+}
+
 /// The standby of all members, hosts and clients of this process.
-pub(crate) struct StandbyThread {
+struct StandbyThread {
     runtime: Handle,
     standby: Arc<Standby>,
 }
 
-impl StandbyThread {
-    /// The first call starts the thread.
-    pub(crate) fn get() -> io::Result<&'static Self> {
-        if let Some(running) = THREAD.get() {
-            return Ok(running);
-        }
-        let thread = RaftThread::named("quorate-standby")?;
-        let runtime = thread.runtime().clone();
-        let (standby, work) = Standby::new(System::on(Some(runtime.clone()), None));
-        // If another call wins the race, this standby is dropped, which ends its thread.
-        thread.end_with(work);
-        Ok(THREAD.get_or_init(|| Self { runtime, standby }))
+/// The thread starts at its first use, because a program may fork after it has created a client.
+/// If the system has no room for it, the work depends on its callers.
+fn runtime() -> Option<&'static Handle> {
+    static WARNING: Once = Once::new();
+    if let Some(thread) = THREAD.get() {
+        return Some(&thread.runtime);
     }
-
-    /// Its timers are on this thread. Without `tasks`, it spawns on the current runtime.
-    pub(crate) fn env(&self, tasks: Option<Handle>) -> Arc<dyn Env> {
-        System::on(tasks, Some(self.runtime.clone()))
-    }
-
-    /// Makes each connection a job, with its socket and its timers on this thread.
-    pub(crate) fn back_connections(&self, calls: &TcpCalls) {
-        calls.spawn_with(|mut connection| {
-            let thread = THREAD.get().expect("`self` is that thread");
-            thread.standby.spawn(Box::pin(poll_fn(move |cx| {
-                let _inside = thread.runtime.enter();
-                connection.as_mut().poll(cx)
-            })));
+    let thread = RaftThread::named("quorate-standby").inspect_err(|error| {
+        WARNING.call_once(|| {
+            tracing::warn!(
+                %error,
+                "cannot start the thread quorate-standby, so a caller that blocks can delay other \
+                 writes. Raise the limits on threads and open files"
+            );
         });
-    }
+    });
+    let thread = thread.ok()?;
+    let runtime = thread.runtime().clone();
+    let (standby, work) = Standby::new(System::on(Some(runtime.clone()), || None));
+    // If another call wins the race, this standby is dropped, which ends its thread.
+    thread.end_with(work);
+    let thread = THREAD.get_or_init(|| StandbyThread { runtime, standby });
+    Some(&thread.runtime)
 }
 
 /// Polls the jobs whose owners are late. Its task ends when it is dropped.
@@ -92,8 +99,9 @@ pub(crate) struct Standby {
 impl Standby {
     /// In a simulation, the standby is a new task of `env`.
     pub(crate) fn of(env: &Arc<dyn Env>) -> Arc<Self> {
-        if let Some(thread) = THREAD.get()
-            && env.timer_runtime().map(Handle::id) == Some(thread.runtime.id())
+        if let Some(timers) = env.timer_runtime()
+            && let Some(thread) = THREAD.get()
+            && timers.id() == thread.runtime.id()
         {
             return Arc::clone(&thread.standby);
         }

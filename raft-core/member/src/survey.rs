@@ -2,6 +2,7 @@
 //! runs 0.1.0.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use tokio::sync::mpsc;
 use crate::calls::{Link, is_too_new};
 use crate::local::Local;
 use crate::lock;
+use crate::start::peers::join_all;
 use crate::writer::Route;
 
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -47,25 +49,36 @@ impl Survey {
             old: Vec::new(),
         };
         let (sender, mut answers) = mpsc::unbounded_channel();
-        for (id, address) in places.into_iter().filter(|(id, _)| *id != me) {
-            let asker = link.clone();
+        let others = places.into_iter().filter(|(id, _)| *id != me);
+        let questions = Vec::from_iter(others.map(move |(id, address)| {
             let sender = sender.clone();
-            link.env.spawn(Box::pin(async move {
-                let _ = sender.send((id, asker.clock(&address, PATIENCE).await));
-            }));
-        }
-        drop(sender);
-        while !is_enough(&survey)
-            && let Some((id, answer)) = answers.recv().await
-        {
-            match answer {
-                Ok((found, micros)) if found == id => {
-                    let waited = micros_since(survey.began, link.env.now());
-                    survey.clocks.insert(id, micros.saturating_sub(waited));
-                }
-                Err(error) if is_too_new(&error) => survey.old.push(id),
-                _ => {}
+            async move {
+                let _ = sender.send((id, link.clock(&address, PATIENCE).await));
             }
+        }));
+        // The questions are no tasks, because a caller may block the runtime of the member.
+        let ask = async {
+            join_all(questions).await;
+            pending().await
+        };
+        let collect = async {
+            while !is_enough(&survey)
+                && let Some((id, answer)) = answers.recv().await
+            {
+                match answer {
+                    Ok((found, micros)) if found == id => {
+                        let waited = micros_since(survey.began, link.env.now());
+                        survey.clocks.insert(id, micros.saturating_sub(waited));
+                    }
+                    Err(error) if is_too_new(&error) => survey.old.push(id),
+                    _ => {}
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            () = ask => {}
+            () = collect => {}
         }
         survey
     }

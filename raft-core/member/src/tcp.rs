@@ -20,8 +20,7 @@ use crate::address::{cluster_number, ipv4_fallback};
 use crate::backup::blocking;
 use crate::calls::{self, Link};
 use crate::raft_thread::RaftThread;
-use crate::standby::StandbyThread;
-use crate::{Error, Settings};
+use crate::{Error, Settings, standby};
 
 /// A transport that listens, on a thread of its own.
 pub(crate) struct Port<M> {
@@ -39,11 +38,7 @@ pub(crate) async fn bind<M: Wire + Send + 'static>(
     settings: &mut Settings,
 ) -> Result<Port<M>, Error> {
     let runtime = Handle::try_current().map_err(|_| Error::of_start(StartError::NoRuntime))?;
-    let standby = StandbyThread::get().map_err(|source| {
-        let name = "standby";
-        Error::of_start(StartError::Thread { name, source })
-    })?;
-    let env = standby.env(Some(runtime));
+    let env = standby::env(Some(runtime));
     await_unlock(&settings.data, &env).await;
     let listener = match settings.connections {
         Some(_) => None,
@@ -74,7 +69,6 @@ pub(crate) async fn bind<M: Wire + Send + 'static>(
         .map_err(|error| Error::Start(error.to_string()))?;
     let (transport, node_env) = bound?;
     let calls = transport.calls();
-    standby.back_connections(&calls);
     let link = Link {
         env,
         calls: calls::shared(calls.clone(), settings.connections.as_ref()),

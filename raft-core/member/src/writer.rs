@@ -21,7 +21,7 @@ use quorate_raft_node::NodeId;
 use quorate_tcp::yield_by_waking;
 use serde::de::DeserializeOwned;
 use tokio::runtime;
-use tokio::task::coop::{consume_budget, unconstrained};
+use tokio::task::coop::unconstrained;
 
 use self::attempts::{Answer, Unclaimed, Write, deliver};
 use self::bundles::{Bundle, Bundles, Caller};
@@ -202,7 +202,7 @@ pub(crate) async fn write_many(
 /// A write ignores tokio's budget, which is never renewed for a caller that blocks. But an error
 /// can come without any wait, and a loop of retries must let other tasks run.
 async fn yield_after_error() {
-    consume_budget().await;
+    yield_by_waking().await;
 }
 
 /// Writes on their way. Keep it until their answers have arrived.

@@ -134,7 +134,7 @@ mod transport;
 mod twin;
 
 #[doc(hidden)]
-pub use calls::yield_by_waking;
+pub use calls::{Backing, yield_by_waking};
 pub use calls::{CallError, Origin, TcpCalls};
 pub use counters::TcpCounts;
 pub use options::{BindError, TcpOptions};

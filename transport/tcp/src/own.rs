@@ -74,10 +74,11 @@ impl Connections {
     /// but only your function gives it a meaning.
     ///
     /// The future runs on the runtime of the transport, or on a thread that all members and clients
-    /// of `quorate-raft` share. So it must not block. An error or a panic fails only that attempt.
-    /// A future that is still pending after the handshake timeout, 3 s by default, is followed by
-    /// another call. On a later attempt, up to four such futures run side by side, so a slow one
-    /// has 12 s.
+    /// of `quorate-raft` share. So neither it nor a task that it spawns may block.
+    ///
+    /// An error or a panic fails only that attempt. A future that is still pending after the
+    /// handshake timeout, 3 s by default, is followed by another call. On a later attempt, up to
+    /// four such futures run side by side, so a slow one has 12 s.
     pub fn new<S, F>(connect: impl Fn(String) -> F + Send + Sync + 'static) -> Self
     where
         S: AsyncRead + AsyncWrite + Send + 'static,

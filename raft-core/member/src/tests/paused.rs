@@ -11,7 +11,8 @@ use tokio::runtime::Handle;
 /// Its timers are on the current runtime, if there is one.
 pub(super) fn env(limits: Limits) -> Arc<dyn Env> {
     Arc::new(TokioTime {
-        system: System::on(None, Handle::try_current().ok()),
+        system: System::without_runtime(),
+        timers: Handle::try_current().ok(),
         origin: tokio::time::Instant::now(),
         limits,
     })
@@ -21,6 +22,7 @@ pub(super) fn env(limits: Limits) -> Arc<dyn Env> {
 #[derive(Debug)]
 struct TokioTime {
     system: Arc<dyn Env>,
+    timers: Option<Handle>,
     origin: tokio::time::Instant,
     limits: Limits,
 }
@@ -35,7 +37,7 @@ impl Env for TokioTime {
     }
 
     fn timer_runtime(&self) -> Option<&Handle> {
-        self.system.timer_runtime()
+        self.timers.as_ref()
     }
 
     fn limits(&self) -> &Limits {

@@ -280,3 +280,34 @@ fn writes_time_out_in_the_bundle_of_a_blocking_caller() {
         }
     });
 }
+
+#[test]
+fn a_blocking_caller_gets_each_of_many_errors() {
+    on_each_handle(|scene| {
+        let _closed = scene.gate.write().unwrap();
+        join(scene.spawn(async |handle| {
+            for _ in 0..140 {
+                block_on(handle.write(Duration::from_millis(1))).unwrap_err();
+            }
+        }));
+    });
+}
+
+/// The first write of a member asks the others for the time.
+#[test]
+fn a_follower_writes_while_the_runtime_that_has_started_it_stands_still() {
+    let cluster = Cluster::of(1);
+    let working = Runtime::new().unwrap();
+    let leader = working.block_on(cluster.start::<Counter>(1));
+    working.block_on(leader.write(Command::Add(1))).unwrap();
+    let mut settings = cluster.settings(2);
+    settings.join = vec![cluster.address(1)];
+    settings.read_replica = true;
+    let idle = Builder::new_current_thread().enable_all().build().unwrap();
+    let follower = idle.block_on(Member::<Counter>::start(settings)).unwrap();
+    idle.block_on(follower.ready()).unwrap();
+    assert_eq!(
+        working.block_on(follower.write(Command::Add(1))).unwrap(),
+        2
+    );
+}

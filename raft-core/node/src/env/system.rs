@@ -18,13 +18,16 @@ use super::{Env, Limits, Schedule, Task, Timer};
 use crate::StartError;
 use crate::work::lock;
 
+/// `None` is the runtime of the caller.
+type FindRuntime = fn() -> Option<&'static Runtime>;
+
 /// The real [`Env`].
 #[derive(Debug)]
 pub struct System {
     clock: SystemClock,
     /// `None` is the runtime of the caller.
     runtime: Option<Runtime>,
-    timers: Option<Runtime>,
+    timers: FindRuntime,
     files: Arc<dyn FileSystem>,
 }
 
@@ -32,16 +35,16 @@ impl System {
     /// The system with the current runtime. Its clock begins now.
     pub fn current() -> Result<Arc<dyn Env>, StartError> {
         let runtime = Runtime::try_current().map_err(|_| StartError::NoRuntime)?;
-        Ok(Self::on(Some(runtime), None))
+        Ok(Self::on(Some(runtime), || None))
     }
 
     /// The system for work that needs no tasks and no timers.
     pub fn without_runtime() -> Arc<dyn Env> {
-        Self::on(None, None)
+        Self::on(None, || None)
     }
 
     /// The system with one runtime for tasks, and one for timers. `None` is that of the caller.
-    pub fn on(runtime: Option<Runtime>, timers: Option<Runtime>) -> Arc<dyn Env> {
+    pub fn on(runtime: Option<Runtime>, timers: FindRuntime) -> Arc<dyn Env> {
         Arc::new(Self {
             clock: SystemClock::new(),
             runtime,
@@ -65,7 +68,7 @@ impl Env for System {
     }
 
     fn timer(&self) -> Box<dyn Timer> {
-        let _inside = self.timers.as_ref().map(Runtime::enter);
+        let _inside = self.timer_runtime().map(Runtime::enter);
         Box::new(TokioTimer {
             clock: self.clock,
             sleep: Box::pin(sleep(Duration::ZERO)),
@@ -78,7 +81,7 @@ impl Env for System {
     }
 
     fn timer_runtime(&self) -> Option<&Runtime> {
-        self.timers.as_ref()
+        (self.timers)()
     }
 
     fn spawn(&self, task: Task) {

@@ -1,5 +1,6 @@
 //! Requests with answers, on the port of a transport.
 
+mod backing;
 mod hello;
 mod incoming;
 mod limits;
@@ -10,20 +11,19 @@ mod tests;
 mod watch;
 
 use std::fmt;
-use std::future::{pending, poll_fn};
-use std::mem;
+use std::future::pending;
 use std::sync::{Arc, OnceLock};
-use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
 
 use crate::security::Security;
 use crate::setup::Setup;
+pub use backing::{Backing, yield_by_waking};
 pub(crate) use hello::CallHello;
 pub(crate) use incoming::CallListener;
 pub(crate) use limits::Limits;
-use outgoing::{Dialer, Pool, Task};
+use outgoing::{Dialer, Pool};
 
 /// Sends requests to nodes, and answers those that arrive on the port of a transport. Cheap to
 /// clone.
@@ -91,7 +91,7 @@ impl TcpCalls {
             hello: CallHello::new(cluster, Origin::Client),
             security,
             limits,
-            spawn: OnceLock::new(),
+            backing: OnceLock::new(),
         };
         Self {
             pool: Arc::new(Pool::new(dialer)),
@@ -104,7 +104,7 @@ impl TcpCalls {
             hello: CallHello::new(setup.identity.cluster, Origin::Node),
             security: setup.security.clone(),
             limits,
-            spawn: OnceLock::new(),
+            backing: OnceLock::new(),
         };
         Self {
             pool: Arc::new(Pool::new(dialer)),
@@ -146,11 +146,10 @@ impl TcpCalls {
         self.pool.arrivals(address)
     }
 
-    /// Lets `spawn` start the task of each outgoing connection. Only the first call has an effect.
-    /// These tasks [yield by waking](yield_by_waking), so `spawn` can see all their wake-ups.
+    /// Applies to the connections that are opened afterwards. Only the first call has an effect.
     #[doc(hidden)]
-    pub fn spawn_with(&self, spawn: fn(Task)) {
-        let _ = self.pool.dialer.spawn.set(spawn);
+    pub fn set_backing(&self, backing: Backing) {
+        let _ = self.pool.dialer.backing.set(backing);
     }
 
     /// Answers the calls that arrive on the transport's port. The transport refuses calls until you
@@ -182,19 +181,6 @@ impl fmt::Debug for TcpCalls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("TcpCalls").finish_non_exhaustive()
     }
-}
-
-/// Lets other tasks run. Unlike tokio's `yield_now`, it leaves no waker with the current runtime.
-pub async fn yield_by_waking() {
-    let mut has_yielded = false;
-    poll_fn(|cx| {
-        if mem::replace(&mut has_yielded, true) {
-            return Poll::Ready(());
-        }
-        cx.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
 }
 
 /// Who sent a request. With [`Connections`](crate::Connections), the program says so.

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
-use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -15,11 +14,12 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::yield_now;
 use tokio::time::Instant;
 
+use super::CallError;
+use super::backing::{Backing, Placement, Task, yield_by_waking};
 use super::hello::{CallHello, Verdict};
 use super::limits::{Budget, Charge, Limits, REQUEST_BYTES};
 use super::message::{self, End, Kind, Reader, Writer};
 use super::watch::{Watch, until_dead};
-use super::{CallError, yield_by_waking};
 use crate::attempt::Attempt;
 use crate::handshake::HandshakeError;
 use crate::liveness::{Activity, Periods, Silence};
@@ -27,8 +27,6 @@ use crate::panics::survive;
 use crate::security::Security;
 use crate::seldom::seldom;
 use crate::stream::Stream;
-
-pub(super) type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The connections of a caller. Dropping it ends them.
 pub(super) struct Pool {
@@ -45,6 +43,7 @@ struct Connection {
     /// The number of earlier connections to this address.
     attempts: u32,
     heard: Arc<Activity>,
+    placement: Option<Arc<Placement>>,
 }
 
 /// A call without an answer. It keeps its charge when the caller gives up, because the node still
@@ -149,6 +148,9 @@ impl Pool {
         };
         let charge = connection.budget.charge(request.len());
         let charge = charge.ok_or("this process is busy with too many open calls; retry later")?;
+        if let Some(placement) = &connection.placement {
+            placement.note_caller();
+        }
         let queued = connection.queue.send((
             request,
             Waiter {
@@ -164,12 +166,20 @@ impl Pool {
         let (queue, queued) = mpsc::unbounded_channel();
         let heard = Arc::default();
         let dialer = Arc::clone(&self.dialer);
-        let run = dialer.run(address.to_owned(), attempts, queued, Arc::clone(&heard));
+        let backing = dialer.backing.get();
+        let placement = backing.and_then(|it| Placement::new(*it, dialer.hello.claim));
+        let run = dialer.run(
+            address.to_owned(),
+            attempts,
+            queued,
+            Arc::clone(&heard),
+            placement.clone(),
+        );
         let task: Task = Box::pin(async {
             survive("an outgoing connection for calls", run).await;
         });
-        match self.dialer.spawn.get() {
-            Some(spawn) => spawn(task),
+        match placement.clone() {
+            Some(placement) => placement.spawn(task),
             None => drop(tokio::spawn(task)),
         }
         Connection {
@@ -177,6 +187,7 @@ impl Pool {
             budget: Budget::new(self.dialer.limits.connection_bytes, &self.total),
             attempts,
             heard,
+            placement,
         }
     }
 }
@@ -186,8 +197,7 @@ pub(super) struct Dialer {
     pub(super) hello: CallHello,
     pub(super) security: Security,
     pub(super) limits: Limits,
-    /// Replaces `tokio::spawn`.
-    pub(super) spawn: OnceLock<fn(Task)>,
+    pub(super) backing: OnceLock<Backing>,
 }
 
 type Queue = mpsc::UnboundedReceiver<(Bytes, Waiter)>;
@@ -204,6 +214,7 @@ impl Dialer {
         attempts: u32,
         mut queue: Queue,
         heard: Arc<Activity>,
+        placement: Option<Arc<Placement>>,
     ) {
         let limits = self.limits;
         let attempt = Attempt {
@@ -216,7 +227,10 @@ impl Dialer {
             write_timeout: limits.write_timeout,
         };
         let error = match self.connect(attempt).await {
-            Ok((stream, is_probed)) => {
+            Ok((mut stream, is_probed)) => {
+                if let Some(placement) = placement {
+                    stream = placement.attach(stream);
+                }
                 let (reader, writer) = message::split(stream, limits.write_timeout, &heard);
                 let is_silent = AtomicBool::new(false);
                 let dead = seldom(until_dead(&heard, attempt, &is_silent, limits.idle));
@@ -352,7 +366,7 @@ async fn write_requests(
         // Other callers run first, so that their requests share the next write.
         let has_other_callers = lock(sent).len() > 1;
         if has_other_callers {
-            match dialer.spawn.get() {
+            match dialer.backing.get() {
                 Some(_) => yield_by_waking().await,
                 None => yield_now().await,
             }
