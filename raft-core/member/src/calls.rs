@@ -184,11 +184,13 @@ impl Calls for TcpCalls {
     ) -> Boxed<'a, Result<Bytes, CallError>> {
         const LOOKS: u32 = 10;
         Box::pin(self.call_until(address, request, async move {
+            // The request is queued by now, so this is its own connection.
+            let arrivals = self.arrivals(address);
             let mut silent_looks = 0;
             while silent_looks < LOOKS {
-                let before = self.arrivals(address);
+                let before = arrivals();
                 env.sleep(limit / LOOKS).await;
-                let is_silent = self.arrivals(address) == before;
+                let is_silent = arrivals() == before;
                 silent_looks = if is_silent { silent_looks + 1 } else { 0 };
             }
             limit

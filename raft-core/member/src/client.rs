@@ -152,7 +152,7 @@ impl<A: App> Client<A> {
     /// The client waits while its member makes progress: bytes of the request or the answer are on
     /// their way, or the member applies commands. After 2 s without progress, it retries at the
     /// next member, which gets twice as long. It also leaves a member that would need over half of
-    /// the remaining time to catch up with the others. No progress extends the timeout.
+    /// the remaining time to catch up with the others. The timeout always stays a deadline.
     pub fn write(
         &self,
         command: A::Command,

@@ -59,7 +59,7 @@
 //! | open writes of a member or a client | 4,096 | [`Error::NotDone`] at once |
 //! | open writes of all clients at one member | 16,384 | the client retries at the next member |
 //! | writes in one bundle | 1,024 or 1 MiB | the rest takes further bundles |
-//! | responses in one answer to a client | 8 MiB, or a single one | the client fetches the rest, of which a member keeps 256 MiB for 30 s |
+//! | responses in one answer to a client | 8 MiB, or a single one | the client fetches the rest, of which a member keeps 256 MiB for 10 minutes, or for 30 s if it needs the room |
 //! | sessions up to which clients move to the leader | 300 | they keep writing through their member |
 //! | open reads of a member | 65,536 | `NotDone` at once |
 //! | connections and open calls of clients | see `quorate_tcp::TcpCalls` | the member refuses at once, and the client retries until its timeout |

@@ -131,6 +131,8 @@ impl Download<'_> {
             // A call outlasts its limit only while bytes arrive.
             let now = link.env.now();
             let arriving_for = now.since(asked_at).saturating_sub(wait + MAX_RTT);
+            // The timers add a little to each call.
+            silent_since.take_if(|_| arriving_for > MAX_RTT / 2);
             let heard_at =
                 *silent_since.get_or_insert_with(|| asked_at.saturating_add(arriving_for));
             match answer {

@@ -71,10 +71,10 @@ impl Remote {
             let asked_at = env.now();
             let reply = self.ping(address, Limit::Silence(timeout - pause)).await;
             let at = env.now();
-            due = at.saturating_add(pause);
+            due = asked_at.saturating_add(pause);
             // The time that a ping has waited for the link does not count against the member.
             if reply.is_some() && at.since(asked_at) > pause {
-                progress_at = progress_at.saturating_add(at.since(asked_at));
+                progress_at = progress_at.saturating_add(at.since(asked_at) - pause);
             }
             let Some(Reply::Applying(id, index)) = reply else {
                 continue;
@@ -83,33 +83,33 @@ impl Remote {
             let Some(before) = last.replace(sample).filter(|it| it.index < index) else {
                 continue;
             };
-            let target = match target {
-                Some(target) => target,
-                None => *target.insert(self.index_of_other(address, id, pause).await),
-            };
+            if target.is_none() {
+                target = self.index_of_other(address, id, pause).await;
+            }
             // A member that lags far behind does not help. Half of the time is kept for another.
-            if time_to_reach(target, before, sample) <= deadline.since(at) / 2 {
+            if target.is_none_or(|it| time_to_reach(it, before, sample) <= deadline.since(at) / 2) {
                 progress_at = at;
             }
         }
     }
 
-    /// The progress of the next member that answers within `limit`, or zero.
-    async fn index_of_other(&self, address: &str, id: NodeId, limit: Duration) -> Index {
+    /// The progress of the next member that answers within `limit`. An older one does not tell
+    /// it, and may be far ahead.
+    async fn index_of_other(&self, address: &str, id: NodeId, limit: Duration) -> Option<Index> {
         let mut others = lock(&self.known).addresses.clone();
         others.retain(|other| other != address);
         let first = async {
             for other in &others {
-                match self.ping(other, Limit::Fixed(limit / 2)).await {
+                match self.ping(other, Limit::Fixed(limit)).await {
                     // One member can have several addresses.
-                    Some(Reply::Applying(found, index)) if found != id => return index,
+                    Some(Reply::Applying(found, index)) if found != id => return Some(index),
+                    Some(Reply::Pong) => return Some(Index(u64::MAX)),
                     _ => {}
                 }
             }
-            Index::ZERO
+            None
         };
-        let first = self.link.env.timeout(limit, first).await;
-        first.unwrap_or(Index::ZERO)
+        self.link.env.timeout(2 * limit, first).await.ok()?
     }
 
     async fn ping(&self, address: &str, limit: Limit<'static>) -> Option<Reply> {

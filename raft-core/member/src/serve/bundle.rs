@@ -1,6 +1,6 @@
 //! Answers the writes that a client has sent in one request.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -25,7 +25,10 @@ const PAGE_BYTES: usize = 8 << 20;
 /// The rest of an answer with one outcome.
 const FRAME_BYTES: usize = 48;
 const MAX_UNSENT_BYTES: usize = 256 << 20;
-const KEEP_UNSENT_FOR: Duration = Duration::from_secs(30);
+/// On a slow link, the pages before an outcome can take minutes.
+const KEEP_UNSENT_FOR: Duration = Duration::from_secs(600);
+/// After this time, an outcome makes room for a new one, because its client may be gone.
+const PROTECT_UNSENT_FOR: Duration = Duration::from_secs(30);
 /// Maximum number of open writes of all clients. The rest of the node's room is the member's own.
 const MAX_WRITES: usize = 16_384;
 /// With more sessions, clients stay where they are. A member accepts only 512 of their connections.
@@ -52,6 +55,8 @@ impl Default for Clients {
 struct Outcomes {
     by_ticket: BTreeMap<Key, Outcome>,
     bytes: usize,
+    /// Those that are older than [`PROTECT_UNSENT_FOR`].
+    old: BTreeSet<Key>,
 }
 
 /// A ticket without the part that changes between attempts.
@@ -87,12 +92,23 @@ impl Clients {
 impl Outcomes {
     fn take(&mut self, key: Key) -> Option<Outcome> {
         let outcome = self.by_ticket.remove(&key)?;
+        self.old.remove(&key);
         self.bytes -= outcome.0.len();
         Some(outcome)
     }
 
+    fn mark_as_old(&mut self, keys: &[Key]) {
+        let kept = keys.iter().filter(|key| self.by_ticket.contains_key(*key));
+        self.old.extend(kept);
+    }
+
     /// Without room, the retry depends on the session, as after a lost answer.
     fn keep(&mut self, key: Key, outcome: Outcome) {
+        while self.bytes + outcome.0.len() > MAX_UNSENT_BYTES
+            && let Some(old) = self.old.pop_first()
+        {
+            self.take(old);
+        }
         if self.bytes + outcome.0.len() <= MAX_UNSENT_BYTES {
             self.bytes += outcome.0.len();
             self.by_ticket.insert(key, outcome);
@@ -215,11 +231,33 @@ fn pack(local: &Local, keys: &[Key], receipts: impl Iterator<Item = Receipt>) ->
         let env = Arc::clone(&local.link.env);
         let unsent = Arc::clone(&local.clients.unsent);
         local.spawn(Box::pin(async move {
-            env.sleep(KEEP_UNSENT_FOR).await;
+            env.sleep(PROTECT_UNSENT_FOR).await;
+            lock(&unsent).mark_as_old(&left_out);
+            env.sleep(KEEP_UNSENT_FOR - PROTECT_UNSENT_FOR).await;
             for key in left_out {
                 lock(&unsent).take(key);
             }
         }));
     }
     out.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_old_outcome_stays_until_a_new_one_needs_its_room() {
+        let half = Outcome(vec![0; MAX_UNSENT_BYTES / 2].into());
+        let mut unsent = Outcomes::default();
+        unsent.keep([1; 3], half.clone());
+        unsent.mark_as_old(&[[1; 3]]);
+        let mut kept_after = |new| {
+            unsent.keep([new; 3], half.clone());
+            Vec::from_iter(unsent.by_ticket.keys().map(|key| key[0]))
+        };
+        assert_eq!(kept_after(2), [1, 2]);
+        assert_eq!(kept_after(3), [2, 3]);
+        assert_eq!(kept_after(4), [2, 3]);
+    }
 }

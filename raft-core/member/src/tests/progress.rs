@@ -21,7 +21,8 @@ type Pongs = fn(u64) -> Option<Reply>;
 struct Members {
     began: Instant,
     pongs: Pongs,
-    index_of_n2: u64,
+    /// `None` if it runs 0.1.3.
+    index_of_n2: Option<u64>,
 }
 
 impl Calls for Members {
@@ -34,7 +35,10 @@ impl Calls for Members {
                 (Ask::Members, _) => Some(Reply::Members(Vec::new())),
                 (Ask::Open { .. }, _) => Some(Reply::Answer(Effect::Number(1))),
                 (Ask::Ping, "n1:1") => (self.pongs)(self.began.elapsed().as_millis() as u64),
-                (Ask::Ping, _) => Some(Reply::Applying(NodeId(2), Index(self.index_of_n2))),
+                (Ask::Ping, _) if self.index_of_n2.is_none() => Some(Reply::Pong),
+                (Ask::Ping, _) => self
+                    .index_of_n2
+                    .map(|it| Reply::Applying(NodeId(2), Index(it))),
                 (_, "n1:1") => None,
                 _ => Some(Reply::Refused("n2 has got the bundle".to_owned())),
             };
@@ -48,14 +52,14 @@ impl Calls for Members {
 }
 
 /// The milliseconds after which the write ends, rounded down to hundreds.
-async fn time_at_n1(pongs: Pongs, index_of_n2: u64) -> u64 {
+async fn time_at_n1(pongs: Pongs, index_of_n2: impl Into<Option<u64>>) -> u64 {
     let began = Instant::now();
     let link = Link {
         env: paused::env(Limits::REAL),
         calls: Arc::new(Members {
             began,
             pongs,
-            index_of_n2,
+            index_of_n2: index_of_n2.into(),
         }),
         group: None,
         timeout: Duration::from_millis(TIMEOUT_MILLIS),
@@ -95,5 +99,6 @@ async fn a_member_that_applies_commands_has_until_the_deadline() {
 #[tokio::test(start_paused = true)]
 async fn a_lagging_member_is_left_unless_it_catches_up_in_time() {
     assert_eq!(time_at_n1(applying, 60_000).await, 2_000);
+    assert_eq!(time_at_n1(applying, None).await, 2_000);
     assert_eq!(time_at_n1(applying, 5_000).await, TIMEOUT_MILLIS);
 }

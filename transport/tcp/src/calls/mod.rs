@@ -140,9 +140,9 @@ impl TcpCalls {
         self.pool.call(address, request, expired).await
     }
 
-    /// A number that changes when bytes arrive from `address`, including the echoes of probes.
+    /// Counts how often bytes arrive on the current connection to `address`, including echoes.
     #[doc(hidden)]
-    pub fn arrivals(&self, address: &str) -> u64 {
+    pub fn arrivals(&self, address: &str) -> impl Fn() -> u64 + Send + use<> {
         self.pool.arrivals(address)
     }
 

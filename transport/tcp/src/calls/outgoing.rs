@@ -76,9 +76,10 @@ impl Pool {
         self.dialer.limits
     }
 
-    pub(super) fn arrivals(&self, address: &str) -> u64 {
+    pub(super) fn arrivals(&self, address: &str) -> impl Fn() -> u64 + Send + use<> {
         let connections = lock(&self.connections);
-        connections.get(address).map_or(0, |it| it.heard.count())
+        let heard = connections.get(address).map(|it| Arc::clone(&it.heard));
+        move || heard.as_ref().map_or(0, |it| it.count())
     }
 
     pub(super) async fn call(
