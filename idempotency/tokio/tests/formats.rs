@@ -25,6 +25,10 @@
 //! | `abandoned` | a period with `max_attempts(1)` | has failed |
 //! | `waiting` | a period with `catch_up(false)` | was skipped |
 //! | `cron` | `0 * * * *` in `Europe/Berlin` | was skipped |
+//!
+//! The release 0.1.3 (commit 13be6e4a) wrote `format-0.1.3/cells.txt` at [`EPOCH`]. `cron` has run
+//! its slot of `0 23 * * *` in `Europe/Berlin`, and noted the offset. `refused` is hourly with
+//! `max_attempts(1)`, and its key records an attempt without effect.
 
 use std::sync::Mutex;
 use std::time::UNIX_EPOCH;
@@ -156,13 +160,17 @@ async fn jobs_of_0_1_1_go_on_where_they_were() {
 async fn resume(name: &str, schedule: Schedule, hours: u32) -> Vec<u64> {
     let (_, once) = open_cells(include_str!("format-0.1.2/cells.txt")).await;
     sleep(hours * 3_600 * SECOND).await;
+    slots_within(60, &once, name, schedule).await
+}
+
+async fn slots_within(seconds: u32, once: &Once, name: &str, schedule: Schedule) -> Vec<u64> {
     let slots = Mutex::new(Vec::new());
     let job = once.every(name, schedule, async |run: Run| {
         let slot = run.slot().unwrap().duration_since(UNIX_EPOCH).unwrap();
         slots.lock().unwrap().push(slot.as_secs());
         Ok::<_, String>(())
     });
-    timeout(60 * SECOND, job).await.unwrap_err();
+    timeout(seconds * SECOND, job).await.unwrap_err();
     slots.into_inner().unwrap()
 }
 
@@ -194,6 +202,34 @@ async fn a_job_of_0_1_2_reports_its_last_success() {
     let name = "quorate_job_last_success_timestamp_seconds";
     let (.., value) = metrics.find(|(key, ..)| key.key().name() == name).unwrap();
     assert_eq!(value, DebugValue::Gauge(1_700_000_000.0.into()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_attempt_of_0_1_3_without_effect_permits_another() {
+    let (_, once) = open_cells(include_str!("format-0.1.3/cells.txt")).await;
+    let schedule = Schedule::from(3_600 * SECOND).max_attempts(1);
+    let slots = slots_within(60, &once, "refused", schedule).await;
+    assert_eq!(slots, [1_699_999_200]);
+}
+
+#[cfg(feature = "cron")]
+#[tokio::test(start_paused = true)]
+async fn a_cron_job_of_0_1_3_goes_on_and_extends_its_offsets() {
+    const NEXT: u64 = 1_699_999_200 + 86_400;
+    let (database, once) = open_cells(include_str!("format-0.1.3/cells.txt")).await;
+    let offsets = async || {
+        let seen = database.load(b"schedule-offsets/europe/berlin/cron").await;
+        seen.unwrap().entry.unwrap().value
+    };
+    let mut expected = offsets().await.to_vec();
+    expected.extend((NEXT * 1_000_000_000).to_le_bytes());
+    expected.extend(3_600_i32.to_le_bytes());
+    let schedule = Schedule::cron("0 23 * * *", "Europe/Berlin").unwrap();
+    let slots = slots_within(60, &once, "cron", schedule.clone().catch_up(true)).await;
+    assert!(slots.is_empty());
+    sleep(86_400 * SECOND).await;
+    assert_eq!(slots_within(60, &once, "cron", schedule).await, [NEXT]);
+    assert_eq!(offsets().await, expected);
 }
 
 /// A process whose rules have Berlin two hours ahead of UTC has run its 23:00, an hour before ours.
