@@ -39,6 +39,8 @@ struct State {
     in_doubt: bool,
     /// Whether the key had the record of an earlier attempt.
     follows_another: bool,
+    /// Whether an earlier attempt is in doubt, although the key has no record of it.
+    inherits_doubt: AtomicBool,
     longest_run: Duration,
     is_typed: bool,
     /// The state of the key as this attempt last wrote it. Each write holds the lock, so that an
@@ -95,6 +97,7 @@ impl Run {
             token: attempt.token,
             in_doubt,
             follows_another: attempt.number > 1,
+            inherits_doubt: AtomicBool::new(false),
             longest_run: once.renews_for(),
             is_typed: once.is_typed,
             known: Mutex::new(known),
@@ -121,7 +124,7 @@ impl Run {
     /// Whether an earlier attempt may have taken effect. This happens only with
     /// [`Once::repeatable`].
     pub fn in_doubt(&self) -> bool {
-        self.0.in_doubt
+        self.0.in_doubt || self.0.inherits_doubt.load(Ordering::Relaxed)
     }
 
     /// Says that this attempt has changed nothing, as when a connection was refused. Call this just
@@ -170,6 +173,13 @@ impl Run {
 
     pub(crate) fn is_without_effect(&self) -> bool {
         self.0.had_no_effect.load(Ordering::Relaxed)
+            && !self.0.inherits_doubt.load(Ordering::Relaxed)
+    }
+
+    /// Restores the doubt about an attempt whose key has expired. Any failure of this attempt then
+    /// leaves the key in doubt.
+    pub(crate) fn inherit_doubt(&self) {
+        self.0.inherits_doubt.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn follows_another(&self) -> bool {
@@ -333,7 +343,7 @@ impl State {
         let key = self.key.name();
         let longest_run = self.longest_run;
         let heartbeat = Heartbeat::of(&self.cell.name, self.token);
-        let beats = heartbeat.keep_up(&self.keys.driver, self.keys.policy.lease, end);
+        let beats = heartbeat.keep_up(&self.keys, end);
         let warnings = async {
             let mut age = LONG_RUN;
             while age < longest_run {

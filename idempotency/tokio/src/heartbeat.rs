@@ -22,6 +22,7 @@ use quorate_clocks::internal::lock;
 use quorate_idempotency::{AttemptToken, Claim};
 use tokio::time::{self, sleep};
 
+use crate::keys::Keys;
 use crate::{MAX_CLOCK_SKEW, OnceError};
 
 const VERSION: u8 = 1;
@@ -35,6 +36,8 @@ pub(crate) struct Heartbeat {
 pub(crate) struct Beat {
     written: Instant,
     pub(crate) until: Instant,
+    /// How long the store keeps the cell after `until`. It is no part of the value.
+    kept_for: Duration,
 }
 
 /// The attempts that run in this server: the cell of each key, and the instant from which the
@@ -100,29 +103,33 @@ impl Heartbeat {
         Self { name, token }
     }
 
-    /// The answer for a retry, if the latest heartbeat still lasts.
-    pub(crate) async fn in_progress(
+    /// Returns the end of the latest heartbeat, and the answer for a retry if it still lasts.
+    pub(crate) async fn look(
         &self,
         driver: &Driver,
         deadline: time::Instant,
-    ) -> Result<Option<Claim>, OnceError> {
+    ) -> Result<(Instant, Option<Claim>), OnceError> {
         let (Beat { until, .. }, time) = driver.look(self, deadline).await?;
-        Ok((time.now < until).then(|| Claim::InProgress {
+        let in_progress = (time.now < until).then(|| Claim::InProgress {
             token: self.token,
             until,
             retry_after: until.since(time.now),
-        }))
+        });
+        Ok((until, in_progress))
     }
 
-    /// Writes a heartbeat that lasts for `lease` at once, and after each third of that time.
+    /// Writes a heartbeat that lasts for a lease at once, and after each third of that time.
     /// Returns at `end`.
-    pub(crate) async fn keep_up(&self, driver: &Driver, lease: Duration, end: time::Instant) {
+    pub(crate) async fn keep_up(&self, keys: &Keys, end: time::Instant) {
+        let driver = &keys.driver;
+        let lease = keys.policy.lease;
         let mut known = Known::default();
         while time::Instant::now() < end {
             let pause = sleep(lease / 3);
             let beat = |beat: &mut Beat, time: Time| {
                 beat.written = time.now;
                 beat.until = time.now.saturating_add(lease);
+                beat.kept_for = keys.keep_heartbeats;
                 Ok(Decision::Write(()))
             };
             // If each write took longer than this, a heartbeat would end before the next one
@@ -167,7 +174,11 @@ impl Machine for Heartbeat {
             }
         }
         .map(Instant::from_nanos);
-        Ok(Beat { written, until })
+        Ok(Beat {
+            written,
+            until,
+            kept_for: Duration::ZERO,
+        })
     }
 
     fn snapshot(beat: &Beat) -> Bytes {
@@ -180,7 +191,8 @@ impl Machine for Heartbeat {
     }
 
     fn keep(beat: &Beat, _: Time) -> Option<Duration> {
-        Some(beat.until.since(beat.written) + MAX_CLOCK_SKEW)
+        let end = beat.until.saturating_add(beat.kept_for);
+        (end != Instant::MAX).then(|| end.since(beat.written) + MAX_CLOCK_SKEW)
     }
 
     fn skip_tokens_to(_: &mut Beat, _: u64) {}

@@ -42,6 +42,8 @@ pub(crate) struct Keys {
     pub(crate) policy: Policy,
     pub(crate) driver: Driver,
     pub(crate) local_attempts: Arc<LocalAttempts>,
+    /// How long the last heartbeat of an attempt is kept after its end.
+    pub(crate) keep_heartbeats: Duration,
 }
 
 pub(crate) struct KeyCell {
@@ -54,8 +56,15 @@ pub(crate) struct Claimed {
     pub(crate) known: Known,
     /// The lease of a new attempt began at this instant or later.
     pub(crate) since: time::Instant,
-    /// Whether the last attempt has stopped renewing its lease, without a report.
-    pub(crate) is_overdue: bool,
+    pub(crate) overdue: Option<Overdue>,
+}
+
+/// An attempt that has stopped renewing its lease, without a report.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub(crate) struct Overdue {
+    pub(crate) token: AttemptToken,
+    /// The end of its last heartbeat, or the origin if the store has none.
+    pub(crate) renewed_until: Instant,
 }
 
 impl Keys {
@@ -65,6 +74,7 @@ impl Keys {
             policy,
             driver,
             local_attempts: Arc::default(),
+            keep_heartbeats: Duration::ZERO,
         }
     }
 
@@ -114,7 +124,7 @@ impl Keys {
             retry_after: self.policy.lease,
         };
         // The attempt whose heartbeat was found to have ended. Only this one may be taken over.
-        let mut without_heartbeat = None;
+        let mut without_heartbeat: Option<Overdue> = None;
         loop {
             // The answer if the cell is locked, and exists: then its machine has a time, even for a
             // freed key. The other attempt may still commit. Token 0 means that none is named.
@@ -124,7 +134,8 @@ impl Keys {
                 let running = unreported(machine, request);
                 if_locked = (machine.now() != Instant::ORIGIN)
                     .then(|| in_progress(running.unwrap_or(AttemptToken(0)), time));
-                let unreported = running.filter(|token| Some(*token) != without_heartbeat);
+                let ended = without_heartbeat.map(|it| it.token);
+                let unreported = running.filter(|token| Some(*token) != ended);
                 let claim = machine.claim(time.now, request)?;
                 let overdue = unreported.filter(|_| matches!(claim, Claim::TakeOver(_)));
                 if let Some(token) = overdue
@@ -146,7 +157,7 @@ impl Keys {
                         claim: if_locked.ok_or(error)?,
                         known: Known::default(),
                         since: started,
-                        is_overdue: false,
+                        overdue: None,
                     });
                 }
                 changed => changed?,
@@ -154,11 +165,15 @@ impl Keys {
             let (mut claim, overdue) = changed.answer;
             if let Some(token) = overdue {
                 let heartbeat = Heartbeat::of(&cell.name, token);
-                let Some(in_progress) = heartbeat.in_progress(&driver, deadline).await? else {
+                let (renewed_until, in_progress) = heartbeat.look(&driver, deadline).await?;
+                let Some(in_progress) = in_progress else {
                     // Decide again. If the attempt has completed meanwhile, the write of the
                     // takeover conflicts, and the driver decides with the new state.
                     known = Some(changed.known);
-                    without_heartbeat = overdue;
+                    without_heartbeat = Some(Overdue {
+                        token,
+                        renewed_until,
+                    });
                     continue;
                 };
                 claim = in_progress;
@@ -169,7 +184,7 @@ impl Keys {
                 claim,
                 known: changed.known,
                 since: by_store.map_or(started, |by_store| by_store.min(started)),
-                is_overdue: without_heartbeat.is_some(),
+                overdue: without_heartbeat,
             });
         }
     }

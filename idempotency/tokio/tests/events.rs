@@ -1,8 +1,8 @@
 //! Each outcome is an event and a count.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::{Arc, Mutex};
 
 use metrics_util::debugging::{DebugValue, DebuggingRecorder};
 use quorate_idempotency_tokio::{Fingerprint, Once, Outcome, Resolution, Run};
@@ -66,15 +66,38 @@ async fn cause_each_outcome() {
         .unwrap_err();
 }
 
-/// Keeps the lines that the thread of one test writes.
-#[derive(Clone)]
-struct Log(Arc<Mutex<Vec<u8>>>, std::thread::ThreadId);
+thread_local!(static LINES: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) });
+
+/// The lines that the thread of one test writes.
+pub(crate) struct Log;
+
+impl Log {
+    pub(crate) fn start() -> Self {
+        // With a subscriber for one thread, another test could disable an event by reaching it
+        // first.
+        static INSTALL: std::sync::Once = std::sync::Once::new();
+        INSTALL.call_once(|| {
+            let subscriber = tracing_subscriber::fmt().with_max_level(Level::DEBUG);
+            subscriber.with_ansi(false).with_writer(|| Self).init();
+        });
+        LINES.take();
+        Self
+    }
+
+    fn text(&self) -> String {
+        String::from_utf8(LINES.with_borrow(Vec::clone)).unwrap()
+    }
+
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let text = self.text();
+        let warnings = text.lines().filter(|line| line.contains("WARN"));
+        warnings.map(str::to_owned).collect()
+    }
+}
 
 impl io::Write for Log {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        if std::thread::current().id() == self.1 {
-            self.0.lock().unwrap().extend(line);
-        }
+        LINES.with_borrow_mut(|lines| lines.extend(line));
         Ok(line.len())
     }
 
@@ -85,15 +108,9 @@ impl io::Write for Log {
 
 #[tokio::test(start_paused = true)]
 async fn each_outcome_is_an_event_with_its_scope_and_key() {
-    let log = Log(Arc::default(), std::thread::current().id());
-    let writer = log.clone();
-    let subscriber = tracing_subscriber::fmt()
-        .with_max_level(Level::DEBUG)
-        .with_ansi(false);
-    // With a subscriber for one thread, another test could disable an event by reaching it first.
-    subscriber.with_writer(move || writer.clone()).init();
+    let log = Log::start();
     cause_each_outcome().await;
-    let text = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
+    let text = log.text();
     let events: Vec<_> = text
         .lines()
         .filter(|line| line.contains("outcome="))
@@ -112,7 +129,7 @@ async fn each_outcome_is_an_event_with_its_scope_and_key() {
     once.call(&key("typed"), &(), long).await.unwrap();
     let _hung = hang(&once, "bytes").await;
     sleep(1_500 * SECOND).await;
-    let text = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
+    let text = log.text();
     let is_in_span = |line: &str| line.contains(r#" once{scope="jobs" key="typed"}: "#);
     assert!(text.lines().any(is_in_span), "{text}");
     let warnings = text
@@ -133,7 +150,7 @@ async fn each_outcome_is_an_event_with_its_scope_and_key() {
     let job = |name, seconds: u32| once.every(name, seconds * SECOND, async |_| ());
     let jobs = async { tokio::join!(job("twin", 60), job("twin", 90), job("single", 60)) };
     timeout(600 * SECOND, jobs).await.unwrap_err();
-    let text = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
+    let text = log.text();
     for warning in ["have one name", "has started with another schedule"] {
         let lines = Vec::from_iter(text.lines().filter(|line| line.contains(warning)));
         let is_once = matches!(lines[..], [line] if line.contains(r#"name="twin""#));

@@ -29,6 +29,10 @@
 //! The release 0.1.3 (commit 13be6e4a) wrote `format-0.1.3/cells.txt` at [`EPOCH`]. `cron` has run
 //! its slot of `0 23 * * *` in `Europe/Berlin`, and noted the offset. `refused` is hourly with
 //! `max_attempts(1)`, and its key records an attempt without effect.
+//!
+//! Version 0.1.4 wrote `format-0.1.4/cells.txt`, with two hourly jobs. `crashed` was killed 15 s
+//! after [`EPOCH`], and a process found it overdue an hour after `EPOCH`. `canary` has
+//! `catch_up(false)`, and outlived a process with another period.
 
 use std::sync::Mutex;
 use std::time::UNIX_EPOCH;
@@ -230,6 +234,18 @@ async fn a_cron_job_of_0_1_3_goes_on_and_extends_its_offsets() {
     sleep(86_400 * SECOND).await;
     assert_eq!(slots_within(60, &once, "cron", schedule).await, [NEXT]);
     assert_eq!(offsets().await, expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn jobs_of_0_1_4_keep_their_wait_and_their_displaced_schedule() {
+    let (_, once) = open_cells(include_str!("format-0.1.4/cells.txt")).await;
+    let hourly = || Schedule::from(3_600 * SECOND).catch_up(false);
+    sleep(3_620 * SECOND).await;
+    assert!(slots_within(1, &once, "crashed", hourly()).await.is_empty());
+    sleep(3_600 * SECOND).await;
+    let slots = [1_699_999_200, 1_700_002_800, 1_700_006_400];
+    assert_eq!(slots_within(1, &once, "crashed", hourly()).await, slots);
+    assert_eq!(slots_within(1, &once, "canary", hourly()).await, slots[2..]);
 }
 
 /// A process whose rules have Berlin two hours ahead of UTC has run its 23:00, an hour before ours.

@@ -12,6 +12,7 @@ mod locks;
 mod million;
 mod must_use;
 mod outages;
+mod restarts;
 mod runs;
 mod transactions;
 mod values;

@@ -268,7 +268,7 @@ async fn no_attempt_begins_later_than_its_limit() {
         |attempts: Vec<u64>| Vec::from_iter(attempts.iter().map(|it| it - attempts[0]));
     assert!(site.attempts()[0] >= 3_597);
     assert_eq!(after_first(site.attempts()), [0, 1, 3, 7]);
-    assert_eq!(abandoned(&recorder), 2);
+    assert_eq!(abandoned(&recorder), 1);
 }
 
 #[tokio::test(start_paused = true)]

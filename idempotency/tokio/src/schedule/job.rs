@@ -14,15 +14,17 @@ use quorate_idempotency::{Claim, Class, Request};
 use tokio::time::{sleep, timeout};
 
 use super::decision::{KeyState, Memory, Reason, Rules, Sight, Step};
+use super::displaced::{Displaced, DisplacedCell};
 use super::history::{History, HistoryCell};
 use super::offsets::{Offsets, OffsetsCell};
 use super::progress::{Progress, ProgressCell};
+use super::takeover::{Note, Takeover, TakeoverCell};
 use super::work::{JobResult, Reusable};
 use super::{Rule, Schedule};
 use crate::attempt::{Ending, report};
 use crate::keys::PATIENCE;
 use crate::slot::key_of;
-use crate::{CallError, Fingerprint, Key, Once, OnceError, Remember, Run, events};
+use crate::{AttemptToken, CallError, Fingerprint, Key, Once, OnceError, Remember, Run, events};
 
 /// A timer does not notice that a clock jumps, or that the store has lost a slot.
 const MAX_SLEEP: Duration = Duration::from_secs(60);
@@ -35,6 +37,8 @@ struct Job<'a> {
     memory: Memory,
     progress: ProgressCell,
     history: HistoryCell,
+    takeover: TakeoverCell,
+    displaced: DisplacedCell,
     /// `None` for a schedule without a time zone.
     offsets: Option<OffsetsCell>,
     /// The attempt that [`Step::Report`] reports.
@@ -44,6 +48,8 @@ struct Job<'a> {
     registered: Option<String>,
     /// The start of the latest slot that was logged as skipped.
     skipped: Option<Instant>,
+    /// The latest attempt that was logged as overdue.
+    awaited: Option<AttemptToken>,
     /// It has worked, or waited for its turn. From then on, no error ends it.
     is_established: bool,
 }
@@ -110,9 +116,8 @@ impl Once {
     ///   an hour. When a later slot is due, a slot is given up if it had five attempts, or none for
     ///   longer than its key is [kept](Self::keep_for).
     /// - **After an outage of the store, an attempt has a lease of time** to renew or to report:
-    ///   another process takes over only when it has itself reached the store for that long. It can
-    ///   miss an outage of under 2 s, or a short one that refuses only writes. A process reports
-    ///   its success until the store answers, but not after its own end.
+    ///   see [Takeovers](#takeovers). A process reports its success until the store answers, but
+    ///   not after its own end.
     /// - **The store's clock counts**, or that of the process if the store has none. If it goes
     ///   back, the job waits until it has caught up. After a start at a date far ahead, give the
     ///   job a new name.
@@ -123,11 +128,34 @@ impl Once {
     ///
     /// Dropping the future drops running work, and the slot is retried after a lease. An idle
     /// process loads the job's cells each minute: `schedule/NAME`, `schedule-history/NAME`, and for
-    /// a cron expression `schedule-offsets/ZONE/NAME`, which 0.1.2 ignores. All have format 1, and
-    /// are kept for ever.
+    /// a cron expression `schedule-offsets/ZONE/NAME`, which 0.1.2 ignores. An overdue attempt adds
+    /// `schedule-takeover/NAME`, and two schedules side by side add `schedule-displaced/NAME`.
+    /// Versions up to 0.1.3 ignore both. All have format 1, and are kept for ever.
     ///
     /// Slots have the keys of [`next_slot`](crate::next_slot), with `Fingerprint(0)`. When you
     /// switch from that call, the current slot runs again if its key is no longer kept.
+    ///
+    /// # Takeovers
+    ///
+    /// An attempt is overdue when its lease has ended without a report: it has crashed, or the
+    /// store was away. A process that has itself reached the store for a lease takes over at once.
+    /// Any other process warns, and stores the time. From a lease later on, any process takes over,
+    /// however briefly it lives. So if a timer starts one short process for each slot, the second
+    /// one after a crash retries.
+    ///
+    /// The slots that processes found due during that wait run afterwards, in order and within
+    /// `max_delay`. The job remembers 64 of them, and the latest two across a further crash. If it
+    /// has time for only one run in each slot, it then skips a few slots to catch up. End short
+    /// processes with `drain`, since their exit can otherwise interrupt one of these extra runs.
+    ///
+    /// A process that sees an outage restarts the wait for all. Slow answers, and errors right
+    /// after a start, restart it at most three times. An outage goes unnoticed if it lasts under
+    /// 2 s, if it is short and refuses only writes, or if it begins during the wait and no other
+    /// process runs at its end.
+    ///
+    /// On a store without a clock, such as etcd or Kubernetes, each process measures leases itself.
+    /// There it must live for a lease to take over, or for two if the attempt had renewed its
+    /// lease. Otherwise no slot runs until the key expires.
     ///
     /// # Errors
     ///
@@ -162,9 +190,12 @@ impl Once {
             memory: Memory::default(),
             progress: ProgressCell(format!("schedule/{name}").into()),
             history: HistoryCell(format!("schedule-history/{name}").into()),
+            takeover: TakeoverCell(format!("schedule-takeover/{name}").into()),
+            displaced: DisplacedCell(format!("schedule-displaced/{name}").into()),
             succeeded: None,
             registered: None,
             skipped: None,
+            awaited: None,
             is_established: false,
         };
         loop {
@@ -203,24 +234,40 @@ impl Job<'_> {
         &mut self,
         work: impl FnOnce(Run) -> F,
     ) -> Result<Duration, OnceError> {
-        let sight = self.look().await?;
+        let began = self.own_time();
+        let (mut sight, first_read) = self.look().await?;
         let seen = sight.progress;
         let key = key_of(self.name, seen.slot.as_nanos().into())?;
         let mut state = None;
         if sight.needs_key() {
             state = Some(self.look_at_key(&key).await?);
         }
-        if state == Some(KeyState::Overdue) && seen.is_open {
+        let overdue = match state {
+            Some(KeyState::Overdue(attempt)) if seen.is_open => Some(attempt.token),
+            _ => None,
+        };
+        if overdue.is_some() {
             self.check_writable().await?;
         }
-        let own = self.driver.own_clock().now();
-        match self.rules.decide(&mut self.memory, sight, state, own) {
+        let mut takeover = Takeover::default();
+        if self.rules.needs_takeover(sight, state) {
+            let deadline = deadline_after(PATIENCE);
+            (takeover, _) = self.driver.look(&self.takeover, deadline).await?;
+        }
+        let own = self.own_time();
+        sight.age = own.since(first_read);
+        self.memory.note_delay(own.since(began));
+        let step = (self.rules).decide(&mut self.memory, sight, state, &takeover, own);
+        if let (Some(token), Step::Wait(_) | Step::Note(_)) = (overdue, step) {
+            self.warn_of_wait(&key, token);
+        }
+        match step {
             Step::Wait(pause) => {
                 self.warn_if_ahead(sight);
                 return Ok(pause);
             }
             Step::Skip(pause) => {
-                self.warn_of_skip(sight.now, pause)?;
+                self.log_skip(sight.now, pause)?;
                 self.warn_if_ahead(sight);
                 return Ok(pause);
             }
@@ -231,27 +278,42 @@ impl Job<'_> {
                     tracing::warn!(name, ?lost, "the job skips slots that are not done");
                 }
             }
-            Step::Attempt(tried) => return self.attempt(&key, sight, tried, work).await,
+            Step::Attempt(tried) => {
+                let has_expired =
+                    state == Some(KeyState::Missing) && takeover.grace_of(seen).is_some();
+                let takes_over = overdue.is_some() || has_expired;
+                return self.attempt(&key, sight, tried, takes_over, work).await;
+            }
+            Step::Note(note) => {
+                self.note(note).await?;
+                self.memory.note_delay(self.own_time().since(own));
+            }
             Step::Report => {
                 if let Some(run) = &self.succeeded {
                     let unit = Some(Bytes::from_static(b"null"));
                     report(run, Ending::of(Class::Success, unit)).await?;
                 }
                 self.memory.note_report();
+                if self.look_at_key(&key).await? == KeyState::Done {
+                    self.finish(seen).await?;
+                }
             }
-            Step::Finish => {
-                self.record_success(seen).await?;
-                self.close(seen).await?;
-            }
+            Step::Finish => self.finish(seen).await?,
             Step::GiveUp(reason) => self.give_up(&key, seen, reason).await?,
         }
         Ok(Duration::ZERO)
     }
 
-    async fn look(&mut self) -> Result<Sight, OnceError> {
+    fn own_time(&self) -> Instant {
+        self.driver.own_clock().now()
+    }
+
+    /// Also returns what this process's clock showed at the time of the sight.
+    async fn look(&mut self) -> Result<(Sight, Instant), OnceError> {
         let deadline = deadline_after(PATIENCE);
         let (progress, time) = self.driver.look(&self.progress, deadline).await?;
         let now = time.store.unwrap_or(time.wall);
+        let own = self.own_time();
         let history = self.register(progress, now).await?;
         events::show_job(self.name, history.last_success);
         let mut own_slot = progress.slot;
@@ -262,24 +324,26 @@ impl Job<'_> {
                 own_slot = own_slot.max(self.rules.schedule.own_start(start, offset));
             }
         }
-        Ok(Sight {
+        let sight = Sight {
             now,
+            is_store_time: time.store.is_some(),
+            age: Duration::ZERO,
             progress,
             own_slot,
             since: history.since,
             last_success: history.last_success,
-        })
+        };
+        Ok((sight, own))
     }
 
     async fn look_at_key(&self, key: &Key) -> Result<KeyState, OnceError> {
         let request = Request::new(key, Fingerprint(0));
         let found = self.once.keys.look(request).await?;
         Ok(match found.claim {
-            Claim::InProgress { .. } => KeyState::Running,
+            Claim::InProgress { token, .. } => KeyState::Running(token),
             Claim::Run(attempt) if attempt.number > 1 => KeyState::WithoutEffect,
             Claim::Run(_) => KeyState::Missing,
-            Claim::TakeOver(_) if found.is_overdue => KeyState::Overdue,
-            Claim::TakeOver(_) => KeyState::Failed,
+            Claim::TakeOver(_) => found.overdue.map_or(KeyState::Failed, KeyState::Overdue),
             // The slot is done, or a caller of `next_slot` has it with another fingerprint.
             _ => KeyState::Done,
         })
@@ -300,14 +364,35 @@ impl Job<'_> {
         written.await.map(drop)
     }
 
+    async fn note(&self, note: Note) -> Result<(), OnceError> {
+        let apply = |takeover: &mut Takeover, _| {
+            takeover.apply(note);
+            Ok(Decision::Write(()))
+        };
+        let deadline = deadline_after(PATIENCE);
+        let changed = self.driver.change(&self.takeover, None, deadline, apply);
+        changed.await.map(drop)
+    }
+
     /// Stores the schedule if it is new, and returns the history.
     async fn register(&mut self, seen: Progress, now: Instant) -> Result<History, OnceError> {
         let schedule = &self.rules.schedule;
+        let in_use = |history: &History| Displaced {
+            since: history.since,
+            slot: seen.slot,
+            schedule: schedule.text.clone(),
+        };
+        let mut displaced = Displaced::default();
+        if self.registered.is_none() {
+            let deadline = deadline_after(PATIENCE);
+            (displaced, _) = self.driver.look(&self.displaced, deadline).await?;
+        }
         let register = |history: &mut History, _| {
             history.since = match &history.schedule {
                 Some(stored) if self.registered.is_some() || *stored == schedule.text => {
                     return Ok(Decision::Keep(history.clone()));
                 }
+                Some(_) if displaced == in_use(history) => history.since,
                 // Version 0.1.1 stores only the progress, whose slot hints at the schedule.
                 None if seen != Progress::default()
                     && schedule.slot_at(seen.slot).start == seen.slot =>
@@ -333,7 +418,23 @@ impl Job<'_> {
             );
         }
         self.registered.clone_from(&history.schedule);
+        if other.is_some() {
+            self.note_displaced(in_use(&history)).await?;
+        }
         Ok(history)
+    }
+
+    async fn note_displaced(&self, own: Displaced) -> Result<(), OnceError> {
+        let note = |stored: &mut Displaced, _| {
+            if *stored == own {
+                return Ok(Decision::Keep(()));
+            }
+            stored.clone_from(&own);
+            Ok(Decision::Write(()))
+        };
+        let deadline = deadline_after(PATIENCE);
+        let changed = self.driver.change(&self.displaced, None, deadline, note);
+        changed.await.map(drop)
     }
 
     /// Tells the other processes at which local time the slot after `current` begins.
@@ -356,11 +457,33 @@ impl Job<'_> {
         changed.await.map(drop)
     }
 
-    fn warn_of_skip(&mut self, now: Instant, next_in: Duration) -> Result<(), OnceError> {
-        let start = self.rules.schedule.slot_at(now).start;
-        if self.skipped.replace(start) != Some(start) {
+    fn warn_of_wait(&mut self, key: &Key, token: AttemptToken) {
+        if self.awaited.replace(token) != Some(token) {
             tracing::warn!(
-                slot = key_of(self.name, start.as_nanos().into())?.name(),
+                slot = key.name(),
+                lease = ?self.rules.lease,
+                "the job waits for an attempt that has stopped renewing its lease. That attempt \
+                 gets one more lease of time, in case the store was away"
+            );
+        }
+    }
+
+    fn log_skip(&mut self, now: Instant, next_in: Duration) -> Result<(), OnceError> {
+        let start = self.rules.schedule.slot_at(now).start;
+        if self.skipped.replace(start) == Some(start) {
+            return Ok(());
+        }
+        let key = key_of(self.name, start.as_nanos().into())?;
+        if self.rules.schedule.catches_up {
+            tracing::info!(
+                slot = key.name(),
+                ?next_in,
+                "the job skips a slot that began before it had this schedule, and is later than \
+                 `max_delay`"
+            );
+        } else {
+            tracing::warn!(
+                slot = key.name(),
                 ?next_in,
                 "the job skips a slot that began before it had this schedule. To run such a \
                  slot, set `Schedule::catch_up`"
@@ -409,15 +532,33 @@ impl Job<'_> {
         key: &Key,
         sight: Sight,
         tried: Progress,
+        takes_over: bool,
         work: impl FnOnce(Run) -> F,
     ) -> Result<Duration, OnceError> {
-        let once = self.once.clone().keep_for(self.rules.keep(sight));
+        let mut once = self.once.clone().keep_for(self.rules.keep_success(sight));
+        once.keys.policy.abandoned = self.rules.keep(sight);
+        // The heartbeat proves that an attempt has returned since it was seen overdue.
+        once.keys.keep_heartbeats = once.keys.policy.abandoned;
+        let mut is_counted = false;
+        let counted = &mut is_counted;
         let lease = self.rules.lease;
         let mut succeeded = None;
         let success = &mut succeeded;
         let job = &mut *self;
         let attempt = once.call(key, &(), |run: Run| async move {
+            if takes_over && !run.follows_another() {
+                run.inherit_doubt();
+            }
             job.count(&run, sight.progress, tried).await?;
+            *counted = true;
+            if takes_over {
+                tracing::warn!(
+                    slot = key.name(),
+                    attempt = tried.tries,
+                    "the job takes over from an attempt that has not reported. Its process has \
+                     exited, is frozen, or cannot reach the store"
+                );
+            }
             job.is_established = true;
             // The last renewal outlasts this limit, so the work ends before another attempt begins.
             let renewed = job.once.longest_run.unwrap_or(Duration::MAX);
@@ -443,8 +584,11 @@ impl Job<'_> {
             self.succeeded = succeeded;
         }
         match ended {
-            Ok(()) => tracing::info!(slot = key.name(), "the job succeeded"),
-            Err(CallError::Work(Failure::Work | Failure::Overtaken)) => {}
+            Ok(()) if is_counted => {
+                tracing::info!(slot = key.name(), "the job succeeded");
+                self.finish(tried).await?;
+            }
+            Ok(()) | Err(CallError::Work(Failure::Work | Failure::Overtaken)) => {}
             Err(CallError::Other(error) | CallError::Work(Failure::NotCounted(error))) => {
                 return Err(error);
             }
@@ -482,6 +626,13 @@ impl Job<'_> {
         };
         run.had_no_effect();
         Err(failure)
+    }
+
+    /// Closes a slot that is done. The step that reports a success calls this itself, because a
+    /// drain allows no further step, and the key can expire before the next process starts.
+    async fn finish(&self, seen: Progress) -> Result<(), OnceError> {
+        self.record_success(seen).await?;
+        self.close(seen).await.map(drop)
     }
 
     /// Lets all processes report that the last attempt has succeeded, also after a restart.

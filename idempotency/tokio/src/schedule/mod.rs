@@ -3,12 +3,14 @@
 #[cfg(feature = "cron")]
 mod cron;
 mod decision;
+mod displaced;
 mod history;
 mod job;
 mod offsets;
 mod progress;
 #[cfg(test)]
 mod search;
+mod takeover;
 mod work;
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -59,6 +61,9 @@ impl Schedule {
     /// The default is `true` for a period. It is `false` for a cron expression: the job logs the
     /// slot that it skips, and waits for the next one. In both cases, a job that was merely down
     /// runs the latest slot that it has missed, however old: see [`max_delay`](Self::max_delay).
+    ///
+    /// A schedule counts as unchanged if processes kept using it beside a newer one, as with a
+    /// canary that is rolled back. That ends when a slot is opened after the last of them has gone.
     #[must_use]
     pub fn catch_up(self, catches_up: bool) -> Self {
         Self { catches_up, ..self }
@@ -87,7 +92,12 @@ impl Schedule {
     /// is given up. That covers retries, and a slot that was missed during downtime. Work that has
     /// begun goes on. By default there is no limit.
     ///
-    /// Allow at least a second, because even a punctual attempt first needs the store.
+    /// A slot that began before the job had this schedule, and is already too late, is skipped. It
+    /// does not count as given up.
+    ///
+    /// Allow a minute or more. Even a punctual attempt first makes about a dozen calls to the
+    /// store, and jobs that are due together queue for its connections. With hundreds of jobs, that
+    /// can take many seconds. The retry of a crashed attempt needs up to two leases more.
     #[must_use]
     pub fn max_delay(self, delay: Duration) -> Self {
         let max_delay = Some(delay);

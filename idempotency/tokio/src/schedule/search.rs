@@ -4,6 +4,9 @@
 //! The decisions are the real ones, and the store is a model. Time passes between the steps of a
 //! replica, and during its work. While the store is there, a replica takes a step each second,
 //! renews its lease, and reports its success.
+//!
+//! A short-lived replica is a new process in each second in which it has no work. A search with
+//! such replicas also checks liveness: the job goes on if all processes crash at any point.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,6 +18,9 @@ use quorate_test_kit::search::{Fingerprint, Model, explore, fingerprint};
 use super::Schedule;
 use super::decision::{KeyState, Memory, Rules, Sight, Step};
 use super::progress::Progress;
+use super::takeover::Takeover;
+use crate::AttemptToken;
+use crate::keys::Overdue;
 
 const LEASE: u8 = 2;
 const OUTAGE: u8 = LEASE + 1;
@@ -28,15 +34,17 @@ fn at(second: u8) -> Instant {
 }
 
 fn number_of(slot: Instant) -> usize {
-    usize::from(slot > at(PERIOD))
+    slot.since(at(PERIOD)).as_secs() as usize / usize::from(PERIOD)
 }
 
-#[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
+#[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 struct World {
     now: u8,
     progress: Progress,
     last_success: Option<Instant>,
-    slots: [Slot; 2],
+    takeover: Takeover,
+    /// Only the check of liveness reaches the last two.
+    slots: [Slot; 4],
     replicas: [Replica; 2],
     /// When the store is there again after its outage.
     back_at: u8,
@@ -61,6 +69,7 @@ enum Key {
     /// Without a holder after a crash.
     Held {
         by: Option<usize>,
+        claimed_at: u8,
         until: u8,
         in_doubt: bool,
     },
@@ -77,6 +86,8 @@ struct Replica {
     must_report: bool,
     /// Whether it has decided to wait in this second.
     waits: bool,
+    /// Whether this process ran at the end of the outage.
+    has_met_outage: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
@@ -114,6 +125,7 @@ enum Outcome {
 struct Search {
     rules: Rules,
     max_faults: u8,
+    is_short_lived: [bool; 2],
     reached: BTreeSet<&'static str>,
 }
 
@@ -129,8 +141,20 @@ impl World {
     fn key_state(&self, slot: usize) -> KeyState {
         match self.slots[slot].key {
             Key::Missing => KeyState::Missing,
-            Key::Held { until, .. } if self.now < until => KeyState::Running,
-            Key::Held { .. } => KeyState::Overdue,
+            Key::Held {
+                claimed_at, until, ..
+            } => {
+                let token = AttemptToken(claimed_at.into());
+                let renewed_until = at(until);
+                if self.now < until {
+                    KeyState::Running(token)
+                } else {
+                    KeyState::Overdue(Overdue {
+                        token,
+                        renewed_until,
+                    })
+                }
+            }
             Key::Failed => KeyState::Failed,
             Key::WithoutEffect => KeyState::WithoutEffect,
             Key::Done => KeyState::Done,
@@ -159,8 +183,52 @@ impl World {
         for replica in &mut self.replicas {
             replica.waits = false;
             let lease = Duration::from_secs(LEASE.into());
-            replica.memory.normalise(at(self.now), lease);
+            // A process that starts in the outage gets errors. For the others, a gap must suffice.
+            if !is_up && replica.memory == Memory::default() {
+                replica.memory.note_error(lease);
+            }
+            replica.has_met_outage |= !is_up;
+            replica.memory.note_time(at(self.now), lease);
         }
+    }
+
+    fn end(&mut self, id: usize, outcome: Outcome) {
+        let is_up = self.is_up();
+        let replica = &mut self.replicas[id];
+        let Phase::Working(slot) = std::mem::take(&mut replica.phase) else {
+            unreachable!("only work ends");
+        };
+        if outcome == Outcome::Success {
+            let start = at(PERIOD * (slot as u8 + 1));
+            replica.memory.note_success(start, is_up);
+            replica.succeeded = Some(slot);
+            replica.must_report = !is_up;
+        } else {
+            self.failures += 1;
+        }
+        if is_up {
+            self.report(id, slot, outcome);
+        }
+    }
+
+    fn exit(&mut self, id: usize) {
+        self.replicas[id] = Replica::default();
+        for slot in &mut self.slots {
+            if let Key::Held { by, .. } = &mut slot.key {
+                by.take_if(|by| *by == id);
+            }
+        }
+    }
+
+    /// Whether a process may replace the overdue attempt of a slot.
+    ///
+    /// A process cannot know of an outage before its start. It may ignore one only if the holder is
+    /// dead, and was seen overdue before that outage.
+    fn has_waited(&self, id: usize, slot: usize) -> bool {
+        let is_dead = matches!(self.slots[slot].key, Key::Held { by: None, .. });
+        let was_overdue = (self.takeover.grace).is_some_and(|it| it.since < at(self.back_at));
+        self.now >= self.back_at + LEASE
+            || is_dead && was_overdue && !self.replicas[id].has_met_outage
     }
 
     /// A success also replaces a key that is lost or was resolved.
@@ -181,12 +249,36 @@ impl World {
 }
 
 impl Search {
+    /// All processes crash. Each of the next two slots gets one process, which exits as soon as it
+    /// would wait. Both slots must run, unless `max_delay` forbids the first.
+    fn check_liveness(&mut self, mut world: World) -> Result<(), String> {
+        world.exit(1);
+        for second in [END + PERIOD, END + 2 * PERIOD] {
+            world.exit(0);
+            world.now = second;
+            for steps in 0.. {
+                ensure(steps < 100, "a process never comes to rest")?;
+                match world.replicas[0].phase {
+                    _ if world.replicas[0].waits => break,
+                    Phase::Working(_) => world.end(0, Outcome::Success),
+                    _ => world.replicas[0].phase = self.advance(&mut world, 0)?,
+                }
+            }
+        }
+        let [.., first, second] = world.slots;
+        ensure(second.runs == 1, "short-lived processes do not go on")?;
+        let may_skip = self.rules.schedule.max_delay.is_some();
+        ensure(first.runs == 1 || may_skip, "the wait has lost a slot")
+    }
+
     fn advance(&mut self, world: &mut World, id: usize) -> Result<Phase, String> {
         Ok(match world.replicas[id].phase {
             Phase::Idle => Phase::Looked(world.progress),
             Phase::Looked(progress) => {
                 let sight = Sight {
                     now: at(world.now),
+                    is_store_time: true,
+                    age: Duration::ZERO,
                     progress,
                     own_slot: progress.slot,
                     since: Instant::ORIGIN,
@@ -194,12 +286,18 @@ impl Search {
                 };
                 let key = (sight.needs_key()).then(|| world.key_state(number_of(progress.slot)));
                 let memory = &mut world.replicas[id].memory;
-                let step = self.rules.decide(memory, sight, key, at(world.now));
-                if key == Some(KeyState::Overdue)
+                let mut takeover = &Takeover::default();
+                if self.rules.needs_takeover(sight, key) {
+                    takeover = &world.takeover;
+                }
+                let step = self
+                    .rules
+                    .decide(memory, sight, key, takeover, at(world.now));
+                if matches!(key, Some(KeyState::Overdue(_)))
                     && matches!(step, Step::Attempt(_) | Step::GiveUp(_))
                 {
                     self.reached.insert("an overdue attempt is replaced");
-                    let has_waited = world.now >= world.back_at + LEASE;
+                    let has_waited = world.has_waited(id, number_of(progress.slot));
                     ensure(has_waited, "the holder had no lease of time to report")?;
                 }
                 match step {
@@ -246,11 +344,12 @@ impl Search {
             Step::Attempt(tried) => {
                 let before = world.slots[slot].key;
                 let state = world.key_state(slot);
-                if !matches!(state, KeyState::Running | KeyState::Done) {
+                if !matches!(state, KeyState::Running(_) | KeyState::Done) {
                     world.slots[slot].key = Key::Held {
                         by: Some(id),
+                        claimed_at: world.now,
                         until: world.now + LEASE,
-                        in_doubt: matches!(state, KeyState::Overdue | KeyState::Failed),
+                        in_doubt: matches!(state, KeyState::Overdue(_) | KeyState::Failed),
                     };
                     return Ok(Phase::Claimed {
                         seen,
@@ -259,6 +358,7 @@ impl Search {
                     });
                 }
             }
+            Step::Note(note) => world.takeover.apply(note),
             Step::Report => {
                 self.reached.insert("a success is reported late");
                 let replica = &mut world.replicas[id];
@@ -322,11 +422,27 @@ impl Model for Search {
     type Sent = ();
 
     fn key(&self, world: &World) -> (Fingerprint, ()) {
-        let mut key = *world;
+        let mut key = world.clone();
         // No fault follows.
         if key.now == END {
             key.faults = 0;
             key.failures = 0;
+        }
+        // A wait for an earlier attempt matters only for its postponed slots.
+        let is_between_steps = |it: &Replica| matches!(it.phase, Phase::Idle | Phase::Working(_));
+        if key.takeover.postponed.is_empty() && key.replicas.iter().all(is_between_steps) {
+            key.takeover.grace = key.takeover.grace_of(key.progress);
+        }
+        // Only `has_waited` reads this flag.
+        if key.now >= key.back_at + LEASE
+            || key
+                .takeover
+                .grace
+                .is_none_or(|it| it.since >= at(key.back_at))
+        {
+            key.replicas
+                .iter_mut()
+                .for_each(|it| it.has_met_outage = false);
         }
         // Once nobody can act on the first slot, its details no longer matter.
         if key
@@ -336,13 +452,23 @@ impl Model for Search {
             && number_of(key.progress.slot) == 1
         {
             key.slots[0] = Slot::default();
+            key.takeover = Takeover::default();
             key.last_success.take_if(|it| *it < at(END));
         }
         (fingerprint(&key), ())
     }
 
-    fn check(&mut self, _: &World) -> Result<(), String> {
-        Ok(())
+    fn check(&mut self, world: &World) -> Result<(), String> {
+        // A crash between a look and its write is like one before the look.
+        let is_deciding = |it: &Replica| matches!(it.phase, Phase::Looked(_) | Phase::Decided(..));
+        if self.is_short_lived == [false; 2] || world.replicas.iter().any(is_deciding) {
+            return Ok(());
+        }
+        // The search must reach its rare paths without this check.
+        let reached = std::mem::take(&mut self.reached);
+        let checked = self.check_liveness(world.clone());
+        self.reached = reached;
+        checked
     }
 
     fn steps(&self, world: &World) -> Vec<Event> {
@@ -380,12 +506,23 @@ impl Model for Search {
     }
 
     fn next(&mut self, world: &World, event: Event) -> Result<Option<World>, String> {
-        let mut world = *world;
+        let mut world = world.clone();
         let current = number_of(world.progress.slot);
         let is_fault = !matches!(event, Event::Tick | Event::Advance(_) | Event::End(..));
         world.faults += u8::from(is_fault);
         match event {
-            Event::Tick => world.tick(),
+            Event::Tick => {
+                world.tick();
+                for id in 0..2 {
+                    let replica = world.replicas[id];
+                    if self.is_short_lived[id]
+                        && replica.phase == Phase::Idle
+                        && !replica.must_report
+                    {
+                        world.exit(id);
+                    }
+                }
+            }
             Event::Outage => world.back_at = world.now + OUTAGE,
             Event::LoseKey if world.slots[current].key == Key::Missing => return Ok(None),
             Event::LoseKey => {
@@ -397,7 +534,7 @@ impl Model for Search {
                 let is_involved =
                     |it: &Replica| it.phase == Phase::Working(current) || it.succeeded.is_some();
                 let state = world.key_state(current);
-                if !matches!(state, KeyState::Overdue | KeyState::Failed)
+                if !matches!(state, KeyState::Overdue(_) | KeyState::Failed)
                     || world.replicas.iter().any(is_involved)
                 {
                     return Ok(None);
@@ -405,33 +542,9 @@ impl Model for Search {
                 world.slots[current].key = Key::WithoutEffect;
                 world.slots[current].proofs += 1;
             }
-            Event::Crash(id) => {
-                world.replicas[id] = Replica::default();
-                for slot in &mut world.slots {
-                    if let Key::Held { by, .. } = &mut slot.key {
-                        by.take_if(|by| *by == id);
-                    }
-                }
-            }
+            Event::Crash(id) => world.exit(id),
             Event::Advance(id) => world.replicas[id].phase = self.advance(&mut world, id)?,
-            Event::End(id, outcome) => {
-                let is_up = world.is_up();
-                let replica = &mut world.replicas[id];
-                let Phase::Working(slot) = std::mem::take(&mut replica.phase) else {
-                    unreachable!("only work ends");
-                };
-                if outcome == Outcome::Success {
-                    let start = at(PERIOD * (slot as u8 + 1));
-                    replica.memory.note_success(start, is_up);
-                    replica.succeeded = Some(slot);
-                    replica.must_report = !is_up;
-                } else {
-                    world.failures += 1;
-                }
-                if is_up {
-                    world.report(id, slot, outcome);
-                }
-            }
+            Event::End(id, outcome) => world.end(id, outcome),
         }
         // The second slot would repeat what the first has shown.
         Ok(Some(world).filter(|world| world.slots[1].runs == 0))
@@ -439,7 +552,10 @@ impl Model for Search {
 }
 
 /// Returns the rare paths that the search has taken.
-fn search(schedule: impl FnOnce(Schedule) -> Schedule) -> BTreeSet<&'static str> {
+fn search(
+    is_short_lived: [bool; 2],
+    schedule: impl FnOnce(Schedule) -> Schedule,
+) -> BTreeSet<&'static str> {
     let seconds = |count: u8| Duration::from_secs(count.into());
     let mut search = Search {
         rules: Rules {
@@ -448,10 +564,13 @@ fn search(schedule: impl FnOnce(Schedule) -> Schedule) -> BTreeSet<&'static str>
             abandoned: Duration::ZERO,
         },
         max_faults: bound(1, 2),
+        is_short_lived,
         reached: BTreeSet::new(),
     };
     let first = World {
         now: PERIOD,
+        // The searches without short-lived processes cover work that fails.
+        failures: if is_short_lived[0] { MAX_FAILURES } else { 0 },
         ..World::default()
     };
     let searched = explore(&mut search, first, 30_000_000).unwrap_or_else(|why| panic!("{why}"));
@@ -468,11 +587,20 @@ fn a_single_attempt_is_repeated_only_with_a_proof() {
         "a success is reported late",
         "an overdue attempt is replaced",
     ];
-    assert_eq!(search(|it| it.max_attempts(1)), expected.into());
+    assert_eq!(search([false; 2], |it| it.max_attempts(1)), expected.into());
 }
 
 #[test]
 fn retries_neither_overlap_nor_repeat_a_success_nor_run_too_late() {
-    let reached = search(|it| it.max_delay(Duration::from_secs(5)));
+    let reached = search([false; 2], |it| it.max_delay(Duration::from_secs(5)));
     assert!(reached.contains("an overdue attempt is replaced"));
+}
+
+#[test]
+fn short_lived_processes_take_over_and_give_the_holder_its_time() {
+    for is_short_lived in [[true, true], [true, false]] {
+        let reached = search(is_short_lived, |it| it);
+        assert!(reached.contains("an overdue attempt is replaced"));
+        assert!(reached.contains("a success is reported late"));
+    }
 }
