@@ -373,8 +373,9 @@ fn a_history_is_undecided_only_if_it_needs_a_revision_0_that_it_does_not_show() 
         ([3, 1, 0, 1], vec![untold("a"), won("b"), got("b", 90)]),
         ([3, 1, 0, 1], vec![untold("a"), put("b", 1), got("b", 1)]),
         ([3, 1, 0, 1], vec![refused(), lost(), won("b"), got("b", 1)]),
+        ([3, 1, 0, 1], vec![untold("a"), won("b"), refused()]),
         (
-            [0, 1, 0, 1],
+            [3, 1, 0, 1],
             vec![refused(), untold("a"), won("b"), got("b", 1)],
         ),
         ([0, 1, 0, 1], vec![untold("a"), got("a", 0), won("b")]),

@@ -146,17 +146,7 @@ fn needs_the_option(meaning: &'static str, defect: Option<Defect>) -> bool {
     for report in reports(&files, &[]) {
         let is_undecided = report["reason"].to_string().contains("--revision-zero");
         is_needed |= is_undecided;
-        // This store refuses the condition for an absent key, and accepts it for a first value.
-        // So it answers like a correct one that counts from 0.
-        let imitates_first = meaning == "never"
-            && defect == Some(Defect::Overwrites)
-            && report["notes"]
-                .to_string()
-                .contains("refused for an absent key");
-        assert!(
-            report["verdict"] == right || is_undecided || imitates_first,
-            "{report}"
-        );
+        assert!(report["verdict"] == right || is_undecided, "{report}");
     }
     for report in reports(&files, &["--revision-zero", meaning]) {
         assert_eq!(report["verdict"], right, "{report}");

@@ -6,8 +6,7 @@
 //!
 //! Without `--revision-zero`, these observations show the meaning:
 //!
-//! - `first`: an answer has a value at revision 0. Or the condition was refused for an absent key,
-//!   and held for a key with a value.
+//! - `first`: an answer has a value at revision 0.
 //! - `absent`: the condition held, and an order exists in which the key was absent each time.
 //! - `never`: an order exists in which the condition never held.
 //!
@@ -37,8 +36,6 @@ struct Signs {
     value: Option<u64>,
     /// A condition on revision 0 held.
     held: Option<u64>,
-    /// A condition on revision 0 held, after an answer had shown that its key has a value.
-    replaced: Option<u64>,
     /// A condition on revision 0 was refused, although the answer has revision 0.
     refused: Option<u64>,
     /// A condition on revision 0 got no answer.
@@ -108,24 +105,17 @@ impl<M: Model<Input: Clone, Output = KeyValueOutput>> Reader<'_, M> {
         let Some(violation) = from_one.verdict.violation().filter(|_| may_count_from_zero) else {
             return Ok(from_one);
         };
-        let from_zero = self.order_from_zero(&violation.key);
-        let Some(order) = from_zero.map_err(|why| Undecided::CountedFromZero(why.into()))? else {
+        let fits = self.fits_from_zero(&violation.key);
+        if !fits.map_err(|why| Undecided::CountedFromZero(why.into()))? {
             if let Some(note) = &mut self.loaded.note {
                 *note += ". No order fits either if the store counts from 0: --revision-zero \
                           first shows that violation";
             }
             return Ok(from_one);
-        };
+        }
         self.set_conditions(&Expected::Revision(0));
         self.loaded.note = None;
-        let (Some(refused), Some(replaced)) = (self.signs.refused, self.signs.replaced) else {
-            return Err(Undecided::RevisionZero);
-        };
-        self.read_from_zero(&format!(
-            "a condition on revision 0 was refused for an absent key in line {refused}, and held \
-             for a key with a value in line {replaced}"
-        ));
-        Ok(order)
+        Err(Undecided::RevisionZero)
     }
 
     /// Searches under `absent` if a condition on revision 0 took effect, and else under `never`.
@@ -145,15 +135,11 @@ impl<M: Model<Input: Clone, Output = KeyValueOutput>> Reader<'_, M> {
         self.search()
     }
 
-    /// Returns an order under `first`, if one exists. Most violations do not depend on the meaning,
-    /// so the search begins with the key that has one.
-    fn order_from_zero(&self, violated: &M::Key) -> Result<Option<Searched<M>>, Undecided> {
+    /// Whether an order exists under `first`. Most violations do not depend on the meaning, so the
+    /// search begins with the key that has one.
+    fn fits_from_zero(&self, violated: &M::Key) -> Result<bool, Undecided> {
         let search = |only| self.limits.search(self.model, &self.copy_from_zero(only));
-        if !search(Some(violated))?.verdict.holds() {
-            return Ok(None);
-        }
-        let all = search(None)?;
-        Ok(all.verdict.holds().then_some(all))
+        Ok(search(Some(violated))?.verdict.holds() && search(None)?.verdict.holds())
     }
 
     /// The operations on one key or on all keys, read under `first`.
@@ -207,22 +193,14 @@ impl<M: Model<Input: Clone, Output = KeyValueOutput>> Reader<'_, M> {
 }
 
 fn signs<I>(loaded: &mut Loaded<I, KeyValueOutput>, request: Request<I>) -> Signs {
-    let left_zero = first_answers(loaded, request, |_, output| *revision(output) > Some(0));
-    let got_value = first_answers(loaded, request, |input, output| {
-        has_value(input, output) == Some(true)
-    });
+    let left_zero = first_higher_revisions(loaded, request);
     let mut signs = Signs::default();
     for (at, operation) in loaded.history.operations.iter_mut().enumerate() {
         let line = loaded.origins.lines[at];
         let input = request(&mut operation.input);
-        let is_after = |times: &BTreeMap<Bytes, u64>| {
-            times
-                .get(input.key())
-                .is_some_and(|time| operation.call > *time)
-        };
-        let may_be_at_zero = !is_after(&left_zero);
+        let left_at = left_zero.get(input.key());
+        let may_be_at_zero = left_at.is_none_or(|time| operation.call <= *time);
         signs.may_be_at_zero.push(may_be_at_zero);
-        let had_value = is_after(&got_value);
         let may_be_first = may_be_at_zero && can_create(input);
         match &mut operation.output {
             Outcome::Ok(output) => {
@@ -243,12 +221,7 @@ fn signs<I>(loaded: &mut Loaded<I, KeyValueOutput>, request: Request<I>) -> Sign
         }
         signs.conditions.push(at);
         let sign = match operation.output {
-            Outcome::Ok(KeyValueOutput::Swapped { swapped: true, .. }) => {
-                if had_value {
-                    signs.replaced.get_or_insert(line);
-                }
-                &mut signs.held
-            }
+            Outcome::Ok(KeyValueOutput::Swapped { swapped: true, .. }) => &mut signs.held,
             Outcome::Ok(KeyValueOutput::Swapped {
                 revision: Some(0), ..
             }) => &mut signs.refused,
@@ -260,17 +233,16 @@ fn signs<I>(loaded: &mut Loaded<I, KeyValueOutput>, request: Request<I>) -> Sign
     signs
 }
 
-/// For each key, the time of the first answer that `counts`.
-fn first_answers<I>(
+/// For each key, the time of the first answer with a revision above 0.
+fn first_higher_revisions<I>(
     loaded: &mut Loaded<I, KeyValueOutput>,
     request: Request<I>,
-    counts: fn(&KeyValueInput, &mut KeyValueOutput) -> bool,
 ) -> BTreeMap<Bytes, u64> {
     let mut times = BTreeMap::new();
     for operation in &mut loaded.history.operations {
         let input = request(&mut operation.input);
         if let Outcome::Ok(output) = &mut operation.output
-            && counts(input, output)
+            && *revision(output) > Some(0)
         {
             let time = times.entry(input.key().clone()).or_insert(operation.ret);
             *time = operation.ret.min(*time);
