@@ -129,8 +129,9 @@ impl Hashes {
 }
 
 impl Local {
-    /// The hash of the state at a marker. The `usual` one is that of a quorum, so it ends a tie.
-    /// If the two differ, this member marks itself as diverged.
+    /// The hash of the state at a marker. If the `usual` one differs, this member marks itself as
+    /// diverged. Any `usual` hash ends a tie. This version sends one only with a quorum, but a
+    /// member of 0.1.3 sends that of the largest group, even without a quorum.
     ///
     /// Without a marker, asks for a hash at the next one, and returns the index of this member's
     /// mark, or 0.
@@ -210,6 +211,7 @@ impl Local {
             }
             // No further hash comes: a voter without one has joined during the comparison.
             Tally::Tie | Tally::Open => {
+                self.log_tie(&hashes);
                 // A read replica could miss the comparison that ends the tie.
                 ids.retain(|id| *id == self.roster.id() || !raft.membership.is_read_replica(*id));
                 Ask::Tie(at)
@@ -242,6 +244,14 @@ impl Local {
                 "these members have another state. Fix the cause, and replace them"
             );
         }
+    }
+
+    fn log_tie(&self, hashes: &BTreeMap<NodeId, u64>) {
+        tracing::error!(
+            equal_states = list_by_hash(hashes),
+            group = self.link.group.map(|group| group.0),
+            "no quorum has the same state. Find out which members are right, and replace the others"
+        );
     }
 
     /// Skips a member that is too old to learn of a tie.
@@ -299,6 +309,17 @@ impl Local {
     }
 }
 
+/// The groups of members with equal hashes, such as `[n1, n3] [n2]`.
+fn list_by_hash(hashes: &BTreeMap<NodeId, u64>) -> String {
+    let mut by_hash = BTreeMap::<u64, Vec<NodeId>>::new();
+    for (id, hash) in hashes {
+        by_hash.entry(*hash).or_default().push(*id);
+    }
+    let mut groups = Vec::from_iter(by_hash.into_values());
+    groups.sort();
+    Vec::from_iter(groups.iter().map(|ids| format!("[{}]", list(ids)))).join(" ")
+}
+
 /// The hash of the most unmarked members. So a wrong state does not win because marked members
 /// share it. Among equals, a hash that no marked member has counts, then that of more members, and
 /// then that of the leader, whose responses the clients have seen.
@@ -319,6 +340,12 @@ fn most_common_hash(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_tie_lists_the_members_with_equal_hashes_together() {
+        let hashes = (1..).map(NodeId).zip([8, 7, 8, 9]).collect();
+        assert_eq!(list_by_hash(&hashes), "[n1, n3] [n2] [n4]");
+    }
 
     #[test]
     fn marked_members_do_not_outvote_a_sound_one() {

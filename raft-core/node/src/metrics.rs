@@ -6,6 +6,7 @@ mod verdict;
 
 use quorate_raft_core::Role;
 
+use crate::health::Condition;
 use crate::{Histogram, NodeStatus, Stall};
 #[cfg(feature = "metrics")]
 pub use facade::RecorderPanics;
@@ -78,8 +79,9 @@ pub const GAUGES: [Metric<u64>; 13] = [
     ),
     (
         "quorate_diverged_members",
-        "Members whose state differs. The leader counts all, and a follower only itself.",
-        |node| node.diverged.len() as u64,
+        "Members whose state differs. The leader counts all, and a follower only itself. At least \
+         1 during a tie.",
+        diverged_members,
     ),
 ];
 
@@ -111,6 +113,13 @@ pub const GAUGES_OF_ONE_GROUP: [Metric<u64>; 7] = [
         |node| node.snapshot.0,
     ),
 ];
+
+/// In a tie, at least one member is wrong, although nobody knows which.
+fn diverged_members(node: &NodeStatus) -> u64 {
+    let mut known = node.known_conditions.iter();
+    let is_tied = known.any(|(_, conditions)| conditions.contains(Condition::Tied));
+    (node.diverged.len() as u64).max(u64::from(is_tied))
+}
 
 fn silent_voters(node: &NodeStatus) -> u64 {
     let peers = node.raft.peers.iter().filter(|_| !node.stopped);

@@ -101,8 +101,8 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: >-
-            The state of a member differs from that of the others. `quorate status` names it. Fix
-            the cause, and replace it.
+            The state of a member differs from that of the others. `quorate status` names it, or
+            reports a tie. Fix the cause, and replace the member whose state is wrong.
       - alert: QuorateMemberStalls
         expr: quorate_disk_stalled > 0 or quorate_state_machine_stalled > 0
         for: 1m

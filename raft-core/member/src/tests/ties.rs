@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_raft_node::metrics::GAUGES;
 use quorate_test_kit::{eventually, until};
 use serde::{Deserialize, Serialize};
 use tempfile::{TempDir, tempdir};
@@ -64,6 +65,13 @@ fn marked(members: &[Member<Private>]) -> Vec<u64> {
     marked.map(|it| it.id().0).collect()
 }
 
+async fn await_gauge(members: &[Member<Private>], expected: u64) {
+    let name = "quorate_diverged_members";
+    let (_, _, gauge) = GAUGES.into_iter().find(|it| it.0 == name).unwrap();
+    let shows = |member: &Member<Private>| gauge(&member.status()) == expected;
+    until(&format!("{name} {expected}"), || members.iter().all(shows)).await;
+}
+
 async fn await_verdict(members: &[Member<Private>], tolerance: usize, findings: usize) {
     until(&format!("a leader with {findings} findings"), || {
         members.iter().map(|it| it.status()).any(|status| {
@@ -95,10 +103,13 @@ async fn a_tie_stops_nobody_and_needs_attention_until_the_states_agree() {
         member.ready().await.unwrap();
         member.write([1, 2, 3]).await.unwrap();
         await_verdict(&members, 1, 3).await;
+        await_gauge(&members, 1).await;
+        assert!(member.status().diverged.is_empty());
     }
 
     assert_eq!(compare(&members, [4; 3]).await, []);
     await_verdict(&members, 1, 0).await;
+    await_gauge(&members, 0).await;
     let has_file = |settings: &Settings| settings.data.join("tie").exists();
     until("no file", || !settings.iter().any(has_file)).await;
 }
