@@ -288,8 +288,11 @@ pub enum ReadError {
 pub struct StoreError(Box<dyn Error + Send + Sync>);
 
 impl StoreError {
-    pub(crate) fn is_full(&self) -> bool {
+    /// Whether the disk or a quota is full.
+    #[doc(hidden)]
+    pub fn is_full(&self) -> bool {
         self.0.downcast_ref().is_some_and(WriteError::is_full)
+            || self.0.downcast_ref().is_some_and(is_full)
     }
 
     #[doc(hidden)]

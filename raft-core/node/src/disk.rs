@@ -1,7 +1,6 @@
 //! The worker that owns the logs of a task: one for a node, or those of all groups of a host. It
 //! makes all waiting writes durable with one sync, and hands their reports back together.
 
-use std::io;
 use std::mem;
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -10,7 +9,7 @@ use std::time::Duration;
 
 use quorate_clocks::NodeId;
 use quorate_raft_core::{DiskRecord, Entry, Index, Persist, Position, Snapshot};
-use quorate_raft_log::{LogStore, ReadError, WriteError};
+use quorate_raft_log::{LogStore, ReadError};
 use quorate_transport::{Receipt, Write};
 
 use crate::env::Env;
@@ -378,14 +377,14 @@ impl InUse<'_> {
     fn save(&mut self, snapshot: &Snapshot) -> Result<DiskReport, Fault> {
         let saved = self.store.save_snapshot(snapshot);
         let saved = saved.and_then(|()| self.store.sync());
-        match saved.map_err(Fault::of_log("save a snapshot")) {
+        match saved {
             Ok(()) => Ok(DiskReport::Saved {
                 position: snapshot.position,
                 bytes: snapshot.data.len() as u64,
             }),
             // A full disk only skips the snapshot: new entries may still fit. Stopping could stop
             // the whole cluster, because the other disks are probably as full.
-            Err(full) if is_full(&full) => {
+            Err(full) if full.is_full() => {
                 tracing::error!(
                     error = %full,
                     "the disk is too full for a snapshot. Free some space: the log grows until a \
@@ -393,7 +392,7 @@ impl InUse<'_> {
                 );
                 Ok(DiskReport::NoRoom)
             }
-            Err(fault) => Err(fault),
+            Err(error) => Err(Fault::of_log("save a snapshot")(error)),
         }
     }
 
@@ -443,16 +442,6 @@ impl InUse<'_> {
             Err(fault) => Err(fault),
         }
     }
-}
-
-fn is_full(fault: &Fault) -> bool {
-    let Fault::Write { source, .. } = fault else {
-        return false;
-    };
-    matches!(&**source, WriteError::Io { source, .. } if matches!(
-        source.kind(),
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
-    ))
 }
 
 fn is_corrupt(fault: &Fault) -> bool {

@@ -135,3 +135,12 @@ fn the_identity_has_a_fixed_format() {
     let refused = Identity::decode(&newer).unwrap_err().to_string();
     assert!(refused.contains("has version 4"), "{refused}");
 }
+
+#[test]
+fn an_io_error_of_another_store_can_mean_a_full_disk() {
+    use std::io::{Error, ErrorKind};
+
+    let is_full = |kind| crate::StoreError::from(Error::from(kind)).is_full();
+    assert!(is_full(ErrorKind::StorageFull) && is_full(ErrorKind::QuotaExceeded));
+    assert!(!is_full(ErrorKind::PermissionDenied));
+}
