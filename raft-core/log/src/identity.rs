@@ -178,10 +178,11 @@ impl dyn LogStore {
         let mut identity = Identity::decode(&self.identity()?)?;
         let saved = identity.disk.replace(record.clone());
         let may_wait = saved.is_some_and(|saved| record.only_counts_starts_since(&saved));
-        if may_wait && self.lacks_room_for_identity() {
+        let encoded = identity.encode();
+        if may_wait && self.lacks_room_for_identity(encoded.len()) {
             return Ok(false);
         }
-        match self.save_identity(&identity.encode()) {
+        match self.save_identity(&encoded) {
             // By rule 5, the sync fails if the error has also hit entries.
             Err(error) if may_wait && error.is_full() && self.sync().is_ok() => Ok(false),
             written => written.map(|()| true),

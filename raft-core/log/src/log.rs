@@ -519,6 +519,18 @@ impl Log {
         }
     }
 
+    /// How many bytes of further records need neither a longer file nor a new segment.
+    pub(crate) fn allocated_room(&self) -> u64 {
+        if !self.has_end {
+            // The next write begins a segment.
+            return 0;
+        }
+        // A sync completes its last page with zeros, so only whole pages count.
+        let pages = self.active.room - self.active.room % self.options.scaled(PAGE_BYTES);
+        let used = self.segment().end + self.buffer.len() as u64;
+        pages.min(self.options.segment_bytes).saturating_sub(used)
+    }
+
     /// Whether every write is durable.
     fn is_synced(&self) -> bool {
         self.poison.is_none() && self.buffer.is_empty() && self.buffered_snapshot.is_none()

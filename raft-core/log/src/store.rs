@@ -120,9 +120,9 @@ pub trait LogStore: Send + 'static {
         Ok(())
     }
 
-    /// Whether a new identity would take the last room from entries.
+    /// Whether an identity of this size may not fit, in a store that a failed write would stop.
     #[doc(hidden)]
-    fn lacks_room_for_identity(&self) -> bool {
+    fn lacks_room_for_identity(&self, _bytes: usize) -> bool {
         false
     }
 

@@ -22,6 +22,9 @@ use crate::segment::ZERO_STEP_BYTES;
 use crate::sync::MutexGuard;
 use crate::{LogStore, Repair, StoreError};
 
+/// The most that the headers of a frame, of its entry and of its record add to an identity.
+const MAX_FRAMING_BYTES: u64 = 128;
+
 /// The log of one group in a [`SharedLog`](super::SharedLog).
 #[derive(Debug)]
 pub struct GroupLog {
@@ -111,6 +114,15 @@ impl GroupLog {
 }
 
 impl Shared {
+    /// A lower bound of the bytes that fit into the file of the segment after the pending frames.
+    fn allocated_room(&self) -> u64 {
+        // While `back` is locked, each frame is either pending or in the log.
+        let back = self.back();
+        let size = |frame: &Entry| frame.payload.len() as u64 + MAX_FRAMING_BYTES;
+        let pending_bytes = self.front().pending.iter().map(size).sum();
+        back.log.allocated_room().saturating_sub(pending_bytes)
+    }
+
     /// The frames up to `synced` are durable. The group's last index may come from a later one.
     fn has_made_good(&self, loss: Loss, synced: Place) -> bool {
         let front = self.front();
@@ -314,12 +326,14 @@ impl LogStore for GroupLog {
     }
 
     /// A failed write stops all groups, and the restart of a peer changes the identities of all.
-    /// So the disk needs room for those that wait, and for the next steps of the segment.
-    fn lacks_room_for_identity(&self) -> bool {
-        let frame_bytes = 2 * self.content(|content| content.identity.len());
-        let waiting_bytes = self.shared.front().pending.len() as u64 * frame_bytes as u64;
+    /// So the frames that wait must fit into the file of the segment, or the disk needs room for
+    /// them and for the next steps of that file.
+    fn lacks_room_for_identity(&self, bytes: usize) -> bool {
+        let frame_bytes = bytes as u64 + MAX_FRAMING_BYTES;
+        let waiting_bytes = self.shared.front().pending.len() as u64 * frame_bytes;
         let free = self.shared.disk.files.free_bytes(&self.location());
-        free.is_ok_and(|bytes| bytes < waiting_bytes + 2 * ZERO_STEP_BYTES)
+        let is_short = free.is_ok_and(|free| free < waiting_bytes + 2 * ZERO_STEP_BYTES);
+        is_short && self.shared.allocated_room() < frame_bytes
     }
 
     fn random_for_disk_id(&self) -> u64 {

@@ -329,3 +329,37 @@ fn a_missing_oldest_segment_is_damage_if_a_group_needs_it() {
         "{error}"
     );
 }
+
+#[test]
+fn a_full_disk_takes_identities_until_the_file_of_the_segment_is_used_up() {
+    // A small segment ends before its file has to grow.
+    for (is_large, bytes, batch) in [
+        (false, 1, 1),
+        (false, 90, 7),
+        (true, 2_500, 1),
+        (true, 300, 5_000),
+    ] {
+        let disk = TestDisk::default();
+        let log = if is_large {
+            open_large(&disk)
+        } else {
+            open_shared(&disk).unwrap()
+        };
+        write(&log, 1, 1, 4);
+        let mut group = log.group(GroupId(2)).unwrap();
+        disk.fill();
+        assert!(!group.lacks_room_for_identity(bytes));
+        let mut identities = (0..=u8::MAX).cycle().map(|byte| vec![byte; bytes].into());
+        while !group.lacks_room_for_identity(bytes) {
+            for identity in identities.by_ref().take(batch) {
+                group.save_identity(&identity).unwrap();
+                if group.lacks_room_for_identity(bytes) {
+                    break;
+                }
+            }
+            group.sync().unwrap();
+        }
+        disk.enlarge();
+        assert!(!group.lacks_room_for_identity(bytes));
+    }
+}

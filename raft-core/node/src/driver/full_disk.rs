@@ -106,40 +106,69 @@ async fn a_node_keeps_working_and_saves_the_start_of_its_peer_when_it_has_room()
 }
 
 #[tokio::test]
-async fn a_host_leaves_the_room_in_its_log_to_entries_and_saves_the_start_later() {
-    const GROUP: GroupId = GroupId(7);
+async fn a_host_saves_the_start_of_its_peer_in_the_room_that_its_log_has() {
+    let (disk, before, _hosts) = restart_hosts(1, LogOptions::default().segment_bytes, 0).await;
+    until("the new record", || identities(&disk) != before).await;
+}
+
+#[tokio::test]
+async fn a_host_keeps_working_if_its_log_has_room_for_only_some_records() {
+    // The file of such a segment grows by 1 KiB at a time.
+    let (disk, before, _hosts) = restart_hosts(16, 4 << 10, 400 << 10).await;
+    disk.set_capacity(u64::MAX);
+    let are_new = || identities(&disk).iter().all(|it| !before.contains(it));
+    until("the new records", are_new).await;
+}
+
+fn identities(disk: &Simulated) -> Vec<Bytes> {
+    let copy = disk.fork(0);
+    copy.set_capacity(u64::MAX);
+    let end = copy.sizes().into_keys().find(|it| it.ends_with("end"));
+    let files = copy.start(|_, _| Fate::Succeeds);
+    let log = SharedLog::open_in(files, end.unwrap().parent().unwrap(), LogOptions::default());
+    let log = log.unwrap();
+    let identity = |group| log.group(group).unwrap().identity().unwrap();
+    log.groups().into_iter().map(identity).collect()
+}
+
+type Hosts = [(Host, Vec<Node<Empty>>); 2];
+
+async fn commit_in_each_group([(_, first), (_, second)]: &Hosts) {
+    for voters in first.iter().zip(second) {
+        commit(voters.into()).await;
+    }
+}
+
+/// Returns the disk that has only `free_bytes`, its identities before the restarts, and the hosts.
+async fn restart_hosts(
+    groups: u64,
+    segment_bytes: u64,
+    free_bytes: u64,
+) -> (Simulated, Vec<Bytes>, Hosts) {
     let disks = [0, 1].map(Simulated::new);
     let network = Memory::mesh([0, 1, 2].map(NodeId), 1_024).remove(2);
     let start = |at: usize| {
         let env = process(&disks[at], &Arc::default());
         let mut options = HostOptions::new(IDS[at]);
+        options.log.segment_bytes = segment_bytes;
         hasten(&mut options.groups.raft);
         let transport = network.rejoin(IDS[at]).unwrap();
         let host = Host::open_in(env, DIRECTORY.as_ref(), options, transport).unwrap();
-        let member = host.group(GROUP, IDS, Empty).unwrap();
-        (host, member)
-    };
-    let saved = || {
-        let copy = disks[0].fork(0);
-        copy.set_capacity(u64::MAX);
-        let end = copy.sizes().into_keys().find(|it| it.ends_with("end"));
-        let files = copy.start(|_, _| Fate::Succeeds);
-        let log = SharedLog::open_in(files, end.unwrap().parent().unwrap(), LogOptions::default());
-        log.unwrap().group(GROUP).unwrap().identity().unwrap()
+        let member = |group| host.group(GroupId(group), IDS, Empty).unwrap();
+        let members = Vec::from_iter((1..=groups).map(member));
+        (host, members)
     };
     let mut hosts = [0, 1].map(start);
-    commit(hosts.each_ref().map(|(_, member)| member)).await;
-    commit(hosts.each_ref().map(|(_, member)| member)).await;
-    let before = saved();
-    disks[0].set_capacity(disks[0].used_bytes());
+    commit_in_each_group(&hosts).await;
+    commit_in_each_group(&hosts).await;
+    let before = identities(&disks[0]);
+    disks[0].set_capacity(disks[0].used_bytes() + free_bytes);
 
     for at in [1, 1, 0, 0] {
         soon("a shutdown", hosts[at].0.shutdown()).await;
         hosts[at] = start(at);
-        commit(hosts.each_ref().map(|(_, member)| member)).await;
+        commit_in_each_group(&hosts).await;
     }
-    assert_eq!(saved(), before);
-
-    disks[0].set_capacity(u64::MAX);
-    until("the new record", || saved() != before).await;
+    let [disk, _] = disks;
+    (disk, before, hosts)
 }
