@@ -383,3 +383,46 @@ async fn a_new_job_runs_its_first_slot_within_the_limit() {
     site.run(50, BRIEF).await;
     assert_eq!(site.slots(), [0]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_process_that_outlasts_the_wait_runs_only_the_latest_slot() {
+    let site = Site::new(period(10)).await;
+    site.run(0, KILLED).await;
+    site.run(41, Process { life: 45, ..BRIEF }).await;
+    assert_eq!(site.slots(), [0, 0, 70, 80]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_process_that_outlasts_the_wait_and_gives_up_runs_only_the_latest_slot() {
+    let site = Site::new(period(10).max_attempts(1)).await;
+    site.run(0, KILLED).await;
+    site.run(41, Process { life: 45, ..BRIEF }).await;
+    assert_eq!(site.slots(), [0, 70, 80]);
+}
+
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+async fn without_optional_cells(still_reads: bool, has_canary: bool) -> Vec<u64> {
+    let site = Site::new(period(100)).await;
+    let mut database = site.connect(&[]);
+    database.unwritable = &["schedule-takeover/job", "schedule-displaced/job"];
+    if !still_reads {
+        database.unreadable = database.unwritable;
+    }
+    site.run(0, KILLED).await;
+    let canary = async {
+        if has_canary {
+            site.with(period(DAY)).run(10, BRIEF).await;
+        }
+    };
+    let start = if has_canary { 5 } else { 50 };
+    let process = Process { life: 110, ..BRIEF };
+    tokio::join!(site.run_on(database, start, process), canary);
+    site.slots()
+}
+
+#[test]
+fn a_job_goes_on_if_the_store_refuses_its_optional_cells() {
+    for (still_reads, has_canary) in [(true, false), (true, true), (false, false)] {
+        assert_eq!(without_optional_cells(still_reads, has_canary), [0, 0, 100]);
+    }
+}

@@ -28,6 +28,9 @@ pub(crate) struct Database {
     is_down: Arc<AtomicBool>,
     pub(crate) is_read_only: Arc<AtomicBool>,
     panics: Arc<AtomicBool>,
+    /// The cells whose loads always fail, and those whose writes do.
+    pub(crate) unreadable: &'static [&'static str],
+    pub(crate) unwritable: &'static [&'static str],
 }
 
 /// Has one effect and at most one write. Dropping it rolls it back.
@@ -82,10 +85,18 @@ impl Database {
     }
 }
 
+fn refuse(names: &[&str], key: &[u8]) -> Result<(), CellError> {
+    if names.iter().any(|name| name.as_bytes() == key) {
+        return Err(CellError::permanent("access is denied", "Allow this cell"));
+    }
+    Ok(())
+}
+
 impl CellStore for Database {
     fn load<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<Seen, CellError>> {
         Box::pin(async {
             self.check()?;
+            refuse(self.unreadable, key)?;
             self.cells.load(key).await
         })
     }
@@ -97,6 +108,7 @@ impl CellStore for Database {
                 return Err(CellError::NotDone("this is a standby".into()));
             }
             swap.check(MOST_BYTES)?;
+            refuse(self.unwritable, &swap.key)?;
             self.cells.swap(swap).await
         })
     }

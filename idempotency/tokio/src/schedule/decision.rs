@@ -39,8 +39,9 @@ pub(super) struct Rules {
 pub(super) struct Sight {
     /// The time of the first read.
     pub(super) now: Instant,
-    /// Whether `now` is the time of the store. The clocks of two processes cannot be compared.
-    pub(super) is_store_time: bool,
+    /// Whether the store allows a [`Takeover`], and has a clock. The clocks of two processes cannot
+    /// be compared.
+    pub(super) shares_wait: bool,
     /// How long the later reads took.
     pub(super) age: Duration,
     pub(super) progress: Progress,
@@ -151,6 +152,10 @@ impl Memory {
         }
     }
 
+    pub(super) fn has_watched_for(&self, lease: Duration) -> bool {
+        self.watch.is_some_and(|it| it.length >= lease)
+    }
+
     /// Calls to the store are retried, so the end of an outage shows only as a delay.
     pub(super) fn note_delay(&mut self, delay: Duration) {
         if delay > MIN_GAP {
@@ -198,7 +203,7 @@ impl Rules {
     /// Whether the decision depends on the [`Takeover`]. An idle job does not load it.
     pub(super) fn needs_takeover(&self, sight: Sight, key: Option<KeyState>) -> bool {
         let is_held = matches!(key, Some(KeyState::Running(_) | KeyState::Overdue(_)));
-        sight.is_store_time && (is_held || self.is_later_due(sight))
+        sight.shares_wait && (is_held || self.is_later_due(sight))
     }
 
     /// `key` is `None` unless the sight [needs it](Sight::needs_key), and `takeover` is empty
@@ -258,7 +263,7 @@ impl Rules {
         outage: Option<Outage>,
     ) -> Option<Step> {
         let poll = Step::Wait(self.poll(sight.now));
-        if !sight.is_store_time {
+        if !sight.shares_wait {
             return Some(poll);
         }
         // The time begins after the last read of one sight, and ends before the first of another.

@@ -39,6 +39,8 @@ struct Job<'a> {
     history: HistoryCell,
     takeover: TakeoverCell,
     displaced: DisplacedCell,
+    /// False once the store has refused `takeover` or `displaced` with a permanent error.
+    has_optional_cells: bool,
     /// `None` for a schedule without a time zone.
     offsets: Option<OffsetsCell>,
     /// The attempt that [`Step::Report`] reports.
@@ -130,7 +132,8 @@ impl Once {
     /// process loads the job's cells each minute: `schedule/NAME`, `schedule-history/NAME`, and for
     /// a cron expression `schedule-offsets/ZONE/NAME`, which 0.1.2 ignores. An overdue attempt adds
     /// `schedule-takeover/NAME`, and two schedules side by side add `schedule-displaced/NAME`.
-    /// Versions up to 0.1.3 ignore both. All have format 1, and are kept for ever.
+    /// Versions up to 0.1.3 ignore both. If the store refuses one of the two with a permanent
+    /// error, the process warns and goes on without them. All have format 1, and are kept for ever.
     ///
     /// Slots have the keys of [`next_slot`](crate::next_slot), with `Fingerprint(0)`. When you
     /// switch from that call, the current slot runs again if its key is no longer kept.
@@ -147,11 +150,13 @@ impl Once {
     /// `max_delay`. The job remembers 64 of them, and the latest two across a further crash. If it
     /// has time for only one run in each slot, it then skips a few slots to catch up. End short
     /// processes with `drain`, since their exit can otherwise interrupt one of these extra runs.
+    /// If the process that takes over has lived through the whole wait, only the latest slot runs.
     ///
     /// A process that sees an outage restarts the wait for all. Slow answers, and errors right
     /// after a start, restart it at most three times. An outage goes unnoticed if it lasts under
-    /// 2 s, if it is short and refuses only writes, or if it begins during the wait and no other
-    /// process runs at its end.
+    /// 2 s, if it is short and refuses only writes, or if it begins during the wait and a process
+    /// that starts after it is the first to look. An attempt that still runs can then be taken
+    /// over.
     ///
     /// On a store without a clock, such as etcd or Kubernetes, each process measures leases itself.
     /// There it must live for a lease to take over, or for two if the attempt had renewed its
@@ -192,6 +197,7 @@ impl Once {
             history: HistoryCell(format!("schedule-history/{name}").into()),
             takeover: TakeoverCell(format!("schedule-takeover/{name}").into()),
             displaced: DisplacedCell(format!("schedule-displaced/{name}").into()),
+            has_optional_cells: true,
             succeeded: None,
             registered: None,
             skipped: None,
@@ -252,7 +258,9 @@ impl Job<'_> {
         let mut takeover = Takeover::default();
         if self.rules.needs_takeover(sight, state) {
             let deadline = deadline_after(PATIENCE);
-            (takeover, _) = self.driver.look(&self.takeover, deadline).await?;
+            let found = self.driver.look(&self.takeover, deadline).await;
+            takeover = self.unless_refused(found.map(|it| it.0))?;
+            sight.shares_wait = self.has_optional_cells;
         }
         let own = self.own_time();
         sight.age = own.since(first_read);
@@ -260,6 +268,12 @@ impl Job<'_> {
         let step = (self.rules).decide(&mut self.memory, sight, state, &takeover, own);
         if let (Some(token), Step::Wait(_) | Step::Note(_)) = (overdue, step) {
             self.warn_of_wait(&key, token);
+        }
+        if let (Some(_), Step::Attempt(_) | Step::GiveUp(_)) = (overdue, step)
+            && self.memory.has_watched_for(self.rules.lease)
+            && takeover.postponed.last() > Some(&seen.slot)
+        {
+            self.note(Note::Outlasted).await?;
         }
         match step {
             Step::Wait(pause) => {
@@ -326,7 +340,7 @@ impl Job<'_> {
         }
         let sight = Sight {
             now,
-            is_store_time: time.store.is_some(),
+            shares_wait: time.store.is_some() && self.has_optional_cells,
             age: Duration::ZERO,
             progress,
             own_slot,
@@ -364,29 +378,49 @@ impl Job<'_> {
         written.await.map(drop)
     }
 
-    async fn note(&self, note: Note) -> Result<(), OnceError> {
+    /// A store can restrict the names of cells, and a long-lived process needs no optional cell.
+    fn unless_refused<T: Default>(&mut self, result: Result<T, OnceError>) -> Result<T, OnceError> {
+        match result {
+            Err(OnceError::Store(error)) if error.is_permanent() => {
+                tracing::warn!(
+                    name = self.name,
+                    %error,
+                    "the job goes on without its cells in `schedule-takeover/` and \
+                     `schedule-displaced/`. Allow them, or only a process that lives for a lease \
+                     can take over after a crash"
+                );
+                self.has_optional_cells = false;
+                Ok(T::default())
+            }
+            result => result,
+        }
+    }
+
+    async fn note(&mut self, note: Note) -> Result<(), OnceError> {
         let apply = |takeover: &mut Takeover, _| {
             takeover.apply(note);
             Ok(Decision::Write(()))
         };
         let deadline = deadline_after(PATIENCE);
         let changed = self.driver.change(&self.takeover, None, deadline, apply);
-        changed.await.map(drop)
+        let noted = changed.await.map(drop);
+        self.unless_refused(noted)
     }
 
     /// Stores the schedule if it is new, and returns the history.
     async fn register(&mut self, seen: Progress, now: Instant) -> Result<History, OnceError> {
+        let mut displaced = Displaced::default();
+        if self.registered.is_none() && self.has_optional_cells {
+            let deadline = deadline_after(PATIENCE);
+            let found = self.driver.look(&self.displaced, deadline).await;
+            displaced = self.unless_refused(found.map(|it| it.0))?;
+        }
         let schedule = &self.rules.schedule;
         let in_use = |history: &History| Displaced {
             since: history.since,
             slot: seen.slot,
             schedule: schedule.text.clone(),
         };
-        let mut displaced = Displaced::default();
-        if self.registered.is_none() {
-            let deadline = deadline_after(PATIENCE);
-            (displaced, _) = self.driver.look(&self.displaced, deadline).await?;
-        }
         let register = |history: &mut History, _| {
             history.since = match &history.schedule {
                 Some(stored) if self.registered.is_some() || *stored == schedule.text => {
@@ -418,8 +452,9 @@ impl Job<'_> {
             );
         }
         self.registered.clone_from(&history.schedule);
-        if other.is_some() {
-            self.note_displaced(in_use(&history)).await?;
+        if other.is_some() && self.has_optional_cells {
+            let noted = self.note_displaced(in_use(&history)).await;
+            self.unless_refused(noted)?;
         }
         Ok(history)
     }

@@ -277,7 +277,7 @@ impl Search {
             Phase::Looked(progress) => {
                 let sight = Sight {
                     now: at(world.now),
-                    is_store_time: true,
+                    shares_wait: true,
                     age: Duration::ZERO,
                     progress,
                     own_slot: progress.slot,

@@ -66,6 +66,9 @@ pub(super) enum Note {
         postpones: Option<Instant>,
     },
     Postponed(Instant),
+    /// One process has lived through the whole wait. As after a long run, only the latest slot
+    /// follows.
+    Outlasted,
     Returned,
 }
 
@@ -101,6 +104,7 @@ impl Takeover {
                 }
             }
             Note::Postponed(slot) => self.postponed.extend(self.grace.map(|_| slot)),
+            Note::Outlasted => self.postponed.clear(),
             Note::Returned => *self = Self::default(),
         }
         self.keep_latest(MAX_POSTPONED);
