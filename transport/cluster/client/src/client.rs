@@ -68,7 +68,7 @@ pub struct Client {
     /// How long a request for one certain node may wait for a lookup, despite its timeout.
     #[doc(hidden)]
     pub lookup_patience: Duration,
-    /// Whether a read goes on after the patience while its answer arrives.
+    /// Whether a read goes on after its deadline while its answer arrives.
     #[doc(hidden)]
     pub finishes_downloads: bool,
     /// Whether the last answer was the stored one of an earlier request.

@@ -84,7 +84,9 @@ impl Retries {
 
     /// How long the next attempt may go on while its answer arrives.
     pub(crate) fn overtime(&self, client: &Client) -> Overtime {
-        if client.finishes_downloads && self.repeat == Repeat::Read {
+        // The first download that is too slow is left, because its node may be the cause.
+        let is_link_slow = client.nodes() == 1 || self.tried.timeouts > 0;
+        if self.finishes_downloads(client) && is_link_slow {
             Overtime::Unlimited
         } else if client.nodes() > 1 {
             Overtime::IfCompleteBy(self.deadline)
@@ -93,10 +95,14 @@ impl Retries {
         }
     }
 
-    /// Moves the deadline by the time of an unlimited download, so that a retry can follow if it
-    /// broke off. A request ends although all its downloads break, since only one per node counts.
+    fn finishes_downloads(&self, client: &Client) -> bool {
+        client.finishes_downloads && self.repeat == Repeat::Read
+    }
+
+    /// Moves the deadline by the time of a download, so that a retry can follow if it broke off.
+    /// A request ends although all its downloads break, since only one per node counts.
     pub(crate) fn discount(&mut self, client: &Client, download: Duration) {
-        if matches!(self.overtime(client), Overtime::Unlimited)
+        if self.finishes_downloads(client)
             && !download.is_zero()
             && self.tried.downloads < client.nodes()
         {

@@ -106,7 +106,8 @@ async fn an_arriving_answer_is_not_abandoned_for_a_retry() {
 
 #[tokio::test(start_paused = true)]
 async fn only_the_command_reads_beyond_the_deadline() {
-    assert_eq!(get(command(&["a:40", "b:40"])).await, Ok(40));
+    assert_eq!(get(command(&["a:40", "b:40"])).await, Ok(3 + 40));
+    assert_eq!(get(command(&["a:40"])).await, Ok(40));
     assert_eq!(get(library(&["a:40"])).await, Err(10));
     let mut without_retries = library(&["a:9"]);
     without_retries.patience = None;
@@ -125,12 +126,14 @@ async fn a_write_ends_at_its_deadline() {
 #[tokio::test(start_paused = true)]
 async fn a_node_that_is_too_slow_for_the_deadline_is_left() {
     assert_eq!(get(library(&["a:40", "b:1"])).await, Ok(3 + 1));
+    assert_eq!(get(command(&["a:40", "b:1"])).await, Ok(3 + 1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_silent_node_is_left_after_one_timeout() {
     assert_eq!(get(command(&["a:9999", "b:1"])).await, Ok(3 + 1));
     assert_eq!(get(library(&["stalls:2", "b:1"])).await, Ok(1 + 3 + 1));
-    assert_eq!(get(command(&["stalls:40", "b:1"])).await, Ok(20 + 3 + 1));
+    let second_stalls = command(&["a:40", "stalls:40", "b:1"]);
+    assert_eq!(get(second_stalls).await, Ok(3 + 20 + 3 + 1));
     assert!(get(command(&["stalls:40"])).await.is_err());
 }
