@@ -14,6 +14,8 @@ mod job;
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::Pin;
+use std::process;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Once, OnceLock, Weak};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
@@ -44,7 +46,10 @@ thread_local! {
 
 /// Makes each connection for calls a job.
 pub(crate) const BACKING: Backing = Backing {
-    steady: runtime,
+    steady: || {
+        notice_fork();
+        runtime()
+    },
     spawn: |connection| {
         let thread = THREAD.get().expect("`steady` has started it");
         thread.standby.spawn(connection);
@@ -53,21 +58,34 @@ pub(crate) const BACKING: Backing = Backing {
 
 /// Its timers are on the standby's thread. Without `tasks`, it spawns on the current runtime.
 pub(crate) fn env(tasks: Option<Handle>) -> Arc<dyn Env> {
+    notice_fork();
     System::on(tasks, runtime)
+}
+
+/// Asking for the process id is a system call, so only new clients and connections do it.
+fn notice_fork() {
+    if let Some(thread) = THREAD.get()
+        && thread.process != process::id()
+    {
+        thread.is_lost.store(true, Relaxed);
+    }
 }
 
 /// The standby of all members, hosts and clients of this process.
 struct StandbyThread {
     runtime: Handle,
     standby: Arc<Standby>,
+    process: u32,
+    /// A forked child has a copy of this value, but not the thread.
+    is_lost: AtomicBool,
 }
 
 /// The thread starts at its first use, because a program may fork after it has created a client.
-/// If the system has no room for it, the work depends on its callers.
+/// If the system has no room for it, or a later fork has lost it, the work depends on its callers.
 fn runtime() -> Option<&'static Handle> {
     static WARNING: Once = Once::new();
     if let Some(thread) = THREAD.get() {
-        return Some(&thread.runtime);
+        return (!thread.is_lost.load(Relaxed)).then_some(&thread.runtime);
     }
     let thread = RaftThread::named("quorate-standby").inspect_err(|error| {
         WARNING.call_once(|| {
@@ -83,7 +101,12 @@ fn runtime() -> Option<&'static Handle> {
     let (standby, work) = Standby::new(System::on(Some(runtime.clone()), || None));
     // If another call wins the race, this standby is dropped, which ends its thread.
     thread.end_with(work);
-    let thread = THREAD.get_or_init(|| StandbyThread { runtime, standby });
+    let thread = THREAD.get_or_init(|| StandbyThread {
+        runtime,
+        standby,
+        process: process::id(),
+        is_lost: AtomicBool::new(false),
+    });
     Some(&thread.runtime)
 }
 
