@@ -17,9 +17,20 @@ use super::Remote;
 use crate::calls::{Limit, Topic};
 use crate::lock;
 use crate::serve::{Ask, Reply};
+use crate::start::peers::join_all;
 
 /// The number of pings within one timeout.
 const PINGS: u32 = 4;
+/// The step of [`Remote::nudge_until`].
+const NUDGE: Duration = Duration::from_millis(40);
+
+/// How far another member has applied the log.
+#[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
+enum Target {
+    At(Index),
+    /// It runs an older version, and may be far ahead.
+    Untold,
+}
 
 /// The command that a member was applying.
 #[derive(Clone, Copy)]
@@ -39,17 +50,33 @@ impl Remote {
     ) -> Result<Reply, CallError> {
         let link = &self.link;
         let began = link.env.now();
-        let limit = match deadline.since(began) {
-            left if left <= timeout => Limit::Fixed(left),
-            _ => Limit::Until(Box::pin(async move {
-                // Nearly all answers come before the first ping, and pay only for this timer.
-                link.env.sleep(timeout / PINGS).await;
-                let stalled = || self.until_stalled(address, began, timeout, deadline);
-                let _ = Box::pin(link.env.timeout_at(deadline, stalled())).await;
-                link.env.now().since(began)
-            })),
-        };
+        let limit = Limit::Until(Box::pin(async move {
+            let left = deadline.since(began);
+            if left <= timeout {
+                self.nudge_until(began, deadline).await;
+                return left;
+            }
+            // Nearly all answers come before the first ping, and pay only for one timer.
+            self.nudge_until(began, began + timeout / PINGS).await;
+            let stalled = || self.until_stalled(address, began, timeout, deadline);
+            let _ = Box::pin(link.env.timeout_at(deadline, stalled())).await;
+            link.env.now().since(began)
+        }));
         (link.ask_within(address, Topic::Commands, pinned, limit)).await
+    }
+
+    /// Sleeps in steps. If a caller blocks the worker of tokio that has watched the sockets,
+    /// another worker reads the answer only after a wake-up.
+    async fn nudge_until(&self, mut due: Instant, end: Instant) {
+        let env = &self.link.env;
+        while due < end {
+            due = if env.has_tokio_timers() {
+                end.min(due + NUDGE)
+            } else {
+                end
+            };
+            env.sleep_until(due).await;
+        }
     }
 
     /// Returns when the member has made no progress for `timeout`.
@@ -69,7 +96,9 @@ impl Remote {
         while env.now().since(progress_at) < timeout {
             env.sleep_until(due).await;
             let asked_at = env.now();
-            let reply = self.ping(address, Limit::Silence(timeout - pause)).await;
+            let left = timeout.saturating_sub(asked_at.since(progress_at));
+            let silence = Limit::Silence(left.max(pause / 2));
+            let reply = self.ping(address, silence).await;
             let at = env.now();
             due = asked_at.saturating_add(pause);
             // The time that a ping has waited for the link does not count against the member.
@@ -84,7 +113,7 @@ impl Remote {
                 continue;
             };
             if target.is_none() {
-                target = self.index_of_other(address, id, pause).await;
+                target = self.foremost_other(address, id, pause).await;
             }
             // A member that lags far behind does not help. Half of the time is kept for another.
             if target.is_none_or(|it| time_to_reach(it, before, sample) <= deadline.since(at) / 2) {
@@ -93,23 +122,19 @@ impl Remote {
         }
     }
 
-    /// The progress of the next member that answers within `limit`. An older one does not tell
-    /// it, and may be far ahead.
-    async fn index_of_other(&self, address: &str, id: NodeId, limit: Duration) -> Option<Index> {
+    /// The foremost of the other members that answer within `limit`.
+    async fn foremost_other(&self, address: &str, id: NodeId, limit: Duration) -> Option<Target> {
         let mut others = lock(&self.known).addresses.clone();
         others.retain(|other| other != address);
-        let first = async {
-            for other in &others {
-                match self.ping(other, Limit::Fixed(limit)).await {
-                    // One member can have several addresses.
-                    Some(Reply::Applying(found, index)) if found != id => return Some(index),
-                    Some(Reply::Pong) => return Some(Index(u64::MAX)),
-                    _ => {}
-                }
-            }
-            None
-        };
-        self.link.env.timeout(2 * limit, first).await.ok()?
+        let pings = Vec::from_iter(others.iter().map(|it| self.ping(it, Limit::Fixed(limit))));
+        let replies = join_all(pings).await.into_iter().flatten();
+        let targets = replies.filter_map(|reply| match reply {
+            // One member can have several addresses.
+            Reply::Applying(found, index) if found != id => Some(Target::At(index)),
+            Reply::Pong => Some(Target::Untold),
+            _ => None,
+        });
+        targets.max()
     }
 
     async fn ping(&self, address: &str, limit: Limit<'static>) -> Option<Reply> {
@@ -120,7 +145,10 @@ impl Remote {
 }
 
 /// At the pace between the two samples, whose indexes differ.
-fn time_to_reach(target: Index, before: Sample, now: Sample) -> Duration {
+fn time_to_reach(target: Target, before: Sample, now: Sample) -> Duration {
+    let Target::At(target) = target else {
+        return Duration::MAX;
+    };
     let missing = target.0.saturating_sub(now.index.0);
     let periods = missing / (now.index.0 - before.index.0);
     let period = now.at.since(before.at);
