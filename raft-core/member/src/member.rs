@@ -144,8 +144,10 @@ impl<A: Stored> Member<A> {
     ///
     /// No write depends on another caller. If a caller blocks its worker, is no longer polled, or
     /// loses its runtime, the thread `quorate-standby` continues its work. The delay is usually
-    /// 10 ms, and for a [`Client`](crate::Client) up to about half a second. So a write that was
-    /// polled once goes on until it is dropped. Each caller still needs a free worker to return.
+    /// 10 ms. For a [`Client`](crate::Client), it is usually 40 ms, and up to about half a second.
+    /// So a write that was polled once goes on until it is dropped. Each caller still needs a free
+    /// worker to return. A process that was forked after its first call lacks that thread, so its
+    /// callers must not block.
     ///
     /// The call runs in a `tracing` span `write` at the level `debug`.
     pub fn write(
@@ -461,9 +463,9 @@ impl<A: Stored> Member<A> {
 pub fn answerer<A: Stored>(
     member: &Member<A>,
 ) -> impl Fn(Origin, Bytes) -> Boxed<'static, Bytes> + Send + Sync + use<A> {
-    let member = member.unowned();
+    let member = Arc::new(member.unowned());
     move |origin, bytes| {
-        let member = member.clone();
+        let member = Arc::clone(&member);
         Box::pin(calls::answer(origin, bytes, async move |request| {
             member.handle(request).await
         }))

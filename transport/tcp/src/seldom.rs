@@ -4,10 +4,13 @@
 //! a seventh of the instructions of a small message.
 
 use std::future::poll_fn;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
+
+use tokio::time::{Instant, Sleep, sleep};
 
 /// Remembers that one event was pending.
 #[derive(Default)]
@@ -46,6 +49,33 @@ impl Seldom {
         let polled = event(&mut Context::from_waker(&Arc::clone(&alarm).into()));
         self.0 = polled.is_pending().then_some(alarm);
         polled
+    }
+}
+
+/// A timer for waits that are nearly always cancelled. It moves only when it fires.
+pub(crate) struct LazyTimer {
+    sleep: Pin<Box<Sleep>>,
+    seldom: Seldom,
+}
+
+impl LazyTimer {
+    pub(crate) fn new() -> Self {
+        Self {
+            sleep: Box::pin(sleep(Duration::ZERO)),
+            seldom: Seldom::default(),
+        }
+    }
+
+    /// `span` must be equal in all calls, so that the timer is never late.
+    pub(crate) async fn sleep(&mut self, span: Duration) {
+        let due = Instant::now() + span;
+        loop {
+            poll_fn(|cx| self.seldom.poll(cx, |cx| self.sleep.as_mut().poll(cx))).await;
+            if self.sleep.deadline() >= due {
+                return;
+            }
+            self.sleep.as_mut().reset(due);
+        }
     }
 }
 

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use quorate_clocks::internal::lock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{JoinSet, yield_now};
-use tokio::time::timeout;
 use tracing::debug;
 
 use super::Origin;
@@ -19,6 +18,7 @@ use crate::counters::count;
 use crate::handshake::{HandshakeError, write_hello};
 use crate::liveness::{Activity, Silence};
 use crate::panics::survive;
+use crate::seldom::LazyTimer;
 use crate::setup::{Setup, closed};
 use crate::stream::Stream;
 
@@ -202,8 +202,9 @@ async fn read_requests<F: Future<Output = ()> + Send + 'static>(
 ) -> Result<Infallible, End> {
     // Dropping this aborts the open calls.
     let mut calls = JoinSet::new();
+    let mut idle = LazyTimer::new();
     loop {
-        let header = next_header(&mut reader, &budget, limits).await?;
+        let header = next_header(&mut reader, &budget, limits, &mut idle).await?;
         let place = replies.clone().reserve_owned().await;
         let place = place.or(Err(End::Closed))?;
         if header.kind != Kind::Request {
@@ -232,6 +233,7 @@ async fn next_header(
     reader: &mut Reader<'_>,
     budget: &Budget,
     limits: Limits,
+    idle: &mut LazyTimer,
 ) -> Result<Header, End> {
     let mut header = pin!(async {
         loop {
@@ -246,10 +248,13 @@ async fn next_header(
     loop {
         // A period only counts as idle if no call was open at its start.
         let was_idle = !budget.has_open_calls();
-        match timeout(limits.idle, &mut header).await {
-            Ok(header) => return header,
-            Err(_) if was_idle => return Err(End::Idle),
-            Err(_) => {}
+        tokio::select! {
+            biased;
+            header = &mut header => return header,
+            () = idle.sleep(limits.idle) => {}
+        }
+        if was_idle {
+            return Err(End::Idle);
         }
     }
 }
