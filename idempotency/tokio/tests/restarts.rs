@@ -400,6 +400,32 @@ async fn a_process_that_outlasts_the_wait_and_gives_up_runs_only_the_latest_slot
     assert_eq!(site.slots(), [0, 70, 80]);
 }
 
+/// The first replica begins the wait at second 41. The second one lives until second 105.
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+async fn with_two_replicas(first_life: u64, second_start: u64) -> Vec<u64> {
+    let site = Site::new(period(10)).await;
+    site.run(0, KILLED).await;
+    let lives = |life| Process { life, ..BRIEF };
+    tokio::join!(
+        site.run(41, lives(first_life)),
+        site.run(second_start, lives(105 - second_start))
+    );
+    site.slots()
+}
+
+#[test]
+fn a_replica_that_joins_the_wait_runs_only_the_latest_slot() {
+    for start in [44, 55, 69] {
+        assert_eq!(with_two_replicas(64, start), [0, 0, 70, 80, 90, 100]);
+    }
+    assert_eq!(with_two_replicas(5, 44), [0, 0, 70, 80, 90, 100]);
+}
+
+#[test]
+fn a_replica_that_starts_right_after_the_wait_finds_no_postponed_slots() {
+    assert_eq!(with_two_replicas(64, 72), [0, 0, 70, 80, 90, 100]);
+}
+
 #[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn without_optional_cells(still_reads: bool, has_canary: bool) -> Vec<u64> {
     let site = Site::new(period(100)).await;

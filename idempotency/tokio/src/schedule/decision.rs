@@ -227,7 +227,7 @@ impl Rules {
         if let Some(KeyState::Overdue(attempt)) = key
             && progress.is_open
             && watched < self.lease
-            && let Some(step) = self.wait_for_holder(sight, attempt, takeover, outage)
+            && let Some(step) = self.wait_for_holder(sight, attempt, takeover, outage, watched)
         {
             return step;
         }
@@ -254,17 +254,21 @@ impl Rules {
     }
 
     /// The step of a process that has not itself watched the store for a lease. Returns `None` if
-    /// the attempt was overdue a lease ago, has not renewed, and nobody has noted an outage since.
+    /// the attempt was overdue a lease before this process began to watch, has not renewed, and
+    /// nobody has noted an outage since.
+    ///
+    /// A process that joins a wait completes its own watch, which shows whether it is long-lived.
     fn wait_for_holder(
         &self,
         sight: Sight,
         attempt: Overdue,
         takeover: &Takeover,
         outage: Option<Outage>,
+        watched: Duration,
     ) -> Option<Step> {
-        let poll = Step::Wait(self.poll(sight.now));
+        let poll = self.poll(sight.now);
         if !sight.shares_wait {
-            return Some(poll);
+            return Some(Step::Wait(poll));
         }
         // The time begins after the last read of one sight, and ends before the first of another.
         let since = sight.now.saturating_add(sight.age);
@@ -278,6 +282,7 @@ impl Rules {
                 .then_some(sight.progress.slot),
         };
         let known = takeover.grace.filter(|known| known.covers(&fresh));
+        let had_ended = |it: Grace| sight.now.since(it.since).saturating_sub(watched) >= self.lease;
         let grace = match (known, outage) {
             (None, _) => fresh,
             (Some(known), Some(Outage::Seen)) => Grace { since, ..known },
@@ -286,13 +291,14 @@ impl Rules {
                 suspicions: known.suspicions + 1,
                 ..known
             },
-            (Some(known), _) if sight.now.since(known.since) >= self.lease => return None,
+            (Some(known), _) if had_ended(known) => return None,
             (Some(known), _) => known,
         };
         let postpones = self.slot_to_postpone(sight, takeover);
         let postpones = postpones.filter(|_| grace.rests_after.is_none());
         if known == Some(grace) && postpones.is_none() {
-            return Some(poll);
+            // If it woke later, a new process could come first and run the postponed slots.
+            return Some(Step::Wait(poll.min(self.lease.saturating_sub(watched))));
         }
         Some(Step::Note(Note::Overdue { grace, postpones }))
     }

@@ -142,15 +142,15 @@ impl Once {
     ///
     /// An attempt is overdue when its lease has ended without a report: it has crashed, or the
     /// store was away. A process that has itself reached the store for a lease takes over at once.
-    /// Any other process warns, and stores the time. From a lease later on, any process takes over,
-    /// however briefly it lives. So if a timer starts one short process for each slot, the second
-    /// one after a crash retries.
+    /// Any other process warns, and stores the time. A process that starts at least a lease later
+    /// takes over, however briefly it lives. So if a timer starts one short process for each slot,
+    /// and slots are longer than a lease, the second one after a crash retries.
     ///
     /// The slots that processes found due during that wait run afterwards, in order and within
     /// `max_delay`. The job remembers 64 of them, and the latest two across a further crash. If it
     /// has time for only one run in each slot, it then skips a few slots to catch up. End short
     /// processes with `drain`, since their exit can otherwise interrupt one of these extra runs.
-    /// If the process that takes over has lived through the whole wait, only the latest slot runs.
+    /// If the process that takes over has itself waited for a lease, only the latest slot runs.
     ///
     /// A process that sees an outage restarts the wait for all. Slow answers, and errors right
     /// after a start, restart it at most three times. An outage goes unnoticed if it lasts under

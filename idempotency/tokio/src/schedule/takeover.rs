@@ -66,7 +66,7 @@ pub(super) enum Note {
         postpones: Option<Instant>,
     },
     Postponed(Instant),
-    /// One process has lived through the whole wait. As after a long run, only the latest slot
+    /// One process has itself waited for a whole lease. As after a long run, only the latest slot
     /// follows.
     Outlasted,
     Returned,
