@@ -120,7 +120,7 @@ pub trait LogStore: Send + 'static {
         Ok(())
     }
 
-    /// Whether an identity of this size may not fit, in a store that a failed write would stop.
+    /// Whether an identity of this size may take the last room from votes and entries.
     #[doc(hidden)]
     fn lacks_room_for_identity(&self, _bytes: usize) -> bool {
         false

@@ -25,6 +25,9 @@ use crate::{LogStore, Repair, StoreError};
 /// The most that the headers of a frame, of its entry and of its record add to an identity.
 const MAX_FRAMING_BYTES: u64 = 128;
 
+/// The room for the frames of one election: a vote, and the first entry of the leader.
+const ELECTION_BYTES: u64 = 2 * MAX_FRAMING_BYTES;
+
 /// The log of one group in a [`SharedLog`](super::SharedLog).
 #[derive(Debug)]
 pub struct GroupLog {
@@ -114,13 +117,18 @@ impl GroupLog {
 }
 
 impl Shared {
-    /// A lower bound of the bytes that fit into the file of the segment after the pending frames.
-    fn allocated_room(&self) -> u64 {
+    /// The bytes that fit into the file of the segment after the pending frames, less a reserve for
+    /// votes and entries. That is a quarter of a step of the file, and an election in each group.
+    fn room_for_identities(&self) -> u64 {
         // While `back` is locked, each frame is either pending or in the log.
         let back = self.back();
         let size = |frame: &Entry| frame.payload.len() as u64 + MAX_FRAMING_BYTES;
-        let pending_bytes = self.front().pending.iter().map(size).sum();
-        back.log.allocated_room().saturating_sub(pending_bytes)
+        let front = self.front();
+        let pending_bytes: u64 = front.pending.iter().map(size).sum();
+        let step_bytes = back.log.options.scaled(ZERO_STEP_BYTES);
+        let reserve_bytes = step_bytes / 4 + front.groups.len() as u64 * ELECTION_BYTES;
+        let room = back.log.allocated_room();
+        room.saturating_sub(pending_bytes + reserve_bytes)
     }
 
     /// The frames up to `synced` are durable. The group's last index may come from a later one.
@@ -326,14 +334,14 @@ impl LogStore for GroupLog {
     }
 
     /// A failed write stops all groups, and the restart of a peer changes the identities of all.
-    /// So the frames that wait must fit into the file of the segment, or the disk needs room for
-    /// them and for the next steps of that file.
+    /// So the frames that wait must leave a reserve in the file of the segment, or the disk needs
+    /// room for them and for the next steps of that file.
     fn lacks_room_for_identity(&self, bytes: usize) -> bool {
         let frame_bytes = bytes as u64 + MAX_FRAMING_BYTES;
         let waiting_bytes = self.shared.front().pending.len() as u64 * frame_bytes;
         let free = self.shared.disk.files.free_bytes(&self.location());
         let is_short = free.is_ok_and(|free| free < waiting_bytes + 2 * ZERO_STEP_BYTES);
-        is_short && self.shared.allocated_room() < frame_bytes
+        is_short && self.shared.room_for_identities() < frame_bytes
     }
 
     fn random_for_disk_id(&self) -> u64 {

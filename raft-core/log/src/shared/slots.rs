@@ -53,6 +53,10 @@ impl Slots {
         Some(mem::take(&mut self[key]))
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.by_id.len()
+    }
+
     /// Sorted by id.
     pub(super) fn iter(&self) -> impl Iterator<Item = (GroupId, &Slot)> {
         self.by_id.iter().map(|(group, key)| (*group, &self[*key]))

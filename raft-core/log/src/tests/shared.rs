@@ -331,7 +331,7 @@ fn a_missing_oldest_segment_is_damage_if_a_group_needs_it() {
 }
 
 #[test]
-fn a_full_disk_takes_identities_until_the_file_of_the_segment_is_used_up() {
+fn a_full_disk_takes_identities_while_the_file_of_the_segment_has_room() {
     // A small segment ends before its file has to grow.
     for (is_large, bytes, batch) in [
         (false, 1, 1),
@@ -340,11 +340,11 @@ fn a_full_disk_takes_identities_until_the_file_of_the_segment_is_used_up() {
         (true, 300, 5_000),
     ] {
         let disk = TestDisk::default();
-        let log = if is_large {
-            open_large(&disk)
-        } else {
-            open_shared(&disk).unwrap()
-        };
+        let mut options = LogOptions::default();
+        if !is_large {
+            options.segment_bytes = 16 << 10;
+        }
+        let log = SharedLog::open_in(disk.start(), DIRECTORY.as_ref(), options).unwrap();
         write(&log, 1, 1, 4);
         let mut group = log.group(GroupId(2)).unwrap();
         disk.fill();
@@ -361,5 +361,36 @@ fn a_full_disk_takes_identities_until_the_file_of_the_segment_is_used_up() {
         }
         disk.enlarge();
         assert!(!group.lacks_room_for_identity(bytes));
+    }
+}
+
+#[test]
+fn identities_on_a_full_disk_leave_room_for_an_election_in_each_group() {
+    const BYTES: usize = 200;
+    for count in [10, 300, 1_000] {
+        let disk = TestDisk::default();
+        let log = open_large(&disk);
+        write(&log, 0, 1, 4);
+        let mut groups = Vec::from_iter((1..=count).map(|id| log.group(GroupId(id)).unwrap()));
+        disk.fill();
+        'restarts: for start in 0..=u8::MAX {
+            for group in &mut groups {
+                if group.lacks_room_for_identity(BYTES) {
+                    break 'restarts;
+                }
+                group.save_identity(&vec![start; BYTES].into()).unwrap();
+                group.sync().unwrap();
+            }
+        }
+        let vote = Persist {
+            hard_state: Some(hard_state(1, 1)),
+            ..Persist::default()
+        };
+        for persist in [vote, entries(1, 1..=1)] {
+            for group in &mut groups {
+                group.write(&persist).unwrap();
+            }
+            groups.iter_mut().for_each(|group| group.sync().unwrap());
+        }
     }
 }

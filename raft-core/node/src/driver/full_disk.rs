@@ -112,7 +112,7 @@ async fn a_host_saves_the_start_of_its_peer_in_the_room_that_its_log_has() {
 }
 
 #[tokio::test]
-async fn a_host_keeps_working_if_its_log_has_room_for_only_some_records() {
+async fn a_host_keeps_working_if_its_log_has_no_room_for_the_records() {
     // The file of such a segment grows by 1 KiB at a time.
     let (disk, before, _hosts) = restart_hosts(16, 4 << 10, 400 << 10).await;
     disk.set_capacity(u64::MAX);
