@@ -1,5 +1,28 @@
 //! Random numbers from a seed.
 
+/// Draws a seed from the operating system, for a machine that starts in a real process.
+///
+/// Several machines number their requests from their seed. With a repeated seed, they can mistake
+/// a message from before a restart for a new one. So call this at each start, and keep fixed seeds
+/// for tests. The seed is not a secret. On other targets than Unix and Windows, take 64 bits from
+/// the platform's random number generator.
+///
+/// ```
+/// assert_ne!(quorate_clocks::random_seed(), quorate_clocks::random_seed());
+/// ```
+#[cfg(all(feature = "std", any(unix, windows)))]
+#[allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "it must not repeat"
+)]
+pub fn random_seed() -> u64 {
+    use std::hash::{BuildHasher, RandomState};
+
+    // A forked child inherits the random keys of its parent, so the input must differ too.
+    RandomState::new().hash_one((std::process::id(), std::time::SystemTime::now()))
+}
+
 /// A random number generator whose numbers depend only on its seed: SplitMix64 (Steele, Lea, Flood,
 /// "Fast Splittable Pseudorandom Number Generators", OOPSLA 2014, figure 17).
 ///
