@@ -11,7 +11,7 @@ use crate::membership::Lineage;
 use crate::tagged::any;
 use crate::{DiskId, Entries, Index, Membership, Position, Tagged, Term};
 
-/// A message between two members. [`wire`](crate::wire) encodes it.
+/// A message between two members. [`to_bytes`](Self::to_bytes) encodes it.
 ///
 /// ```
 /// use quorate_raft_core::{Index, Message, Position, Raft, Recovered, Config, Term, VoteRequest};

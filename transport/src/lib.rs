@@ -35,7 +35,11 @@ pub mod mux;
 #[doc(hidden)]
 pub mod phrases;
 pub mod recorded;
+#[doc(hidden)]
+pub mod standalone;
 mod transport;
+#[cfg(feature = "std")]
+mod waiter;
 mod wire;
 #[doc(hidden)]
 pub mod wrap;
@@ -45,7 +49,15 @@ pub use machine::{Machine, Receipt, Transmit, Write};
 #[cfg(feature = "std")]
 pub use memory::Memory;
 pub use transport::{Guarantees, Lane, Received, Refused, Transport};
+#[cfg(feature = "std")]
+pub use waiter::Waiter;
 pub use wire::{Wire, WireError};
+
+#[doc(no_inline)]
+pub use {
+    bytes::{Bytes, BytesMut},
+    quorate_clocks::{Instant, NodeId},
+};
 
 #[doc(no_inline)]
 pub use counted::*;

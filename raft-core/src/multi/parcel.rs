@@ -31,19 +31,13 @@ impl fmt::Display for GroupId {
 
 /// A message between two nodes: one message of one group, or the heartbeats of many groups.
 ///
-/// Encode it with [`Wire`](quorate_transport::Wire).
-///
 /// ```
-/// use bytes::BytesMut;
 /// use quorate_raft_core::multi::{GroupId, Parcel};
 /// use quorate_raft_core::{Commit, Index, Message, Term};
-/// use quorate_transport::Wire;
 ///
 /// let message = Message::Commit(Commit { term: Term(3), commit: Index(9) });
 /// let parcel = Parcel::Group { group: GroupId(7), message };
-/// let mut bytes = BytesMut::new();
-/// parcel.encode(&mut bytes);
-/// assert_eq!(Parcel::decode(Parcel::VERSION, parcel.kind(), bytes.freeze()), Ok(parcel));
+/// assert_eq!(Parcel::from_bytes(parcel.to_bytes()), Ok(parcel));
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]

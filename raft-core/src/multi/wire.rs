@@ -22,13 +22,12 @@ use alloc::vec::Vec;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use quorate_clocks::codec::{Reader, add_difference, difference, varint_len};
-use quorate_transport::{Pieces, Wire, WireError};
+use quorate_transport::{Pieces, Wire, WireError, standalone};
 
 use super::parcel::{GroupHeartbeat, GroupReply, SupportChange, SupportReply, SupportRound};
 use super::{Beats, GroupId, Parcel};
 use crate::tagged::Tag;
-use crate::wire::TAGS_SINCE;
-use crate::wire::{invalid, put_varint, take_varint};
+use crate::wire::{BASELINE, TAGS_SINCE, invalid, put_varint, take_varint};
 use crate::{Heartbeat, HeartbeatReply, Index, Message, Term};
 
 const BEATS: u8 = 64;
@@ -46,6 +45,22 @@ const HEARTBEAT_BYTES: u64 = 5;
 const REPLY_BYTES: u64 = 4;
 const GROUP_BYTES: u64 = 1;
 const CHANGE_BYTES: u64 = 3;
+
+impl Parcel {
+    /// Encodes the parcel with its version and its kind, like [`Message::to_bytes`].
+    pub fn to_bytes(&self) -> Bytes {
+        standalone::encode(self, BASELINE)
+    }
+
+    /// Decodes the bytes of [`to_bytes`](Self::to_bytes), and copies them once.
+    ///
+    /// # Errors
+    ///
+    /// If the bytes are not exactly one parcel of a known version. Treat that parcel as lost.
+    pub fn from_bytes(bytes: impl AsRef<[u8]>) -> Result<Self, WireError> {
+        standalone::decode(bytes.as_ref())
+    }
+}
 
 impl Wire for Parcel {
     const VERSION: u8 = Message::VERSION;

@@ -1,10 +1,12 @@
 //! Messages and durable data as bytes: little-endian, with one encoding for each value.
 //!
-//! [`Message`] implements [`Wire`]. The functions encode the three fields of a
-//! [`Persist`](crate::Persist) for a log of your own, which must add a checksum.
+//! [`Message::to_bytes`] and [`Message::from_bytes`] convert a message. Transports with frames use
+//! [`Wire`] instead. The functions encode the three fields of a [`Persist`](crate::Persist) for a
+//! log of your own, which must add a checksum.
 //!
 //! | field | bytes |
 //! |---|---|
+//! | message outside a frame | version 1, kind 1, then its fields |
 //! | term, index, round, offset, length of a snapshot | 8 |
 //! | position | 16: term, index |
 //! | flag | 1: 0 or 1 |
@@ -33,10 +35,10 @@ mod survey;
 use alloc::boxed::Box;
 use alloc::format;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes};
 use quorate_clocks::codec::Reader;
 use quorate_transport::bulk::BulkMessage;
-use quorate_transport::{Pieces, Wire, WireError};
+use quorate_transport::{Pieces, standalone};
 
 use crate::entries::Batch;
 use crate::tagged::{Tag, any};
@@ -55,6 +57,12 @@ use introduction::{greeting_len, introduction_len, put_introduction, take_introd
 pub use membership::{decode_membership, encode_membership, membership_len};
 pub(crate) use membership::{put_lineage, take_lineage, take_membership};
 
+#[doc(no_inline)]
+pub use {
+    bytes::BytesMut,
+    quorate_transport::{Wire, WireError},
+};
+
 /// Bytes of an append before its first entry.
 pub(crate) const APPEND_HEADER_BYTES: usize = 36;
 
@@ -69,6 +77,9 @@ pub(crate) const GREETINGS_SINCE: u8 = 3;
 pub(crate) const TAGS_SINCE: u8 = 4;
 const OLDEST: u8 = 1;
 
+/// Every release with [`Message::from_bytes`] reads this version. It stays when `VERSION` grows.
+pub(crate) const BASELINE: u8 = 4;
+
 /// The kind of [`Message::Append`].
 const APPEND: u8 = 5;
 
@@ -78,6 +89,37 @@ const TAGGED: u8 = 32;
 const MATCHED: u8 = 0;
 const REJECTED: u8 = 1;
 const LOST: u8 = 2;
+
+/// # Sending and receiving
+impl Message {
+    /// Encodes the message with its version and its kind, which add two bytes to
+    /// [`Wire::encoded_len`]. Your transport must keep messages apart, detect damage, and tell who
+    /// the sender is.
+    ///
+    /// A rolling upgrade needs no handshake. The bytes name version 4 unless only a later version
+    /// has the message, so an older member reads every message that it knows.
+    ///
+    /// ```
+    /// use quorate_raft_core::{Commit, Index, Message, Term};
+    ///
+    /// let message = Message::Commit(Commit { term: Term(3), commit: Index(9) });
+    /// let bytes = message.to_bytes();
+    /// assert_eq!(Message::from_bytes(&bytes), Ok(message));
+    /// ```
+    pub fn to_bytes(&self) -> Bytes {
+        standalone::encode(self, BASELINE)
+    }
+
+    /// Decodes the bytes of [`to_bytes`](Self::to_bytes). Copies them once, so you can reuse the
+    /// buffer. [`Wire::decode`] avoids that copy.
+    ///
+    /// # Errors
+    ///
+    /// If the bytes are not exactly one message of a known version. Treat that message as lost.
+    pub fn from_bytes(bytes: impl AsRef<[u8]>) -> Result<Self, WireError> {
+        standalone::decode(bytes.as_ref())
+    }
+}
 
 impl Wire for Message {
     const VERSION: u8 = VERSION;
