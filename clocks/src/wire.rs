@@ -85,29 +85,6 @@ pub(crate) fn decode_all<T>(
     Ok(value)
 }
 
-/// Implements serde's traits by the canonical bytes, so that reading applies the same checks.
-macro_rules! serde_as_bytes {
-    ($(#[$doc:meta])* $type:ty $(, const $size:ident)*) => {
-        /// Serialised as the canonical bytes.
-        $(#[$doc])*
-        #[cfg(feature = "serde")]
-        impl<$(const $size: usize),*> serde::Serialize for $type {
-            fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                self.to_bytes().serialize(serializer)
-            }
-        }
-
-        #[cfg(feature = "serde")]
-        impl<'de, $(const $size: usize),*> serde::Deserialize<'de> for $type {
-            fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                let bytes = Vec::<u8>::deserialize(deserializer)?;
-                Self::from_bytes(&bytes).map_err(serde::de::Error::custom)
-            }
-        }
-    };
-}
-pub(crate) use serde_as_bytes;
-
 /// Fails if bytes are left.
 pub(crate) const fn finish(reader: &Reader<'_>) -> Result<(), DecodeError> {
     match reader.rest().len() {

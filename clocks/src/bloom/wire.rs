@@ -5,7 +5,8 @@ use alloc::vec::Vec;
 use super::BloomStamp;
 use super::counters::Counters;
 use crate::codec::{Reader, put_varint};
-use crate::wire::{DecodeError, decode_all, put_actor, read_actor, serde_as_bytes};
+use crate::internal::serde_as_bytes;
+use crate::wire::{DecodeError, decode_all, put_actor, read_actor};
 
 impl<const ROWS: usize, const WIDTH: usize> BloomStamp<ROWS, WIDTH> {
     /// Encodes the stamp. See [Bytes](Self#bytes).

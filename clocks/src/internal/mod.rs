@@ -2,6 +2,8 @@
 //!
 //! Like [`codec`](crate::codec), this module is hidden because it may change in any version.
 
+#[cfg(all(feature = "alloc", feature = "serde"))]
+pub mod as_bytes;
 #[cfg(feature = "alloc")]
 mod excerpt;
 pub mod html;
@@ -34,3 +36,47 @@ pub const FNV_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
 pub const fn fnv_step(hash: u64, word: u64) -> u64 {
     (hash ^ word).wrapping_mul(0x0100_0000_01b3)
 }
+
+/// Implements serde's traits through a type's encoding, if the calling crate's feature `serde` is
+/// on. That feature must enable `serde` and `alloc` of this crate.
+///
+/// `serde_as_bytes!(T)` uses `to_bytes(&self)` and `from_bytes(&[u8])`. For other signatures, write
+/// `serde_as_bytes!(T; encode, decode)`, where `encode` takes `&T` and `decode` takes a `Vec<u8>`.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __serde_as_bytes {
+    ($(#[$doc:meta])* $type:ty $(, const $size:ident)*) => {
+        $crate::internal::serde_as_bytes!(
+            $(#[$doc])* $type $(, const $size)*;
+            Self::to_bytes,
+            |bytes| Self::from_bytes(&bytes)
+        );
+    };
+    ($(#[$doc:meta])* $type:ty $(, const $size:ident)*; $encode:expr, $decode:expr $(,)?) => {
+        #[cfg(feature = "serde")]
+        const _: () = {
+            use $crate::internal::as_bytes;
+
+            /// Serialised as the bytes of its encoding.
+            $(#[$doc])*
+            impl<$(const $size: usize),*> as_bytes::Serialize for $type {
+                fn serialize<S: as_bytes::Serializer>(
+                    &self,
+                    serializer: S,
+                ) -> ::core::result::Result<S::Ok, S::Error> {
+                    let encode: fn(&Self) -> _ = $encode;
+                    as_bytes::serialize(&encode(self), serializer)
+                }
+            }
+
+            impl<'de, $(const $size: usize),*> as_bytes::Deserialize<'de> for $type {
+                fn deserialize<D: as_bytes::Deserializer<'de>>(
+                    deserializer: D,
+                ) -> ::core::result::Result<Self, D::Error> {
+                    as_bytes::deserialize(deserializer, $decode)
+                }
+            }
+        };
+    };
+}
+pub use crate::__serde_as_bytes as serde_as_bytes;

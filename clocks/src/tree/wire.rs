@@ -6,8 +6,9 @@ use super::id::Id;
 use super::step::{Leaf, MAX_DEPTH, Part, WHOLE, widest_at, width};
 use super::{TreeEvent, TreeStamp};
 use crate::codec::{Reader, put_varint};
+use crate::internal::serde_as_bytes;
 use crate::small::SmallVec;
-use crate::wire::{DecodeError, decode_all, serde_as_bytes};
+use crate::wire::{DecodeError, decode_all};
 
 impl TreeEvent {
     /// Encodes the event. See [Bytes](Self#bytes).
