@@ -5,38 +5,56 @@ use core::time::Duration;
 use quorate_clocks::{Instant, WallTime};
 use thiserror::Error;
 
-/// The clock for a [`KeyStore`](crate::KeyStore). Its times count from 1970, like the creation
-/// times in keys, and it never jumps.
+use crate::KeyStore;
+
+/// The clock for a [`KeyStore`] or for [`ClientSessions`](crate::ClientSessions). It continues
+/// their time across restarts and changes of leader.
 ///
-/// It reads the wall clock once, when it is created, and then follows the monotonic clock. So a
-/// correction of the wall clock moves no deadline.
+/// A monotonic clock starts again with each process, so a restored store would wait for it to catch
+/// up. A wall clock can jump ahead, which would expire all keys. This clock starts at the store's
+/// own time, and runs at the speed of the monotonic clock.
 ///
-/// - For a store that lives in one process, create the clock with [`new`](Self::new).
-/// - For a store that was restored from a snapshot or a log, and on each new leader of a replicated
-///   store, use [`continue_from`](Self::continue_from). The leader puts the time into each entry of
-///   the log, and all replicas use that time.
+/// # The recipe
+///
+/// It is the same for a first start, a restart and a new leader, and for `LeaseClock` in
+/// `quorate-leases`. Give each store or table its own clock.
+///
+/// 1. Create or restore the store. Then call [`resume`](Self::resume) with its time.
+/// 2. Pass [`at`](Self::at) to each call. Save or replicate the call before you answer.
+/// 3. At [`next_tick`](Self::next_tick), call [`KeyStore::expire`], and save or replicate that too.
 ///
 /// ```
-/// use quorate_clocks::SystemClock;
-/// use quorate_idempotency::{Claim, Fingerprint, Key, KeyClock, KeyStore, Limits, Request};
+/// use core::time::Duration;
+/// use quorate_idempotency::{Claim, Fingerprint, Instant, Key, KeyClock, KeyStore, Limits, Request};
 ///
-/// let system = SystemClock::new();
-/// let clock = KeyClock::new(system.now(), SystemClock::wall());
+/// let key = Key::new("tenant-7", "order-4711")?;
+/// let request = Request::new(&key, Fingerprint(7)).lease(Duration::from_secs(10));
+/// let own = Instant::from_millis; // in production, `SystemClock::now`
+///
 /// let mut store = KeyStore::new(Limits::default());
+/// let clock = KeyClock::resume(store.now(), own(0));
+/// assert!(matches!(store.claim(clock.at(own(3_600_000)), request)?, Claim::Run(_)));
+/// let saved = store.snapshot();
 ///
-/// // The client has just created a UUID of version 7.
-/// let millis = SystemClock::wall().as_millis();
-/// let name = format!("{:08x}-{:04x}-7cc3-98c4-dc0c0c07398f", millis >> 16, millis & 0xffff);
-/// let key = Key::new("tenant-7", &name)?;
-/// let request = Request::new(&key, Fingerprint(7)).aged();
-/// assert!(matches!(store.claim(clock.at(system.now()), request)?, Claim::Run(_)));
-///
-/// // This key is years old. It may have run and been forgotten, so it does not run.
-/// let key = Key::new("tenant-7", "017f22e2-79b0-7cc3-98c4-dc0c0c07398f")?;
-/// let request = Request::new(&key, Fingerprint(7)).aged();
-/// assert!(matches!(store.claim(clock.at(system.now()), request)?, Claim::TooOld { .. }));
+/// // The process restarts, and its monotonic clock is at zero again.
+/// let mut store = KeyStore::restore(&saved)?;
+/// let clock = KeyClock::resume(store.now(), own(0));
+/// assert!(matches!(store.claim(clock.at(own(9_999)), request)?, Claim::InProgress { .. }));
+/// assert!(matches!(store.claim(clock.at(own(10_000)), request)?, Claim::TakeOver(_)));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
+///
+/// The time between the last saved call and `resume` does not count. So an outage makes keys and
+/// attempts last longer, never shorter. A store that was saved on any other clock needs no
+/// conversion.
+///
+/// # In a replicated log
+///
+/// Only the leader has a clock. It writes the time into each command, and all replicas use that
+/// time. Call `resume` once in each term, when the leader has applied all commands of earlier
+/// leaders. A command must enter the log in the term in which it got its time, or it could expire
+/// keys early. In `quorate-raft-core`, `Raft::ready_term` says when to resume, and
+/// `Raft::propose_in_term` refuses a command of another term.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct KeyClock {
     start: Instant,
@@ -45,7 +63,45 @@ pub struct KeyClock {
 }
 
 impl KeyClock {
-    /// Creates a clock from the current times of the monotonic clock, `own`, and of the wall clock.
+    /// Continues from `last`, the store's [`now`](KeyStore::now), at the moment when the monotonic
+    /// clock shows `own`. Read `own` after `last`.
+    pub const fn resume(last: Instant, own: Instant) -> Self {
+        Self {
+            start: last,
+            monotonic_start: own,
+        }
+    }
+
+    /// The time for the store when the monotonic clock shows `own`.
+    pub fn at(&self, own: Instant) -> Instant {
+        self.start.saturating_add(own.since(self.monotonic_start))
+    }
+
+    /// When to save or replicate a call of [`KeyStore::expire`], on the monotonic clock: `every`
+    /// after the store's latest call. `None` if nothing in the store can expire.
+    ///
+    /// A restart or a change of leader loses the time since the latest call. Without ticks, an idle
+    /// store that restarts often would keep its keys for ever. A third of
+    /// [`Policy::lease`](crate::Policy::lease) suits most systems. The result changes when the tick
+    /// is applied, so a leader proposes one tick at a time.
+    pub fn next_tick(&self, store: &KeyStore, every: Duration) -> Option<Instant> {
+        store.next_expiry()?;
+        let latest = self
+            .monotonic_start
+            .saturating_add(store.now().since(self.start));
+        Some(latest.saturating_add(every))
+    }
+}
+
+/// # Starting at the wall clock
+///
+/// These clocks count from 1970, and trust the wall clock at their start. Prefer
+/// [`resume`](Self::resume).
+impl KeyClock {
+    /// Starts at `wall`, at the moment when the monotonic clock shows `own`.
+    ///
+    /// Use it only for an empty store. In a restored store, the jump to `wall` can expire all keys,
+    /// and their requests would run again.
     pub const fn new(own: Instant, wall: WallTime) -> Self {
         Self {
             start: instant_of(wall),
@@ -62,8 +118,8 @@ impl KeyClock {
     ///
     /// # Errors
     ///
-    /// Fails if the wall clock is more than `away` after `last`. Correct the wall clock. If so much
-    /// time has really passed, use [`new`](Self::new).
+    /// Fails if the wall clock is more than `away` after `last`. Use [`resume`](Self::resume) then,
+    /// which keeps all keys.
     ///
     /// ```
     /// use core::time::Duration;
@@ -95,14 +151,9 @@ impl KeyClock {
             monotonic_start: own,
         })
     }
-
-    /// The time for the store when the monotonic clock shows `own`.
-    pub fn at(&self, own: Instant) -> Instant {
-        self.start.saturating_add(own.since(self.monotonic_start))
-    }
 }
 
-/// A wall time on the scale of [`KeyClock`].
+/// A wall time as an instant that counts from 1970.
 pub(crate) const fn instant_of(wall: WallTime) -> Instant {
     Instant::from_nanos(wall.as_nanos())
 }
@@ -110,8 +161,8 @@ pub(crate) const fn instant_of(wall: WallTime) -> Instant {
 /// The wall clock is too far ahead of a store's time: see [`KeyClock::continue_from`].
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[error(
-    "the wall clock shows {wall}, more than {away:?} after the store's last time, {last}. Correct \
-     the wall clock; or call `KeyClock::new` if so much time has passed"
+    "the wall clock shows {wall}, more than {away:?} after the store's last time, {last}. Call \
+     `KeyClock::resume`, which keeps all keys and needs no wall clock"
 )]
 pub struct CalendarAhead {
     /// The wall clock.
