@@ -57,6 +57,18 @@ pub enum ProposeError {
         command.len()
     )]
     TooLarge { limit_bytes: usize, command: Bytes },
+    /// See [`Raft::propose_in_term`](crate::Raft::propose_in_term).
+    #[error(
+        "the command was made for term {}, but this node leads in term {}; make it again once \
+         `Raft::ready_term` returns the new term",
+        term.0,
+        current.0
+    )]
+    OtherTerm {
+        term: Term,
+        current: Term,
+        command: Bytes,
+    },
 }
 
 impl ProposeError {
@@ -67,6 +79,7 @@ impl ProposeError {
             | Self::Full { command, .. }
             | Self::Transferring { command, .. }
             | Self::LogFull { command }
+            | Self::OtherTerm { command, .. }
             | Self::TooLarge { command, .. } => command,
         }
     }

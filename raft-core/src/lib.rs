@@ -85,6 +85,12 @@ pub use {
     raft::Raft,
 };
 
+#[doc(no_inline)]
+pub use {
+    bytes::Bytes,
+    quorate_clocks::{Instant, NodeId},
+};
+
 #[doc(hidden)]
 pub use successor::Handicap;
 

@@ -57,6 +57,45 @@ impl Raft {
         Ok(self.log.append_command(self.hard_state.term, command))
     }
 
+    /// The term of this leader, once its application has all commands of earlier leaders.
+    /// `applied` is the last entry that the application's state includes, with or without a
+    /// command. `None` until then, and on a member that does not lead.
+    ///
+    /// From then on, only this member adds commands in that term. So it can continue a value of the
+    /// state, such as the time of a `LeaseClock` or a `KeyClock`. Start such clocks again whenever
+    /// the term differs, and pass their stamps to [`propose_in_term`](Self::propose_in_term).
+    ///
+    /// A newer leader may exist already, so this does not make a [read](Self::read) linearizable.
+    pub fn ready_term(&self, applied: Index) -> Option<Term> {
+        let start = self.leadership_start()?;
+        (applied.min(self.applied) >= start.index).then_some(start.term)
+    }
+
+    /// Like [`propose`](Self::propose), for a command that may enter the log only in `term`.
+    ///
+    /// A member can lose the leadership and win it again while a command waits in your queue. A
+    /// time stamp from its earlier term can then be ahead of the log's time, and end leases early.
+    ///
+    /// # Errors
+    ///
+    /// Those of `propose`, and [`ProposeError::OtherTerm`] if this member leads in another term.
+    pub fn propose_in_term(
+        &mut self,
+        term: Term,
+        command: Bytes,
+        now: Instant,
+    ) -> Result<Position, ProposeError> {
+        let current = self.hard_state.term;
+        if self.role == Role::Leader && term != current {
+            return Err(ProposeError::OtherTerm {
+                term,
+                current,
+                command,
+            });
+        }
+        self.propose(command, now)
+    }
+
     /// Makes one batch of the proposals since the last call. The batch is written, sent and applied
     /// as one.
     #[inline]

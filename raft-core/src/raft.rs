@@ -174,10 +174,23 @@ crate::saved::saved!(struct RoleState {
 });
 
 impl Raft {
-    /// Starts or restarts a member with the data from its disk.
+    /// Starts or restarts a member with the data from its disk. An empty disk has
+    /// [`Recovered::default`]. Call [`identify`](Self::identify) next.
     ///
-    /// `seed` randomises the election timeouts. Use a different one for each member and each
-    /// restart.
+    /// Needs the feature `std`, on Unix or Windows.
+    ///
+    /// # Errors
+    ///
+    /// If a setting is out of its bounds, or the recovered data contradicts itself.
+    #[cfg(all(feature = "std", any(unix, windows)))]
+    pub fn start(config: Config, recovered: Recovered, now: Instant) -> Result<Self, StartError> {
+        Self::new(config, recovered, quorate_clocks::random_seed(), now)
+    }
+
+    /// Like `start`, with your own seed: for simulations, and for targets without `std`.
+    ///
+    /// **In a real process, the seed must be random at each start.** It spreads the election
+    /// timeouts. It also keeps a late answer from before a restart from matching a new request.
     pub fn new(
         config: Config,
         recovered: Recovered,
@@ -213,14 +226,14 @@ impl Raft {
         } else {
             now + config.election_timeout
         };
-        let mut raft = Self::start(config, log, recovered.hard_state, applied, seed, now);
+        let mut raft = Self::follower(config, log, recovered.hard_state, applied, seed, now);
         raft.no_vote_until = no_vote_until;
         raft.reset_election_timer();
         Ok(raft)
     }
 
     /// A follower without a leader, whose whole log is durable.
-    pub(crate) fn start(
+    pub(crate) fn follower(
         config: Config,
         log: Log,
         hard_state: HardState,

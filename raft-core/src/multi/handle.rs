@@ -9,7 +9,7 @@ use super::group::State;
 use super::{GroupId, MultiRaft, Place, UnknownGroup};
 use crate::{
     ChangeError, Entries, Index, LeasePermit, Membership, MembershipChange, Position, ProposeError,
-    ProposeTicket, Raft, ReadError, ReadTicket, Role, Snapshot, TransferError,
+    ProposeTicket, Raft, ReadError, ReadTicket, Role, Snapshot, Term, TransferError,
 };
 
 /// One group of a [`MultiRaft`], inside [`MultiRaft::with`].
@@ -166,6 +166,7 @@ impl Group<'_> {
     commands! {
         propose(command: Bytes) -> Result<Position, ProposeError>;
         propose_anywhere(command: Bytes) -> Result<ProposeTicket, ProposeError>;
+        propose_in_term(term: Term, command: Bytes) -> Result<Position, ProposeError>;
         read() -> Result<ReadTicket, ReadError>;
         read_anywhere() -> Result<ReadTicket, ReadError>;
         /// A leader that slept has no lease. The call requests one, which takes a round trip.

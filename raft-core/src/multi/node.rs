@@ -31,7 +31,7 @@ use crate::{Config, Membership, Message, Raft, Recovered, Role, StartError};
 /// use quorate_raft_core::{Config, Membership, Recovered, Role};
 ///
 /// let config = MultiConfig::new(Config::joining(NodeId(1)));
-/// let mut node = MultiRaft::new(config, 42, Instant::ORIGIN)?;
+/// let mut node = MultiRaft::start(config, Instant::ORIGIN)?;
 /// let alone = Membership::of_voters([NodeId(1)])?;
 /// for group in (0..1_000).map(GroupId) {
 ///     node.create(group, alone.clone(), Recovered::default(), Instant::ORIGIN)?;
@@ -101,14 +101,23 @@ pub(super) struct InFlight {
 }
 
 impl MultiRaft {
-    /// A node without groups.
+    /// Starts a node without groups. After a restart, [`create`](Self::create) each group again
+    /// with the data from its disk.
     ///
-    /// `seed` drives the election timeouts. Use a different seed for every node and after every
-    /// restart: other nodes detect a restart by the new seed.
+    /// Needs the feature `std`, on Unix or Windows.
     ///
     /// # Errors
     ///
     /// If a setting is out of its bounds.
+    #[cfg(all(feature = "std", any(unix, windows)))]
+    pub fn start(config: MultiConfig, now: Instant) -> Result<Self, StartError> {
+        Self::new(config, quorate_clocks::random_seed(), now)
+    }
+
+    /// Like `start`, with your own seed.
+    ///
+    /// **In a real process, the seed must be random at each start,** as for [`Raft::new`]. Other
+    /// nodes also detect a restart by it.
     pub fn new(config: MultiConfig, seed: u64, now: Instant) -> Result<Self, StartError> {
         config.groups.check()?;
         if config.max_beats == 0 {

@@ -338,7 +338,7 @@ fn decode(bytes: &[u8], template: &Config) -> Raft {
         founders,
         ..template.clone()
     };
-    let mut raft = Raft::start(config, log, hard_state, Index(last), seed, now);
+    let mut raft = Raft::follower(config, log, hard_state, Index(last), seed, now);
     let config = &raft.config;
     raft.gate = Gate::resume(receipt, Index(last), config.max_outbox, dropped);
     raft.hard_state_gate = receipt;

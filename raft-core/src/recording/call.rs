@@ -40,6 +40,7 @@ pub(super) enum Call {
     SetZones(BTreeMap<NodeId, u32>),
     PollNotice,
     ProposeAnywhere(Bytes),
+    ProposeInTerm(crate::Term, Bytes),
     Remembered(u64),
     Unsupported(NodeId),
     Full(NodeId),
@@ -85,6 +86,7 @@ crate::saved::saved!(enum Call {
     30 => ReleaseApplied(keep_bytes),
     31 => SetHandicaps(handicaps),
     32 => SetStateAhead(last),
+    33 => ProposeInTerm(term, command),
 });
 
 impl Call {
@@ -117,6 +119,9 @@ impl Call {
             Self::Unreachable(to) => raft.handle_unreachable(to, now),
             Self::Propose(command) => return some(raft.propose(command, now)),
             Self::ProposeAnywhere(command) => return some(raft.propose_anywhere(command, now)),
+            Self::ProposeInTerm(term, command) => {
+                return some(raft.propose_in_term(term, command, now));
+            }
             Self::Read => return some(raft.read(now)),
             Self::ReadAnywhere => return some(raft.read_anywhere(now)),
             Self::LeaseRead => return some(raft.lease_read(now)),

@@ -17,7 +17,7 @@ use crate::wire::put_varint;
 use crate::{
     ChangeError, Entries, Event, EventRef, Index, InstallError, LeasePermit, Membership,
     MembershipChange, Message, Persist, PersistRef, Position, ProposeError, ProposeTicket, Raft,
-    ReadError, ReadTicket, RecoverError, Snapshot, TransferError,
+    ReadError, ReadTicket, RecoverError, Snapshot, Term, TransferError,
 };
 
 /// A [`Raft`] that records its last calls. See [the module](crate::recording).
@@ -196,6 +196,8 @@ impl RecordedRaft {
         propose(command: Bytes) -> Result<Position, ProposeError>, Call::Propose(command.clone());
         propose_anywhere(command: Bytes) -> Result<ProposeTicket, ProposeError>,
             Call::ProposeAnywhere(command.clone());
+        propose_in_term(term: Term, command: Bytes) -> Result<Position, ProposeError>,
+            Call::ProposeInTerm(term, command.clone());
         read() -> Result<ReadTicket, ReadError>, Call::Read;
         read_anywhere() -> Result<ReadTicket, ReadError>, Call::ReadAnywhere;
         lease_read() -> Result<LeasePermit, ReadError>, Call::LeaseRead;

@@ -21,6 +21,7 @@ mod regression;
 mod relay;
 mod seats;
 mod snapshots;
+mod stamps;
 mod transfer;
 mod wire;
 mod witness;
