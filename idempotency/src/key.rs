@@ -339,6 +339,7 @@ fn check(part: Part, bytes: &[u8]) -> Result<u8, KeyError> {
 
 /// A part of a [`Key`].
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Part {
     /// [`Key::scope`].
     Scope,
@@ -368,6 +369,7 @@ impl fmt::Display for Part {
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum KeyError {
     /// The name is empty.
     #[error(

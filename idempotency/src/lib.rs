@@ -30,6 +30,8 @@ pub mod fingerprint;
 mod index;
 pub mod key;
 mod pages;
+#[cfg(feature = "serde")]
+mod serde_forms;
 pub mod session;
 #[cfg(feature = "shared")]
 pub mod shared;
@@ -55,11 +57,16 @@ pub use store::{Claim, Class, KeyStore, Limits, Policy, Request};
 pub use window::SequenceWindow;
 
 #[doc(no_inline)]
+pub use bytes::Bytes;
+#[doc(no_inline)]
 pub use clock::*;
 #[doc(no_inline)]
 pub use fingerprint::*;
 #[doc(no_inline)]
 pub use key::*;
+#[cfg(feature = "system-clock")]
+#[doc(no_inline)]
+pub use quorate_clocks::SystemClock;
 #[doc(no_inline)]
 pub use quorate_clocks::{Instant, WallTime};
 #[doc(no_inline)]

@@ -32,6 +32,8 @@ extern crate std;
 pub mod election;
 pub mod fence;
 pub mod holder;
+#[cfg(feature = "serde")]
+mod serde_forms;
 #[cfg(target_has_atomic = "64")]
 mod sync;
 pub mod table;
@@ -57,6 +59,12 @@ pub use election::*;
 pub use fence::*;
 #[doc(no_inline)]
 pub use holder::*;
+#[cfg(feature = "system-clock")]
+#[doc(no_inline)]
+pub use quorate_clocks::SystemClock;
+#[cfg(all(feature = "std", any(unix, windows)))]
+#[doc(no_inline)]
+pub use quorate_clocks::random_seed;
 #[doc(no_inline)]
 pub use quorate_clocks::{Incarnation, Instant};
 #[doc(no_inline)]

@@ -22,6 +22,11 @@ use crate::Fingerprint;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(transparent)
+)]
 pub struct SessionId(pub u64);
 
 impl fmt::Display for SessionId {
@@ -45,6 +50,7 @@ impl fmt::Display for SessionId {
 /// assert!(request.first_unacknowledged <= request.sequence);
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SessionRequest {
     /// The client's session.
     pub session: SessionId,
@@ -77,6 +83,7 @@ pub struct SessionRequest {
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[must_use = "the request may run only if this is `Run`"]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum SessionBegin {
     /// Run the request, then call [`complete`](crate::ClientSessions::complete). Returned at most
     /// once for each number of a session.
@@ -120,6 +127,7 @@ pub enum SessionBegin {
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SessionCompleted {
     /// Whether the response is kept. If `false`, a retry gets [`SessionBegin::AlreadyApplied`].
     pub kept: bool,

@@ -22,6 +22,7 @@ use crate::Fingerprint;
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum SessionOpenError {
     #[error("{used} of {limit} sessions are open. Retry later, or raise `SessionLimits::sessions`")]
     Full { used: u64, limit: u64 },
@@ -46,6 +47,7 @@ pub enum SessionOpenError {
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum SessionReopenError {
     /// Another session has replaced the earlier one already.
     #[error(
@@ -88,6 +90,7 @@ impl From<SessionOpenError> for SessionReopenError {
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum SessionBeginError {
     /// The session was closed or has ended. The request may have run or not.
     #[error(
@@ -161,6 +164,7 @@ pub enum SessionBeginError {
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum SessionCompleteError {
     /// The session was closed, or ended before this request began.
     #[error("{session} has ended. Drop the response")]
@@ -214,6 +218,7 @@ pub enum SessionCompleteError {
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum SessionKeepAliveError {
     /// The session was closed or has ended.
     #[error(
@@ -246,6 +251,7 @@ pub enum SessionKeepAliveError {
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum SessionCloseError {
     /// The session was closed before or has ended. This is also the answer if a successful call is
     /// repeated.

@@ -17,6 +17,11 @@ use quorate_clocks::internal::nanos;
 /// assert_eq!(ClientSessions::new(limits).limits().window, 512);
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(default, deny_unknown_fields)
+)]
 pub struct SessionLimits {
     /// Number of open sessions. At the limit [`open`](crate::ClientSessions::open) fails; no live
     /// session is closed. Default: 100,000.

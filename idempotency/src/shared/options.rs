@@ -1,6 +1,7 @@
 //! How a [`SharedStore`](crate::SharedStore) is set up, and how its limits are split over its
 //! shards.
 
+use super::SharedStoreError;
 use crate::{AttemptToken, Key, Limits};
 
 /// The settings of a [`SharedStore`](crate::SharedStore).
@@ -21,6 +22,7 @@ use crate::{AttemptToken, Key, Limits};
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct SharedOptions {
     /// Number of shards, rounded up to a power of two from 1 to 1,024. Use eight for each busy
     /// thread. A store with small limits has fewer: see [`SharedStore`](crate::SharedStore#limits).
@@ -45,6 +47,21 @@ impl Default for SharedOptions {
     }
 }
 
+impl SharedOptions {
+    pub(crate) fn check(&self) -> Result<(), SharedStoreError> {
+        let first_token = self.first_token;
+        if first_token.0 > MAX_FIRST_TOKEN {
+            return Err(SharedStoreError::FirstToken {
+                first: first_token,
+                limit: AttemptToken(MAX_FIRST_TOKEN),
+            });
+        }
+        Ok(())
+    }
+}
+
+/// The largest [`SharedOptions::first_token`].
+const MAX_FIRST_TOKEN: u64 = u64::MAX / 2;
 const MAX_SHARDS: usize = 1024;
 /// The smallest share of a limit, in keys or in responses of the largest size. Keys fall on the
 /// shards by chance, so with smaller shares one shard is full long before the others.

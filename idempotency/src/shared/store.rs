@@ -11,12 +11,10 @@ use super::{Running, SharedClaim, SharedInDoubt, SharedOptions, SharedStoreError
 use crate::store::HashSecret;
 use crate::sync::{Arc, AtomicU64, Ordering};
 use crate::{
-    AcknowledgeError, AttemptToken, Claim, ClaimError, Fingerprint, Forgotten, Key, KeyStore,
-    Limits, Policy, PolicyError, Request,
+    AcknowledgeError, Claim, ClaimError, Fingerprint, Forgotten, Key, KeyStore, Limits, Policy,
+    PolicyError, Request,
 };
 
-/// The largest [`SharedOptions::first_token`].
-const MAX_FIRST_TOKEN: u64 = u64::MAX / 2;
 /// The first token that is refused. The margin is for threads that take tokens at the same time, so
 /// the counter never wraps.
 const TOKENS_END: u64 = u64::MAX - (1 << 32);
@@ -146,13 +144,7 @@ impl SharedStore {
         policy: Policy,
         options: SharedOptions,
     ) -> Result<Self, SharedStoreError> {
-        let first_token = options.first_token;
-        if first_token.0 > MAX_FIRST_TOKEN {
-            return Err(SharedStoreError::FirstToken {
-                first: first_token,
-                limit: AttemptToken(MAX_FIRST_TOKEN),
-            });
-        }
+        options.check()?;
         let secret = match options.hash_secret {
             Some(secret) => HashSecret::Given(secret),
             None => HashSecret::random(),
@@ -180,7 +172,7 @@ impl SharedStore {
                 first,
                 shards,
                 waiting,
-                tokens: Tokens(AtomicU64::new(first_token.0.max(1))),
+                tokens: Tokens(AtomicU64::new(options.first_token.0.max(1))),
                 next_to_expire: AtomicU64::new(0),
             }),
         })

@@ -27,6 +27,7 @@ use crate::Fingerprint;
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[must_use = "the request may run only if this is `Run` or `TakeOver`"]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Claim {
     /// Run the request, then call [`complete`](crate::KeyStore::complete) with the attempt's token.
     Run(Attempt),
@@ -66,6 +67,7 @@ pub enum Claim {
 
 /// Permission to run a request.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Attempt {
     /// Identifies the attempt in later calls. It is also a fencing token for the resources that the
     /// request changes: a later attempt has a larger one.
@@ -119,6 +121,7 @@ pub struct Attempt {
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[must_use]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct InDoubt {
     pub(crate) attempt: Attempt,
 }
@@ -144,6 +147,7 @@ impl InDoubt {
 /// What the store kept of an outcome. Returned by
 /// [`KeyStore::complete`](crate::KeyStore::complete).
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Completion {
     /// Retries get the response, or [`Claim::AlreadyApplied`].
     Kept {
@@ -162,6 +166,7 @@ pub enum Completion {
 
 /// What [`KeyStore::expire_some`](crate::KeyStore::expire_some) did.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Forgotten {
     /// Number of keys and tombstones whose memory was freed.
     pub forgotten: u64,
@@ -178,6 +183,11 @@ pub struct Forgotten {
 /// assert!(AttemptToken(7) < AttemptToken(8));
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(transparent)
+)]
 pub struct AttemptToken(pub u64);
 
 impl fmt::Display for AttemptToken {

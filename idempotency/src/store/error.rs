@@ -15,6 +15,7 @@ use super::{AttemptToken, PolicyError};
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum ClaimError {
     /// The store has no room for another attempt.
     #[error(
@@ -53,6 +54,7 @@ pub enum ClaimError {
 /// whose name it displays.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Resource {
     /// [`Limits::keys`](crate::Limits::keys).
     Keys,
@@ -91,6 +93,7 @@ impl fmt::Display for Resource {
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum CompleteError {
     /// Another attempt took over. Do not send this response to the client: the other attempt's
     /// response counts.
@@ -119,6 +122,7 @@ pub enum CompleteError {
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum FailError {
     /// Another attempt took over, so the key is in use.
     #[error("{by} took over; nothing is left to do for this attempt")]
@@ -138,6 +142,7 @@ pub enum FailError {
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum StepError {
     #[error("{by} took over; stop this attempt")]
     Superseded { by: AttemptToken },
@@ -157,6 +162,7 @@ pub enum StepError {
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum ExtendError {
     #[error("{by} took over; stop this attempt")]
     Superseded { by: AttemptToken },
@@ -189,6 +195,7 @@ pub enum ExtendError {
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum AcknowledgeError {
     #[error("the request has not completed, so it has no response to acknowledge")]
     NotCompleted,

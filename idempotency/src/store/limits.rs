@@ -18,6 +18,11 @@ use quorate_clocks::internal::nanos;
 /// assert_eq!(store.limits().keys, 1_000);
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(default, deny_unknown_fields)
+)]
 pub struct Limits {
     /// Number of keys, without tombstones. Default: 1,000,000.
     pub keys: u64,

@@ -17,6 +17,7 @@ use super::limits::cut;
 ///
 /// The [`Policy`] says what the store remembers of each class.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Class {
     /// The work is done.
     Success,
@@ -32,6 +33,7 @@ pub enum Class {
 
 /// What a store remembers of an outcome.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Remember {
     /// The response. Retries get [`Claim::Replay`](crate::Claim::Replay).
     Replay {
@@ -75,6 +77,7 @@ pub enum Remember {
 /// # Ok::<(), quorate_idempotency::PolicyError>(())
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Policy {
     /// For [`Class::Success`]. Default: replay for 24 hours.
     pub success: Remember,
@@ -104,6 +107,7 @@ pub struct Policy {
 ///
 /// It never forgets a request that runs or is in doubt.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Pressure {
     /// Refuse new keys.
     Refuse,
@@ -143,7 +147,7 @@ impl Policy {
     }
 
     /// Checks the policy, and cuts each duration to the longest that fits a snapshot.
-    pub(super) fn checked(self) -> Result<Self, PolicyError> {
+    pub(crate) fn checked(self) -> Result<Self, PolicyError> {
         let checked = Self {
             success: self.success.checked(Class::Success)?,
             rejection: self.rejection.checked(Class::Rejection)?,
@@ -187,6 +191,7 @@ impl Remember {
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum PolicyError {
     /// The next retry would run the request again.
     #[error(

@@ -85,6 +85,7 @@ pub struct SequenceWindow<const WORDS: usize = 2> {
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[must_use = "the number may be a duplicate"]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Observed {
     /// The number has not arrived before.
     New {

@@ -18,6 +18,11 @@ use crate::HolderConfig;
 /// assert_eq!(config.holder.ttl, Duration::from_secs(10));
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(deny_unknown_fields)
+)]
 pub struct CandidateConfig {
     /// The name that others see, for example an address. It does not decide who leads: a leader is
     /// known by its term.

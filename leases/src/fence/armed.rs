@@ -19,6 +19,11 @@ use crate::{FencingToken, Grant, Mode, Standing};
 /// assert_eq!(ResourceId(7).to_string(), "resource 7");
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(transparent)
+)]
 pub struct ResourceId(pub u64);
 
 impl fmt::Display for ResourceId {
@@ -271,6 +276,7 @@ impl<T> Armed<T> {
 )]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct NotArmed {
     pub token: FencingToken,
     /// The token of the receipt.
@@ -283,6 +289,7 @@ pub struct NotArmed {
 #[error("token {token} was raised at {raised_at}, but is used at {used_at}. Raise it there first")]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct WrongResource {
     pub token: FencingToken,
     pub raised_at: ResourceId,

@@ -202,6 +202,7 @@ impl Default for DurableFence {
 #[derive(Clone, Copy, Debug, Eq, PartialEq, Error)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum DurableFenceError {
     /// The fence has seen a newer holder. Stop; do not retry.
     #[error(transparent)]

@@ -26,6 +26,7 @@ use crate::{FencingToken, Mode};
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Fenced<D> {
     resource: ResourceId,
     fence: Fence,
@@ -115,6 +116,7 @@ impl<D> Fenced<D> {
 /// ```
 #[derive(Clone, Copy, Debug, Eq, PartialEq, Error)]
 #[non_exhaustive]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum UseError {
     /// The fence has seen a newer holder. Stop; do not retry.
     #[error(transparent)]

@@ -263,6 +263,7 @@ pub(super) fn check(
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq, Error)]
 #[error("{}", self.words())]
 #[non_exhaustive]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Stale {
     /// The token that was refused.
     pub presented: FencingToken,

@@ -24,6 +24,11 @@ const VERSION: u8 = 2;
 /// assert_eq!(limits.max_name_bytes, 255);
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(default, deny_unknown_fields)
+)]
 pub struct FenceSetLimits {
     /// Maximum number of fences that are not pinned. Default: 10,000. Beyond it the set forgets the
     /// fence with the oldest token.
@@ -95,7 +100,7 @@ impl Default for FenceSetLimits {
 /// ```
 #[derive(Clone, Debug)]
 pub struct FenceSet {
-    limits: FenceSetLimits,
+    pub(crate) limits: FenceSetLimits,
     fences: BTreeMap<Arc<str>, Entry>,
     /// Fences that are not pinned, by their newest token.
     by_age: BTreeSet<(FencingToken, Arc<str>)>,
@@ -441,6 +446,7 @@ fn push(out: &mut Vec<u8>, fence: &Fence) {
 #[derive(Clone, Debug, Eq, PartialEq, Error)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum FenceSetError {
     /// The fence of this name has seen a newer holder. Stop; do not retry.
     #[error("at {name:?}: {stale}")]

@@ -18,6 +18,7 @@ use crate::FencingToken;
 /// assert_eq!(first.to_string(), "operation 1 of life 3");
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Operation {
     /// The incarnation of the holder.
     pub incarnation: Incarnation,
@@ -157,6 +158,7 @@ impl Default for StrictFence {
 #[derive(Clone, Copy, Debug, Eq, PartialEq, Error)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum StrictError {
     /// The fence has seen a newer holder. Stop; do not retry.
     #[error(transparent)]

@@ -38,6 +38,7 @@ use super::Drift;
 /// assert_eq!(config.safe_time(), Duration::from_nanos(9_798_000_199));
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct HolderConfig {
     /// The time to live of the lease.
     pub ttl: Duration,
@@ -95,7 +96,7 @@ impl HolderConfig {
         self.drift.at_least(self.ttl).saturating_sub(self.margin)
     }
 
-    pub(super) fn check(&self) -> Result<(), HolderConfigError> {
+    pub(crate) fn check(&self) -> Result<(), HolderConfigError> {
         if !(1..90).contains(&self.renew_percent) {
             let percent = self.renew_percent;
             return Err(HolderConfigError::RenewPercent { percent });

@@ -39,6 +39,7 @@ const MILLION: u128 = 1_000_000;
 /// assert_eq!(Drift::from_ppm(1_000_000), None);
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Drift {
     ppm: u32,
 }

@@ -27,6 +27,11 @@ use crate::{AcquireError, FencingToken, RenewError};
 /// # Ok::<(), quorate_leases::HolderConfigError>(())
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(transparent)
+)]
 pub struct Ticket(pub u64);
 
 /// The identity of a request to acquire the lease. All attempts of one request have the same.
@@ -41,6 +46,7 @@ pub struct Ticket(pub u64);
 /// assert_eq!(request.as_u128(), (3 << 64) + 1);
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct RequestId {
     /// The incarnation of the holder.
     pub incarnation: Incarnation,
@@ -58,6 +64,7 @@ impl RequestId {
 /// A request to send to the lock service now.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct HolderRequest {
     /// Pass it back with the answer.
     pub ticket: Ticket,
@@ -68,6 +75,7 @@ pub struct HolderRequest {
 /// What a holder requests from the lock service.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Ask {
     Acquire {
         request: RequestId,
@@ -105,6 +113,7 @@ pub enum Ask {
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Refusal {
     /// Another grant holds the lease, or a lock delay is running.
     Held {

@@ -32,6 +32,7 @@ use crate::FencingToken;
 #[derive(Clone, Debug, Eq, PartialEq, Error)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum AcquireError {
     /// Somebody holds the lease. That can be the same owner, by another request.
     #[error("lease {name:?} is held by {holder}. Retry then")]
@@ -122,6 +123,7 @@ pub enum AcquireError {
 #[derive(Clone, Debug, Eq, PartialEq, Error)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum RenewError {
     /// This grant expired, was released or never existed. Nobody holds the lease.
     #[error(
@@ -159,6 +161,7 @@ pub enum RenewError {
 #[derive(Clone, Debug, Eq, PartialEq, Error)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum ReleaseError {
     /// This grant expired or never existed. Nobody holds the lease.
     #[error(
@@ -179,6 +182,7 @@ pub enum ReleaseError {
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq, Error)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum SessionError {
     /// The session has ended with all its leases, or never existed.
     #[error(
@@ -202,6 +206,7 @@ pub enum SessionError {
 #[derive(Clone, Debug, Eq, PartialEq, Error)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum StealError {
     /// The grant `seen` does not hold the lease.
     #[error("lease {name:?} is not held with {seen}, but {}", current(holder.as_ref()))]
@@ -237,6 +242,7 @@ fn current(holder: Option<&Holder>) -> String {
 #[error("nothing to revoke: lease {name:?} is not held with {token}")]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct RevokeError {
     pub name: String,
     pub token: FencingToken,
@@ -246,6 +252,7 @@ pub struct RevokeError {
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq, Error)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum WatchError {
     /// The session has ended or never existed.
     #[error("cannot watch with {session}, which has ended or never existed. Open a new session")]

@@ -36,6 +36,7 @@ use crate::{FencingToken, Mode};
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum LeaseEvent {
     /// A lease was granted.
     ///
@@ -45,6 +46,7 @@ pub enum LeaseEvent {
         name: String,
         owner: String,
         /// The number of the request.
+        #[cfg_attr(feature = "serde", serde(with = "crate::serde_forms::number"))]
         request: u128,
         token: FencingToken,
         mode: Mode,

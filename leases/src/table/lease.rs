@@ -14,6 +14,7 @@ use crate::{FencingToken, Mode};
 /// on its own clock from `remaining`: see [`SafeUntil`](crate::SafeUntil).
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Grant {
     /// The number of this grant. Send it with every write under the lease.
     pub token: FencingToken,
@@ -37,6 +38,7 @@ impl Grant {
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Lease<'a> {
     pub name: &'a str,
     pub owner: &'a str,
@@ -44,6 +46,7 @@ pub struct Lease<'a> {
     /// The [number of the request](crate::Acquire::request) that was granted. If a table goes back
     /// to an earlier state, it can grant a token twice, and only this number tells the two grants
     /// apart.
+    #[cfg_attr(feature = "serde", serde(with = "crate::serde_forms::number"))]
     pub request: u128,
     pub mode: Mode,
     /// When the lease ends unless it is renewed, on the table's clock.
@@ -58,6 +61,7 @@ pub struct Lease<'a> {
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Holder {
     pub owner: String,
     pub token: FencingToken,
@@ -81,6 +85,7 @@ impl fmt::Display for Holder {
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Expired {
     pub name: String,
     pub owner: String,
@@ -92,6 +97,7 @@ pub struct Expired {
 /// The state that a request was in when it was [cancelled](crate::LeaseTable::cancel).
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Cancelled {
     /// The request was waiting, and has left the queue.
     Left,

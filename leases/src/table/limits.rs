@@ -15,6 +15,11 @@ use core::time::Duration;
 /// assert_eq!(limits.max_name_bytes, 255);
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(default, deny_unknown_fields)
+)]
 pub struct Limits {
     /// Maximum number of grants: current ones, remembered ones, and one for each request that
     /// waits. A contended name without a grant of its own counts as one too. Default: 100,000.
@@ -57,6 +62,7 @@ pub struct Limits {
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum StealPolicy {
     #[default]
     Nobody,

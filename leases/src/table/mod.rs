@@ -37,6 +37,8 @@ mod lease;
 mod limits;
 mod mode;
 mod name;
+#[cfg(feature = "serde")]
+mod owned;
 mod owners;
 mod queue;
 mod records;
@@ -67,6 +69,8 @@ pub use event::LeaseEvent;
 pub use lease::{Cancelled, Expired, Grant, Holder, Lease};
 pub use limits::{Limits, StealPolicy};
 pub use mode::Mode;
+#[cfg(feature = "serde")]
+pub use owned::{OwnedAcquire, OwnedLease};
 pub use request::{Acquire, Acquired, Place, Term};
 pub use session::{SessionGrant, SessionId};
 pub use snapshot::RestoreError;

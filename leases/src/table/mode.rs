@@ -10,6 +10,7 @@
 /// assert_eq!(Mode::default(), Mode::Exclusive);
 /// ```
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Mode {
     /// One holder, which may write.
     #[default]

@@ -36,6 +36,7 @@ use crate::Mode;
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Acquire<'a> {
     pub name: &'a str,
     pub owner: &'a str,
@@ -47,6 +48,7 @@ pub struct Acquire<'a> {
     /// grant of the first, or be told that it has ended. Draw the number at random, like a UUID, or
     /// combine a counter with the incarnation of the owner, as [`RequestId`](crate::RequestId)
     /// does. The last 2⁶⁵ numbers are reserved for the table.
+    #[cfg_attr(feature = "serde", serde(with = "crate::serde_forms::optional_number"))]
     pub request: Option<u128>,
     /// By default [`Mode::Exclusive`].
     pub mode: Mode,
@@ -68,6 +70,7 @@ pub struct Acquire<'a> {
 /// How long a lease lasts.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Term {
     /// For this time, or longer if it is renewed.
     Ttl(Duration),
@@ -136,6 +139,7 @@ impl<'a> Acquire<'a> {
 #[non_exhaustive]
 #[allow(missing_docs)]
 #[must_use = "the lease is not held if this is `Queued`"]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Acquired {
     Granted(Grant),
     Queued(Place),
@@ -154,9 +158,11 @@ impl Acquired {
 /// A place in the queue.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Place {
     /// The number of the request, to [retry](Acquire::request) or
     /// [cancel](crate::LeaseTable::cancel) it.
+    #[cfg_attr(feature = "serde", serde(with = "crate::serde_forms::number"))]
     pub request: u128,
     /// The number of requests that are served first.
     pub ahead: u32,

@@ -15,6 +15,11 @@ use super::timeline::Rank;
 /// The number of a session of a [`LeaseTable`](crate::LeaseTable). No two sessions have the same,
 /// even after a restore.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(transparent)
+)]
 pub struct SessionId(pub u64);
 
 impl fmt::Display for SessionId {
@@ -26,6 +31,7 @@ impl fmt::Display for SessionId {
 /// The answer when a session was opened or kept alive.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SessionGrant {
     #[allow(missing_docs)]
     pub session: SessionId,
