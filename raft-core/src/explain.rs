@@ -2,6 +2,7 @@
 
 mod words;
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -130,6 +131,25 @@ pub enum Commitment {
     DiskStalls,
     /// This member's state machine does not finish its work. Only a driver knows that.
     StateMachineStalls,
+    /// The driver has not answered an event for at least an election timeout.
+    #[non_exhaustive]
+    WaitsForDriver {
+        event: UnansweredEvent,
+        since: Duration,
+        /// What the next commit waits for besides.
+        commit: Box<Self>,
+    },
+}
+
+/// An event that a member waits for its driver to answer. For
+/// [`SnapshotWanted`](crate::Event::SnapshotWanted), see [`PeerState::NeedsSnapshot`].
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[non_exhaustive]
+pub enum UnansweredEvent {
+    /// [`Event::Remember`](crate::Event::Remember).
+    Remember,
+    /// [`Event::Load`](crate::Event::Load).
+    Load,
 }
 
 /// The state of a follower, as its leader sees it.
@@ -181,7 +201,7 @@ impl Raft {
         Explanation {
             id: self.config.id,
             leadership: self.explain_leadership(now),
-            commit: self.explain_commit(),
+            commit: self.explain_driver(now),
             peers: self
                 .peers
                 .iter()
@@ -246,12 +266,30 @@ impl Raft {
         }
     }
 
-    fn explain_commit(&self) -> Commitment {
-        let commit = self.commit;
-        let last = self.log.last().index;
+    fn explain_driver(&self, now: Instant) -> Commitment {
         if self.has_stalled_disk() {
             return Commitment::DiskStalls;
         }
+        let mut commit = self.explain_commit();
+        for (event, asked_at) in [
+            (UnansweredEvent::Load, self.loads_since()),
+            (UnansweredEvent::Remember, self.remembers_since()),
+        ] {
+            let since = asked_at.map_or(Duration::ZERO, |at| now.since(at));
+            if since >= self.config.election_timeout {
+                commit = Commitment::WaitsForDriver {
+                    event,
+                    since,
+                    commit: Box::new(commit),
+                };
+            }
+        }
+        commit
+    }
+
+    fn explain_commit(&self) -> Commitment {
+        let commit = self.commit;
+        let last = self.log.last().index;
         if commit == last {
             return Commitment::Complete { last };
         }

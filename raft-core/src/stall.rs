@@ -198,6 +198,11 @@ impl Raft {
         }
     }
 
+    /// Since when an [`Event::Load`](crate::Event::Load) is unanswered.
+    pub(crate) fn loads_since(&self) -> Option<Instant> {
+        self.loading.map(|_| self.disk_watch.load_began)
+    }
+
     /// Whether the write or the load for which this member hands over, or has done so, is still
     /// open.
     pub(crate) fn has_stalled_disk(&self) -> bool {

@@ -109,6 +109,7 @@ pub(crate) use self::summary::Summarized;
 use self::verdict::PendingVerdict;
 use crate::membership::Records;
 use crate::progress::Progress;
+use crate::uncompared::Uncompared;
 use crate::{Cause, DiskId, Event, Index, Position, Raft, Rejection, Role, Term};
 
 /// What a member tells the others about itself: its disk and its addresses.
@@ -162,6 +163,8 @@ struct AdmissionState {
     newest: u64,
     /// The last change that is durable.
     durable: u64,
+    /// Since when the driver has confirmed no record, while `durable` is below `newest`.
+    waits_since: Uncompared<Instant>,
     /// The last change that greetings must wait for.
     promised: u64,
     /// The change that adopted the cluster, if that happened since the start.
@@ -197,7 +200,7 @@ struct AdmissionState {
 crate::saved::saved!(struct AdmissionState {
     record, address, client_address, newest, durable, promised, adoption, owed, peers, vote,
     backed_since, started, rejected, has_news, stands, spared_until, verdicts, superseded, recovery,
-    state_ahead, has_restarted
+    state_ahead, has_restarted, waits_since
 });
 
 impl Raft {
@@ -271,6 +274,7 @@ impl Raft {
             client_address,
             newest: 0,
             durable: 0,
+            waits_since: Uncompared(self.now),
             promised: 1,
             adoption: 0,
             owed: BTreeSet::new(),
@@ -305,6 +309,9 @@ impl Raft {
         let Some(own) = self.admission.as_mut() else {
             return;
         };
+        if number > own.durable {
+            own.waits_since.0 = self.now;
+        }
         own.durable = own.durable.max(number.min(own.newest));
         let is_alone = self.config.founders.members() == [self.config.id];
         let has_adopted = (1..=own.durable).contains(&own.adoption);
@@ -408,11 +415,20 @@ impl Raft {
         self.admission.is_some() && (!self.admission.is_surely_settled() || wants_id())
     }
 
+    /// Since when an [`Event::Remember`] is unanswered.
+    pub(crate) fn remembers_since(&self) -> Option<Instant> {
+        let own = self.admission.as_ref()?;
+        (own.durable < own.newest).then_some(own.waits_since.0)
+    }
+
     /// Asks the driver to save the record, which has changed.
     fn remember(&mut self) {
         let Some(own) = self.admission.as_mut() else {
             return;
         };
+        if own.durable == own.newest {
+            own.waits_since.0 = self.now;
+        }
         own.newest += 1;
         let event = Event::Remember {
             record: Box::new(own.record.clone()),

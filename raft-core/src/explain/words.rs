@@ -8,7 +8,7 @@ use quorate_transport::phrases::{
     IS_PROBED, NEEDS_SNAPSHOT, RECEIVES_SNAPSHOT, RECOVERED_WITHOUT, REFUSES_SNAPSHOT,
 };
 
-use super::{Commitment, Explanation, Leadership, PeerState};
+use super::{Commitment, Explanation, Leadership, PeerState, UnansweredEvent};
 
 impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -131,8 +131,25 @@ fn list(f: &mut fmt::Formatter<'_>, title: &str, ids: &[NodeId]) -> fmt::Result 
 impl fmt::Display for Commitment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::DiskStalls => {
-                f.write_str("this node's disk stalls, so it applies nothing; check the disk")
+            Self::DiskStalls => f.write_str(
+                "this node's disk stalls, so it applies nothing; check the disk. A write or an \
+                 `Event::Load` is unanswered",
+            ),
+            Self::WaitsForDriver {
+                event,
+                since,
+                commit,
+            } => {
+                let (event, answer) = match event {
+                    UnansweredEvent::Remember => ("Remember", "remembered"),
+                    UnansweredEvent::Load => ("Load", "provide_entries"),
+                };
+                write!(
+                    f,
+                    "`Event::{event}` is unanswered for {}: check this node's disk, and that its \
+                     driver calls `Raft::{answer}`; {commit}",
+                    Rounded(*since)
+                )
             }
             Self::StateMachineStalls => {
                 f.write_str("this node's state machine stalls, so it applies nothing")
@@ -192,7 +209,11 @@ impl fmt::Display for PeerState {
                 Ok(())
             }
             Self::NeedsSnapshot => {
-                write!(f, "{NEEDS_SNAPSHOT}, which this node has not provided yet")
+                write!(
+                    f,
+                    "{NEEDS_SNAPSHOT}, which this node has not provided yet for \
+                 `Event::SnapshotWanted`"
+                )
             }
             Self::TakesSnapshot { arrived, total } => {
                 write!(f, "has received {arrived} of {total} {RECEIVES_SNAPSHOT}")

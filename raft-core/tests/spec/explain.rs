@@ -1,6 +1,6 @@
 //! Causes, explanations and counters.
 
-use crate::common::{Cluster, HEARTBEAT, TIMEOUT};
+use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};
 use quorate_clocks::NodeId;
 use quorate_raft_core::{Cause, Commitment, Event, Leadership, PeerState, Role};
 
@@ -154,4 +154,48 @@ fn a_leader_speaks_of_its_majority_only_while_a_follower_is_silent() {
     cluster.run(TIMEOUT * 2);
     let text = explain(&mut cluster, 1).to_string();
     assert!(text.starts_with("n1 leads, and checks in "), "{text}");
+}
+
+#[test]
+fn a_record_that_the_driver_does_not_confirm_is_named() {
+    let mut cluster = Cluster::with_identities(3, |_| {});
+    cluster.pass(TIMEOUT * 5);
+    cluster.boot(1, Disk::default());
+    let Some(Event::Remember { number, .. }) = cluster.raft(1).poll_event() else {
+        panic!("the member saves no record");
+    };
+    cluster.run(HEARTBEAT);
+    assert!(!explain(&mut cluster, 1).to_string().contains("Event::"));
+    cluster.run(TIMEOUT);
+    let text = explain(&mut cluster, 1).to_string();
+    assert!(
+        text.contains("`Event::Remember` is unanswered for 1100 ms"),
+        "{text}"
+    );
+    let now = cluster.now;
+    cluster.raft(1).remembered(number, now);
+    assert!(!explain(&mut cluster, 1).to_string().contains("Event::"));
+}
+
+#[test]
+fn entries_or_a_snapshot_that_the_driver_does_not_provide_are_named() {
+    for (compacts, event) in [(false, "`Event::Load`"), (true, "`Event::SnapshotWanted`")] {
+        let mut cluster = Cluster::with(3, |config| config.window_bytes = 1);
+        cluster.elect(1);
+        cluster.isolate(3);
+        for _ in 0..5 {
+            cluster.propose(1, "x");
+            cluster.run(HEARTBEAT);
+        }
+        if compacts {
+            cluster.node(1).compact();
+        }
+        assert!(!explain(&mut cluster, 1).to_string().contains("Event::"));
+        cluster.node(1).withholds = true;
+        cluster.heal();
+        cluster.run(TIMEOUT * 3);
+        let text = explain(&mut cluster, 1).to_string();
+        assert!(text.contains(event), "{text}");
+        assert!(text.contains("all entries are committed"), "{text}");
+    }
 }
