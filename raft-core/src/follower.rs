@@ -152,7 +152,7 @@ impl Raft {
                 self.notice_regression(from, heartbeat.commit);
             }
             self.marks.redeem(heartbeat.mark, heartbeat.mark_commit);
-            mark = self.make_mark();
+            mark = self.make_mark(heartbeat.round);
         }
         let reply = HeartbeatReply {
             term: self.hard_state.term,

@@ -4,6 +4,7 @@
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 
+use quorate_clocks::internal::mix;
 use quorate_clocks::{Instant, NodeId, SplitMix64};
 use quorate_transport::{Lane, Transmit};
 
@@ -12,6 +13,9 @@ use crate::{
     Cause, Event, Index, Message, ProposeTicket, Raft, ReadError, ReadLoss, ReadReply, ReadRequest,
     ReadTicket, Role,
 };
+
+/// The lowest number of a request. Until the first one, [`Forwarded::number`] is below it.
+const MIN_NUMBER: u64 = 1 << 56;
 
 /// Reads and proposals of this member that wait for an answer from the leader.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
@@ -47,8 +51,7 @@ crate::saved::saved!(struct ForwardedRead {
 
 impl Forwarded {
     pub(crate) fn new(seed: u64) -> Self {
-        // Clear the top bit, so that counting up cannot overflow.
-        Self::resume(SplitMix64::new(!seed).next_u64() >> 1)
+        Self::resume(SplitMix64::new(!seed).below(MIN_NUMBER))
     }
 
     /// The state that a sleeping member keeps, or `None` if a read or a proposal waits.
@@ -80,6 +83,7 @@ impl Forwarded {
     }
 
     pub(crate) const fn next_proposal(&mut self) -> ProposeTicket {
+        debug_assert!(self.number >= MIN_NUMBER);
         self.number += 1;
         ProposeTicket(self.number)
     }
@@ -105,6 +109,7 @@ impl Raft {
             return Err(ReadError::NotLeader { leader: None });
         }
         let ticket = self.next_read_ticket()?;
+        self.begin_numbering(&[]);
         let until = self.now + self.config.election_timeout;
         self.forwarded.wanted = true;
         self.next_peer.0 = 0;
@@ -115,6 +120,17 @@ impl Raft {
             until,
         });
         Ok(ticket)
+    }
+
+    /// Call it before each request gets its number. The first number is chosen that late, because
+    /// two starts then differ in the most ways.
+    #[inline]
+    pub(crate) fn begin_numbering(&mut self, command: &[u8]) {
+        if self.forwarded.number < MIN_NUMBER {
+            // Only half of the range, so that counting up cannot overflow.
+            let random = mix(self.forwarded.number) ^ self.salt(command);
+            self.forwarded.number = MIN_NUMBER + (random >> 1);
+        }
     }
 
     /// Sends a request for the reads since the last one, or for a proposal. Returns whether there

@@ -54,6 +54,7 @@ mod load;
 mod log;
 mod machine;
 mod marks;
+mod nonce;
 mod poll;
 mod progress;
 mod propose;

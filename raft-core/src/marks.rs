@@ -14,7 +14,7 @@
 use alloc::collections::VecDeque;
 use core::time::Duration;
 
-use quorate_clocks::Instant;
+use quorate_clocks::{Instant, SplitMix64};
 
 use crate::{Index, Raft, Role};
 
@@ -46,7 +46,7 @@ impl Raft {
     }
 
     /// The mark for an answer to a heartbeat.
-    pub(crate) fn make_mark(&mut self) -> u64 {
+    pub(crate) fn make_mark(&mut self, round: u64) -> u64 {
         let now = self.now;
         let spacing = self.config.heartbeat_interval / MARKS_PER_INTERVAL;
         if let Some(newest) = self.marks.made.back()
@@ -54,13 +54,19 @@ impl Raft {
         {
             return newest.mark;
         }
-        let mark = self.random.next_u64().max(NO_MARK + 1);
+        let mark = draw(&mut self.random, round);
         if self.marks.made.len() == MAX_MARKS {
             self.marks.made.pop_front();
         }
         self.marks.made.push_back(MadeMark { mark, at: now });
         mark
     }
+}
+
+/// A new mark for the heartbeat of `round`. A leader's rounds only grow, so the mark differs from
+/// those before a restart even if the seed is repeated.
+pub(crate) fn draw(random: &mut SplitMix64, round: u64) -> u64 {
+    (random.next_u64() ^ round).max(NO_MARK + 1)
 }
 
 /// A mark, and when the follower made it.

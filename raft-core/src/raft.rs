@@ -191,6 +191,12 @@ impl Raft {
     ///
     /// **In a real process, the seed must be random at each start.** It spreads the election
     /// timeouts. It also keeps a late answer from before a restart from matching a new request.
+    ///
+    /// A repeated seed is harmless if the two starts differ in anything else at their first
+    /// request: the time, the log, the leader's heartbeats, the command, or the count of starts
+    /// that [`identify`](Self::identify) keeps. If all of these repeat too, the leader can drop
+    /// commands of [`propose_anywhere`](Self::propose_anywhere), a ticket can get the result of
+    /// another command, and a read on a follower can be stale.
     pub fn new(
         config: Config,
         recovered: Recovered,

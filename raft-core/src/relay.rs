@@ -142,15 +142,16 @@ impl Raft {
                 command,
             });
         }
+        if self.leader.is_none() {
+            let leader = None;
+            return Err(ProposeError::NotLeader { leader, command });
+        }
+        self.begin_numbering(&command);
         if self.role == Role::Leader {
             let position = self.propose(command, now)?;
             let ticket = self.forwarded.next_proposal();
             self.push_event(Event::ProposalPlaced { ticket, position });
             return Ok(ticket);
-        }
-        if self.leader.is_none() {
-            let leader = None;
-            return Err(ProposeError::NotLeader { leader, command });
         }
         let limit_bytes = self.config.max_command_bytes;
         if command.len() > limit_bytes {

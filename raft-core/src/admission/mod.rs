@@ -259,12 +259,9 @@ impl Raft {
             ours: founders.clone(),
             theirs: record.founders.clone(),
         });
-        let random = self.random.next_u64();
+        let random = self.random.next_u64() ^ self.salt(&record);
         let has_restarted = record.starts.is_some();
         if !has_restarted {
-            // With the index, a series after a rollback differs even if the driver repeats its
-            // seed.
-            let random = random ^ self.log.last().index.0;
             record.starts = Some(Starts::new(record.disk, random));
         }
         self.lost = record.lost.unwrap_or_default();

@@ -94,6 +94,7 @@ impl Raft {
     ) -> Result<(), RecoverError> {
         self.advance(now);
         self.close_proposals();
+        let salt = self.salt(());
         let own = self.admission.as_mut().ok_or(RecoverError::NoIdentity)?;
         if own.rejected.is_some() {
             return Err(RecoverError::CanNotLead);
@@ -102,7 +103,7 @@ impl Raft {
             return Err(RecoverError::Interrupted);
         }
         let survey = Survey {
-            number: self.random.next_u64(),
+            number: self.random.next_u64() ^ salt,
             committed: Position::ZERO,
             vote_in: Term::ZERO,
         };

@@ -17,7 +17,7 @@ use super::packed::{PackedRaft, Stored};
 use super::peers::Peers;
 use super::support::GrantedSupport;
 use super::{NOWHERE, Place};
-use crate::marks::{HeldMark, MadeMark, NO_MARK, ProvedMark};
+use crate::marks::{self, HeldMark, MadeMark, NO_MARK, ProvedMark};
 use crate::progress::Progress;
 use crate::tagged::Tag;
 use crate::{Config, Heartbeat, HeartbeatReply, Index, Raft, Role, Term};
@@ -408,7 +408,7 @@ impl DozingFollower {
         Some(HeartbeatReply {
             term: self.term,
             round: heartbeat.round,
-            mark: self.make_mark(random, now),
+            mark: self.make_mark(random, heartbeat.round, now),
         })
     }
 
@@ -424,7 +424,7 @@ impl DozingFollower {
         }
     }
 
-    fn make_mark(&mut self, random: &mut SplitMix64, now: Instant) -> u64 {
+    fn make_mark(&mut self, random: &mut SplitMix64, round: u64, now: Instant) -> u64 {
         let [older, newer] = &mut self.made;
         let free = match (older.mark, newer.mark) {
             (NO_MARK, _) => older,
@@ -433,7 +433,7 @@ impl DozingFollower {
             (_, mark) => return mark,
         };
         *free = MadeMark {
-            mark: random.next_u64().max(NO_MARK + 1),
+            mark: marks::draw(random, round),
             at: now,
         };
         free.mark

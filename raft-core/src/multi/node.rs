@@ -117,7 +117,8 @@ impl MultiRaft {
     /// Like `start`, with your own seed.
     ///
     /// **In a real process, the seed must be random at each start,** as for [`Raft::new`]. Other
-    /// nodes also detect a restart by it.
+    /// nodes also detect a restart by it. They can miss one if the seed, `now` and the logs of all
+    /// groups are those of the start before.
     pub fn new(config: MultiConfig, seed: u64, now: Instant) -> Result<Self, StartError> {
         config.groups.check()?;
         if config.max_beats == 0 {
@@ -125,7 +126,7 @@ impl MultiRaft {
             return Err(StartError::Setting { what });
         }
         let mut random = SplitMix64::new(seed);
-        let incarnation = random.next_u64();
+        let incarnation = random.next_u64() ^ now.as_nanos();
         let peers = Peers::new(incarnation, config.max_beats);
         Ok(Self {
             template: Config {
@@ -203,6 +204,7 @@ impl MultiRaft {
     }
 
     pub(super) fn add(&mut self, group: GroupId, raft: Raft) {
+        self.peers.add_salt(|| raft.salt(group));
         if self.template.founders.members().is_empty() {
             let voters = raft.config.founders.members().iter().copied();
             self.template.founders = Membership::of_voters(voters).unwrap_or_default();

@@ -5,6 +5,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use quorate_clocks::internal::mix;
 use quorate_clocks::{Instant, NodeId, SplitMix64};
 use quorate_transport::{Lane, Transmit};
 
@@ -100,6 +101,14 @@ impl Peers {
             requests_support: false,
             supported: 0,
             support_due: Instant::ORIGIN,
+        }
+    }
+
+    /// Changes the incarnation and the epochs, unless another node may know them already.
+    pub(super) fn add_salt(&mut self, salt: impl FnOnce() -> u64) {
+        if self.list.is_empty() {
+            self.incarnation = mix(self.incarnation ^ salt());
+            self.epochs = SplitMix64::new(self.incarnation);
         }
     }
 

@@ -8,7 +8,7 @@ use crate::Raft;
 
 /// FNV-1a over words of eight bytes, with the upper half folded in.
 #[derive(Clone, Debug)]
-pub(super) struct Fold(pub(super) u64);
+pub(crate) struct Fold(pub(super) u64);
 
 impl Default for Fold {
     fn default() -> Self {

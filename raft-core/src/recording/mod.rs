@@ -67,6 +67,7 @@ mod replay;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use hash::Fold;
 pub use recorder::RecordedRaft;
 pub use replay::{Recording, RecordingError, Replayed, Step};
 

@@ -503,3 +503,10 @@ pub(crate) fn disk(term: u64, terms: &[u64]) -> Disk {
         ..Disk::default()
     }
 }
+
+/// A number that a message shows only in its `Debug` text.
+pub(crate) fn private_number(message: &impl std::fmt::Debug, field: &str) -> u64 {
+    let text = format!("{message:?}");
+    let (_, rest) = text.split_once(&format!(" {field}: ")).unwrap();
+    rest.split([',', ' ']).next().unwrap().parse().unwrap()
+}

@@ -9,6 +9,7 @@ use quorate_raft_core::{Config, Membership, ReadError, Role, Term};
 use quorate_test_kit::bound;
 
 use super::mesh::Mesh;
+use crate::common::private_number;
 
 const GROUPS: u64 = 30;
 
@@ -238,6 +239,23 @@ fn a_leader_that_restarts_at_once_is_noticed() {
     mesh.propose(GroupId(7), "x = 1");
     mesh.run_until(1_000, |mesh| mesh.has_applied(GroupId(7), &["x = 1"]));
     mesh.run_until(5_000, |mesh| mesh.sleeps());
+}
+
+#[test]
+fn a_restart_with_a_repeated_seed_is_announced() {
+    let mut mesh = asleep();
+    let announced = |mesh: &mut Mesh| {
+        mesh.node(1).incarnation = 5;
+        mesh.restart(1);
+        mesh.sent.clear();
+        mesh.run(3_000);
+        let mut sent = mesh.sent.iter().filter(|(from, _)| *from == NodeId(1));
+        let (_, beats) = sent
+            .find(|(_, it)| matches!(it.message, Parcel::Beats(_)))
+            .unwrap();
+        private_number(beats, "incarnation")
+    };
+    assert_ne!(announced(&mut mesh), announced(&mut mesh));
 }
 
 /// No member of the old leader's node can wake the followers.

@@ -46,7 +46,8 @@ pub(crate) struct Node {
     pub(crate) is_down: bool,
     /// The application polls no events.
     pub(crate) is_slow: bool,
-    incarnation: u64,
+    /// Part of the seed.
+    pub(crate) incarnation: u64,
 }
 
 pub(crate) struct Mesh {

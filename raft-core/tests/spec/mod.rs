@@ -19,6 +19,7 @@ mod recording;
 mod recovery;
 mod regression;
 mod relay;
+mod restarts;
 mod seats;
 mod snapshots;
 mod stamps;

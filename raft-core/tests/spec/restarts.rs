@@ -1,0 +1,164 @@
+//! Restarts with a repeated seed, and of a sole voter.
+
+use quorate_raft_core::{
+    Config, Event, Heartbeat, Identity, Index, Instant, Message, NodeId, Raft, Recovered, Term,
+};
+
+use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT, disk, private_number};
+
+/// A real process starts its monotonic clock anew, so the time repeats too.
+const START: Instant = Instant::ORIGIN;
+const LEADER: NodeId = NodeId(1);
+
+fn config() -> Config {
+    Config::new(NodeId(2), [1, 2, 3].map(NodeId))
+}
+
+fn running(count: u64, has_identities: bool) -> Cluster {
+    let mut cluster = Cluster::with_identities(count, |_| {});
+    cluster.has_identities = has_identities;
+    (1..=count).for_each(|id| cluster.boot(id, Disk::default()));
+    cluster.run(TIMEOUT * 10);
+    assert_eq!(cluster.leaders().len(), 1);
+    cluster
+}
+
+#[test]
+fn start_draws_another_seed_each_time() {
+    let start = || Raft::start(config(), Recovered::default(), START).unwrap();
+    assert_ne!(start(), start());
+}
+
+#[test]
+fn a_follower_with_a_repeated_seed_loses_no_proposal() {
+    for has_identities in [false, true] {
+        let mut cluster = running(3, has_identities);
+        let leader = cluster.leaders()[0];
+        let follower = leader % 3 + 1;
+        for _ in 0..3 {
+            cluster.seed = 7;
+            cluster.restart(follower);
+            cluster.run(TIMEOUT);
+            for _ in 0..10 {
+                let now = cluster.now;
+                let raft = cluster.raft(follower);
+                raft.propose_anywhere("same".into(), now).unwrap();
+            }
+            cluster.run(HEARTBEAT);
+        }
+        assert_eq!(cluster.applied(leader).len(), 30);
+    }
+}
+
+/// All that a follower has seen when it sends its first request.
+#[derive(Clone, Copy, Debug)]
+struct Life {
+    log: &'static [u64],
+    round: u64,
+    millis: u64,
+    command: Option<&'static str>,
+}
+
+#[derive(Debug, PartialEq)]
+struct Nonces {
+    mark: u64,
+    /// The leader recognises a restart by the upper half of a request's number.
+    session: u64,
+}
+
+impl Life {
+    const FIRST: Self = Self {
+        log: &[1],
+        round: 5,
+        millis: 1,
+        command: None,
+    };
+
+    fn nonces(self) -> Nonces {
+        let mut raft = Raft::new(config(), disk(1, self.log).recover(true), 2, START).unwrap();
+        let now = Instant::from_millis(self.millis);
+        let heartbeat = Heartbeat {
+            term: Term(1),
+            commit: Index(1),
+            round: self.round,
+            mark: 0,
+            mark_commit: Index::ZERO,
+        };
+        raft.handle_message(LEADER, Message::Heartbeat(heartbeat), now);
+        let Message::HeartbeatReply(reply) = raft.poll_transmit().unwrap().message else {
+            panic!("the heartbeat has no reply");
+        };
+        match self.command {
+            Some(command) => assert!(raft.propose_anywhere(command.into(), now).is_ok()),
+            None => assert!(raft.read_anywhere(now).is_ok()),
+        }
+        let session = match raft.poll_transmit().unwrap().message {
+            Message::ProposeRequest(request) => request.session,
+            Message::ReadRequest(request) => request.number >> 32,
+            other => panic!("{other:?}"),
+        };
+        Nonces {
+            mark: reply.mark,
+            session,
+        }
+    }
+}
+
+#[test]
+fn any_difference_between_two_starts_changes_the_numbers_of_requests() {
+    let pay = |command| Life {
+        command: Some(command),
+        ..Life::FIRST
+    };
+    for first in [Life::FIRST, pay("ann")] {
+        assert_eq!(first.nonces(), first.nonces());
+        for second in [
+            Life {
+                log: &[1, 1],
+                ..first
+            },
+            Life { round: 6, ..first },
+            Life { millis: 2, ..first },
+            pay("bob"),
+        ] {
+            assert_ne!(
+                first.nonces().session,
+                second.nonces().session,
+                "{second:?}"
+            );
+        }
+    }
+}
+
+/// Otherwise the leader would return the mark from before the restart, and an old state would pass
+/// for a current one.
+#[test]
+fn a_later_heartbeat_gets_another_mark_despite_a_repeated_seed() {
+    let later = Life {
+        round: 6,
+        ..Life::FIRST
+    };
+    assert_ne!(Life::FIRST.nonces().mark, later.nonces().mark);
+}
+
+#[test]
+fn the_count_of_starts_changes_the_question_in_a_greeting() {
+    let mut cluster = running(3, true);
+    let follower = cluster.leaders()[0] % 3 + 1;
+    let mut question = || {
+        cluster.restart(follower);
+        cluster.run(TIMEOUT);
+        let node = cluster.node(follower);
+        let config = node.raft.config().clone();
+        let mut raft = Raft::new(config, node.disk.recover(true), 2, START).unwrap();
+        raft.identify(Identity::new(node.disk.record.clone().unwrap()), START);
+        while let Some(event) = raft.poll_event() {
+            if let Event::Remember { number, .. } = event {
+                raft.remembered(number, START);
+            }
+        }
+        raft.handle_timeout(START);
+        private_number(&raft.poll_transmit(), "question")
+    };
+    assert_ne!(question(), question());
+}
