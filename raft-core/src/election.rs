@@ -20,6 +20,10 @@ impl Raft {
     /// timeout after it has heard from a leader. It then stands as soon as that time has passed,
     /// unless it hears from a leader again.
     ///
+    /// That wait also follows a restart. A sole voter skips it if its log shows that it was the
+    /// only voter throughout its last term. A snapshot of that term shows this only for a member
+    /// that calls [`identify`](Self::identify), and has always been alone.
+    ///
     /// # Errors
     ///
     /// If this node already leads or cannot lead.
@@ -356,6 +360,22 @@ impl Raft {
             .leader_heard
             .is_some_and(|heard| self.now.since(heard) < self.config.election_timeout);
         self.role == Role::Leader || heard || self.now < self.no_vote_until
+    }
+
+    /// Whether the recovered state proves that no other node holds a lease.
+    ///
+    /// This node has waited for the leases of earlier terms before it stood in the current one. If
+    /// it was the only voter then, nobody else has won that term. Being the only voter now is not
+    /// enough, because the leader may just have removed itself.
+    pub(crate) fn was_only_possible_leader(&self) -> bool {
+        let HardState { term, vote } = self.hard_state;
+        let changed_at = self.membership_index().max(self.log.start().index);
+        let is_older = self.log.term_at(changed_at).is_some_and(|then| then < term);
+        // Only a membership with records lists the removed members.
+        let has_records = !self.membership().records().is_empty();
+        vote == Some(self.config.id)
+            && self.other_voters().is_empty()
+            && (is_older || has_records && self.has_always_been_alone())
     }
 
     /// Sends a message to all other voters once this node's term and vote are durable.

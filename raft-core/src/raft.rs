@@ -227,13 +227,11 @@ impl Raft {
         // Before the restart, this member may have answered a heartbeat that a leader's lease
         // relies on.
         let is_first_start = recovered.hard_state == HardState::default() && last == Position::ZERO;
-        let no_vote_until = if is_first_start || !config.leases {
-            now
-        } else {
-            now + config.election_timeout
-        };
+        let is_free = is_first_start || !config.leases;
         let mut raft = Self::follower(config, log, recovered.hard_state, applied, seed, now);
-        raft.no_vote_until = no_vote_until;
+        if !is_free && !raft.was_only_possible_leader() {
+            raft.no_vote_until = now + raft.config.election_timeout;
+        }
         raft.reset_election_timer();
         Ok(raft)
     }

@@ -1,7 +1,8 @@
 //! Restarts with a repeated seed, and of a sole voter.
 
 use quorate_raft_core::{
-    Config, Event, Heartbeat, Identity, Index, Instant, Message, NodeId, Raft, Recovered, Term,
+    Config, Event, Heartbeat, Identity, Index, Instant, Message, NodeId, Raft, Recovered, Role,
+    Term,
 };
 
 use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT, disk, private_number};
@@ -161,4 +162,51 @@ fn the_count_of_starts_changes_the_question_in_a_greeting() {
         private_number(&raft.poll_transmit(), "question")
     };
     assert_ne!(question(), question());
+}
+
+fn leads_at_once_after_a_restart(cluster: &mut Cluster, id: u64) -> bool {
+    cluster.restart(id);
+    let now = cluster.now;
+    cluster.raft(id).campaign(now).unwrap();
+    cluster.drain(id);
+    cluster.raft(id).role() == Role::Leader
+}
+
+#[test]
+fn a_sole_voter_leads_at_once_after_a_restart() {
+    for has_identities in [false, true] {
+        let mut cluster = running(1, has_identities);
+        for _ in 0..3 {
+            assert!(leads_at_once_after_a_restart(&mut cluster, 1));
+            cluster.propose(1, "x");
+            cluster.run(HEARTBEAT);
+            if has_identities {
+                cluster.node(1).compact();
+            }
+        }
+    }
+}
+
+#[test]
+fn a_sole_voter_waits_for_the_lease_of_the_leader_that_has_just_left() {
+    for has_identities in [false, true] {
+        let mut cluster = running(2, has_identities);
+        let leader = cluster.leaders()[0];
+        let other = 3 - leader;
+        let now = cluster.now;
+        let raft = cluster.raft(leader);
+        assert!(raft.lease_read(now).unwrap().until > now);
+        let leave = raft.change().remove(NodeId(leader));
+        raft.change_membership(&leave, now).unwrap();
+        cluster.cut.push((other, leader));
+        cluster.settle();
+        assert_eq!(cluster.raft(other).membership().members(), [NodeId(other)]);
+        assert!(!leads_at_once_after_a_restart(&mut cluster, other));
+        // As if it had stood in that term too, and lost.
+        cluster.node(other).disk.hard_state.vote = Some(NodeId(other));
+        assert!(!leads_at_once_after_a_restart(&mut cluster, other));
+
+        cluster.run(TIMEOUT * 3);
+        assert!(leads_at_once_after_a_restart(&mut cluster, other));
+    }
 }
