@@ -76,42 +76,50 @@ async fn each_version_recognises_the_schedule_of_the_other() {
 }
 
 /// A new process begins the wait for a crashed attempt of the release. Either version ends it.
-#[tokio::test(start_paused = true)]
-async fn each_version_takes_over_after_a_short_lived_process() {
+/// Each case needs its own runtime, because a new store starts at the real wall clock.
+async fn take_over_after_a_short_lived_process(rolls_back: bool) {
     use tokio::time::sleep;
 
-    for rolls_back in [false, true] {
-        let cells = MemoryCells::new();
-        let old = Old(Arc::new(cells.clone()));
-        let slots = Mutex::new(Vec::<SystemTime>::new());
-        let moment = Duration::from_secs(1);
-        new_once::next_slot("report", PERIOD).await.unwrap();
-        sleep(PERIOD / 4).await;
-        let once = old_once::Once::new(old.clone());
-        let killed = once.every("report", PERIOD, async |run: old_once::Run| {
-            slots.lock().unwrap().push(run.slot().unwrap());
-            std::future::pending::<Result<(), String>>().await
-        });
-        timeout(moment, killed).await.unwrap_err();
+    let cells = MemoryCells::new();
+    let old = Old(Arc::new(cells.clone()));
+    let slots = Mutex::new(Vec::<SystemTime>::new());
+    let moment = Duration::from_secs(1);
+    new_once::next_slot("report", PERIOD).await.unwrap();
+    sleep(PERIOD / 4).await;
+    let once = old_once::Once::new(old.clone());
+    let killed = once.every("report", PERIOD, async |run: old_once::Run| {
+        slots.lock().unwrap().push(run.slot().unwrap());
+        std::future::pending::<Result<(), String>>().await
+    });
+    timeout(moment, killed).await.unwrap_err();
 
-        sleep(PERIOD).await;
-        process!(new_once, cells.clone(), slots, moment).await;
-        sleep(PERIOD).await;
-        if rolls_back {
-            process!(old_once, old.clone(), slots, PERIOD / 4).await;
-        }
-        process!(new_once, cells.clone(), slots, moment).await;
-        sleep(PERIOD).await;
-        process!(old_once, old.clone(), slots, moment).await;
-
-        // The release knows no postponed slots.
-        let expected: &[u32] = if rolls_back {
-            &[0, 0, 2, 3]
-        } else {
-            &[0, 0, 1, 2, 3]
-        };
-        let slots = slots.into_inner().unwrap();
-        let expected = expected.iter().map(|number| slots[0] + *number * PERIOD);
-        assert_eq!(slots, Vec::from_iter(expected));
+    sleep(PERIOD).await;
+    process!(new_once, cells.clone(), slots, moment).await;
+    sleep(PERIOD).await;
+    if rolls_back {
+        process!(old_once, old.clone(), slots, PERIOD / 4).await;
     }
+    process!(new_once, cells.clone(), slots, moment).await;
+    sleep(PERIOD).await;
+    process!(old_once, old.clone(), slots, moment).await;
+
+    // The release knows no postponed slots.
+    let expected: &[u32] = if rolls_back {
+        &[0, 0, 2, 3]
+    } else {
+        &[0, 0, 1, 2, 3]
+    };
+    let slots = slots.into_inner().unwrap();
+    let expected = expected.iter().map(|number| slots[0] + *number * PERIOD);
+    assert_eq!(slots, Vec::from_iter(expected));
+}
+
+#[tokio::test(start_paused = true)]
+async fn this_version_takes_over_after_a_short_lived_process() {
+    take_over_after_a_short_lived_process(false).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_release_takes_over_after_a_short_lived_process() {
+    take_over_after_a_short_lived_process(true).await;
 }
