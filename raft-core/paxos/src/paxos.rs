@@ -68,7 +68,11 @@ pub struct Paxos {
 }
 
 impl Paxos {
-    /// Starts a node. `incarnation` must be higher than at every start before, and durable.
+    /// Starts a node. `incarnation` must differ from that of every start before. Use
+    /// `quorate_clocks::random_seed`, or a counter that is durable before this call.
+    ///
+    /// The node skips all ballots that its disk knows. But other nodes can have seen a later one.
+    /// With a repeated incarnation, the node can use that ballot again, and lose a confirmed write.
     ///
     /// # Errors
     ///

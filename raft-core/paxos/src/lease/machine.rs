@@ -86,8 +86,9 @@ pub enum Event {
 impl PaxosLease {
     /// Starts a node. It neither votes nor answers for one [term](Config::term).
     ///
-    /// `incarnation` must be different for each start of this node. Use a counter on a disk, or the
-    /// wall clock in nanoseconds.
+    /// `incarnation` must be different for each start of this node. Use
+    /// `quorate_clocks::random_seed`, or a counter on a disk. With a repeated one, a late answer
+    /// from before the restart can count as a grant, and two nodes can hold the lease.
     ///
     /// # Errors
     ///

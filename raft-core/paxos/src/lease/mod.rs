@@ -10,11 +10,12 @@
 //! ```
 //! use std::collections::VecDeque;
 //!
-//! use quorate_clocks::{Incarnation, Instant, NodeId};
+//! use quorate_clocks::{Incarnation, Instant, NodeId, random_seed};
 //! use quorate_paxos::lease::{Config, Event, PaxosLease};
 //!
 //! let ids = [0, 1, 2].map(NodeId);
-//! let start = |id| PaxosLease::new(Config::new(id, ids), Incarnation(1), Instant::ORIGIN);
+//! let incarnation = Incarnation(random_seed());
+//! let start = |id| PaxosLease::new(Config::new(id, ids), incarnation, Instant::ORIGIN);
 //! let mut nodes = ids.into_iter().map(start).collect::<Result<Vec<_>, _>>()?;
 //!
 //! // A node that has just started does not vote for one term.

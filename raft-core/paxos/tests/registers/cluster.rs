@@ -99,7 +99,12 @@ impl Process for Cluster {
         for record in disk.records.values() {
             recovered.apply(record.clone());
         }
-        Paxos::new(config, recovered, life.incarnation, life.now).unwrap()
+        // Incarnations need not grow, so one node has random ones.
+        let mut incarnation = life.incarnation;
+        if life.id == NodeId(2) {
+            incarnation.0 = quorate_clocks::SplitMix64::new(incarnation.0).next_u64();
+        }
+        Paxos::new(config, recovered, incarnation, life.now).unwrap()
     }
 
     fn persist(&mut self, _: NodeId, disk: &mut Disk, write: &Record) {
