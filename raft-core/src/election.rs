@@ -11,7 +11,7 @@ use crate::{
     VoteRequest,
 };
 
-// Calls of the driver.
+/// # Starting an election
 impl Raft {
     /// Stands for election now instead of at the election timeout.
     ///

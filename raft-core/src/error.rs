@@ -18,7 +18,7 @@ use crate::{DiskId, Index, Membership, Position, Term};
 /// use quorate_raft_core::{Config, Raft, Recovered};
 ///
 /// let config = Config::new(NodeId(1), [NodeId(1), NodeId(2)]);
-/// let mut raft = Raft::new(config, Recovered::default(), 0, Instant::ORIGIN)?;
+/// let mut raft = Raft::start(config, Recovered::default(), Instant::ORIGIN)?;
 /// let refused = raft.propose("x = 1".into(), Instant::ORIGIN).unwrap_err();
 /// assert_eq!(
 ///     refused.to_string(),
@@ -106,7 +106,7 @@ pub enum ReadError {
 /// use quorate_raft_core::{Config, Raft, Recovered, StartError};
 ///
 /// let config = Config::new(NodeId(9), [NodeId(1), NodeId(2)]);
-/// let error = Raft::new(config, Recovered::default(), 0, Instant::ORIGIN).unwrap_err();
+/// let error = Raft::start(config, Recovered::default(), Instant::ORIGIN).unwrap_err();
 /// assert_eq!(error, StartError::NotAMember { id: NodeId(9) });
 /// assert_eq!(
 ///     error.to_string(),

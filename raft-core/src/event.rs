@@ -76,19 +76,23 @@ impl<'a> From<&'a Persist> for PersistRef<'a> {
 
 /// Something for the application or the driver to do or to know.
 ///
-/// ```
-/// use quorate_clocks::{Instant, NodeId};
-/// use quorate_raft_core::{Config, Event, Raft, Recovered, Role};
+/// **A driver must handle these events.** [`Raft::explain`](crate::Raft::explain) names one that
+/// still waits for its answer.
 ///
-/// let config = Config::new(NodeId(1), [NodeId(1), NodeId(2)]);
-/// let mut raft = Raft::new(config, Recovered::default(), 0, Instant::ORIGIN)?;
-/// raft.handle_timeout(raft.poll_timeout().unwrap());
-/// assert!(matches!(
-///     raft.poll_event(),
-///     Some(Event::RoleChanged { role: Role::PreCandidate, leader: None, .. })
-/// ));
-/// # Ok::<(), quorate_raft_core::StartError>(())
-/// ```
+/// | event | what to do | needed |
+/// |---|---|---|
+/// | [`Committed`](Self::Committed) | apply the entries | always |
+/// | [`Restore`](Self::Restore) | replace the state | if any member compacts its log |
+/// | [`Load`](Self::Load) | call [`provide_entries`](crate::Raft::provide_entries) | always |
+/// | [`SnapshotWanted`](Self::SnapshotWanted) | call [`provide_snapshot`](crate::Raft::provide_snapshot) | if any member compacts its log |
+/// | [`Remember`](Self::Remember) | save the record, and call [`remembered`](crate::Raft::remembered) | with [`identify`](crate::Raft::identify) |
+/// | [`Rejected`](Self::Rejected) | stop the member | with `identify` |
+/// | [`LogsDiverged`](Self::LogsDiverged) | stop the member | always |
+/// | [`LogRegressed`](Self::LogRegressed) | alert an operator | always |
+/// | [`MembershipChanged`](Self::MembershipChanged), [`PeerAddress`](Self::PeerAddress) | connect to the node | if members or addresses change |
+///
+/// The other events report the results of your own calls, or only inform you. Ignoring them is
+/// safe.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 #[allow(missing_docs)]
@@ -114,14 +118,16 @@ pub enum Event {
     /// and pass it to [`Raft::install_snapshot`](crate::Raft::install_snapshot) on the follower.
     /// The event repeats until one arrives.
     SnapshotWanted { to: NodeId },
-    /// This member's disk lost entries that the member had acknowledged: check the disk.
-    /// [`Config::log_regression`](crate::Config::log_regression) sets what the member does next.
-    LogRegressed {
-        /// The last entry that this member is known to have acknowledged.
-        held: Index,
-        /// The last entry of its log.
-        last: Position,
+    /// Save this record of the member's disk in place of the one before, then call
+    /// [`Raft::remembered`](crate::Raft::remembered) with the number. A newer record replaces one
+    /// that was not polled.
+    Remember {
+        record: Box<DiskRecord>,
+        number: u64,
     },
+    /// The other members do not let this one take part. Stop it, after the last [`Event::Remember`]
+    /// is saved.
+    Rejected(Rejection),
     /// The leader's log contradicts an entry that is committed here, so this member ignored the
     /// leader. Either there are two clusters, or one of the two disks belongs to another member.
     /// Stop this member and find out which log is right. The event repeats while that leader sends
@@ -133,6 +139,14 @@ pub enum Event {
         /// The leader's entry at the same index.
         theirs: Position,
     },
+    /// This member's disk lost entries that the member had acknowledged: check the disk.
+    /// [`Config::log_regression`](crate::Config::log_regression) sets what the member does next.
+    LogRegressed {
+        /// The last entry that this member is known to have acknowledged.
+        held: Index,
+        /// The last entry of its log.
+        last: Position,
+    },
     /// The members changed: connect to the new ones. The change may not be committed yet, and may
     /// be undone. Stay connected to removed members for a while, so that they learn of it. A newer
     /// change replaces one that was not polled.
@@ -141,16 +155,9 @@ pub enum Event {
         index: Index,
         membership: Membership,
     },
-    /// The leadership was not transferred. This node still leads.
-    TransferFailed { to: NodeId, cause: TransferLoss },
-    /// The role, the term or the known leader changed. A newer change replaces one that was not
-    /// polled.
-    RoleChanged {
-        role: Role,
-        term: Term,
-        leader: Option<NodeId>,
-        cause: Cause,
-    },
+    /// A node says that others reach it at this address: connect to it. The node can be a
+    /// second process with that id, so prefer an address that answers.
+    PeerAddress { peer: NodeId, address: String },
     /// This node will not report the proposal in [`Event::Committed`]. Each proposal, membership
     /// changes included, ends in exactly one of the two events.
     ProposalLost {
@@ -176,27 +183,24 @@ pub enum Event {
     ReadReady { ticket: ReadTicket, index: Index },
     /// The read was not confirmed. Retry it here or on the new leader.
     ReadLost { ticket: ReadTicket, cause: ReadLoss },
-    /// Save this record of the member's disk in place of the one before, then call
-    /// [`Raft::remembered`](crate::Raft::remembered) with the number. A newer record replaces one
-    /// that was not polled.
-    Remember {
-        record: Box<DiskRecord>,
-        number: u64,
-    },
-    /// The other members do not let this one take part. Stop it, after the last [`Event::Remember`]
-    /// is saved.
-    Rejected(Rejection),
-    /// Another node belongs to another cluster, or runs on a new disk. This member ignores it.
-    Conflict(Conflict),
-    /// A node says that others reach it at this address: connect to it. The node can be a
-    /// second process with that id, so prefer an address that answers.
-    PeerAddress { peer: NodeId, address: String },
+    /// The leadership was not transferred. This node still leads.
+    TransferFailed { to: NodeId, cause: TransferLoss },
     /// The survivors have agreed to [`Raft::recover`](crate::Raft::recover), and this member leads
     /// them. The new membership ends in [`Event::Committed`] or [`Event::ProposalLost`].
     Recovering(Box<Recovery>),
     /// [`Raft::recover`](crate::Raft::recover) has failed. The members and their logs are
     /// unchanged.
     NotRecovered(RecoverError),
+    /// The role, the term or the known leader changed. A newer change replaces one that was not
+    /// polled.
+    RoleChanged {
+        role: Role,
+        term: Term,
+        leader: Option<NodeId>,
+        cause: Cause,
+    },
+    /// Another node belongs to another cluster, or runs on a new disk. This member ignores it.
+    Conflict(Conflict),
 }
 
 crate::saved::saved!(enum Event {

@@ -21,7 +21,7 @@ use crate::{Index, Raft, Rejection, Role};
 /// use quorate_raft_core::{Config, Raft, Recovered};
 ///
 /// let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
-/// let mut raft = Raft::new(config, Recovered::default(), 0, Instant::ORIGIN)?;
+/// let mut raft = Raft::start(config, Recovered::default(), Instant::ORIGIN)?;
 /// let due = raft.poll_timeout().unwrap();
 /// raft.handle_timeout(due);
 /// assert_eq!(
@@ -194,6 +194,7 @@ pub enum PeerState {
     },
 }
 
+/// # Finding out why nothing moves
 impl Raft {
     /// Why this member makes no progress. It costs more than [`status`](Self::status).
     pub fn explain(&self, now: Instant) -> Explanation {

@@ -89,7 +89,7 @@ impl Forwarded {
     }
 }
 
-// On the member that reads.
+/// # Reading on any member
 impl Raft {
     /// Starts a linearizable read of *this* member's state, whether it leads or not.
     ///

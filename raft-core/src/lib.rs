@@ -1,4 +1,5 @@
 //! [`Raft`]: Raft
+//! [`Event`]: Event
 //! [reference]: #what-to-use
 //!
 #![doc = include_str!("../README.md")]
@@ -8,6 +9,7 @@
 //! | To | use |
 //! |---|---|
 //! | propose on any member | [`Raft::propose_anywhere`] |
+//! | write the time of leases and keys into commands | [`Raft::ready_term`] and [`Raft::propose_in_term`] |
 //! | read the newest state on the leader | [`Raft::read`]; [`Raft::lease_read`] needs no messages, but trusts clocks |
 //! | read the newest state on any member | [`Raft::read_anywhere`] |
 //! | bound the age of the state on this member | [`Raft::current_as_of`] |
@@ -19,8 +21,9 @@
 //! | survive the loss of a data centre | [`Config::zones`] or [`QuorumSet::majority_of`] |
 //! | find out why nothing moves | [`Raft::explain`] |
 //! | run thousands of groups on the same nodes | [`MultiRaft`] |
-//! | turn messages, entries, the vote and snapshots into bytes | [`wire`] |
-//! | put an [`Index`], a [`Term`], a [`Position`] or a group's id into your own messages | the feature `serde` |
+//! | send a message | [`Message::to_bytes`] and [`Message::from_bytes`] |
+//! | turn entries, the vote and snapshots into bytes | [`wire`] |
+//! | put messages, saved data, settings or the status into your own format | the feature `serde` |
 //! | reproduce what a member did | [`recording`] |
 #![no_std]
 
@@ -28,49 +31,59 @@ extern crate alloc;
 #[cfg(any(feature = "std", test))]
 extern crate std;
 
+// rustdoc lists the methods of `Raft` in the order of these modules.
+mod raft;
+
+mod poll;
+mod propose;
+mod relay;
+
+mod reads;
+
+mod forward;
+mod marks;
+
+mod load;
+mod snapshot;
+pub mod status;
+
+pub mod explain;
+mod reconfigure;
+mod transfer;
+
+mod successor;
+
+mod election;
+
 pub mod admission;
+mod commit;
+
 pub mod cause;
 pub mod config;
 pub mod entries;
 pub mod entry;
 pub mod error;
 pub mod event;
-pub mod explain;
 pub mod membership;
 pub mod message;
 pub mod multi;
 pub mod recording;
-pub mod status;
 pub mod wire;
 
-mod commit;
-mod election;
 #[cfg(test)]
 mod exhaustive;
 mod follower;
-mod forward;
 mod gate;
-mod load;
 mod log;
 mod machine;
-mod marks;
 mod nonce;
-mod poll;
 mod progress;
-mod propose;
 mod queue;
-mod raft;
-mod reads;
-mod reconfigure;
 mod regression;
-mod relay;
 mod replication;
 mod saved;
-mod snapshot;
 mod stall;
-mod successor;
 mod tagged;
-mod transfer;
 mod uncompared;
 
 #[doc(inline)]

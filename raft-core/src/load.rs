@@ -15,6 +15,7 @@ crate::saved::saved!(struct LoadRange {
     from, to
 });
 
+/// # Loading older entries
 impl Raft {
     /// Provides the entries that [`Event::Load`] asked for, starting at `from`.
     ///

@@ -28,6 +28,7 @@ const MAX_MARKS: usize = 128;
 /// Maximum number of marks that a follower makes in a heartbeat interval.
 const MARKS_PER_INTERVAL: u32 = 4;
 
+/// # Reading with bounded staleness
 impl Raft {
     /// A moment and an index: a state that includes every entry up to the index shows everything
     /// that was reported as committed before the moment.

@@ -8,6 +8,7 @@ use quorate_transport::{Receipt, Transmit, Write};
 use crate::progress::ALL_SENT;
 use crate::{Event, EventRef, Index, Message, Persist, PersistRef, Raft, Role};
 
+/// # Asking the core what to do
 impl Raft {
     /// The next message to send. It may already depend on a write: the core returns it only when
     /// that write is durable.
@@ -60,6 +61,35 @@ impl Raft {
     fn next_write(&mut self) -> Option<Write<Persist>> {
         self.close_proposals();
         self.gate.poll_write(&self.log)
+    }
+
+    /// The next thing for the application or the driver to do or to know.
+    #[inline]
+    #[must_use = "the event is returned only once"]
+    pub fn poll_event(&mut self) -> Option<Event> {
+        if self.has_event() {
+            self.next_event()
+        } else {
+            None
+        }
+    }
+
+    /// When to call [`handle_timeout`](Self::handle_timeout) next.
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        let (due, other) = match self.role {
+            Role::Leader => {
+                let due = self.heartbeat_at.min(self.quorum_check_at);
+                (due, self.transfer_due())
+            }
+            _ => (self.election_at, self.forwarded.due()),
+        };
+        let due = other.map_or(due, |other| due.min(other));
+        let is_settled = || self.admission.is_surely_settled() && self.leader.is_some();
+        if !self.admission.is_some() || is_settled() {
+            debug_assert_eq!(self.ask_due(), None);
+            return Some(due);
+        }
+        Some(self.ask_due().map_or(due, |ask| due.min(ask)))
     }
 
     /// Like [`poll_write`](Self::poll_write), but borrows the data until the next call. It is
@@ -117,17 +147,6 @@ impl Raft {
     #[inline]
     pub(crate) fn has_write(&self) -> bool {
         self.log.has_open() || self.gate.has_write()
-    }
-
-    /// The next thing for the application or the driver to do or to know.
-    #[inline]
-    #[must_use = "the event is returned only once"]
-    pub fn poll_event(&mut self) -> Option<Event> {
-        if self.has_event() {
-            self.next_event()
-        } else {
-            None
-        }
     }
 
     /// Like [`poll_event`](Self::poll_event), but leaves committed entries and snapshots in the
@@ -321,24 +340,6 @@ impl Raft {
         debug_assert!(last.is_some_and(|last| last.index <= to));
         self.applied = last.map_or(self.applied, |last| last.index);
         Some(Event::Committed { entries })
-    }
-
-    /// When to call [`handle_timeout`](Self::handle_timeout) next.
-    pub fn poll_timeout(&self) -> Option<Instant> {
-        let (due, other) = match self.role {
-            Role::Leader => {
-                let due = self.heartbeat_at.min(self.quorum_check_at);
-                (due, self.transfer_due())
-            }
-            _ => (self.election_at, self.forwarded.due()),
-        };
-        let due = other.map_or(due, |other| due.min(other));
-        let is_settled = || self.admission.is_surely_settled() && self.leader.is_some();
-        if !self.admission.is_some() || is_settled() {
-            debug_assert_eq!(self.ask_due(), None);
-            return Some(due);
-        }
-        Some(self.ask_due().map_or(due, |ask| due.min(ask)))
     }
 }
 

@@ -13,6 +13,7 @@ use crate::queue::Queue;
 use crate::relay::Decided;
 use crate::{Event, Fate, Index, Payload, Position, ProposeError, Raft, Role, Term};
 
+/// # Proposing on the leader
 impl Raft {
     /// Appends a command to the leader's log.
     ///

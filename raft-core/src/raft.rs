@@ -48,18 +48,16 @@ use crate::{
 /// Tell it what happened and when (`handle_*`, [`propose`](Self::propose), [`read`](Self::read)).
 /// Then ask what to do (`poll_*`) until every poll is empty. The order of the polls does not
 /// matter: what depends on a write comes out only after [`handle_written`](Self::handle_written).
+/// [`Event`] lists the events that you must handle, and the [front page](crate) shows a restart.
 ///
 /// ```
-/// use bytes::Bytes;
-/// use quorate_clocks::{Instant, NodeId};
-/// use quorate_raft_core::{Config, Event, Raft, Recovered};
+/// use quorate_raft_core::{Bytes, Config, Event, Instant, NodeId, Raft, Recovered};
 ///
 /// // The only member of a cluster elects itself once its vote is durable.
 /// let config = Config::new(NodeId(1), [NodeId(1)]);
 /// let now = Instant::ORIGIN;
-/// let mut raft = Raft::new(config, Recovered::default(), 42, now)?;
-/// let now = raft.poll_timeout().unwrap();
-/// raft.handle_timeout(now);
+/// let mut raft = Raft::start(config, Recovered::default(), now)?;
+/// raft.campaign(now)?;
 /// while let Some(write) = raft.poll_write() {
 ///     // ... make `write.what` durable ...
 ///     raft.handle_written(write.receipt, now);
@@ -173,6 +171,7 @@ crate::saved::saved!(struct RoleState {
     role, term, leader
 });
 
+/// # Starting and restarting
 impl Raft {
     /// Starts or restarts a member with the data from its disk. An empty disk has
     /// [`Recovered::default`]. Call [`identify`](Self::identify) next.
@@ -298,7 +297,10 @@ impl Raft {
             next_peer: Uncompared::default(),
         }
     }
+}
 
+/// # Telling the core what has happened
+impl Raft {
     /// Handles a message from another member. Stale, unknown and malformed messages are dropped and
     /// counted.
     pub fn handle_message(&mut self, from: NodeId, message: Message, now: Instant) {

@@ -17,6 +17,7 @@ use crate::{
 /// extend no lease.
 const MAX_ROUNDS: usize = 1024;
 
+/// # Reading on the leader
 impl Raft {
     /// Starts a linearizable read on the leader.
     ///

@@ -10,6 +10,7 @@ use crate::{
     Position, Raft, Role, TransferLoss, Transition,
 };
 
+/// # Changing the members
 impl Raft {
     /// The current members, from the newest membership entry of the log, committed or not.
     pub const fn membership(&self) -> &Membership {

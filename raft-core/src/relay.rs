@@ -106,7 +106,7 @@ impl ProposeTicket {
     }
 }
 
-// On the member that proposes.
+/// # Proposing on any member
 impl Raft {
     /// Proposes a command on any member. A member that does not lead asks the leader to append it.
     ///

@@ -16,6 +16,7 @@ use crate::{
 /// A follower counts as gone if it has not answered for this many election timeouts.
 const GONE_AFTER: u32 = 4;
 
+/// # Compacting the log
 impl Raft {
     /// Removes the log entries up to `through`, which a durable snapshot of this member must
     /// include. Entries that are not applied stay.
@@ -76,7 +77,7 @@ impl Raft {
     }
 }
 
-// Sending snapshots.
+/// # Sending snapshots
 impl Raft {
     /// Provides the newest durable snapshot for a follower, as [`Event::SnapshotWanted`] asks. Pass
     /// `None` if there is none; the event repeats later.
@@ -209,7 +210,7 @@ crate::saved::saved!(struct Incoming {
     position, membership, total, data
 });
 
-// Installing snapshots.
+/// # Installing snapshots
 impl Raft {
     /// Installs a snapshot that did not come from the leader: from a nearer member, a bulk
     /// transfer, or a backup of this cluster.

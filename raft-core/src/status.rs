@@ -16,7 +16,7 @@ use crate::{
 /// use quorate_raft_core::{Config, Raft, Recovered, Role};
 ///
 /// let config = Config::new(NodeId(1), [NodeId(1), NodeId(2), NodeId(3)]);
-/// let raft = Raft::new(config, Recovered::default(), 0, Instant::ORIGIN)?;
+/// let raft = Raft::start(config, Recovered::default(), Instant::ORIGIN)?;
 /// let status = raft.status();
 /// assert_eq!((status.role, status.leader), (Role::Follower, None));
 /// # Ok::<(), quorate_raft_core::StartError>(())
@@ -101,7 +101,7 @@ pub struct PeerStatus {
 /// use quorate_raft_core::{Config, Raft, Recovered};
 ///
 /// let config = Config::new(NodeId(1), [NodeId(1), NodeId(2)]);
-/// let mut raft = Raft::new(config, Recovered::default(), 0, Instant::ORIGIN)?;
+/// let mut raft = Raft::start(config, Recovered::default(), Instant::ORIGIN)?;
 /// raft.handle_timeout(raft.poll_timeout().unwrap());
 /// assert_eq!(raft.counters().pre_votes, 1);
 /// # Ok::<(), quorate_raft_core::StartError>(())
@@ -146,6 +146,7 @@ crate::saved::saved!(struct Counters {
     dropped_messages
 });
 
+/// # Inspecting the member
 impl Raft {
     /// The state of this member, and what it knows of its cluster.
     pub fn status(&self) -> Status {

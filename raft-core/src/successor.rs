@@ -26,6 +26,7 @@ crate::saved::saved!(struct Handicap {
     is_unfit, is_overdue, is_slow, delay
 });
 
+/// # Choosing a successor
 impl Raft {
     /// The voter that can take over the leadership soonest: the one with the longest log, of those
     /// that have answered within an election timeout. `None` if there is none, or if this member

@@ -21,6 +21,7 @@ crate::saved::saved!(struct Transfer {
     to, until, told
 });
 
+/// # Transferring the leadership
 impl Raft {
     /// Transfers the leadership to another voter.
     ///

@@ -9,6 +9,7 @@ use crate::tagged::{Tag, any};
 use crate::wire::TAGS_SINCE;
 use crate::{Message, ProposeReply, Raft, Role};
 
+/// # Checking the sender of your own messages
 impl Raft {
     /// The tag of the messages from and to the disk of a node's last greeting (rule 3).
     pub(crate) fn tag_of(&self, id: NodeId) -> Tag {

@@ -69,6 +69,7 @@ impl FromStr for Founding {
 /// connections have time to open.
 const PATIENCE: u32 = 10;
 
+/// # Watching a bootstrap
 impl Raft {
     /// Replaces [`Config::founding`](crate::Config::founding), for a driver that first looks for a
     /// running cluster.

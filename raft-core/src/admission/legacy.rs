@@ -15,6 +15,7 @@ use crate::membership::Lineage;
 use crate::wire::{GREETINGS_SINCE, TAGS_SINCE};
 use crate::{ClusterId, Conflict, DiskId, Founding, Index, Membership, Raft};
 
+/// # Running beside older versions
 impl Raft {
     pub(super) fn lacks_id(&self) -> bool {
         self.adopted().is_none() && self.membership().cluster().is_none()

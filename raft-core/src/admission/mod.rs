@@ -68,6 +68,9 @@
 //! - Messages from and to version 0.1.0 have no tag, and are taken for those of the last greeting.
 //!   So the rules hold fully only when all members are upgraded.
 
+// First, because rustdoc lists methods in the order of the modules.
+mod identify;
+
 mod cluster;
 mod conflict;
 mod contacts;
@@ -99,18 +102,15 @@ use quorate_clocks::{Instant, NodeId};
 
 pub use self::conflict::Conflict;
 pub use self::founding::Founding;
-use self::introduce::Purpose;
 use self::peers::{Peer, Peers};
 pub use self::record::{DiskRecord, DiskState};
 use self::recovery::Attempt;
 pub use self::recovery::Recovery;
-use self::starts::Starts;
 pub(crate) use self::summary::Summarized;
 use self::verdict::PendingVerdict;
-use crate::membership::Records;
 use crate::progress::Progress;
 use crate::uncompared::Uncompared;
-use crate::{Cause, DiskId, Event, Index, Position, Raft, Rejection, Role, Term};
+use crate::{DiskId, Event, Index, Position, Raft, Rejection, Role, Term};
 
 /// What a member tells the others about itself: its disk and its addresses.
 ///
@@ -125,7 +125,7 @@ use crate::{Cause, DiskId, Event, Index, Position, Raft, Rejection, Role, Term};
 ///
 /// let now = Instant::ORIGIN;
 /// let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
-/// let mut raft = Raft::new(config, Recovered::default(), 0, now)?;
+/// let mut raft = Raft::start(config, Recovered::default(), now)?;
 /// raft.identify(identity, now);
 /// // The first message greets the other initial members.
 /// assert!(raft.poll_transmit().is_none(), "after the record is durable");
@@ -225,121 +225,6 @@ impl Raft {
 
     fn peer(&self, id: NodeId) -> Option<&Peer> {
         self.admission.as_ref()?.peers.get(id)
-    }
-
-    /// Lets the members recognise this member's disk and cluster. Call it directly after
-    /// [`new`](Self::new).
-    ///
-    /// Save each record of [`Event::Remember`] and confirm it with
-    /// [`remembered`](Self::remembered). If [`Event::Rejected`] comes, stop this member.
-    ///
-    /// Without this call, nobody notices that two clusters have the same members, or that a member
-    /// has lost its disk.
-    pub fn identify(&mut self, identity: Identity, now: Instant) {
-        self.advance(now);
-        let Identity {
-            mut record,
-            address,
-            client_address,
-        } = identity;
-        let me = self.config.id;
-        let founders = &self.config.founders;
-        // `==` ignores the seats, so a charter stays.
-        let differ = !founders.members().is_empty() && record.founders != *founders;
-        // A disk keeps the initial members of the cluster that it has adopted.
-        let is_fixed = record.cluster().is_some() && !record.founders.members().is_empty();
-        if differ && !is_fixed {
-            record.founders = founders.with_records(Records::default());
-        }
-        // Until the log has a membership, the configured initial members would decide about
-        // quorums.
-        let is_unsafe = differ && is_fixed && self.membership_index() == Index::ZERO;
-        let rejection = is_unsafe.then(|| Rejection::OtherFounders {
-            peer: me,
-            ours: founders.clone(),
-            theirs: record.founders.clone(),
-        });
-        let random = self.random.next_u64() ^ self.salt(&record);
-        let has_restarted = record.starts.is_some();
-        if !has_restarted {
-            record.starts = Some(Starts::new(record.disk, random));
-        }
-        self.lost = record.lost.unwrap_or_default();
-        self.admission = Summarized::new(AdmissionState {
-            record,
-            address,
-            client_address,
-            newest: 0,
-            durable: 0,
-            waits_since: Uncompared(self.now),
-            promised: 1,
-            adoption: 0,
-            owed: BTreeSet::new(),
-            peers: Peers::new(self.now, random),
-            vote: None,
-            backed_since: None,
-            started: self.now,
-            has_restarted,
-            rejected: None,
-            has_news: false,
-            stands: false,
-            spared_until: Instant::ORIGIN,
-            verdicts: Vec::new(),
-            superseded: None,
-            recovery: None,
-            state_ahead: crate::Position::ZERO,
-        });
-        if let Some(rejection) = rejection {
-            self.reject(rejection);
-        }
-        self.remember();
-        self.report_own_copy();
-        self.notice_healing();
-        self.adopt_committed();
-        self.continue_founding();
-    }
-
-    /// Confirms that the record with this number, or a later one, is durable.
-    pub fn remembered(&mut self, number: u64, now: Instant) {
-        self.advance(now);
-        self.close_proposals();
-        let Some(own) = self.admission.as_mut() else {
-            return;
-        };
-        if number > own.durable {
-            own.waits_since.0 = self.now;
-        }
-        own.durable = own.durable.max(number.min(own.newest));
-        let is_alone = self.config.founders.members() == [self.config.id];
-        let has_adopted = (1..=own.durable).contains(&own.adoption);
-        if has_adopted {
-            own.adoption = 0;
-        }
-        let stands = has_adopted && (own.stands || is_alone);
-        if own.durable >= own.promised {
-            let mut owed = core::mem::take(&mut own.owed);
-            if own.durable == own.newest {
-                owed.extend(self.unaware_of_start());
-            }
-            for to in owed {
-                let asks = self.peer(to).is_some_and(|peer| self.must_ask(peer));
-                self.introduce(to, if asks { Purpose::Ask } else { Purpose::Tell });
-            }
-        }
-        if stands {
-            self.stand_for_election(Cause::Asked);
-        }
-        self.report_role();
-    }
-
-    /// Whether this member votes and acknowledges entries. Always true without an [`Identity`].
-    pub fn is_admitted(&self) -> bool {
-        self.admission.as_ref().is_none_or(|own| own.is_admitted())
-    }
-
-    /// The record of this member's disk, with what it has learned since the start.
-    pub fn disk_record(&self) -> Option<&DiskRecord> {
-        self.admission.as_ref().map(|own| &own.record)
     }
 
     /// Forgets the loss in the disk's record once the durable log reaches it.

@@ -63,6 +63,7 @@ crate::saved::saved!(struct Attempt {
     survey, lost, command, replies, ask_at, until
 });
 
+/// # Recovering from a lost quorum
 impl Raft {
     /// Continues the cluster **without a quorum**, after most voters are lost for good. Call it on
     /// one survivor.

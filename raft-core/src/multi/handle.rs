@@ -24,7 +24,7 @@ use crate::{
 /// use quorate_raft_core::{Config, Membership, Recovered, Role};
 ///
 /// let now = Instant::ORIGIN;
-/// let mut node = MultiRaft::new(MultiConfig::new(Config::joining(NodeId(1))), 42, now)?;
+/// let mut node = MultiRaft::start(MultiConfig::new(Config::joining(NodeId(1))), now)?;
 /// let founders = Membership::of_voters([1, 2, 3].map(NodeId))?;
 /// node.create(GroupId(7), founders, Recovered::default(), now)?;
 /// node.with(GroupId(7), now, |group| group.campaign())??;
@@ -56,6 +56,7 @@ impl Deref for Group<'_> {
     }
 }
 
+/// # Proposing and reading in a group
 impl MultiRaft {
     /// Accesses one group. Commands wake the group, except [`Group::compact`]. Reading its state
     /// does not wake it.

@@ -8,6 +8,8 @@ use super::group::{EVENT, State, WRITE};
 use super::{CreateError, GroupId, MultiRaft, Place, UnknownGroup};
 use crate::{Config, Raft};
 
+/// # Driving the core of a group yourself
+///
 /// A driver that was written for one [`Raft`] can run each group, while this node keeps the timers
 /// and shares the heartbeats.
 ///
@@ -18,8 +20,8 @@ use crate::{Config, Raft};
 ///
 /// let id = NodeId(1);
 /// let now = Instant::ORIGIN;
-/// let mut node = MultiRaft::new(MultiConfig::new(Config::joining(id)), 42, now)?;
-/// node.insert(GroupId(7), Raft::new(Config::new(id, [id]), Recovered::default(), 7, now)?, now)?;
+/// let mut node = MultiRaft::start(MultiConfig::new(Config::joining(id)), now)?;
+/// node.insert(GroupId(7), Raft::start(Config::new(id, [id]), Recovered::default(), now)?, now)?;
 ///
 /// let now = Instant::from_millis(1_000);
 /// node.handle_timeout(now);

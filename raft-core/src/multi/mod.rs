@@ -35,7 +35,7 @@
 //! let mut nodes = Vec::new();
 //! for id in ids {
 //!     let config = MultiConfig::new(Config::joining(id));
-//!     let mut node = MultiRaft::new(config, id.0, Instant::ORIGIN)?;
+//!     let mut node = MultiRaft::start(config, Instant::ORIGIN)?;
 //!     for group in (0..GROUPS).map(GroupId) {
 //!         node.create(group, founders.clone(), Recovered::default(), Instant::ORIGIN)?;
 //!     }
@@ -93,20 +93,23 @@
 // The `Raft` of a member that is not awake is packed into a few bytes (`packed.rs`). Only a member
 // that was used within an election timeout keeps it whole (`early_doze.rs`).
 
+// rustdoc lists the methods of `MultiRaft` in the order of these modules.
+mod node;
+mod schedule;
+
+mod handle;
+mod lend;
+
 mod awake;
 mod doze;
 mod early_doze;
 mod followers;
 mod group;
-mod handle;
 mod heartbeats;
-mod lend;
 mod memory;
-mod node;
 mod packed;
 mod parcel;
 mod peers;
-mod schedule;
 mod settings;
 mod sleep;
 mod support;

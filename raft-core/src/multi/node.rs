@@ -100,6 +100,7 @@ pub(super) struct InFlight {
     pub(super) of_group: Receipt,
 }
 
+/// # Starting, and managing groups
 impl MultiRaft {
     /// Starts a node without groups. After a restart, [`create`](Self::create) each group again
     /// with the data from its disk.
@@ -289,7 +290,10 @@ impl MultiRaft {
     pub const fn config(&self) -> &MultiConfig {
         &self.config
     }
+}
 
+/// # Telling the node what has happened
+impl MultiRaft {
     /// Handles a message of another node. Stale, unknown and malformed messages are dropped and
     /// counted.
     pub fn handle_message(&mut self, from: NodeId, parcel: Parcel, now: Instant) {

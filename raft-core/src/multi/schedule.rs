@@ -15,6 +15,7 @@ use crate::tagged::any;
 /// forever.
 const LATEST: Instant = Instant::from_nanos(u64::MAX / 2);
 
+/// # Asking the node what to do
 impl MultiRaft {
     pub(super) fn advance(&mut self, now: Instant) {
         self.now = self.now.max(now.min(LATEST));

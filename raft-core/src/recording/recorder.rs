@@ -32,7 +32,7 @@ use crate::{
 /// use quorate_raft_core::{Config, Raft, Recovered};
 ///
 /// let config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
-/// let raft = Raft::new(config, Recovered::default(), 0, Instant::ORIGIN)?;
+/// let raft = Raft::start(config, Recovered::default(), Instant::ORIGIN)?;
 /// // Keeps the last 64 KiB of calls.
 /// let mut recorded = RecordedRaft::new(raft.clone(), 64 << 10);
 /// recorded.handle_timeout(Instant::from_millis(1));
