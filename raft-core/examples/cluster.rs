@@ -1,26 +1,20 @@
 //! Three members that elect a leader and replicate a command.
 //!
 //! Run it with `cargo run -p quorate-raft-core --example cluster`. Time and messages are simulated,
-//! so it ends at once.
+//! so it ends at once. It saves nothing: `driver.rs` shows a disk, and all events that need an
+//! answer.
 
 use std::collections::VecDeque;
 use std::error::Error;
 
-use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::{Config, Event, Payload, Raft, Recovered, Role};
+use quorate_raft_core::{Config, Event, Instant, NodeId, Payload, Raft, Recovered, Role};
 
 fn main() -> Result<(), Box<dyn Error>> {
     let ids = [0, 1, 2].map(NodeId);
     let mut members = Vec::new();
     for id in ids {
-        let seed = id.0; // Use a different seed for each member and each restart.
         let config = Config::new(id, ids);
-        members.push(Raft::new(
-            config,
-            Recovered::default(),
-            seed,
-            Instant::ORIGIN,
-        )?);
+        members.push(Raft::start(config, Recovered::default(), Instant::ORIGIN)?);
     }
     let mut network = VecDeque::new();
     let mut applied = [const { Vec::new() }; 3];

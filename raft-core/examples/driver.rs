@@ -11,10 +11,10 @@ use std::ops::RangeBounds;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use quorate_clocks::{Instant, NodeId, SplitMix64};
+use quorate_clocks::{Instant, NodeId, SplitMix64, random_seed};
 use quorate_raft_core::{
-    ChangeError, Config, Entry, Event, Index, Message, Payload, Persist, Position, Raft, Recovered,
-    Role, Snapshot, wire,
+    ChangeError, Config, DiskId, DiskRecord, Entry, Event, Identity, Index, Message, Payload,
+    Persist, Position, Raft, Recovered, Role, Snapshot, wire,
 };
 use quorate_transport::{Transmit, WireError, Write};
 
@@ -24,6 +24,8 @@ const SNAPSHOT_EVERY: u64 = 2;
 /// The data that survives a crash, as a key-value store would keep it.
 #[derive(Default)]
 struct Disk {
+    /// Identifies this disk and its cluster, so that the members notice a lost disk.
+    record: Option<Bytes>,
     hard_state: Option<Bytes>,
     snapshot: Option<Bytes>,
     /// The entries after the snapshot.
@@ -78,6 +80,15 @@ impl Disk {
         Ok(entries)
     }
 
+    /// An empty disk gets a random id. The core asks to save it.
+    fn record(&self) -> Result<DiskRecord, WireError> {
+        let Some(mut saved) = self.record.clone() else {
+            let id = u128::from(random_seed()) << 64 | u128::from(random_seed());
+            return Ok(DiskRecord::new(DiskId(id)));
+        };
+        DiskRecord::decode(&mut saved)
+    }
+
     fn recover(&self) -> Result<Recovered, WireError> {
         let hard_state = self
             .hard_state
@@ -125,9 +136,10 @@ struct Member {
 
 impl Member {
     fn start(config: Config, disk: Disk, now: Instant) -> Result<Self, Box<dyn Error>> {
-        let seed = config.id.0 ^ now.as_nanos(); // Different for each member and each restart.
+        let mut raft = Raft::start(config, disk.recover()?, now)?;
+        raft.identify(Identity::new(disk.record()?), now);
         Ok(Self {
-            raft: Raft::new(config, disk.recover()?, seed, now)?,
+            raft,
             state: disk.snapshot()?.map(State::from).unwrap_or_default(),
             disk,
             writing: VecDeque::new(),
@@ -172,6 +184,11 @@ impl Member {
                     println!("{now}: {} restores a snapshot", self.raft.config().id);
                     self.state = snapshot.into();
                 }
+                Event::Remember { record, number } => {
+                    self.disk.record = Some(encoded(|out| record.encode(out)));
+                    self.raft.remembered(number, now);
+                }
+                Event::Rejected(why) => return Err(why.into()),
                 Event::LogsDiverged { .. } | Event::LogRegressed { .. } => {
                     return Err(format!("check the disks: {event:?}").into());
                 }
@@ -239,31 +256,32 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut random = SplitMix64::new(1);
     let mut crashed = None;
 
-    for millis in 0..10_000 {
+    // The steps are far apart, because an election can take several attempts.
+    for millis in 0..30_000 {
         let now = Instant::from_millis(millis);
         let leads = |member: &&mut Member| member.raft.role() == Role::Leader;
         let leader = members.values_mut().find(leads).map(|it| &mut it.raft);
         match (millis, leader) {
-            (2_000, Some(leader)) => drop(leader.propose("first ".into(), now)?),
-            (2_500, Some(leader)) => drop(leader.propose("second ".into(), now)?),
-            (3_000, Some(leader)) => {
+            (10_000, Some(leader)) => drop(leader.propose("first ".into(), now)?),
+            (10_500, Some(leader)) => drop(leader.propose("second ".into(), now)?),
+            (11_000, Some(leader)) => {
                 let id = leader.config().id;
                 println!("{now}: {id} leads, and crashes");
                 crashed = members.remove(&id).map(|member| (id, member.disk));
             }
-            (5_000, Some(leader)) => {
+            (21_000, Some(leader)) => {
                 println!("{now}: {} leads", leader.config().id);
                 leader.propose("third".into(), now)?;
             }
-            (6_000, _) => {
+            (22_000, _) => {
                 let (id, disk) = crashed.take().ok_or("nobody led")?;
                 members.insert(id, Member::start(Config::new(id, founders), disk, now)?);
             }
-            (7_000, _) => {
+            (23_000, _) => {
                 let member = Member::start(Config::joining(fourth), Disk::default(), now)?;
                 members.insert(fourth, member);
             }
-            (7_001.., Some(leader)) if !leader.membership().is_voter(fourth) => {
+            (23_001.., Some(leader)) if !leader.membership().is_voter(fourth) => {
                 promote(leader, fourth, now)?;
             }
             _ => {}

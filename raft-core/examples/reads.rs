@@ -5,8 +5,7 @@
 
 use std::error::Error;
 
-use quorate_clocks::{Instant, NodeId};
-use quorate_raft_core::{Config, Event, Raft, Recovered, Role};
+use quorate_raft_core::{Config, Event, Instant, NodeId, Raft, Recovered, Role};
 
 /// Does everything that the members ask for, and returns their events.
 fn run(members: &mut [Raft], now: Instant) -> Vec<(NodeId, Event)> {
@@ -32,14 +31,7 @@ fn run(members: &mut [Raft], now: Instant) -> Vec<(NodeId, Event)> {
 
 fn main() -> Result<(), Box<dyn Error>> {
     let ids = [0, 1, 2].map(NodeId);
-    let start = |id| {
-        Raft::new(
-            Config::new(id, ids),
-            Recovered::default(),
-            id.0,
-            Instant::ORIGIN,
-        )
-    };
+    let start = |id| Raft::start(Config::new(id, ids), Recovered::default(), Instant::ORIGIN);
     let mut members = ids.into_iter().map(start).collect::<Result<Vec<_>, _>>()?;
     let mut now = Instant::ORIGIN;
     while members.iter().all(|raft| raft.role() != Role::Leader) {
