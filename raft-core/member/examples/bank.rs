@@ -35,7 +35,7 @@ async fn main() -> Result<(), Error> {
         to: "bob".into(),
         amount: 5,
     };
-    bank.write(transfer).await?; // runs exactly once, on any member
+    bank.write(transfer).await?; // call it on any member; each member applies it once
     let balances = bank.read(ReadLevel::Linearizable, |bank, _| bank.0.clone());
     println!("{:?}", balances.await?);
     bank.run_until(tokio::signal::ctrl_c()).await
