@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use quorate_clocks::{Incarnation, NodeId};
 use quorate_tcp::{BindError, TcpOptions, TcpTransport};
-use quorate_test_kit::until;
-use quorate_transport::{Lane, Refused, Transport};
+use quorate_test_kit::{PATIENCE, until};
+use quorate_transport::{Lane, Refused, Transport, Waiter};
 
 use crate::common::*;
 
@@ -30,6 +30,20 @@ async fn everyone_reaches_everyone_in_every_lane() {
         assert_eq!(counts.frames_received, 6);
         assert_eq!((counts.connections_opened, counts.frames_bad), (4, 0));
     }
+}
+
+#[test]
+fn a_thread_outside_the_runtime_sends_and_waits() {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let (_ports, mut nodes) = runtime.block_on(cluster(2));
+    let mut waiter = Waiter::new();
+    for (number, lane) in (0..300).zip(Lane::ALL.into_iter().cycle()) {
+        nodes[0].send(note(2, lane, number)).unwrap();
+        let received = waiter.recv_timeout(&mut nodes[1], PATIENCE).unwrap();
+        assert_eq!(received.message.number, number);
+    }
+    let short = Duration::from_millis(1);
+    assert_eq!(waiter.recv_timeout(&mut nodes[1], short), None);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

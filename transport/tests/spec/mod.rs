@@ -7,4 +7,5 @@ mod hello;
 mod memory;
 mod pieces;
 mod synchroniser;
+mod waiter;
 mod wrappers;
