@@ -9,6 +9,7 @@
 //!
 //! [`check_transport`] tests a transport in the same way.
 
+pub(crate) mod closing;
 mod transport;
 mod world;
 

@@ -14,6 +14,13 @@ use crate::Transmit;
 /// message that does not fit is returned at once.
 ///
 /// A machine must work with exactly these promises. Then it works with every transport.
+///
+/// Only [`send`](Self::send) and [`poll_recv`](Self::poll_recv) are required.
+/// [`check_transport`](crate::contract::check_transport) tests an implementation.
+#[cfg_attr(
+    feature = "std",
+    doc = "A plain thread receives with a [`Waiter`](crate::Waiter)."
+)]
 pub trait Transport {
     /// The type of the messages.
     type Message;
@@ -65,8 +72,10 @@ pub trait Transport {
     /// bounded time. After the first call, nothing more is accepted or received.
     ///
     /// Dropping a transport closes it too, but does not tell when its resources are free.
+    ///
+    /// The default is ready at once and closes nothing: such a transport works until it is dropped.
     fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let _ = cx;
+        crate::contract::closing::report_default(cx);
         Poll::Ready(())
     }
 }

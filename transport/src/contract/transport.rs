@@ -21,7 +21,8 @@ use run::Run;
 /// * A refused message is returned unchanged. Messages to unknown nodes and to the sender itself
 ///   are refused.
 /// * A message wakes the task that waits for it.
-/// * A closed transport neither accepts nor delivers messages.
+/// * A closed transport neither accepts nor delivers messages. This does not apply to a transport
+///   with the default [`poll_close`](Transport::poll_close), or to a wrapper around one.
 ///
 /// Use it for transports inside one process that need no background tasks. If the transport panics,
 /// the test fails with that panic.
@@ -136,6 +137,9 @@ pub struct TransportReport {
     pub overtaken: u64,
     /// Accepted messages that did not arrive.
     pub lost: u64,
+    /// Endpoints that closed. Zero with the default [`poll_close`](Transport::poll_close), so check
+    /// it to see that your wrapper forwards that call.
+    pub closed: u64,
 }
 
 /// How a transport breaks its contract.

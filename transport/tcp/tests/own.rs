@@ -110,6 +110,7 @@ fn the_transport_keeps_its_contract() {
         let plan = TransportPlan::new(seed).once();
         let report = check_transport(&plan, build, message).unwrap();
         assert!(report.delivered > 100, "{report:?}");
+        assert_eq!(report.closed, 3);
     }
 }
 

@@ -48,6 +48,7 @@ fn tried(report: &TransportReport) {
     assert!(report.taken > 500, "{report:?}");
     assert!(report.refused > 100, "{report:?}");
     assert!(report.delivered > 500, "{report:?}");
+    assert_eq!(report.closed, 3);
 }
 
 #[test]
@@ -604,6 +605,8 @@ enum How {
     ForgetsToWake,
     WakesForNothing,
     NeverCloses,
+    NeverEndsClosing,
+    DeliversAfterClosing,
 }
 
 impl Transport for Bad {
@@ -615,9 +618,11 @@ impl Transport for Bad {
     fn send(&mut self, transmit: Transmit<u64>) -> Result<(), Refused<u64>> {
         self.calls += 1;
         let often = self.calls.is_multiple_of(5);
-        let refused = match self.inner.send(transmit) {
-            Err(refused) if !self.closed => refused,
-            sent => return sent,
+        if self.closed {
+            return Err(Refused::Unreachable(transmit));
+        }
+        let Err(refused) = self.inner.send(transmit) else {
+            return Ok(());
         };
         match (self.how, refused) {
             (How::TakesForNobody, Refused::UnknownPeer(_)) => Ok(()),
@@ -665,8 +670,17 @@ impl Transport for Bad {
     }
 
     fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        if matches!(self.how, How::NeverCloses) {
-            return Poll::Ready(());
+        match self.how {
+            How::NeverCloses => return Poll::Ready(()),
+            How::NeverEndsClosing => {
+                cx.waker().wake_by_ref();
+                return Poll::Pending;
+            }
+            How::DeliversAfterClosing => {
+                self.closed = true;
+                return Poll::Ready(());
+            }
+            _ => {}
         }
         self.closed = true;
         self.inner.poll_close(cx)
@@ -707,5 +721,51 @@ fn the_kit_catches_every_way_to_break_the_contract() {
     assert!(matches!(violation(How::Forgets), V::Lost { .. }));
     assert!(matches!(violation(How::ForgetsToWake), V::Lost { .. }));
     assert!(matches!(violation(How::WakesForNothing), V::Endless { .. }));
-    assert!(matches!(violation(How::NeverCloses), V::NotClosed { .. }));
+    for how in [
+        How::NeverCloses,
+        How::NeverEndsClosing,
+        How::DeliversAfterClosing,
+    ] {
+        assert!(matches!(violation(how), V::NotClosed { .. }));
+    }
+}
+
+/// Has only the required methods.
+struct Minimal(Memory<u64>);
+
+impl Transport for Minimal {
+    type Message = u64;
+
+    fn send(&mut self, transmit: Transmit<u64>) -> Result<(), Refused<u64>> {
+        self.0.send(transmit)
+    }
+
+    fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<u64>> {
+        self.0.poll_recv(cx)
+    }
+}
+
+#[test]
+fn the_two_required_methods_keep_the_contract_also_inside_a_wrapper() {
+    let minimal = |ids: &[NodeId]| Vec::from_iter(mesh(ids, 2).into_iter().map(Minimal));
+    let report = check_transport(&strict(1), minimal, |number| number).unwrap();
+    assert!(report.delivered > 500, "{report:?}");
+    assert_eq!(report.closed, 0);
+    let wrapped = |ids: &[NodeId]| {
+        let mesh = minimal(ids).into_iter();
+        mesh.map(|endpoint| Recorded::new(endpoint, 1)).collect()
+    };
+    assert_eq!(
+        check_transport(&strict(1), wrapped, |number| number),
+        Ok(report)
+    );
+}
+
+#[test]
+fn the_default_close_wakes_no_task() {
+    let [one, _] = pair(1);
+    let (wakes, waker) = counting();
+    let closed = Minimal(one).poll_close(&mut Context::from_waker(&waker));
+    assert!(closed.is_ready());
+    assert_eq!(wakes.0.load(Ordering::Acquire), 0);
 }

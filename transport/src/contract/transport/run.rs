@@ -12,6 +12,7 @@ use core::task::{Context, Poll, Waker};
 use quorate_clocks::{NodeId, SplitMix64};
 
 use super::{TransportPlan, TransportReport, TransportViolation};
+use crate::contract::closing::{self, Close};
 use crate::{Lane, Received, Transmit, Transport};
 
 /// If a poll is still pending after this many wakes in a row, it will never be ready.
@@ -252,25 +253,31 @@ where
     }
 
     fn close(&mut self, at: usize) -> Result<(), TransportViolation> {
-        let first = NodeId(1);
-        let second = NodeId(2);
-        let Some(endpoint) = self.endpoints.get_mut(at) else {
+        let next = (at + 1) % self.endpoints.len();
+        let Ok([endpoint, peer]) = self.endpoints.get_disjoint_mut([at, next]) else {
             return Ok(());
         };
-        let id = endpoint.id;
-        let mut cx = Context::from_waker(&endpoint.waker);
-        let closed = (0..PATIENCE).any(|_| endpoint.transport.poll_close(&mut cx).is_ready());
-        let transmit = Transmit {
-            to: if id == first { second } else { first },
+        let transmit = |to| Transmit {
+            to,
             lane: Lane::Log,
             message: (self.message)(u64::MAX),
         };
-        if !closed
-            || endpoint.transport.send(transmit).is_ok()
-            || endpoint.transport.poll_recv(&mut cx).is_ready()
-        {
-            return Err(TransportViolation::NotClosed { at: id });
+        let transport = &mut endpoint.transport;
+        let mut cx = Context::from_waker(&endpoint.waker);
+        let is_closed = match (0..PATIENCE).find_map(|_| closing::poll(transport)) {
+            Some(Close::Default) => return Ok(()),
+            Some(Close::Implemented) => {
+                // The peer may refuse this message, but the endpoint must not deliver it.
+                let _ = peer.transport.send(transmit(endpoint.id));
+                transport.send(transmit(peer.id)).is_err()
+                    && transport.poll_recv(&mut cx).is_pending()
+            }
+            None => false,
+        };
+        if !is_closed {
+            return Err(TransportViolation::NotClosed { at: endpoint.id });
         }
+        self.report.closed += 1;
         Ok(())
     }
 }

@@ -1,0 +1,53 @@
+//! Tells the default [`Transport::poll_close`] from an implementation.
+//!
+//! The default has no state, so its transport stays usable. An implementation that does the same is
+//! a bug. No later call shows the difference, so the default wakes a probe. That also works through
+//! wrappers, which pass the context on.
+
+use alloc::sync::Arc;
+use alloc::task::Wake;
+use core::sync::atomic::{AtomicBool, Ordering};
+use core::task::{Context, Poll, Waker};
+
+use crate::Transport;
+
+/// Which `poll_close` has finished.
+pub(super) enum Close {
+    Default,
+    Implemented,
+}
+
+/// Calls `poll_close` once.
+pub(super) fn poll(transport: &mut impl Transport) -> Option<Close> {
+    let probe = Arc::new(Probe::default());
+    let waker = Arc::clone(&probe).into_waker();
+    match transport.poll_close(&mut Context::from_waker(&waker)) {
+        Poll::Pending => None,
+        Poll::Ready(()) if probe.0.load(Ordering::Relaxed) => Some(Close::Default),
+        Poll::Ready(()) => Some(Close::Implemented),
+    }
+}
+
+/// Wakes only a probe. A task that polls a closed transport again would otherwise never sleep.
+pub(crate) fn report_default(cx: &Context<'_>) {
+    if cx.waker().vtable() == Probe::into_waker(Arc::default()).vtable() {
+        cx.waker().wake_by_ref();
+    }
+}
+
+#[derive(Default)]
+struct Probe(AtomicBool);
+
+impl Probe {
+    /// Not inlined, so that all probes have the same vtable.
+    #[inline(never)]
+    fn into_waker(self: Arc<Self>) -> Waker {
+        Waker::from(self)
+    }
+}
+
+impl Wake for Probe {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
