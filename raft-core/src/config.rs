@@ -10,6 +10,35 @@ use crate::wire::{APPEND_HEADER_BYTES, CHUNK_HEADER_BYTES, ENTRY_HEADER_BYTES, m
 use crate::{Founding, Membership, StartError, membership};
 
 /// The settings of one member. Use the same on every member, except for `id` and `election_delay`.
+///
+/// Begin with [`new`](Self::new) for an initial member, or [`joining`](Self::joining) for a later
+/// one. Then set the fields that you need:
+///
+/// | if | set |
+/// |---|---|
+/// | the network or the disks are slow | `election_timeout` and `heartbeat_interval` |
+/// | commands exceed 1 MiB | `max_command_bytes` |
+/// | the transport limits messages | `max_command_bytes`, `max_append_bytes` and `snapshot_chunk_bytes`, until [`max_message_bytes`](Self::max_message_bytes) fits |
+///
+/// # Settings files
+///
+/// With the feature `serde`, every field but `id` has its default. Without `founders`, the member
+/// joins a running cluster. Unknown fields and invalid settings are errors. Later releases may add
+/// fields, so save settings in a format that names them.
+///
+/// ```
+/// let config: quorate_raft_core::Config = serde_json::from_str(r#"{
+///     "id": 1,
+///     "founders": { "voters": [1, 2, 3] },
+///     "election_timeout": { "secs": 2, "nanos": 0 },
+///     "zones": { "1": 10, "2": 10, "3": 20 }
+/// }"#)?;
+/// # Ok::<(), serde_json::Error>(())
+/// ```
+///
+/// `founders` can also have `learners`, `witnesses`, `weights` by id, and a list of
+/// [`groups`](crate::QuorumSet). A group has its `weight`, and again `voters`, `weights` and
+/// `groups`. Each weight is 1 by default.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 pub struct Config {
@@ -92,8 +121,9 @@ pub struct Config {
     /// always fits.
     pub max_append_bytes: usize,
     /// Maximum number of unanswered appends to one follower. Default: 1,000. The transport's queue
-    /// should hold as many. The last 488 of them, but none of the first 512, wait for ever more
-    /// entries, so that the limit lasts for a round trip at any rate of writes.
+    /// should hold as many. With the default, the first 512 are sent at once. The leader then
+    /// collects entries into growing batches, so that it does not reach the limit within one round
+    /// trip.
     pub max_appends_in_flight: usize,
     /// Maximum encoded size of the entries in unanswered appends to one follower, in bytes.
     /// Default: 16 MiB. The last append may exceed it by up to `max_append_bytes`.
@@ -158,6 +188,7 @@ crate::saved::saved!(struct Config {
 /// config.log_regression = LogRegression::Halt;
 /// ```
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum LogRegression {
     /// The member ignores all messages until it is restarted or
     /// [`force_membership`](crate::Raft::force_membership) is called, so that an operator can check
@@ -183,6 +214,7 @@ crate::saved::saved!(enum LogRegression {
 /// membership.
 const MEMBERSHIP_BYTES: usize = 4 << 10;
 
+/// # Creating settings
 impl Config {
     /// Settings for an initial member of a cluster in which a majority of `voters` decides. The
     /// defaults suit a local network.
@@ -248,8 +280,12 @@ impl Config {
             snapshot_chunk_bytes: 256 << 10,
         }
     }
+}
 
+/// # Fitting the transport
+impl Config {
     /// Maximum size of the body of a message, in bytes.
+    /// [`Message::to_bytes`](crate::Message::to_bytes) adds two.
     ///
     /// Configure the transport to accept it. If the transport refuses an append for its size,
     /// nothing is ever committed after that entry.

@@ -126,6 +126,7 @@ impl fmt::Display for Position {
 /// assert!(Payload::Empty.is_empty());
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[allow(missing_docs)]
 pub struct Entry {
     pub position: Position,
@@ -143,6 +144,7 @@ pub struct Entry {
 /// assert_eq!(found.to_owned(), entry);
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize), serde(rename = "Entry"))]
 #[allow(missing_docs)]
 pub struct EntryRef<'a> {
     pub position: Position,

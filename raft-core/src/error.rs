@@ -438,6 +438,7 @@ pub enum MembershipError {
 /// );
 /// ```
 #[derive(Clone, Debug, Eq, Error, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 #[allow(missing_docs)]
 pub enum Rejection {
@@ -450,7 +451,15 @@ pub enum Rejection {
     )]
     OtherFounders {
         peer: NodeId,
+        #[cfg_attr(
+            feature = "serde",
+            serde(serialize_with = "crate::serde_forms::readable")
+        )]
         ours: Membership,
+        #[cfg_attr(
+            feature = "serde",
+            serde(serialize_with = "crate::serde_forms::readable")
+        )]
         theirs: Membership,
     },
     /// This member took part on another disk before. Its vote and the entries that it acknowledged

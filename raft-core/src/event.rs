@@ -23,6 +23,11 @@ use crate::{
 /// assert!(persist.entries.is_empty() && persist.snapshot.is_none());
 /// ```
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(deny_unknown_fields)
+)]
 pub struct Persist {
     /// The new term and vote. `None` if they did not change.
     pub hard_state: Option<HardState>,
@@ -46,6 +51,7 @@ impl Persist {
 
 /// A borrowed [`Persist`], from [`Raft::poll_write_ref`](crate::Raft::poll_write_ref).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize), serde(rename = "Persist"))]
 #[allow(missing_docs)]
 pub struct PersistRef<'a> {
     pub hard_state: Option<HardState>,
@@ -281,6 +287,7 @@ crate::saved::saved!(enum Fate {
 
 /// The role of a member in its term (Raft §5.1).
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[allow(missing_docs)]
 pub enum Role {
     Follower,

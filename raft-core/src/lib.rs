@@ -82,6 +82,8 @@ mod queue;
 mod regression;
 mod replication;
 mod saved;
+#[cfg(feature = "serde")]
+mod serde_forms;
 mod stall;
 mod tagged;
 mod uncompared;

@@ -447,14 +447,14 @@ impl Saved for QuorumSet {
     }
 }
 
-/// Does not save which error it was: the change is refused for any of them.
+/// Adding or removing a voter has only one error.
 impl Saved for Result<QuorumSet, MembershipError> {
     fn save(&self, out: &mut impl Target) {
         self.as_ref().ok().cloned().save(out);
     }
 
     fn load(from: &mut impl Source) -> Result<Self, WireError> {
-        Option::load(from).map(|voters| voters.ok_or(MembershipError::NoWeight))
+        Option::load(from).map(|voters| voters.ok_or(MembershipError::TooMany))
     }
 }
 

@@ -22,6 +22,7 @@ use crate::{
 /// # Ok::<(), quorate_raft_core::StartError>(())
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 #[allow(missing_docs)]
 pub struct Status {
@@ -39,6 +40,10 @@ pub struct Status {
     pub applied: Index,
     /// The last entry that is durable on this member.
     pub durable: Index,
+    #[cfg_attr(
+        feature = "serde",
+        serde(serialize_with = "crate::serde_forms::readable")
+    )]
     pub membership: Membership,
     /// The entry that set the membership; zero for the initial members.
     pub membership_index: Index,
@@ -82,6 +87,7 @@ pub struct Status {
 
 /// A leader's view of another member.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 #[allow(missing_docs)]
 pub struct PeerStatus {
@@ -107,6 +113,7 @@ pub struct PeerStatus {
 /// # Ok::<(), quorate_raft_core::StartError>(())
 /// ```
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 #[allow(missing_docs)]
 pub struct Counters {

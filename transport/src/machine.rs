@@ -134,6 +134,7 @@ pub trait Machine {
 
 /// A message to send.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[allow(missing_docs)]
 pub struct Transmit<M> {
     pub to: NodeId,

@@ -209,6 +209,7 @@ impl<T: Transport<Message = Tagged<M>>, M> fmt::Debug for MuxPort<T, M> {
 /// assert_eq!(tagged.message, "hello");
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[allow(missing_docs)]
 pub struct Tagged<M> {
     pub channel: u8,

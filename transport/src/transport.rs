@@ -69,7 +69,7 @@ pub trait Transport {
     fn report_new_connections(&mut self) {}
 
     /// Sends what it still can, then frees its resources, such as a port. Becomes ready within a
-    /// bounded time. After the first call, nothing more is accepted or received.
+    /// bounded time. After the first call, nothing more is accepted, and nothing more arrives.
     ///
     /// Dropping a transport closes it too, but does not tell when its resources are free.
     ///
@@ -109,6 +109,7 @@ impl Guarantees {
 
 /// A message that arrived.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[allow(missing_docs)]
 pub struct Received<M> {
     /// The sender, as the transport verified it. Trust this, not a field of the message.
@@ -161,6 +162,7 @@ impl<M> Refused<M> {
 /// Otherwise a snapshot of a gigabyte delays the heartbeats behind it, and the followers start an
 /// election, as happened to etcd.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Lane {
     /// Small and urgent: heartbeats, votes, acknowledgements.
     Urgent,

@@ -9,7 +9,7 @@ use core::sync::atomic::{AtomicUsize, Ordering};
 
 use quorate_clocks::{Instant, NodeId};
 use {quorate_consistency as _, quorate_idempotency as _, quorate_leases as _, quorate_sim as _};
-use quorate_raft_core::{Config, Raft, Recovered, Role};
+use quorate_raft_core::{Config, Message, Raft, Recovered, Role};
 
 const HEAP_BYTES: usize = 1 << 20;
 
@@ -56,7 +56,7 @@ extern "C" fn rust_eh_personality() {}
 
 #[unsafe(no_mangle)]
 extern "C" fn main(_: i32, _: *const *const u8) -> i32 {
-    i32::from(!raft_elects_itself())
+    i32::from(!raft_elects_itself() || serde_round_trip() != Some(true))
 }
 
 fn raft_elects_itself() -> bool {
@@ -72,4 +72,14 @@ fn raft_elects_itself() -> bool {
         raft.handle_written(write.receipt, now);
     }
     raft.role() == Role::Leader
+}
+
+fn serde_round_trip() -> Option<bool> {
+    let config = Config::new(NodeId(1), [NodeId(1), NodeId(2)]);
+    let mut raft = Raft::new(config.clone(), Recovered::default(), 1, Instant::ORIGIN).ok()?;
+    raft.handle_timeout(raft.poll_timeout()?);
+    postcard::to_allocvec(&raft.status()).ok()?;
+    let written = (config, raft.poll_transmit()?.message);
+    let bytes = postcard::to_allocvec(&written).ok()?;
+    Some(postcard::from_bytes::<(Config, Message)>(&bytes).ok()? == written)
 }

@@ -33,6 +33,7 @@ const SUPERSEDED_FOR: u32 = 4;
 /// );
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq, thiserror::Error)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 #[allow(missing_docs)]
 pub enum Conflict {
@@ -43,7 +44,15 @@ pub enum Conflict {
     )]
     OtherFounders {
         peer: NodeId,
+        #[cfg_attr(
+            feature = "serde",
+            serde(serialize_with = "crate::serde_forms::readable")
+        )]
         ours: Membership,
+        #[cfg_attr(
+            feature = "serde",
+            serde(serialize_with = "crate::serde_forms::readable")
+        )]
         theirs: Membership,
     },
     #[error(

@@ -22,6 +22,7 @@ use crate::{ClusterId, Conflict, Contact, DiskId, Index, Raft, Role, Term};
 /// assert_eq!(Founding::default().to_string(), "auto");
 /// ```
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub enum Founding {
     /// When a quorum of the initial members is empty, and the others are silent. So two of three

@@ -51,6 +51,7 @@ pub struct MembershipChange {
 /// While the membership is joint (Raft §6), every decision needs a quorum of the old and of the new
 /// voters.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Transition {
     /// One step if at most one voter of equal weight is added or removed (thesis §4.1); otherwise
     /// [`Joint`](Self::Joint).

@@ -40,6 +40,7 @@ impl fmt::Display for DiskId {
 /// # Ok::<(), quorate_raft_core::MembershipError>(())
 /// ```
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct Contact {
     /// The member's [seat](crate::admission): the only disk whose votes and acknowledgements count.

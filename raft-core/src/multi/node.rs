@@ -121,11 +121,7 @@ impl MultiRaft {
     /// nodes also detect a restart by it. They can miss one if the seed, `now` and the logs of all
     /// groups are those of the start before.
     pub fn new(config: MultiConfig, seed: u64, now: Instant) -> Result<Self, StartError> {
-        config.groups.check()?;
-        if config.max_beats == 0 {
-            let what = "max_beats is zero";
-            return Err(StartError::Setting { what });
-        }
+        config.check()?;
         let mut random = SplitMix64::new(seed);
         let incarnation = random.next_u64() ^ now.as_nanos();
         let peers = Peers::new(incarnation, config.max_beats);

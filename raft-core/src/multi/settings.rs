@@ -10,6 +10,9 @@ use crate::{Config, Event, Persist, StartError};
 
 /// The settings of a node with many groups.
 ///
+/// With the feature `serde`, a [settings file](Config#settings-files) needs only `groups`. A
+/// `hibernate_after` of `null` disables sleep. TOML has no such value, so use a long time there.
+///
 /// ```
 /// use core::time::Duration;
 /// use quorate_clocks::NodeId;
@@ -57,6 +60,15 @@ impl MultiConfig {
             max_removed: 65_536,
         }
     }
+
+    pub(crate) fn check(&self) -> Result<(), StartError> {
+        self.groups.check()?;
+        if self.max_beats == 0 {
+            let what = "max_beats is zero";
+            return Err(StartError::Setting { what });
+        }
+        Ok(())
+    }
 }
 
 /// Something to make durable for one group.
@@ -69,6 +81,7 @@ impl MultiConfig {
 /// assert!(write.persist.is_empty());
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[allow(missing_docs)]
 pub struct GroupPersist {
     pub group: GroupId,
@@ -152,6 +165,7 @@ pub struct UnknownGroup {
 /// assert_eq!(MultiCounters::default().woken, 0);
 /// ```
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 #[non_exhaustive]
 pub struct MultiCounters {
     /// Groups that sleep now.

@@ -23,6 +23,21 @@
 //!
 //! The frame of a message names its version. The bytes of a released version never change. Anything
 //! that an older node would refuse, such as a new kind of entry, needs a new version.
+//!
+//! # Serde
+//!
+//! The feature `serde` also works without `std`. Deserialising applies the checks of the decoders
+//! and the constructors. Bytes are an array of numbers in JSON, so prefer a binary format for large
+//! commands and snapshots.
+//!
+//! | type | form |
+//! |---|---|
+//! | [`Message`], [`Parcel`](crate::multi::Parcel) | the bytes of `to_bytes` |
+//! | [`Entries`], [`Payload`], [`HardState`](crate::HardState), [`Snapshot`](crate::Snapshot), [`DiskRecord`](crate::DiskRecord), [`Membership`](crate::Membership), [`MembershipChange`](crate::MembershipChange), [`QuorumSet`](crate::QuorumSet) | bytes: the version 1, then the encoding |
+//! | [`Entry`](crate::Entry), [`Persist`](crate::Persist), [`GroupPersist`](crate::multi::GroupPersist), [`Position`](crate::Position) | their fields. A borrowed entry or write serialises like the owned one |
+//! | [`Config`](crate::Config#settings-files), [`MultiConfig`](crate::multi::MultiConfig) | readable fields, with defaults |
+//! | [`Status`](crate::Status), [`Counters`](crate::Counters), [`MultiCounters`](crate::multi::MultiCounters) | readable fields, which only serialise. A membership shows its ids and contacts, without weights |
+//! | [`DiskId`](crate::DiskId), [`ClusterId`](crate::ClusterId) | a text of 32 hexadecimal digits |
 
 mod durable;
 mod entries;

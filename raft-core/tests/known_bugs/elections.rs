@@ -38,7 +38,7 @@ fn a_refused_pre_vote_brings_the_newer_term() {
     cluster.crash(2);
     // 3 has the newer term and cannot win. 1 has the longer log, but an older term.
     cluster.campaign(3);
-    assert_eq!(cluster.leaders(), []);
+    assert_eq!(cluster.leaders(), [0_u64; 0]);
     cluster.campaign(1);
     assert_eq!(cluster.raft(1).term(), Term(9));
     cluster.elect(1);
@@ -221,7 +221,7 @@ fn each_election_timeout_is_random() {
     two.tick(1);
     two.tick(2);
     two.settle();
-    assert_eq!(two.leaders(), []);
+    assert_eq!(two.leaders(), [0_u64; 0]);
     two.run(TIMEOUT * 8);
     assert_eq!(two.leaders().len(), 1);
 }

@@ -41,7 +41,7 @@ fn no_change_before_an_entry_of_its_own_term_is_committed() {
     cluster.isolate(2);
     cluster.isolate(3);
     cluster.run(TIMEOUT * 8);
-    assert_eq!(cluster.leaders(), []);
+    assert_eq!(cluster.leaders(), [0_u64; 0]);
     cluster.heal();
     cluster.run(TIMEOUT * 4);
     for id in [2, 3, 4] {
@@ -75,7 +75,7 @@ fn an_election_is_by_the_newest_members() {
     cluster.raft(2).campaign(now).unwrap();
     cluster.settle();
     cluster.run(TIMEOUT * 8);
-    assert_eq!(cluster.leaders(), []);
+    assert_eq!(cluster.leaders(), [0_u64; 0]);
     // The same votes again are not enough either.
     let term = cluster.raft(2).term().0;
     cluster.pass(TIMEOUT * 2);

@@ -58,7 +58,7 @@ fn a_snapshot_of_what_is_held_keeps_the_tail() {
     // If the term at its end differs, the log differs, and the later entries go.
     let other = snapshot(3, at(4, 2), &members, "s");
     assert_eq!(answer(&mut cluster, 1, 2, other), [matched(3, 4)]);
-    assert_eq!(cluster.log_terms(2), []);
+    assert_eq!(cluster.log_terms(2), [0_u64; 0]);
     assert_eq!(cluster.applied(2), ["s"]);
 }
 
@@ -354,5 +354,5 @@ fn a_snapshot_that_is_not_taken_is_answered() {
             ..newer_term
         }),
     ));
-    assert_eq!(cluster.leaders(), []);
+    assert_eq!(cluster.leaders(), [0_u64; 0]);
 }

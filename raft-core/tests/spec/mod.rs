@@ -21,6 +21,7 @@ mod regression;
 mod relay;
 mod restarts;
 mod seats;
+mod serde_forms;
 mod snapshots;
 mod stamps;
 mod transfer;

@@ -24,17 +24,26 @@ fn encode(message: &Message) -> Bytes {
     let mut pieces = Pieces::new();
     message.encode_pieces(Message::VERSION, &mut pieces);
     assert_eq!(pieces.copy_to_bytes(pieces.remaining()), out);
+    // Older releases read version 4, so this number must stay for the messages that they know.
+    assert_eq!(
+        message.to_bytes(),
+        [&[4, message.kind()], &out[..]].concat()
+    );
+    assert_eq!(
+        Message::from_bytes(message.to_bytes()).as_ref(),
+        Ok(message)
+    );
     out.freeze()
 }
 
-fn at(index: u64, term: u64) -> Position {
+pub(super) fn at(index: u64, term: u64) -> Position {
     Position {
         term: Term(term),
         index: Index(index),
     }
 }
 
-fn hex(bytes: &[u8]) -> String {
+pub(super) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 

@@ -20,6 +20,7 @@ pub const WINDOW_LIMIT_CHUNKS: u8 = 64;
 /// assert_eq!(bytes, 8 << 20 << 3);
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct BulkConfig {
     /// The size of the chunks that this node sends: 64 KiB by default. From 1 to
     /// [`CHUNK_LIMIT_BYTES`]. At most the `max_chunk_bytes` of the receivers and the largest
@@ -96,6 +97,32 @@ impl BulkConfig {
             });
         }
         Ok(())
+    }
+}
+
+/// Missing fields get their defaults. Unknown fields and invalid settings are errors.
+#[cfg(feature = "serde")]
+impl<'de> serde::Deserialize<'de> for BulkConfig {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        #[derive(serde::Deserialize)]
+        #[serde(remote = "BulkConfig", rename = "BulkConfig")]
+        #[serde(default = "BulkConfig::default", deny_unknown_fields)]
+        struct Unchecked {
+            chunk_bytes: u32,
+            max_chunk_bytes: u32,
+            window_chunks: u8,
+            max_length_bytes: u64,
+            max_outgoing: usize,
+            max_incoming: usize,
+            max_incoming_per_peer: usize,
+            retry_base: Duration,
+            retry_cap: Duration,
+            patience: Duration,
+        }
+
+        let config = Unchecked::deserialize(deserializer)?;
+        config.check().map_err(serde::de::Error::custom)?;
+        Ok(config)
     }
 }
 

@@ -4,12 +4,16 @@ use core::fmt;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use crate::{Pieces, Wire, WireError};
+use crate::{Pieces, Wire, WireError, standalone};
 
 /// The number of a transfer, such as the index of a snapshot. The sender chooses it.
 ///
 /// A sender must never use a number for other data: a later transfer with the same number continues
 /// the earlier one. Different senders may use the same numbers.
+///
+/// That also holds across restarts, so do not count from zero in each process. A late answer for
+/// the earlier data would report the new data as delivered. Use a durable number, or a hash of the
+/// data.
 ///
 /// ```
 /// use quorate_transport::bulk::TransferId;
@@ -17,6 +21,11 @@ use crate::{Pieces, Wire, WireError};
 /// assert_eq!(TransferId(7).to_string(), "transfer 7");
 /// ```
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(transparent)
+)]
 pub struct TransferId(pub u64);
 
 impl fmt::Display for TransferId {
@@ -34,6 +43,7 @@ impl fmt::Display for TransferId {
 /// assert_eq!(snapshot.length, 5_368_709_120);
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Manifest {
     /// The number of the transfer.
     pub id: TransferId,
@@ -57,14 +67,11 @@ pub struct Manifest {
 /// written at the wrong offset or to the wrong transfer.
 ///
 /// ```
-/// use bytes::{Bytes, BytesMut};
-/// use quorate_transport::Wire;
+/// use quorate_transport::Bytes;
 /// use quorate_transport::bulk::{BulkMessage, TransferId};
 ///
 /// let chunk = BulkMessage::chunk(TransferId(7), 64, Bytes::from("hello"));
-/// let mut bytes = BytesMut::new();
-/// chunk.encode(&mut bytes);
-/// assert_eq!(BulkMessage::decode(1, chunk.kind(), bytes.freeze()), Ok(chunk));
+/// assert_eq!(BulkMessage::from_bytes(chunk.to_bytes()), Ok(chunk));
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
@@ -105,7 +112,23 @@ pub enum BulkMessage {
     },
 }
 
+quorate_clocks::internal::serde_as_bytes!(BulkMessage);
+
 impl BulkMessage {
+    /// Encodes the message after one byte for its version and one for its kind.
+    pub fn to_bytes(&self) -> Bytes {
+        standalone::encode(self, Self::OLDEST)
+    }
+
+    /// Decodes the bytes of [`to_bytes`](Self::to_bytes), and copies them once.
+    ///
+    /// # Errors
+    ///
+    /// The bytes are not exactly one message of a known version. Treat that message as lost.
+    pub fn from_bytes(bytes: impl AsRef<[u8]>) -> Result<Self, WireError> {
+        standalone::decode(bytes.as_ref())
+    }
+
     /// Makes a chunk, and computes its checksum.
     pub fn chunk(id: TransferId, offset: u64, bytes: Bytes) -> Self {
         Self::Chunk {

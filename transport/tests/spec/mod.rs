@@ -6,6 +6,7 @@ mod frame;
 mod hello;
 mod memory;
 mod pieces;
+mod serde_forms;
 mod synchroniser;
 mod waiter;
 mod wrappers;
