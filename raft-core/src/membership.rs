@@ -31,6 +31,10 @@ pub use quorum::QuorumSet;
 /// | witness | only their terms | yes | no | yes |
 /// | learner | yes | its vote does not count | no | no |
 ///
+/// [`Raft::membership`](crate::Raft::membership) returns the current one, and a
+/// [`MembershipChange`] changes it. Create one yourself for
+/// [`Config::founding`](crate::Config::founding).
+///
 /// A witness needs almost no memory, disk or network. It receives an entry only once its
 /// acknowledgement can commit it. So if a commit needs the witness, two disks write one after the
 /// other.
@@ -74,17 +78,10 @@ struct Inner {
     records: Uncompared<Records>,
 }
 
+/// # Creating a membership
 impl Membership {
     /// Maximum number of members.
     pub const MAX_MEMBERS: usize = MAX_MEMBERS;
-
-    /// A membership with these voters.
-    pub fn new(voters: QuorumSet) -> Self {
-        Self::from_inner(Inner {
-            voters,
-            ..Inner::default()
-        })
-    }
 
     /// A membership in which a majority of the voters decides.
     ///
@@ -93,6 +90,14 @@ impl Membership {
     /// If a voter is named twice, or there are more than 1,024.
     pub fn of_voters(voters: impl IntoIterator<Item = NodeId>) -> Result<Self, MembershipError> {
         QuorumSet::majority(voters).map(Self::new)
+    }
+
+    /// A membership with these voters.
+    pub fn new(voters: QuorumSet) -> Self {
+        Self::from_inner(Inner {
+            voters,
+            ..Inner::default()
+        })
     }
 
     /// Replaces the learners.
@@ -206,7 +211,10 @@ impl Membership {
             inner: Arc::new(inner),
         }
     }
+}
 
+/// # Members and their roles
+impl Membership {
     /// The voters. In a joint membership, the new ones.
     pub fn voters(&self) -> &QuorumSet {
         &self.inner.voters
@@ -215,21 +223,6 @@ impl Membership {
     /// True if every quorum certainly has at least two members. False means that this is unknown.
     pub(crate) fn needs_two(&self) -> bool {
         self.inner.voters.needs_two()
-    }
-
-    /// The old voters, in a joint membership.
-    pub fn outgoing(&self) -> Option<&QuorumSet> {
-        self.inner.outgoing.as_ref()
-    }
-
-    /// Whether the membership is joint.
-    pub fn is_joint(&self) -> bool {
-        self.inner.outgoing.is_some()
-    }
-
-    /// Whether the leader leaves the joint membership by itself, once it is committed.
-    pub fn leaves_alone(&self) -> bool {
-        self.inner.leaves_alone
     }
 
     /// The learners, by id. In a joint membership, some may still vote in
@@ -248,6 +241,79 @@ impl Membership {
         &self.inner.members
     }
 
+    /// Whether a node is a member of any kind.
+    pub fn contains(&self, id: NodeId) -> bool {
+        self.members().binary_search(&id).is_ok()
+    }
+
+    /// Whether a node is a voter. In a joint membership, an old or a new one.
+    pub fn is_voter(&self, id: NodeId) -> bool {
+        let votes_still = |outgoing: &QuorumSet| outgoing.contains(id);
+        self.inner.voters.contains(id) || self.outgoing().is_some_and(votes_still)
+    }
+
+    /// Whether a node is a learner and does not vote.
+    pub fn is_learner(&self, id: NodeId) -> bool {
+        self.learners().binary_search(&id).is_ok() && !self.is_voter(id)
+    }
+
+    /// Whether a node is a learner that [should stay one](crate::MembershipChange::read_replica).
+    pub fn is_read_replica(&self, id: NodeId) -> bool {
+        self.contact(id).is_some_and(|it| it.is_read_replica)
+    }
+
+    /// Whether a node is a witness.
+    pub fn is_witness(&self, id: NodeId) -> bool {
+        self.witnesses().binary_search(&id).is_ok()
+    }
+
+    /// Whether a node can lead: it is a voter, but not a witness.
+    pub fn can_lead(&self, id: NodeId) -> bool {
+        self.is_voter(id) && !self.is_witness(id)
+    }
+}
+
+/// # Quorums and joint memberships
+impl Membership {
+    /// Whether the members for which `has` returns true are a quorum.
+    pub fn is_quorum(&self, mut has: impl FnMut(NodeId) -> bool) -> bool {
+        self.inner.voters.is_quorum(&mut has)
+            && self
+                .outgoing()
+                .is_none_or(|outgoing| outgoing.is_quorum(has))
+    }
+
+    /// The greatest value that a quorum has reached, from the value of each voter. `None` without
+    /// voters.
+    pub fn reached<T: Copy + Default + Ord>(
+        &self,
+        mut value: impl FnMut(NodeId) -> T,
+    ) -> Option<T> {
+        let incoming = self.inner.voters.reached(&mut value)?;
+        match self.outgoing() {
+            Some(outgoing) => Some(incoming.min(outgoing.reached(value)?)),
+            None => Some(incoming),
+        }
+    }
+
+    /// The old voters, in a joint membership.
+    pub fn outgoing(&self) -> Option<&QuorumSet> {
+        self.inner.outgoing.as_ref()
+    }
+
+    /// Whether the membership is joint.
+    pub fn is_joint(&self) -> bool {
+        self.inner.outgoing.is_some()
+    }
+
+    /// Whether the leader leaves the joint membership by itself, once it is committed.
+    pub fn leaves_alone(&self) -> bool {
+        self.inner.leaves_alone
+    }
+}
+
+/// # Disks, addresses and the cluster
+impl Membership {
     /// The disk and the addresses of a member, if the membership records them.
     pub fn contact(&self, id: NodeId) -> Option<&Contact> {
         let contacts = self.contacts();
@@ -298,58 +364,6 @@ impl Membership {
                 records: Uncompared(records),
                 ..Inner::clone(&self.inner)
             }),
-        }
-    }
-
-    /// Whether a node is a member of any kind.
-    pub fn contains(&self, id: NodeId) -> bool {
-        self.members().binary_search(&id).is_ok()
-    }
-
-    /// Whether a node is a voter. In a joint membership, an old or a new one.
-    pub fn is_voter(&self, id: NodeId) -> bool {
-        let votes_still = |outgoing: &QuorumSet| outgoing.contains(id);
-        self.inner.voters.contains(id) || self.outgoing().is_some_and(votes_still)
-    }
-
-    /// Whether a node is a learner and does not vote.
-    pub fn is_learner(&self, id: NodeId) -> bool {
-        self.learners().binary_search(&id).is_ok() && !self.is_voter(id)
-    }
-
-    /// Whether a node is a learner that [should stay one](crate::MembershipChange::read_replica).
-    pub fn is_read_replica(&self, id: NodeId) -> bool {
-        self.contact(id).is_some_and(|it| it.is_read_replica)
-    }
-
-    /// Whether a node is a witness.
-    pub fn is_witness(&self, id: NodeId) -> bool {
-        self.witnesses().binary_search(&id).is_ok()
-    }
-
-    /// Whether a node can lead: it is a voter, but not a witness.
-    pub fn can_lead(&self, id: NodeId) -> bool {
-        self.is_voter(id) && !self.is_witness(id)
-    }
-
-    /// Whether the members for which `has` returns true are a quorum.
-    pub fn is_quorum(&self, mut has: impl FnMut(NodeId) -> bool) -> bool {
-        self.inner.voters.is_quorum(&mut has)
-            && self
-                .outgoing()
-                .is_none_or(|outgoing| outgoing.is_quorum(has))
-    }
-
-    /// The greatest value that a quorum has reached, from the value of each voter. `None` without
-    /// voters.
-    pub fn reached<T: Copy + Default + Ord>(
-        &self,
-        mut value: impl FnMut(NodeId) -> T,
-    ) -> Option<T> {
-        let incoming = self.inner.voters.reached(&mut value)?;
-        match self.outgoing() {
-            Some(outgoing) => Some(incoming.min(outgoing.reached(value)?)),
-            None => Some(incoming),
         }
     }
 }

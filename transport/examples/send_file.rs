@@ -1,11 +1,11 @@
 //! Sends a file to another node in chunks, and continues after the receiver restarts.
 
-use bytes::Bytes;
-use quorate_clocks::{Instant, NodeId};
 use quorate_transport::bulk::{Bulk, BulkConfig, BulkEvent, Manifest, TransferId};
+use quorate_transport::{Bytes, Instant, NodeId};
 
 const SENDER: NodeId = NodeId(1);
 const RECEIVER: NodeId = NodeId(2);
+/// Names this data for good. Other data needs another id, also after a restart.
 const FILE: TransferId = TransferId(42);
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -30,6 +30,7 @@ fn transfer(
         chunk_bytes: 1_000,
         ..BulkConfig::default()
     };
+    // These seeds only spread retries, so they may repeat after a restart.
     let mut sender = Bulk::new(config.clone(), SENDER.0)?;
     let mut receiver = Bulk::new(config, RECEIVER.0)?;
     let now = Instant::ORIGIN; // a real driver reads the clock, and calls `handle_timeout`

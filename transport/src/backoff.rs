@@ -40,7 +40,8 @@ pub struct Backoff {
 impl Backoff {
     /// The first delay is at most `base`, and every delay is at most `cap`.
     ///
-    /// Nodes that may fail together need different seeds: mix the node's id into it.
+    /// Nodes that may fail together need different seeds: mix the node's id into it. A node may
+    /// use the same seed after a restart, which only repeats its delays.
     pub const fn new(base: Duration, cap: Duration, seed: u64) -> Self {
         Self {
             base,

@@ -17,6 +17,8 @@
 //!
 //! After a broken connection, the sender continues by itself. After a restart of either side, the
 //! applications offer and accept again, and the transfer continues after the last durable chunk.
+//! For that, the receiver saves the sender's id, the [`Manifest`] and [`Bulk::received`] beside the
+//! data. The length of its file is not enough, because chunks are written out of order.
 //!
 //! Invalid offsets, lengths and checksums are [counted](BulkCounts) and dropped. A chunk is sent
 //! again only if the receiver reports that it is missing, never because the receiver is slow.

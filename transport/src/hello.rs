@@ -72,7 +72,12 @@ pub struct Hello {
     pub node: NodeId,
     /// The node that the sender wants to reach.
     pub to: NodeId,
-    /// Grows with each restart of the sender.
+    /// Grows with each restart of the sender, so that a transport can drop the connections of the
+    /// earlier process at once. Use a saved count of starts, not a random number.
+    ///
+    /// [`verify`](Self::verify) ignores it. In `quorate-tcp`, a repeated value leaves old
+    /// connections open until they fail or are replaced. A peer refuses a smaller value until it
+    /// has dialed the sender's address.
     pub incarnation: Incarnation,
 }
 

@@ -11,7 +11,10 @@
 //! [`frame`]: mod@frame
 //! [`hello`]: mod@hello
 //! [`Backoff`]: Backoff
-#![cfg_attr(feature = "std", doc = "[`Memory`]: Memory\n[`Mux`]: Mux\n")]
+#![cfg_attr(
+    feature = "std",
+    doc = "[`Memory`]: Memory\n[`Mux`]: Mux\n[`Waiter`]: Waiter\n"
+)]
 #![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]

@@ -21,8 +21,8 @@ use crate::{Guarantees, Lane, Received, Refused, Transmit, Transport};
 /// simulate a crash: its queued messages are lost, and sending to it fails with
 /// [`Refused::Unreachable`] until the node [`rejoin`](Self::rejoin)s.
 ///
-/// Receive with [`try_recv`](Self::try_recv) in a plain loop, or with
-/// `core::future::poll_fn(|cx| endpoint.poll_recv(cx))` in any async runtime.
+/// Receive with [`try_recv`](Self::try_recv) in a plain loop, with a [`Waiter`](crate::Waiter) on a
+/// thread, or with `core::future::poll_fn(|cx| endpoint.poll_recv(cx))` in any async runtime.
 ///
 /// ```
 /// use quorate_clocks::NodeId;

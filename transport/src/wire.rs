@@ -18,6 +18,10 @@ use crate::Pieces;
 /// [`encode_version`](Self::encode_version). The handshake picks the newest version that both nodes
 /// support. A message with a single version needs neither.
 ///
+/// [`encode`](Self::encode) writes only the body, and the receiver also needs the version and the
+/// kind. [`encode_frame`](crate::encode_frame) sends all three. Without frames, use `to_bytes` and
+/// `from_bytes`, which the messages of Raft and of bulk transfers have.
+///
 /// ```
 /// use bytes::{Buf, BufMut, Bytes, BytesMut};
 /// use quorate_transport::{Wire, WireError};

@@ -25,10 +25,10 @@ const REFUSALS: usize = 64;
 /// acknowledgements in [`Lane::Urgent`].
 ///
 /// ```
-/// use quorate_clocks::{Instant, NodeId};
 /// use quorate_transport::bulk::{Bulk, BulkConfig, BulkMessage, Manifest, TransferId};
+/// use quorate_transport::{Instant, NodeId};
 ///
-/// let mut bulk = Bulk::new(BulkConfig::default(), 42)?;
+/// let mut bulk = Bulk::new(BulkConfig::default(), 1)?;
 /// let manifest = Manifest { id: TransferId(7), length: 1 << 30, tag: 0 };
 /// bulk.offer(NodeId(2), manifest, Instant::ORIGIN)?;
 /// let offer = bulk.poll_transmit().unwrap();
@@ -73,9 +73,12 @@ struct Unwritten {
     chunk: u64,
 }
 
+/// # Starting
 impl Bulk {
-    /// Starts without transfers. Mix the node's id into `seed`, so that nodes which lost the same
-    /// peer do not retry at the same time.
+    /// Starts without transfers.
+    ///
+    /// `seed` only spreads the retries of nodes that lost the same peer. The node's id will do,
+    /// also after a restart. But a [`TransferId`] must never be reused for other data.
     ///
     /// # Errors
     ///
@@ -96,7 +99,10 @@ impl Bulk {
             counts: BulkCounts::default(),
         })
     }
+}
 
+/// # Sending
+impl Bulk {
     /// Offers data to a peer. Once the peer accepts, [`BulkEvent::Wanted`] asks for the bytes.
     ///
     /// # Errors
@@ -162,7 +168,10 @@ impl Bulk {
     pub fn cancel(&mut self, to: NodeId, id: TransferId) -> bool {
         self.outgoing.remove(&(to, id)).is_some()
     }
+}
 
+/// # Receiving
+impl Bulk {
     /// Accepts an offer ([`BulkEvent::Offered`]). `have` is the number of bytes from the start that
     /// are durable from an earlier attempt. The rest of the last chunk may arrive again.
     ///
@@ -201,16 +210,14 @@ impl Bulk {
         true
     }
 
-    /// Returns how often things happened.
-    pub const fn counts(&self) -> BulkCounts {
-        self.counts
-    }
-
     /// Returns how many bytes from the start are durable here. `None` if there is no such transfer.
     pub fn received(&self, from: NodeId, id: TransferId) -> Option<u64> {
         self.incoming.get(&(from, id)).map(Incoming::received)
     }
+}
 
+/// # Driving the machine
+impl Bulk {
     /// Handles a message. Stale, unknown and invalid ones are counted and dropped.
     pub fn handle_message(&mut self, from: NodeId, message: BulkMessage, now: Instant) {
         let now = self.advance(now);
@@ -375,6 +382,11 @@ impl Bulk {
         let outgoing = self.outgoing.values().filter_map(Outgoing::deadline);
         let incoming = self.incoming.values().filter_map(Incoming::deadline);
         outgoing.chain(incoming).min()
+    }
+
+    /// Returns how often things happened.
+    pub const fn counts(&self) -> BulkCounts {
+        self.counts
     }
 
     fn poll_incoming_event(&mut self) -> Option<BulkEvent> {
