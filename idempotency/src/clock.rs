@@ -48,6 +48,9 @@ use crate::KeyStore;
 /// attempts last longer, never shorter. A store that was saved on any other clock needs no
 /// conversion.
 ///
+/// This time is not the wall time. For keys that carry their creation time, pass the wall clock to
+/// [`Request::aged_at`](crate::Request::aged_at).
+///
 /// # In a replicated log
 ///
 /// Only the leader has a clock. It writes the time into each command, and all replicas use that

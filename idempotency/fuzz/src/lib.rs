@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_clocks::Instant;
+use quorate_clocks::{Instant, WallTime};
 use quorate_idempotency::{
     AttemptToken, Claim, Class, Fingerprint, Key, KeyStore, Limits, Policy, Pressure, Remember,
     Request,
@@ -145,6 +145,12 @@ impl Caller {
                 if kind == 1 {
                     request =
                         request.born_at(Instant::from_nanos(now.as_nanos().saturating_sub(7)));
+                }
+                if kind == 1 && call.kind >= 192 {
+                    let wall = now.as_nanos().saturating_add(u64::from(number) * 4);
+                    request = request
+                        .born_at(Instant::from_nanos(wall.saturating_sub(7)))
+                        .aged_at(WallTime::from_nanos(wall));
                 }
                 if kind == 2 {
                     request = request.lease(span);

@@ -6,6 +6,7 @@ use quorate_clocks::Instant;
 
 use super::KeyStore;
 use super::record::{Record, State};
+use super::request::Birth;
 use super::tombstones::KeyDigest;
 use crate::{Attempt, AttemptToken, Claim, ClaimError, Fingerprint, InDoubt, Key, Request};
 
@@ -43,7 +44,9 @@ impl KeyStore {
         // effect. Otherwise it gets `TakeOver`.
         let now = self.advance(now);
         let lease = self.lease_of(request)?;
-        self.check_birth(request.born_at)?;
+        if let Birth::InStoreTime(born_at) = request.birth {
+            self.check_birth(born_at, now)?;
+        }
 
         let Request {
             key, fingerprint, ..
@@ -66,10 +69,18 @@ impl KeyStore {
                     (record.number, record.reached, record.born_at, in_doubt)
                 }
                 None => {
-                    if let Some(answer) = self.answer_without_record(request) {
+                    if let Some(answer) = self.answer_by_tombstone(request) {
                         return Ok(answer);
                     }
-                    (0, 0, request.born_at, false)
+                    // A key without a creation time cannot be told from a new one.
+                    let born_at = request.birth.born_at();
+                    if let Some(born_at) = born_at
+                        && let Some(answer) =
+                            self.answer_by_age(key.scope(), born_at, request.birth.wall())?
+                    {
+                        return Ok(answer);
+                    }
+                    (0, 0, born_at, false)
                 }
             };
 
@@ -113,33 +124,16 @@ impl KeyStore {
         }
     }
 
-    fn check_birth(&self, born_at: Option<Instant>) -> Result<(), ClaimError> {
-        let latest = self.time.now.saturating_add(self.policy.key_skew);
-        match born_at {
-            Some(born_at) if born_at > latest => {
-                Err(ClaimError::BornInTheFuture { born_at, latest })
+    fn answer_by_tombstone(&self, request: Request<'_>) -> Option<Claim> {
+        let stored = self.tombstone(request.key)?;
+        Some(if stored == request.fingerprint {
+            Claim::AlreadyApplied
+        } else {
+            Claim::Mismatch {
+                stored,
+                applied: true,
             }
-            _ => Ok(()),
-        }
-    }
-
-    /// Answers a request whose key has no record. `None` if the request is new and may run.
-    fn answer_without_record(&self, request: Request<'_>) -> Option<Claim> {
-        if let Some(stored) = self.tombstone(request.key) {
-            return Some(if stored == request.fingerprint {
-                Claim::AlreadyApplied
-            } else {
-                Claim::Mismatch {
-                    stored,
-                    applied: true,
-                }
-            });
-        }
-        // A key from before the horizon may have run and been forgotten. A key without a creation
-        // time cannot be told from a new one.
-        let born_at = request.born_at?;
-        let horizon = self.horizon(request.key.scope());
-        (born_at < horizon).then_some(Claim::TooOld { horizon })
+        })
     }
 
     /// The fingerprint of a request that ran and of which only a tombstone is left.

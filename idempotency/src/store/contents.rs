@@ -7,6 +7,7 @@ use core::hash::{Hash, Hasher};
 use quorate_clocks::Instant;
 
 use super::KeyStore;
+use super::age::Ages;
 use super::record::{Record, Time};
 use super::tombstones::{Kind, LiveTombstone};
 use crate::{Key, Limits, Policy};
@@ -58,10 +59,11 @@ impl KeyStore {
         remains
     }
 
-    fn settings(&self) -> (&Limits, &Policy, Time, u64, u64) {
+    fn settings(&self) -> (&Limits, &Policy, &Ages, Time, u64, u64) {
         (
             &self.limits,
             &self.policy,
+            self.records.ages(),
             self.time,
             self.next_token,
             self.next_order,

@@ -1,9 +1,8 @@
 //! What a store keeps for each key.
 
-use core::time::Duration;
-
 use quorate_clocks::{Instant, TimerId};
 
+use super::age::Ages;
 use super::record::{Record, State, Time};
 use super::scopes::{Listed, Responses};
 use crate::Key;
@@ -62,30 +61,27 @@ pub(super) const fn listed(record: &Record) -> Option<Listed> {
 }
 
 /// When the timer of a record is due: when its lease expires, and then when the record may expire.
-pub(super) fn next_due(
-    record: &Record,
-    reserves_room: bool,
-    key_age: Duration,
-    time: Time,
-) -> Instant {
+pub(super) fn next_due(record: &Record, reserves_room: bool, ages: &Ages, time: Time) -> Instant {
     match record.state {
         State::Running { until, .. } if reserves_room => until,
-        _ => may_expire_at(record, key_age, time),
+        _ => may_expire_at(record, ages, time),
     }
 }
 
 /// When a record may expire.
-pub(super) fn may_expire_at(record: &Record, key_age: Duration, time: Time) -> Instant {
-    let too_old = record.born_at.map(|born| too_old_at(born, key_age, time));
+pub(super) fn may_expire_at(record: &Record, ages: &Ages, time: Time) -> Instant {
+    let too_old = record.born_at.map(|born| too_old_at(born, ages, time));
     too_old.map_or(record.expires_at, |at| at.max(record.expires_at))
 }
 
 /// When a key that was created at `born` gets too old to run.
-pub(super) fn too_old_at(born: Instant, key_age: Duration, time: Time) -> Instant {
+pub(super) fn too_old_at(born: Instant, ages: &Ages, time: Time) -> Instant {
     if born < time.floor {
         // The key was too old before, perhaps by an earlier policy with a shorter `key_age`.
         return time.now;
     }
-    born.saturating_add(key_age)
-        .saturating_add(Duration::from_nanos(1))
+    let after = born.as_nanos().checked_add(1);
+    after.map_or(Instant::MAX, |after| {
+        ages.reaches(Instant::from_nanos(after))
+    })
 }

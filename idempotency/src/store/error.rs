@@ -39,11 +39,11 @@ pub enum ClaimError {
     /// [`Policy::key_skew`](crate::Policy::key_skew) allows.
     ///
     /// Correct the client's clock, or let the client create a new key. If this happens to all keys,
-    /// the store is given a time that does not count from 1970: use a
-    /// [`KeyClock`](crate::KeyClock).
+    /// correct the server's wall clock, and pass it to
+    /// [`Request::aged_at`](crate::Request::aged_at).
     #[error(
         "the key was created at {born_at}, but the latest allowed time is {latest}. Correct the \
-         client's clock, or give the store the time of a `KeyClock`"
+         client's clock, or pass the correct wall time to `Request::aged_at`"
     )]
     BornInTheFuture { born_at: Instant, latest: Instant },
     #[error("all 2^64 - 1 attempt tokens are used up")]

@@ -47,8 +47,7 @@
 //! request that is in doubt.
 //!
 //! So with keys that carry their creation time, such as UUIDs of version 7, nothing runs twice
-//! whatever is forgotten. Ask your clients to use them, call [`Request::aged`], and give the store
-//! the time of a [`KeyClock`](crate::KeyClock).
+//! whatever is forgotten. Ask your clients to use them, and call [`Request::aged_at`].
 //!
 //! # How to choose
 //!
@@ -64,6 +63,7 @@
 //! * **Lease**: the longest time that the work takes when all is well. With a shorter one, live
 //!   attempts are taken over. With a longer one, clients wait after a crash.
 
+mod age;
 mod answer;
 mod claim;
 mod contents;
@@ -88,6 +88,7 @@ mod tombstones;
 
 use quorate_clocks::Instant;
 
+use age::Ages;
 use record::Time;
 use records::Records;
 use secret::Secret;
@@ -100,6 +101,8 @@ pub use error::{
 };
 pub use limits::Limits;
 pub use policy::{Class, Policy, PolicyError, Pressure, Remember};
+#[cfg(feature = "serde")]
+pub use request::OwnedRequest;
 pub use request::Request;
 pub use snapshot::FrozenKeys;
 
@@ -240,7 +243,7 @@ impl KeyStore {
             },
             next_token: 1,
             next_order: 0,
-            records: Records::new(secret, policy.key_age),
+            records: Records::new(secret, Ages::new(policy.key_age, None)),
         }
     }
 
@@ -266,9 +269,7 @@ impl KeyStore {
     /// Fails if the policy would run a request twice. The store keeps its policy then.
     pub fn set_policy(&mut self, policy: Policy) -> Result<(), PolicyError> {
         self.policy = policy.checked()?;
-        // The new age of keys takes effect at once.
-        self.advance(self.time.now);
-        self.records.set_key_age(self.policy.key_age, self.time);
+        self.set_ages(self.records.ages().offset);
         Ok(())
     }
 
@@ -337,7 +338,7 @@ impl KeyStore {
 
     fn time_at(&self, now: Instant) -> Time {
         let now = now.max(self.time.now);
-        let too_old = now.saturating_sub(self.policy.key_age);
+        let too_old = self.records.ages().floor_at(now);
         Time {
             now,
             floor: too_old.max(self.time.floor),

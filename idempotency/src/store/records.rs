@@ -2,10 +2,10 @@
 
 use alloc::vec::Vec;
 use core::fmt;
-use core::time::Duration;
 
 use quorate_clocks::{Instant, TimingWheel, WheelStep};
 
+use super::age::Ages;
 use super::entry::{Bookkeeping, Entry, Usage, listed, may_expire_at, next_due, too_old_at};
 use super::record::{Record, Time};
 use super::scopes::{Listed, NONE, Responses, Scope, Scopes};
@@ -32,8 +32,7 @@ pub(super) struct Records {
     timers: TimingWheel<u32>,
     pub(super) scopes: Scopes,
     pub(super) tombstones: Tombstones,
-    /// [`Policy::key_age`](crate::Policy::key_age).
-    key_age: Duration,
+    ages: Ages,
     /// The places of the latest attempts, by token modulo [`RECENT`]. Most attempts complete soon
     /// and are found here, without a search for their key.
     recent: Vec<u32>,
@@ -74,7 +73,7 @@ pub(super) enum Forgetting {
 }
 
 impl Records {
-    pub(super) fn new(secret: Secret, key_age: Duration) -> Self {
+    pub(super) fn new(secret: Secret, ages: Ages) -> Self {
         Self {
             scopes: Scopes::new(secret.clone()),
             tombstones: Tombstones::new(secret.clone()),
@@ -84,7 +83,7 @@ impl Records {
             bookkeeping: Vec::new(),
             free: Vec::new(),
             timers: TimingWheel::new(),
-            key_age,
+            ages,
             recent: Vec::new(),
             key_bytes: 0,
             running: 0,
@@ -170,7 +169,7 @@ impl Records {
         bookkeeping.reserves_room = entry.record.is_leased(time);
         let is_listed = listed(&entry.record);
         let more = Usage::of(&entry.record, bookkeeping.reserves_room);
-        let next = next_due(&entry.record, bookkeeping.reserves_room, self.key_age, time);
+        let next = next_due(&entry.record, bookkeeping.reserves_room, &self.ages, time);
         if next != bookkeeping.due {
             bookkeeping.due = next;
             // A record lacks its timer only at `Instant::MAX`, after which nothing is due.
@@ -200,7 +199,7 @@ impl Records {
             scope.keys += 1;
         }
         let reserves_room = record.is_leased(time);
-        let due = next_due(&record, reserves_room, self.key_age, time);
+        let due = next_due(&record, reserves_room, &self.ages, time);
         let bookkeeping = Bookkeeping {
             hash,
             scope,
@@ -297,7 +296,7 @@ impl Records {
         let Some(bookkeeping) = self.bookkeeping.get_mut(at as usize) else {
             return;
         };
-        let next = next_due(&entry.record, bookkeeping.reserves_room, self.key_age, time);
+        let next = next_due(&entry.record, bookkeeping.reserves_room, &self.ages, time);
         // At `Instant::MAX` no later time exists.
         if next > time.now {
             bookkeeping.timer = self.timers.insert(next, at);
@@ -312,23 +311,22 @@ impl Records {
 
     /// When the last record, tombstone and horizon expires. Not before `time.now`.
     pub(super) fn last_expiry(&self, time: Time) -> Instant {
-        let key_age = self.key_age;
+        let ages = &self.ages;
         let records = self.unordered().map(|(_, record)| record);
         let records = records
             .filter(|record| record.is_live(time))
-            .map(|record| may_expire_at(record, key_age, time));
+            .map(|record| may_expire_at(record, ages, time));
         let scopes = self.scopes.unordered().flat_map(|scope| {
             let opaque = self.tombstones.last(scope.queue(Kind::Opaque));
             let aged = self.tombstones.last(scope.queue(Kind::Aged));
             [
                 opaque,
-                aged.map(|born| too_old_at(born, key_age, time)),
-                (scope.horizon > time.floor).then(|| scope.horizon.saturating_add(key_age)),
+                aged.map(|born| too_old_at(born, ages, time)),
+                (scope.horizon > time.floor).then(|| ages.reaches(scope.horizon)),
             ]
         });
         // The floor is higher than that of a new store if `key_age` was shorter before.
-        let floor = (time.floor > time.now.saturating_sub(key_age))
-            .then(|| time.floor.saturating_add(key_age));
+        let floor = (time.floor > ages.floor_at(time.now)).then(|| ages.reaches(time.floor));
         let all = records.chain(scopes.flatten()).chain(floor);
         all.fold(time.now, Instant::max)
     }
@@ -387,8 +385,8 @@ impl Records {
         let horizon = has_horizon.then_some(scope.horizon);
         let next = opaque
             .into_iter()
-            .chain(aged.map(|born| too_old_at(born, self.key_age, time)))
-            .chain(horizon.map(|horizon| horizon.saturating_add(self.key_age)))
+            .chain(aged.map(|born| too_old_at(born, &self.ages, time)))
+            .chain(horizon.map(|horizon| self.ages.reaches(horizon)))
             .min();
         // At `Instant::MAX` no later time exists.
         let has_come = time.now == Instant::MAX && scope.expired(&self.tombstones, time).is_none();
@@ -434,15 +432,26 @@ impl Records {
         self.free_or_set_timer(at, time);
     }
 
-    pub(super) fn set_key_age(&mut self, key_age: Duration, time: Time) {
-        if self.key_age == key_age {
+    pub(super) const fn ages(&self) -> &Ages {
+        &self.ages
+    }
+
+    /// Keys only expire later for this, so the timers can stay.
+    pub(super) fn lower_offset(&mut self, nanos: u64) {
+        if let Some(offset) = &mut self.ages.offset {
+            offset.nanos = offset.nanos.min(nanos);
+        }
+    }
+
+    pub(super) fn set_ages(&mut self, ages: Ages, time: Time) {
+        if self.ages == ages {
             return;
         }
-        self.key_age = key_age;
+        self.ages = ages;
         self.timers = TimingWheel::new();
         for (at, bookkeeping) in (0..).zip(&mut self.bookkeeping) {
             if let Some(entry) = self.entries.get(at) {
-                bookkeeping.due = next_due(&entry.record, bookkeeping.reserves_room, key_age, time);
+                bookkeeping.due = next_due(&entry.record, bookkeeping.reserves_room, &ages, time);
                 bookkeeping.timer = self.timers.insert(bookkeeping.due, at);
             }
         }
@@ -519,7 +528,7 @@ impl Records {
             entries: self.entries.clone(),
             scopes: self.scopes.clone(),
             tombstones: self.tombstones.clone(),
-            ..Self::new(self.secret.clone(), self.key_age)
+            ..Self::new(self.secret.clone(), self.ages)
         }
     }
 

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use quorate_clocks::Instant;
+use quorate_clocks::{Instant, WallTime};
 
 use crate::clock::instant_of;
 use crate::{Fingerprint, Key};
@@ -20,11 +20,12 @@ use crate::{Fingerprint, Key};
 /// # Ok::<(), quorate_idempotency::KeyError>(())
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Request<'a> {
     pub(crate) key: &'a Key,
     pub(crate) fingerprint: Fingerprint,
     pub(crate) lease: Option<Duration>,
-    pub(crate) born_at: Option<Instant>,
+    pub(super) birth: Birth,
 }
 
 impl<'a> Request<'a> {
@@ -35,7 +36,7 @@ impl<'a> Request<'a> {
             key,
             fingerprint,
             lease: None,
-            born_at: None,
+            birth: Birth::Unknown,
         }
     }
 
@@ -56,20 +57,80 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Sets when the client created the key, on the scale of the times that the store gets.
+    /// Protects a key that carries its creation time from running twice, however late its retry
+    /// comes. `wall` is the server's wall clock. In a log, the leader writes it into the command.
+    ///
+    /// The creation time is that of an earlier call of [`born_at`](Self::born_at), or else
+    /// [`Key::born_at`]. Without one, this does nothing. An unknown key that is older than
+    /// [`Policy::key_age`](crate::Policy::key_age) gets [`Claim::TooOld`](crate::Claim::TooOld).
+    ///
+    /// ```
+    /// use quorate_idempotency::{Claim, Fingerprint, Key, KeyClock, KeyStore, Limits, Request, SystemClock};
+    ///
+    /// let system = SystemClock::new();
+    /// let mut store = KeyStore::new(Limits::default());
+    /// let clock = KeyClock::resume(store.now(), system.now());
+    ///
+    /// // The client has just created a UUID of version 7.
+    /// let millis = SystemClock::wall().as_millis();
+    /// let name = format!("{:08x}-{:04x}-7cc3-98c4-dc0c0c07398f", millis >> 16, millis & 0xffff);
+    /// let key = Key::new("tenant-7", &name)?;
+    /// let request = Request::new(&key, Fingerprint(7)).aged_at(SystemClock::wall());
+    /// assert!(matches!(store.claim(clock.at(system.now()), request)?, Claim::Run(_)));
+    ///
+    /// // This key is years old. It may have run and been forgotten, so it does not run.
+    /// let key = Key::new("tenant-7", "017f22e2-79b0-7cc3-98c4-dc0c0c07398f")?;
+    /// let request = Request::new(&key, Fingerprint(7)).aged_at(SystemClock::wall());
+    /// assert!(matches!(store.claim(clock.at(system.now()), request)?, Claim::TooOld { .. }));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Wrong clocks
+    ///
+    /// No wall clock makes a key run twice, or shortens its retention. Known keys are always
+    /// answered. While `wall` is wrong, new keys can be refused as too old or as [created in the
+    /// future](crate::ClaimError::BornInTheFuture). They run again as soon as it is corrected.
+    ///
+    /// To forget keys, the store learns the date from new keys that agree with `wall`. It trusts a
+    /// later date only after `key_age`. So an outage can keep keys longer by its own length, and by
+    /// `key_age`. Learning a later date takes time linear in the number of keys, at most once in
+    /// each `key_age`.
+    ///
+    /// If a client and the server are *both* ahead, that client's keys stay until their creation
+    /// time is too old. If no correct request follows within `key_age`, or a full store must drop
+    /// such a key's tombstone, the [horizon](crate::KeyStore::horizon) moves ahead too. It never
+    /// moves back, so new keys with a creation time are refused until the true time reaches it.
+    ///
+    /// # Snapshots
+    ///
+    /// Once the store has learned a date, its snapshots have version 5. Releases before 0.1.4
+    /// refuse that version.
+    #[must_use]
+    pub fn aged_at(self, wall: WallTime) -> Self {
+        let of_key = || self.key.born_at().map(instant_of);
+        match self.birth.born_at().or_else(of_key) {
+            Some(born_at) => Self {
+                birth: Birth::InWallTime { born_at, wall },
+                ..self
+            },
+            None => self,
+        }
+    }
+
+    /// Sets when the client created the key. The time counts from 1970 if you then call
+    /// [`aged_at`](Self::aged_at). Otherwise it is on the scale of the store's time.
     ///
     /// An unknown key that is older than [`Policy::key_age`](crate::Policy::key_age) then gets
     /// [`Claim::TooOld`](crate::Claim::TooOld) and never runs, so a retry that comes very late does
     /// no harm. Without a creation time, a key that was forgotten runs again.
     ///
     /// The time must be a part of the key, so that all retries carry the same one.
-    /// [`aged`](Self::aged) reads it from a UUID of version 7 or a ULID; use this method for other
-    /// formats. A client that lies about the time harms only itself: its request may be refused or
-    /// run twice.
+    /// `aged_at` reads it from a UUID of version 7 or a ULID; use this method for other formats. A
+    /// client that lies about the time harms only itself: its request may be refused or run twice.
     #[must_use]
     pub const fn born_at(self, born_at: Instant) -> Self {
         Self {
-            born_at: Some(born_at),
+            birth: Birth::InStoreTime(born_at),
             ..self
         }
     }
@@ -77,14 +138,77 @@ impl<'a> Request<'a> {
     /// Sets [`born_at`](Self::born_at) to the creation time that the key contains: see
     /// [`Key::born_at`]. Does nothing for other keys.
     ///
-    /// Use this only if the store gets its time from a [`KeyClock`](crate::KeyClock). Only that
-    /// clock counts from 1970, as the keys do. With another clock all such keys seem to come from
-    /// the future.
+    /// Use this only if the store's time is the wall time. With
+    /// [`KeyClock::resume`](crate::KeyClock::resume) it is not, and new keys would seem to come
+    /// from the future. [`aged_at`](Self::aged_at) works with every clock.
     #[must_use]
     pub fn aged(self) -> Self {
         match self.key.born_at() {
             Some(born_at) => self.born_at(instant_of(born_at)),
             None => self,
+        }
+    }
+}
+
+/// The creation time of a key, and the clock that judges it.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub(super) enum Birth {
+    Unknown,
+    InStoreTime(Instant),
+    InWallTime { born_at: Instant, wall: WallTime },
+}
+
+impl Birth {
+    pub(super) const fn born_at(self) -> Option<Instant> {
+        match self {
+            Self::Unknown => None,
+            Self::InStoreTime(born_at) | Self::InWallTime { born_at, .. } => Some(born_at),
+        }
+    }
+
+    pub(super) const fn wall(self) -> Option<Instant> {
+        match self {
+            Self::Unknown | Self::InStoreTime(_) => None,
+            Self::InWallTime { wall, .. } => Some(instant_of(wall)),
+        }
+    }
+}
+
+/// A [`Request`] that can be deserialised, for a command in a log. Both have the same serde form.
+///
+/// Do not accept one from a client: the server must choose the scope and read the wall clock.
+#[cfg(feature = "serde")]
+#[derive(Clone, Debug, Eq, Hash, PartialEq, serde::Serialize, serde::Deserialize)]
+#[serde(rename = "Request")]
+pub struct OwnedRequest {
+    key: Key,
+    fingerprint: Fingerprint,
+    lease: Option<Duration>,
+    birth: Birth,
+}
+
+#[cfg(feature = "serde")]
+impl OwnedRequest {
+    /// Borrows the request.
+    pub const fn as_request(&self) -> Request<'_> {
+        Request {
+            key: &self.key,
+            fingerprint: self.fingerprint,
+            lease: self.lease,
+            birth: self.birth,
+        }
+    }
+}
+
+#[cfg(feature = "serde")]
+impl From<Request<'_>> for OwnedRequest {
+    fn from(request: Request<'_>) -> Self {
+        Self {
+            key: request.key.clone(),
+            fingerprint: request.fingerprint,
+            lease: request.lease,
+            birth: request.birth,
         }
     }
 }

@@ -9,8 +9,9 @@ use bytes::Bytes;
 use quorate_clocks::Instant;
 use quorate_clocks::codec::Reader;
 
+use super::age::{Ages, Offset};
 use super::record::{Record, State, Time};
-use super::snapshot::{VERSION, WITHOUT_SETTINGS};
+use super::snapshot::{VERSION, WITH_OFFSET, WITHOUT_SETTINGS};
 use super::tombstones::{KeyDigest, Kind};
 use super::{AttemptToken, KeyStore, Limits, RestoreError};
 use crate::{Fingerprint, Key, Policy, Pressure, Remember};
@@ -64,7 +65,18 @@ impl KeyStore {
     /// `settings` are for snapshots that have none.
     fn read(snapshot: &Bytes, settings: Option<(Limits, Policy)>) -> Result<Self, RestoreError> {
         let reader = &mut Reader::new(snapshot);
-        let version = reader.u8()?;
+        let mut version = reader.u8()?;
+        let mut offset = None;
+        if version == WITH_OFFSET {
+            offset = Some(Offset {
+                nanos: reader.u64()?,
+                trusted_from: reader.instant()?,
+            });
+            version = reader.u8()?;
+            if version != VERSION && version != WITHOUT_SETTINGS {
+                return Err(invalid(reader, "version 3 or 4 must follow the offset"));
+            }
+        }
         let mut store = match (version, settings) {
             (VERSION, _) => {
                 let mut store = Self::new(limits(reader)?);
@@ -83,7 +95,7 @@ impl KeyStore {
             _ => {
                 return Err(RestoreError::UnknownVersion {
                     version,
-                    newest: WITHOUT_SETTINGS,
+                    newest: WITH_OFFSET,
                 });
             }
         };
@@ -91,9 +103,12 @@ impl KeyStore {
             now: reader.instant()?,
             floor: reader.instant()?,
         };
-        let lowest_floor = store.time.now.saturating_sub(store.policy.key_age);
+        let ages = Ages::new(store.policy.key_age, offset);
+        store.records.set_ages(ages, store.time);
+        let lowest_floor = ages.floor_at(store.time.now);
         let is_low = version == VERSION && store.time.floor < lowest_floor;
-        if store.time.floor > store.time.now || is_low {
+        let is_high = offset.is_none() && store.time.floor > store.time.now;
+        if is_high || is_low {
             return Err(invalid(
                 reader,
                 "the floor must be between `now - key_age` and `now`",

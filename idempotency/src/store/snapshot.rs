@@ -3,6 +3,7 @@
 //! All numbers are little-endian. Durations and instants are nanoseconds in a `u64`.
 //!
 //! ```text
+//! only if the store has learned an offset to the wall clock: 5u8, offset u64, trusted_from u64
 //! version u8 = 3, or 4 without limits and policy
 //! limits: keys u64, keys_per_scope u64, key_bytes u64, response_bytes u64, all_response_bytes u64,
 //!         response_bytes_per_scope u64, scopes u64, tombstones u64, tombstones_per_scope u64, lease u64
@@ -40,6 +41,8 @@ use crate::{Class, Key, Pressure, Remember};
 pub(super) const VERSION: u8 = 3;
 /// The version without limits and policy.
 pub(super) const WITHOUT_SETTINGS: u8 = 4;
+/// The version that puts an offset to the wall clock before one of the other two.
+pub(super) const WITH_OFFSET: u8 = 5;
 /// The order in which the policy names the classes.
 pub(super) const CLASSES: [Class; 4] = [
     Class::Success,
@@ -94,6 +97,7 @@ impl KeyStore {
     /// Stores that answer every future call alike write the same bytes.
     pub fn snapshot(&self) -> Bytes {
         let mut out = Vec::new();
+        self.put_offset(&mut out);
         out.push(VERSION);
         self.put_limits(&mut out);
         self.put_policy(&mut out);
@@ -109,9 +113,18 @@ impl KeyStore {
     pub fn snapshot_without_settings(&self) -> Bytes {
         // Enough for a row with one key and a short response.
         let mut out = Vec::with_capacity(512);
+        self.put_offset(&mut out);
         out.push(WITHOUT_SETTINGS);
         self.put_contents(&mut out);
         out.into()
+    }
+
+    fn put_offset(&self, out: &mut Vec<u8>) {
+        if let Some(offset) = self.records.ages().offset {
+            out.push(WITH_OFFSET);
+            out.put_u64_le(offset.nanos);
+            out.put_u64_le(offset.trusted_from.as_nanos());
+        }
     }
 
     fn put_contents(&self, out: &mut Vec<u8>) {

@@ -2,6 +2,9 @@
 
 mod clock;
 mod keys;
+mod restarts;
+#[cfg(feature = "serde")]
+mod serde_forms;
 mod sessions;
 #[cfg(feature = "shared")]
 mod shared;

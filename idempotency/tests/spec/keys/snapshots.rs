@@ -168,12 +168,12 @@ fn version_3_is_pinned() {
 #[test]
 fn an_unknown_version_is_named() {
     let mut bytes = sample().snapshot().to_vec();
-    bytes[0] = 5;
+    bytes[0] = 6;
     assert_eq!(
         KeyStore::restore(&bytes.into()),
         Err(RestoreError::UnknownVersion {
-            version: 5,
-            newest: 4
+            version: 6,
+            newest: 5
         })
     );
 }
