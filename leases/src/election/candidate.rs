@@ -57,16 +57,14 @@ use crate::{
 ///
 /// ```
 /// use core::time::Duration;
-/// use quorate_clocks::{Incarnation, Instant};
+/// use quorate_leases::{Incarnation, Instant, random_seed};
 /// use quorate_leases::{
 ///     Ask, Candidate, CandidateConfig, DeposedReason, ElectionEvent, LeaseTable, Limits,
 /// };
 ///
 /// let mut table = LeaseTable::new(Limits::default()); // elsewhere
 /// let config = CandidateConfig::new("ann", Duration::from_secs(10));
-/// // The incarnation must be new for this name. Draw it at random at each start.
-/// # fn random() -> u64 { 7 }
-/// let mut ann = Candidate::new(config, Incarnation(random()), random())?;
+/// let mut ann = Candidate::new(config, Incarnation(random_seed()), random_seed())?;
 ///
 /// /// Sends all requests, and passes the answers back.
 /// fn exchange(candidate: &mut Candidate, table: &mut LeaseTable, now: Instant) {
@@ -173,8 +171,11 @@ pub(super) struct HeldBack {
 }
 
 impl Candidate {
-    /// A candidate that does nothing until [`campaign`](Self::campaign). `incarnation` and `seed`
-    /// are as for [`LeaseHolder::new`].
+    /// A candidate that does nothing until [`campaign`](Self::campaign).
+    ///
+    /// In a real process, draw `incarnation` and `seed` with `random_seed` at each start. With a
+    /// repeated incarnation, a restarted candidate can lead in its predecessor's term: see
+    /// [`LeaseHolder::new`].
     ///
     /// # Errors
     ///

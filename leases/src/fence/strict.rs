@@ -20,7 +20,10 @@ use crate::FencingToken;
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Operation {
-    /// The incarnation of the holder.
+    /// The incarnation of the holder. Draw it with `random_seed` at each start.
+    ///
+    /// If a restarted holder repeats its incarnation and its token, the fence takes it for its
+    /// predecessor. Its first operations are then refused as repeated, although they never ran.
     pub incarnation: Incarnation,
     /// Must grow from one operation of an incarnation to the next.
     pub number: u64,

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use quorate_clocks::internal::mix;
 use quorate_clocks::{Incarnation, Instant, SplitMix64};
 
 use super::clocks::TwoClocks;
@@ -60,14 +61,12 @@ const ATTEMPTS: usize = 8;
 ///
 /// ```
 /// use core::time::Duration;
-/// use quorate_clocks::{Incarnation, Instant};
+/// use quorate_leases::{Incarnation, Instant, random_seed};
 /// use quorate_leases::{Ask, HolderConfig, HolderEvent, LeaseHolder, LeaseTable, Limits};
 ///
 /// let mut table = LeaseTable::new(Limits::default()); // elsewhere
 /// let config = HolderConfig::new(Duration::from_secs(10));
-/// // The incarnation must be new for this owner's name. Draw it at random at each start, or count the starts on disk.
-/// # fn random() -> u64 { 7 }
-/// let mut holder = LeaseHolder::new(config, Incarnation(random()), random())?;
+/// let mut holder = LeaseHolder::new(config, Incarnation(random_seed()), random_seed())?;
 /// let mut now = Instant::from_millis(500);
 /// holder.acquire(now);
 ///
@@ -188,10 +187,15 @@ pub(super) struct Release {
 impl LeaseHolder {
     /// A holder that does nothing until [`acquire`](Self::acquire).
     ///
-    /// - `incarnation`: must be new for this owner's name. Draw it at random, or count the starts
-    ///   on disk. The lock service recognizes retries by it, so a second holder with the same
-    ///   incarnation could get the same grant.
-    /// - `seed`: for the random part of all waiting times. Use a different one for each holder.
+    /// In a real process, draw `incarnation` and `seed` with `random_seed` at each start. A holder
+    /// saves nothing, so only these two numbers distinguish it from its predecessor.
+    ///
+    /// - The lock service recognizes retries by the `incarnation`. If an owner repeats it, the new
+    ///   holder can get the grant and the token of the old one. A fence then accepts writes of
+    ///   both. A count of the starts, kept on disk, is safe too.
+    /// - The `seed` randomises the waiting times. Repeating only the seed is safe.
+    /// - [`Ticket`]s depend on both. If both repeat, the holder can also accept a late answer to
+    ///   its predecessor, and act on a lease that has expired.
     ///
     /// # Errors
     ///
@@ -211,7 +215,7 @@ impl LeaseHolder {
             clocks: None,
             wanted: false,
             request: 0,
-            last_ticket: 0,
+            last_ticket: ticket_offset(incarnation.0) + ticket_offset(mix(!seed)),
             attempts: [None; ATTEMPTS],
             last_sent: None,
             next_at: Instant::ORIGIN,
@@ -307,6 +311,11 @@ impl LeaseHolder {
         // The clock may have jumped in either direction.
         self.now = now;
         self.last_read = now;
+        // A clone of this machine continues with the old tickets.
+        self.last_ticket = self
+            .last_ticket
+            .wrapping_sub(ticket_offset(self.incarnation.0))
+            .wrapping_add(ticket_offset(incarnation.0));
         self.incarnation = incarnation;
         self.start_over(EndReason::Disrupted);
     }
@@ -471,4 +480,10 @@ impl LeaseHolder {
         let within = self.config.progress_within?;
         self.held.map(|_| self.progress_at + within)
     }
+}
+
+/// Keeps the tickets of two holders apart, so that neither accepts an answer to the other. The
+/// result has 51 bits, so tickets stay exact in JavaScript.
+const fn ticket_offset(number: u64) -> u64 {
+    mix(number) >> 13
 }

@@ -3,4 +3,7 @@
 mod contract;
 mod crowd_properties;
 mod exhaustive;
+mod restarts;
+#[cfg(feature = "serde")]
+mod serde_forms;
 mod table_properties;

@@ -57,13 +57,14 @@ proptest! {
         let mut leads = None;
         let mut newest = FencingToken::NONE;
         let mut last = FencingToken::NONE;
+        let mut latest = 0_u64;
         for (call, time, number, term) in calls {
             now = if far {
                 Instant::from_nanos(time)
             } else {
                 now + Duration::from_millis(time % 3_000)
             };
-            let ticket = Ticket(number % 40);
+            let ticket = Ticket(latest.wrapping_add(2).wrapping_sub(number % 12));
             let term = FencingToken(term);
             let remaining = Duration::from_nanos(number);
             let name = ["ann", "bob"][number as usize % 2];
@@ -91,7 +92,8 @@ proptest! {
                 14 => candidate.handle_disruption(Incarnation(number), now),
                 _ => candidate.handle_timeout(now),
             }
-            let sent = core::iter::from_fn(|| candidate.poll_transmit(now)).take(5).count();
+            let sent = core::iter::from_fn(|| candidate.poll_transmit(now)).take(5);
+            let sent = sent.inspect(|request| latest = request.ticket.0).count();
             prop_assert!(sent <= 2);
             let events: Vec<_> = core::iter::from_fn(|| candidate.poll_event()).take(9).collect();
             prop_assert!(events.len() <= 4);

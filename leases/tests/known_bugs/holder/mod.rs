@@ -145,13 +145,14 @@ proptest! {
     ) {
         let mut holder = new_holder(config(), Incarnation(1), 7);
         let mut now = at(0);
+        let mut latest = 0_u64;
         for (call, time, number, token) in calls {
             now = if far {
                 Instant::from_nanos(time)
             } else {
                 now + Duration::from_millis(time % 3_000)
             };
-            let ticket = quorate_leases::Ticket(number % 40);
+            let ticket = quorate_leases::Ticket(latest.wrapping_add(2).wrapping_sub(number % 12));
             let remaining = Duration::from_nanos(number);
             match call {
                 0 => holder.acquire(now),
@@ -173,7 +174,8 @@ proptest! {
                 9 => holder.handle_progress(quorate_leases::Progress(number), now),
                 _ => holder.handle_timeout(now),
             }
-            let sent = core::iter::from_fn(|| holder.poll_transmit(now)).take(5).count();
+            let sent = core::iter::from_fn(|| holder.poll_transmit(now)).take(5);
+            let sent = sent.inspect(|request| latest = request.ticket.0).count();
             prop_assert!(sent <= 2);
             let told = core::iter::from_fn(|| holder.poll_event()).take(5).count();
             prop_assert!(told <= 2);

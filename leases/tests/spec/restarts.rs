@@ -1,0 +1,79 @@
+//! Tables and holders that restart.
+
+use std::time::Duration;
+
+use quorate_clocks::SplitMix64;
+use quorate_leases::{
+    FencingToken, HolderConfig, Incarnation, Instant, LeaseClock, LeaseHolder, LeaseTable, Limits,
+    Ticket,
+};
+
+const TTL: Duration = Duration::from_secs(10);
+const TICK: Duration = Duration::from_secs(1);
+const NOW: Instant = Instant::from_millis(500);
+
+/// Each process has another clock, and lives shorter than the lease.
+#[test]
+fn a_restart_never_shortens_a_lease_and_adds_at_most_one_tick() {
+    for seed in 0..200 {
+        let mut random = SplitMix64::new(seed);
+        let mut table = LeaseTable::new(Limits::default());
+        // The first process passed its own clock to the table.
+        let granted_at = Instant::from_millis(random.below(1 << 40));
+        table.acquire(granted_at, "job", "ann", TTL).unwrap();
+        let mut uptime = Duration::ZERO;
+        for restarts in 0.. {
+            table = LeaseTable::restore(Limits::default(), &table.snapshot()).unwrap();
+            let start = Instant::from_millis(random.below(1 << 40));
+            let clock = LeaseClock::resume(table.now(), start);
+            let life = Duration::from_millis(random.below(4_000));
+            while let Some(tick) = clock.next_tick(&table, TICK)
+                && tick <= start + life
+            {
+                table.expire(clock.at(tick));
+            }
+            uptime += life;
+            if table.get(clock.at(start + life), "job").is_none() {
+                break;
+            }
+            assert!(uptime < TTL + TICK * restarts, "seed {seed}");
+        }
+        assert!(uptime >= TTL, "seed {seed}");
+    }
+}
+
+fn holder(incarnation: u64, seed: u64) -> LeaseHolder {
+    LeaseHolder::new(HolderConfig::new(TTL), Incarnation(incarnation), seed).unwrap()
+}
+
+fn ask(holder: &mut LeaseHolder) -> Ticket {
+    holder.acquire(NOW);
+    holder.poll_transmit(NOW + TTL).unwrap().ticket
+}
+
+fn accepts(holder: &mut LeaseHolder, ticket: Ticket) -> bool {
+    holder.handle_granted(ticket, FencingToken(1), TTL, NOW + TTL)
+}
+
+/// That grant may have expired long ago.
+#[test]
+fn a_restarted_holder_ignores_the_answer_to_its_predecessor() {
+    let old = ask(&mut holder(1, 7));
+    for (incarnation, seed) in [(2, 8), (2, 7), (1, 8), (7, 1)] {
+        let mut restarted = holder(incarnation, seed);
+        let new = ask(&mut restarted);
+        assert!(!accepts(&mut restarted, old));
+        assert!(accepts(&mut restarted, new));
+        assert!(new.0 < 1 << 53, "JavaScript would round it");
+    }
+}
+
+#[test]
+fn a_cloned_holder_ignores_the_answer_to_its_original() {
+    let mut original = holder(1, 7);
+    let mut clone = original.clone();
+    clone.handle_disruption(Incarnation(2), NOW);
+    let own = ask(&mut clone);
+    assert!(!accepts(&mut clone, ask(&mut original)));
+    assert!(accepts(&mut clone, own));
+}
