@@ -1,10 +1,9 @@
 //! An HTTP handler for payments. A payment request that is retried runs once and gets the same
 //! answer.
 
-use bytes::Bytes;
-use quorate_clocks::SystemClock;
 use quorate_idempotency::{
-    Claim, ClaimError, Class, Fingerprint, Key, KeyClock, KeyStore, Limits, Request,
+    Bytes, Claim, ClaimError, Class, Fingerprint, Instant, Key, KeyClock, KeyStore, Limits,
+    Request, SystemClock,
 };
 
 struct Server {
@@ -15,12 +14,12 @@ struct Server {
 }
 
 impl Server {
-    fn new() -> Self {
+    fn start(store: KeyStore) -> Self {
         let clock = SystemClock::new();
         Self {
-            key_clock: KeyClock::new(clock.now(), SystemClock::wall()),
+            key_clock: KeyClock::resume(store.now(), clock.now()),
             clock,
-            store: KeyStore::new(Limits::default()),
+            store,
             charged: 0,
         }
     }
@@ -32,7 +31,8 @@ impl Server {
             Ok(key) => key,
             Err(error) => return (400, error.to_string().into()),
         };
-        let request = Request::new(&key, Fingerprint::of([("body", body)])).aged();
+        let request =
+            Request::new(&key, Fingerprint::of([("body", body)])).aged_at(SystemClock::wall());
         let attempt = match self.store.claim(self.now(), request) {
             Ok(Claim::Run(attempt)) => attempt,
             // The first attempt may have charged the customer before it crashed.
@@ -60,13 +60,13 @@ impl Server {
         }
     }
 
-    fn now(&self) -> quorate_clocks::Instant {
+    fn now(&self) -> Instant {
         self.key_clock.at(self.clock.now())
     }
 }
 
 fn main() {
-    let mut server = Server::new();
+    let mut server = Server::start(KeyStore::new(Limits::default()));
     let first = server.post_payment("tenant-7", b"\"order-4711\"", b"900 EUR");
     assert_eq!(first, (201, "receipt 1".into()));
 
@@ -82,6 +82,12 @@ fn main() {
     // Other tenants may use the same key.
     let (status, _) = server.post_payment("tenant-8", b"\"order-4711\"", b"5 EUR");
     assert_eq!((status, server.charged), (201, 2));
+
+    // The server restarts. A real one saves the snapshot together with each charge.
+    let saved = server.store.snapshot();
+    let mut server = Server::start(KeyStore::restore(&saved).expect("the snapshot is intact"));
+    let retry = server.post_payment("tenant-7", b"\"order-4711\"", b"900 EUR");
+    assert_eq!((retry, server.charged), (first, 0));
     println!("the payment ran once, and its retry got the same answer");
 }
 

@@ -4,10 +4,9 @@
 //! Every replica applies the same commands from a log. The time of each command stands in the log
 //! too.
 
-use bytes::Bytes;
-use quorate_clocks::Instant;
 use quorate_idempotency::{
-    ClientSessions, SessionBegin, SessionBeginError, SessionLimits, SessionRequest,
+    Bytes, ClientSessions, Instant, KeyClock, SessionBegin, SessionBeginError, SessionLimits,
+    SessionRequest, SystemClock,
 };
 
 struct Counter {
@@ -38,12 +37,15 @@ impl Counter {
 }
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let now = Instant::from_millis(1_000);
+    let system = SystemClock::new();
     let mut counter = Counter {
         sessions: ClientSessions::new(SessionLimits::default()),
         value: 0,
     };
-    let session = counter.sessions.open(now)?;
+    // Each new leader does this, once it has applied the commands of earlier leaders.
+    let clock = KeyClock::resume(counter.sessions.now(), system.now());
+    let now = || clock.at(system.now());
+    let session = counter.sessions.open(now())?;
     let first = SessionRequest {
         session,
         sequence: 0,
@@ -51,8 +53,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         fingerprint: None,
     };
     let three = SessionBegin::Replay("3".into());
-    assert_eq!(counter.add(now, &first, 3)?, three);
-    assert_eq!(counter.add(now, &first, 3)?, three); // a retry
+    assert_eq!(counter.add(now(), &first, 3)?, three);
+    assert_eq!(counter.add(now(), &first, 3)?, three); // a retry
 
     // The next request says that the client has received the answer to the first one, which is
     // forgotten.
@@ -62,7 +64,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         ..first
     };
     assert_eq!(
-        counter.add(now, &second, 4)?,
+        counter.add(now(), &second, 4)?,
         SessionBegin::Replay("7".into())
     );
 
@@ -70,7 +72,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let too_old = SessionBegin::TooOld {
         first_unacknowledged: 1,
     };
-    assert_eq!(counter.add(now, &first, 3)?, too_old);
+    assert_eq!(counter.add(now(), &first, 3)?, too_old);
     assert_eq!(counter.value, 7);
     println!("the counter is {}", counter.value);
     Ok(())

@@ -8,10 +8,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 
-use bytes::Bytes;
-use quorate_clocks::SystemClock;
 use quorate_idempotency::{
-    Class, Fingerprint, Joined, Key, Limits, Policy, Request, SharedClaim, SharedStore, Waiting,
+    Bytes, Class, Fingerprint, Instant, Joined, Key, KeyClock, Limits, Policy, Request,
+    SharedClaim, SharedStore, SystemClock, Waiting,
 };
 
 /// Waits until the first request is answered, or until its lease has expired. An async program
@@ -35,12 +34,12 @@ fn wait(waiting: Waiting) -> Option<Joined> {
     }
 }
 
-fn handle(store: &SharedStore, clock: &SystemClock, key: &Key) -> Bytes {
+fn handle(store: &SharedStore, now: impl Fn() -> Instant, key: &Key) -> Bytes {
     loop {
-        match store.claim(clock.now(), Request::new(key, Fingerprint(7))) {
+        match store.claim(now(), Request::new(key, Fingerprint(7))) {
             Ok(SharedClaim::Run(running)) => {
                 let response = Bytes::from(format!("placed by {}", running.token())); // the work
-                let stored = running.complete(clock.now(), Class::Success, response.clone());
+                let stored = running.complete(now(), Class::Success, response.clone());
                 stored.expect("the lease has not expired");
                 return response;
             }
@@ -57,11 +56,14 @@ fn handle(store: &SharedStore, clock: &SystemClock, key: &Key) -> Bytes {
 }
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let clock = SystemClock::new();
+    let system = SystemClock::new();
+    // A shared store is never saved, so it has no earlier time.
+    let clock = KeyClock::resume(Instant::ORIGIN, system.now());
+    let now = || clock.at(system.now());
     let store = SharedStore::new(Limits::default(), Policy::default(), 8)?;
     let key = Key::new("tenant-7", "order-4711")?;
     let responses = thread::scope(|scope| {
-        let threads = [(); 4].map(|()| scope.spawn(|| handle(&store, &clock, &key)));
+        let threads = [(); 4].map(|()| scope.spawn(|| handle(&store, now, &key)));
         threads.map(|thread| thread.join().expect("the handler does not panic"))
     });
     assert!(

@@ -65,6 +65,7 @@ pub struct KeyClock {
     monotonic_start: Instant,
 }
 
+/// # Continuing the store's time
 impl KeyClock {
     /// Continues from `last`, the store's [`now`](KeyStore::now), at the moment when the monotonic
     /// clock shows `own`. Read `own` after `last`.

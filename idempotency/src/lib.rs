@@ -8,6 +8,7 @@
 //! | do that on several threads, and let a duplicate wait for the answer | `SharedStore` (feature `shared`) |
 //! | recognise retries of clients that number their requests | [`ClientSessions`] |
 //! | drop duplicates among the messages of a peer | [`SequenceWindow`] |
+//! | continue the time after a restart, or on a new leader | [`KeyClock`] |
 //! | read the header `Idempotency-Key` | [`Key::parse_headers`] |
 //! | notice that a client uses one key for two requests | [`Fingerprint`] |
 //! | choose which outcomes are replayed, and how long | [`Policy`] |
@@ -18,6 +19,16 @@
 //!
 //! The module [`store`] explains what happens after a crash, how long keys are kept, and how to
 //! choose the settings.
+//!
+//! # Features
+//!
+//! - `std` (default): keys are hashed with a secret from the operating system.
+//! - `shared`: `SharedStore`.
+//! - `system-clock`: re-exports `SystemClock`.
+//! - `serde`: `Serialize` and `Deserialize` for requests, answers, refusals, settings, stores,
+//!   sessions and windows, also without `std`. The last three use their versioned bytes.
+//!   [`Request`] borrows its key, so read it as `OwnedRequest`. [`KeyClock`] holds a process's
+//!   monotonic time, and has no serde.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 

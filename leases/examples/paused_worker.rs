@@ -5,7 +5,9 @@
 use std::error::Error;
 use std::time::Duration;
 
-use quorate_leases::{Drift, Fence, FencingToken, Instant, LeaseTable, Limits, SafeUntil, Stale};
+use quorate_leases::{
+    Drift, Fence, FencingToken, Instant, LeaseClock, LeaseTable, Limits, SafeUntil, Stale,
+};
 
 /// The storage keeps the fence with the data, and checks it in the same step as the write.
 #[derive(Default)]
@@ -24,19 +26,21 @@ impl Storage {
 
 fn main() -> Result<(), Box<dyn Error>> {
     let mut table = LeaseTable::new(Limits::default());
+    // The time is simulated. A real process reads `SystemClock`.
+    let clock = LeaseClock::resume(table.now(), Instant::ORIGIN);
     let mut storage = Storage::default();
     let at = Instant::from_millis;
     let ttl = Duration::from_secs(10);
 
     // Ann gets the lease. Her clock shows something else than that of the lock service, so her
     // deadline counts from when she sent the request.
-    let ann = table.acquire(at(0), "accounts", "ann", ttl)?;
+    let ann = table.acquire(clock.at(at(0)), "accounts", "ann", ttl)?;
     let safe = SafeUntil::new(at(70_000), ann.remaining, Drift::SLEWED, ttl / 20);
     assert!(safe.is_safe(at(70_500)));
     // She has checked that she may write. Here she is paused for twelve seconds.
 
     // Bob gets the lease. He raises the fence before he reads or writes.
-    let bob = table.acquire(at(11_000), "accounts", "bob", ttl)?;
+    let bob = table.acquire(clock.at(at(11_000)), "accounts", "bob", ttl)?;
     storage.fence.raise(bob.token)?;
     storage.write(bob.token, "Bob's work")?;
 

@@ -6,16 +6,17 @@ use std::error::Error;
 use std::time::Duration;
 
 use quorate_leases::{
-    Ask, Fence, HolderConfig, HolderEvent, Incarnation, Instant, LeaseFlag, LeaseHolder,
-    LeaseTable, Limits,
+    Ask, Fence, HolderConfig, HolderEvent, Incarnation, Instant, LeaseClock, LeaseFlag,
+    LeaseHolder, LeaseTable, Limits, random_seed,
 };
 
 fn main() -> Result<(), Box<dyn Error>> {
     let mut table = LeaseTable::new(Limits::default());
+    // The time is simulated. A real process reads `SystemClock`.
+    let clock = LeaseClock::resume(table.now(), Instant::ORIGIN);
     let mut fence = Fence::new();
     let config = HolderConfig::new(Duration::from_secs(10));
-    // Draw the incarnation and the seed at random in a real system.
-    let mut holder = LeaseHolder::new(config, Incarnation(17), 7)?;
+    let mut holder = LeaseHolder::new(config, Incarnation(random_seed()), random_seed())?;
     let (mut publisher, flag) = LeaseFlag::new();
     let mut pass = None;
 
@@ -26,15 +27,16 @@ fn main() -> Result<(), Box<dyn Error>> {
             // In a real system the request crosses a network.
             match request.ask {
                 Ask::Acquire { request: id, ttl } => {
-                    let grant = table.acquire_once(now, "disk", "ann", ttl, id.as_u128())?;
+                    let grant =
+                        table.acquire_once(clock.at(now), "disk", "ann", ttl, id.as_u128())?;
                     holder.handle_granted(request.ticket, grant.token, grant.remaining, now);
                 }
                 Ask::Renew { token, ttl } => {
-                    let grant = table.renew(now, "disk", token, ttl)?;
+                    let grant = table.renew(clock.at(now), "disk", token, ttl)?;
                     holder.handle_renewed(request.ticket, grant.remaining, now);
                 }
                 Ask::Release { token } => {
-                    table.release(now, "disk", token)?;
+                    table.release(clock.at(now), "disk", token)?;
                     holder.handle_released(request.ticket, now);
                 }
             }

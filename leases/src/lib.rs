@@ -5,7 +5,7 @@
 //! | to | use |
 //! |---|---|
 //! | grant leases, with queues, sharing and sessions | [`LeaseTable`] |
-//! | replicate the lock service | [`LeaseTable`] and [`LeaseClock`] |
+//! | restart or replicate the lock service | [`LeaseClock`] |
 //! | keep a lease, and know until when you may act | [`LeaseHolder`], configured by [`HolderConfig`] |
 //! | check in any thread whether the lease is still held | [`LeaseFlag`] |
 //! | compute a safe deadline in a loop of your own | [`SafeUntil`] |
@@ -21,7 +21,12 @@
 //!
 //! - `std` (default): names are hashed with a secret from the operating system. Without it, set a
 //!   secret with [`LeaseTable::with_hash_secret`].
-//! - `serde`: `Serialize` and `Deserialize` for [`FencingToken`].
+//! - `system-clock`: re-exports `SystemClock`.
+//! - `serde`: `Serialize` and `Deserialize` for requests, answers, refusals, settings, tables and
+//!   fences, also without `std`. Tables and fences use their versioned bytes, and request numbers
+//!   of 128 bits are decimal text. [`Acquire`] and [`Lease`] borrow, so read them as `OwnedAcquire`
+//!   and `OwnedLease`. For an atomic or a durable fence, save its [`Fence`]. Clocks, holders and
+//!   deadlines hold a process's monotonic time, and have no serde.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 

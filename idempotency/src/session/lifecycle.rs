@@ -7,6 +7,7 @@ use super::machine::{SLICE, queue_again};
 use super::record::Session;
 use super::{ClientSessions, SessionCloseError, SessionId, SessionOpenError, SessionReopenError};
 
+/// # Opening and ending sessions
 impl ClientSessions {
     /// Opens a session.
     ///

@@ -49,6 +49,9 @@ pub(super) const SLICE: usize = 64;
 /// [`complete`](Self::complete) in one entry of the log: a replica that has the change then also
 /// knows the request. `examples/replicated_counter.rs` in the repository shows this.
 ///
+/// Take the time from a [`KeyClock`](crate::KeyClock). While there are sessions and no other
+/// commands, replicate [`expire`](Self::expire) as its tick.
+///
 /// # Guarantees
 ///
 /// * [`SessionBegin::Run`] is returned at most once for each number of a session. A request that
@@ -90,6 +93,7 @@ pub struct ClientSessions {
     pub(super) totals: Totals,
 }
 
+/// # Creating the table, and running requests
 impl ClientSessions {
     /// Creates an empty table of sessions.
     pub fn new(limits: SessionLimits) -> Self {

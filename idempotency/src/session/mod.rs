@@ -4,16 +4,20 @@
 //! [`KeyStore`](crate::KeyStore), a request costs less memory and time, and no key is forgotten by
 //! a timeout: the client says which answers it has received.
 
+// The reference shows the methods in the order of these modules.
+mod machine;
+
+mod lifecycle;
+
+mod wire;
+
 mod answer;
 mod error;
-mod lifecycle;
 mod limits;
-mod machine;
 mod record;
 mod sorted;
 mod table;
 mod view;
-mod wire;
 
 pub use answer::{SessionBegin, SessionCompleted, SessionId, SessionRequest};
 pub use error::{

@@ -6,6 +6,7 @@ use quorate_clocks::Instant;
 
 use super::{ClientSessions, SessionId, SessionLimits};
 
+/// # Settings, time and usage
 impl ClientSessions {
     /// Changes the limits. Nothing that is remembered is dropped, even if it exceeds them.
     pub fn set_limits(&mut self, limits: SessionLimits) {

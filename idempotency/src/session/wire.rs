@@ -36,6 +36,7 @@ const MIN_RUNNING_BYTES: u64 = 8 + 1;
 const MIN_REPLIED_BYTES: u64 = 8 + 1 + 8;
 const DROPPED_BYTES: u64 = 8;
 
+/// # Saving and restoring
 impl ClientSessions {
     /// Writes the sessions as bytes, with their limits. Replicas that applied the same commands
     /// write the same bytes.
@@ -70,6 +71,20 @@ impl ClientSessions {
     }
 
     /// Reads sessions that [`snapshot`](Self::snapshot) wrote, with their limits.
+    ///
+    /// **Continue the saved time with a [`KeyClock`](crate::KeyClock).** A new monotonic clock
+    /// would stop expiry for as long as the previous process ran.
+    ///
+    /// ```
+    /// use quorate_idempotency::{ClientSessions, KeyClock, SystemClock};
+    ///
+    /// # let saved = ClientSessions::new(Default::default()).snapshot();
+    /// let system = SystemClock::new();
+    /// let mut sessions = ClientSessions::restore(&saved)?;
+    /// let clock = KeyClock::resume(sessions.now(), system.now());
+    /// sessions.expire(clock.at(system.now()), 64);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// Responses are copied, so the sessions do not keep the memory of `snapshot`. The memory that
     /// they allocate is proportional to the length of `snapshot`, whatever lengths damaged bytes

@@ -73,6 +73,9 @@ const STEPS_PER_LOCK: u64 = 256;
 ///   then acts once.
 /// * Otherwise use a replicated [`KeyStore`] instead.
 ///
+/// There is no saved time to continue, so start its [`KeyClock`](crate::KeyClock) at
+/// [`Instant::ORIGIN`].
+///
 /// If attempt tokens fence a resource that outlives the process, set [`SharedOptions::first_token`]
 /// above all earlier tokens, or the resource refuses every attempt.
 ///
@@ -120,6 +123,7 @@ impl Tokens {
     }
 }
 
+/// # Creating a store
 impl SharedStore {
     /// Creates an empty store with this number of [shards](SharedOptions::shards).
     ///
@@ -177,7 +181,10 @@ impl SharedStore {
             }),
         })
     }
+}
 
+/// # Running requests
+impl SharedStore {
     /// Decides whether a request runs. Call this first for every request, and follow the returned
     /// [`SharedClaim`].
     ///
@@ -247,7 +254,10 @@ impl SharedStore {
         let (_, shard) = self.shard_of(key);
         shard.lock().store.acknowledge(now, key, fingerprint)
     }
+}
 
+/// # Expiry
+impl SharedStore {
     /// Frees the memory of all expired keys and tombstones. Returns how many there were. This
     /// changes no answer.
     pub fn expire(&self, now: Instant) -> u64 {
@@ -297,7 +307,10 @@ impl SharedStore {
             .filter_map(|shard| shard.lock().store.next_expiry())
             .min()
     }
+}
 
+/// # Usage and settings
+impl SharedStore {
     /// The number of keys in memory, without tombstones. Expired keys count until
     /// [`expire`](Self::expire) frees them.
     ///

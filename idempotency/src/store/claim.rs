@@ -10,6 +10,7 @@ use super::request::Birth;
 use super::tombstones::KeyDigest;
 use crate::{Attempt, AttemptToken, Claim, ClaimError, Fingerprint, InDoubt, Key, Request};
 
+/// # Starting a request
 impl KeyStore {
     /// Decides whether a request runs. Call this first for every request, and follow the returned
     /// [`Claim`].

@@ -8,6 +8,7 @@ use super::KeyStore;
 use super::record::{State, Time};
 use crate::{AttemptToken, Fingerprint, Key};
 
+/// # Requests in doubt
 impl KeyStore {
     /// The requests that a claim at `now` would [take over](crate::Claim::TakeOver), each with its
     /// latest attempt. The oldest attempt comes first.

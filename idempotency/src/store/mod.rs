@@ -63,9 +63,21 @@
 //! * **Lease**: the longest time that the work takes when all is well. With a shorter one, live
 //!   attempts are taken over. With a longer one, clients wait after a crash.
 
+// The reference shows the methods in the order of these modules.
+mod create;
+
+mod claim;
+
+mod settle;
+
+mod snapshot;
+
+mod restore;
+
+mod room;
+
 mod age;
 mod answer;
-mod claim;
 mod contents;
 mod digest;
 mod doubt;
@@ -76,22 +88,16 @@ mod policy;
 mod record;
 mod records;
 mod request;
-mod restore;
-mod room;
 mod scopes;
 mod secret;
-mod settle;
 #[cfg(feature = "shared")]
 mod shard;
-mod snapshot;
 mod tombstones;
 
 use quorate_clocks::Instant;
 
-use age::Ages;
 use record::Time;
 use records::Records;
-use secret::Secret;
 
 pub use answer::{Attempt, AttemptToken, Claim, Completion, Forgotten, InDoubt};
 pub use digest::SnapshotDigest;
@@ -146,7 +152,7 @@ pub(crate) use {secret::Secret as HashSecret, shard::AttemptState};
 ///
 /// # Time
 ///
-/// Every call takes the current time, best from a [`KeyClock`](crate::KeyClock). If a call passes
+/// Every call takes the current time, from a [`KeyClock`](crate::KeyClock). If a call passes
 /// an earlier time than a call before it, the store uses the later of the two. A time that is too
 /// late by mistake cannot be corrected, because the store forgets the keys that it expires.
 ///
@@ -169,84 +175,8 @@ pub struct KeyStore {
     records: Records,
 }
 
+/// # Settings
 impl KeyStore {
-    /// Creates an empty store with the default [`Policy`].
-    ///
-    /// Clients choose the keys, so the store hashes them with a secret, or an attacker could choose
-    /// keys that collide. The secret comes from the operating system. Without the feature `std` it
-    /// is a public constant: use [`with_hash_secret`](Self::with_hash_secret) there.
-    pub fn new(limits: Limits) -> Self {
-        Self::empty(limits, Secret::random())
-    }
-
-    /// Creates an empty store that hashes keys with this secret.
-    ///
-    /// The secret has no influence on any decision. Replicas should have different ones.
-    pub fn with_hash_secret(limits: Limits, secret: [u64; 2]) -> Self {
-        Self::empty(limits, Secret::Given(secret))
-    }
-
-    /// Like [`new`](Self::new), with attempt tokens that are all larger than `last`.
-    ///
-    /// Use this to replace a store that was deleted or lost, if other services refuse tokens that
-    /// are smaller than one that they have seen. Without a record of the last token, take the time
-    /// in microseconds since 1970: no store issues tokens faster.
-    ///
-    /// ```
-    /// use quorate_clocks::Instant;
-    /// use quorate_idempotency::{AttemptToken, Claim, Fingerprint, Key, KeyStore, Limits, Request};
-    ///
-    /// let mut store = KeyStore::with_tokens_after(Limits::default(), AttemptToken(41));
-    /// let key = Key::new("tenant-7", "order-4711")?;
-    /// let claim = store.claim(Instant::ORIGIN, Request::new(&key, Fingerprint(7)))?;
-    /// assert!(matches!(claim, Claim::Run(attempt) if attempt.token == AttemptToken(42)));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn with_tokens_after(limits: Limits, last: AttemptToken) -> Self {
-        Self {
-            next_token: last.0.saturating_add(1),
-            ..Self::new(limits)
-        }
-    }
-
-    /// Makes the token of the next attempt at least `next`. Never lowers it, and leaves all
-    /// attempts as they are.
-    ///
-    /// A store that is restored from an old snapshot would issue its later tokens again. To prevent
-    /// that, pass the time in microseconds since 1970 before each claim. Replicas must make this
-    /// call at the same place in their log.
-    ///
-    /// ```
-    /// use quorate_clocks::Instant;
-    /// use quorate_idempotency::{AttemptToken, Claim, Fingerprint, Key, KeyStore, Limits, Request};
-    ///
-    /// let mut store = KeyStore::new(Limits::default());
-    /// store.skip_tokens_to(AttemptToken(500));
-    /// store.skip_tokens_to(AttemptToken(7));
-    /// let key = Key::new("tenant-7", "order-4711")?;
-    /// let claim = store.claim(Instant::ORIGIN, Request::new(&key, Fingerprint(7)))?;
-    /// assert!(matches!(claim, Claim::Run(attempt) if attempt.token == AttemptToken(500)));
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn skip_tokens_to(&mut self, next: AttemptToken) {
-        self.next_token = self.next_token.max(next.0);
-    }
-
-    fn empty(limits: Limits, secret: Secret) -> Self {
-        let policy = Policy::default();
-        Self {
-            limits: limits.cut(),
-            policy,
-            time: Time {
-                now: Instant::ORIGIN,
-                floor: Instant::ORIGIN,
-            },
-            next_token: 1,
-            next_order: 0,
-            records: Records::new(secret, Ages::new(policy.key_age, None)),
-        }
-    }
-
     /// Changes the limits.
     ///
     /// The store keeps what it has, even if that exceeds the new limits. It makes room when the
@@ -277,7 +207,10 @@ impl KeyStore {
     pub const fn policy(&self) -> &Policy {
         &self.policy
     }
+}
 
+/// # Time and usage
+impl KeyStore {
     /// The latest time that was passed to any call.
     pub const fn now(&self) -> Instant {
         self.time.now

@@ -65,7 +65,8 @@ impl<'a> Request<'a> {
     /// [`Policy::key_age`](crate::Policy::key_age) gets [`Claim::TooOld`](crate::Claim::TooOld).
     ///
     /// ```
-    /// use quorate_idempotency::{Claim, Fingerprint, Key, KeyClock, KeyStore, Limits, Request, SystemClock};
+    /// use quorate_idempotency::{Claim, Fingerprint, Key, KeyClock, KeyStore};
+    /// use quorate_idempotency::{Limits, Request, SystemClock};
     ///
     /// let system = SystemClock::new();
     /// let mut store = KeyStore::new(Limits::default());
@@ -87,9 +88,10 @@ impl<'a> Request<'a> {
     ///
     /// # Wrong clocks
     ///
-    /// No wall clock makes a key run twice, or shortens its retention. Known keys are always
-    /// answered. While `wall` is wrong, new keys can be refused as too old or as [created in the
-    /// future](crate::ClaimError::BornInTheFuture). They run again as soon as it is corrected.
+    /// As long as you keep the store, no wall clock makes a key run twice or shortens its
+    /// retention. Known keys are always answered. While `wall` is wrong, new keys can be refused as
+    /// too old or as [created in the future](crate::ClaimError::BornInTheFuture). New keys run as
+    /// soon as it is corrected.
     ///
     /// To forget keys, the store learns the date from new keys that agree with `wall`. It trusts a
     /// later date only after `key_age`. So an outage can keep keys longer by its own length, and by
@@ -100,6 +102,7 @@ impl<'a> Request<'a> {
     /// time is too old. If no correct request follows within `key_age`, or a full store must drop
     /// such a key's tombstone, the [horizon](crate::KeyStore::horizon) moves ahead too. It never
     /// moves back, so new keys with a creation time are refused until the true time reaches it.
+    /// The same holds for a store whose own time was once set far ahead of the wall clock.
     ///
     /// # Snapshots
     ///

@@ -21,8 +21,23 @@ const MIN_RECORD_BYTES: u64 = 1 + 1 + 1 + 16 + 8 + 4 + 8 + 1 + 8 + 1 + 1;
 const MIN_SCOPE_BYTES: u64 = 1 + 8 + 8 + 8;
 const TOMBSTONE_BYTES: u64 = 12 + 16 + 8;
 
+/// # Restoring
 impl KeyStore {
     /// Reads a store that [`snapshot`](Self::snapshot) wrote, with its limits and its policy.
+    ///
+    /// **Continue the saved time with a [`KeyClock`](crate::KeyClock).** A new monotonic clock
+    /// would stop expiry for as long as the previous process ran.
+    ///
+    /// ```
+    /// use quorate_idempotency::{KeyClock, KeyStore, SystemClock};
+    ///
+    /// # let saved = KeyStore::new(Default::default()).snapshot();
+    /// let system = SystemClock::new();
+    /// let mut store = KeyStore::restore(&saved)?;
+    /// let clock = KeyClock::resume(store.now(), system.now());
+    /// store.expire(clock.at(system.now()));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// Responses are copied, so the store does not keep the memory of `snapshot`. The memory that
     /// it allocates is proportional to the length of `snapshot`, whatever lengths damaged bytes
@@ -38,6 +53,10 @@ impl KeyStore {
     /// Reads a store that [`snapshot`](Self::snapshot) or
     /// [`snapshot_without_settings`](Self::snapshot_without_settings) wrote, and gives it these
     /// limits and this policy.
+    ///
+    /// Continue its time as after [`restore`](Self::restore). The exception is a row that is
+    /// restored for each call: a clock that resumes each time would stand still, so pass the
+    /// database's time.
     ///
     /// ```
     /// use quorate_idempotency::{KeyStore, Limits, Policy};

@@ -51,6 +51,7 @@ macro_rules! from_shortage {
 }
 from_shortage!(ClaimError, ExtendError);
 
+/// # Expiry
 impl KeyStore {
     /// Frees the memory of all expired keys and tombstones. Returns how many there were.
     ///

@@ -16,6 +16,7 @@ use crate::{
     Fingerprint, Key, Remember, StepError,
 };
 
+/// # Reporting on an attempt
 impl KeyStore {
     /// Stores the outcome of an attempt. What retries get is decided by the
     /// [`Policy`](crate::Policy) for this `class`.

@@ -79,6 +79,7 @@ impl FrozenKeys {
     }
 }
 
+/// # Saving
 impl KeyStore {
     /// Returns a view of the store that later calls do not change. Its
     /// [`snapshot`](FrozenKeys::snapshot) can be made on another thread, while the store goes on.

@@ -2,7 +2,6 @@
 
 mod ranges;
 mod ring;
-mod wire;
 
 use core::fmt;
 
@@ -38,6 +37,12 @@ pub use wire::WindowDecodeError;
 /// Whoever can send a number can move the window: a forged `u64::MAX` makes all other numbers too
 /// old. So call [`check`](Self::check), then authenticate the message, and only then call
 /// [`observe`](Self::observe), as RFC 4303 requires. Keep one window for each sender.
+///
+/// # Restarts
+///
+/// Save the window together with the effects of its messages, because a new window accepts every
+/// number again. A sender that restarts must continue its numbers, or get a new window under a new
+/// incarnation.
 ///
 /// # Guarantees
 ///
@@ -101,6 +106,7 @@ pub enum Observed {
     },
 }
 
+/// # Observing numbers
 impl<const WORDS: usize> SequenceWindow<WORDS> {
     /// How many numbers the window remembers: `64 * WORDS`.
     pub const WIDTH: u64 = {
@@ -183,3 +189,6 @@ impl<const WORDS: usize> fmt::Debug for SequenceWindow<WORDS> {
             .finish()
     }
 }
+
+// Declared last, so that the reference shows `new` first.
+mod wire;

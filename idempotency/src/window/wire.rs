@@ -11,6 +11,7 @@ use super::ring::Ring;
 const VERSION: u8 = 1;
 const HEADER: usize = 1 + 4 + 8;
 
+/// # Saving and restoring
 impl<const WORDS: usize> SequenceWindow<WORDS> {
     /// Writes the window as [bytes](Self#bytes).
     pub fn to_bytes(&self) -> Vec<u8> {

@@ -170,6 +170,7 @@ pub(super) struct HeldBack {
     pub(super) until: Instant,
 }
 
+/// # Campaigning and resigning
 impl Candidate {
     /// A candidate that does nothing until [`campaign`](Self::campaign).
     ///
@@ -249,7 +250,10 @@ impl Candidate {
             self.settle();
         }
     }
+}
 
+/// # News about leaders
+impl Candidate {
     /// Reports who leads in which term. News may be old or repeated.
     ///
     /// # Errors
@@ -304,7 +308,10 @@ impl Candidate {
         self.handle_vacant(after, now);
         self.settle();
     }
+}
 
+/// # Answers
+impl Candidate {
     /// Like [`LeaseHolder::handle_granted`].
     pub fn handle_granted(
         &mut self,
@@ -343,7 +350,10 @@ impl Candidate {
         self.settle();
         used
     }
+}
 
+/// # Progress and time
+impl Candidate {
     /// Like [`LeaseHolder::handle_progress`]. A leader without progress resigns, and does nothing
     /// more until [`campaign`](Self::campaign) is called again.
     pub fn handle_progress(&mut self, mark: Progress, now: Instant) {
@@ -371,7 +381,10 @@ impl Candidate {
         self.now = now;
         self.settle();
     }
+}
 
+/// # Requests, timeouts and state
+impl Candidate {
     /// Like [`LeaseHolder::poll_transmit`].
     #[must_use = "the message is lost unless the caller sends it"]
     pub fn poll_transmit(&mut self, now: Instant) -> Option<HolderRequest> {

@@ -6,6 +6,7 @@ use super::candidate::{Candidate, HeldBack, Led, Resigning, Stopping};
 use super::{DeposedReason, ElectionEvent};
 use crate::{EndReason, FencingToken, HolderEvent, Standing};
 
+/// # Events
 impl Candidate {
     /// The next event. Poll again after every other call. Returns at most four events in a row.
     #[must_use = "the event is returned only once"]

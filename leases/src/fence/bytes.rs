@@ -17,6 +17,7 @@ use crate::{FencingToken, Mode};
 
 const VERSION: u8 = 1;
 
+/// # Saving and restoring
 impl Fence {
     /// The length of a fence in bytes.
     pub const BYTES: usize = 17;

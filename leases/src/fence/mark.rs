@@ -80,6 +80,7 @@ pub struct Fence {
     pub(super) newest_reader: FencingToken,
 }
 
+/// # Creating a fence, and checking tokens
 impl Fence {
     /// A fence that has seen no token. Use it only for a new resource.
     pub const fn new() -> Self {

@@ -3,16 +3,20 @@
 //! [`Fence`] is the basic one. The [`guide`] says which fence fits which storage, and what a fence
 //! needs to work.
 
+// The reference shows the methods in the order of these modules.
+mod mark;
+
+mod strict;
+
 mod armed;
+
 #[cfg(target_has_atomic = "64")]
 mod atomic;
 mod bytes;
 mod durable;
 mod fenced;
 pub mod guide;
-mod mark;
 mod set;
-mod strict;
 
 pub use armed::{Armed, HasToken, NotArmed, Raised, ResourceId, WrongResource};
 #[cfg(target_has_atomic = "64")]

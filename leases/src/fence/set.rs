@@ -122,6 +122,7 @@ impl PartialEq for FenceSet {
 
 impl Eq for FenceSet {}
 
+/// # Creating a set, and checking tokens
 impl FenceSet {
     /// A set that has seen no token. Use it only for new resources.
     pub const fn new(limits: FenceSetLimits) -> Self {
@@ -261,7 +262,10 @@ impl FenceSet {
         }
         self.make_room()
     }
+}
 
+/// # Inspecting and forgetting
+impl FenceSet {
     /// The fence that protects `name`: its own, or the floor.
     pub fn fence(&self, name: &str) -> &Fence {
         self.get(name).unwrap_or(&self.floor)
@@ -318,7 +322,10 @@ impl FenceSet {
         let fences = self.fences.iter();
         fences.map(|(name, entry)| (&**name, &entry.fence))
     }
+}
 
+/// # Saving and restoring
+impl FenceSet {
     /// The state of the set as bytes, without the limits. Equal sets have equal bytes, on every
     /// machine. The layout is stable within its version.
     ///

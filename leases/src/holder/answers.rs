@@ -8,7 +8,9 @@ use super::machine::{Attempt, LeaseHolder};
 use super::{Ask, EndReason, Refusal, SafeUntil, Ticket, schedule};
 use crate::FencingToken;
 
-/// Answers. Each method returns `false` if the answer was ignored, because its ticket is unknown:
+/// # Answers
+///
+/// Each method returns `false` if the answer was ignored, because its ticket is unknown:
 /// it was answered before, is too old, or was sent before a clock jumped.
 impl LeaseHolder {
     /// Handles a successful [`Ask::Acquire`].

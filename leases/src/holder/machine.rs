@@ -184,6 +184,7 @@ pub(super) struct Release {
     pub(super) until: Instant,
 }
 
+/// # Acquiring and releasing
 impl LeaseHolder {
     /// A holder that does nothing until [`acquire`](Self::acquire).
     ///
@@ -257,7 +258,10 @@ impl LeaseHolder {
             self.working = None;
         }
     }
+}
 
+/// # Progress, time and state
+impl LeaseHolder {
     /// Reports progress of the work, for [`progress_within`](HolderConfig::progress_within). It
     /// counts only if it is larger than all before.
     pub fn handle_progress(&mut self, mark: Progress, now: Instant) {

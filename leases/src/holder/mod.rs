@@ -4,6 +4,11 @@
 //! held. [`SafeUntil`] is the deadline alone, for a loop of your own, and [`Observer`] is for
 //! somebody who waits for a lease without a lock service.
 
+// The reference shows the methods in the order of these modules.
+mod machine;
+
+mod poll;
+
 mod answers;
 mod clocks;
 mod config;
@@ -11,9 +16,7 @@ mod drift;
 mod event;
 #[cfg(target_has_atomic = "64")]
 mod flag;
-mod machine;
 mod observer;
-mod poll;
 mod request;
 mod safe_until;
 mod schedule;

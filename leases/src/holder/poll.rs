@@ -7,6 +7,7 @@ use quorate_clocks::Instant;
 use super::machine::{Attempt, LeaseHolder, Release, Reported};
 use super::{Ask, HolderEvent, HolderRequest, RequestId, Ticket};
 
+/// # Requests, events and timeouts
 impl LeaseHolder {
     /// The next request for the lock service. Send it **after** this call has returned: it counts
     /// as sent at `now`. Time that it spends in a queue of the caller shortens the lease, but is

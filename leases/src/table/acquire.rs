@@ -19,6 +19,7 @@ use super::records::NewGrant;
 use super::{Acquire, AcquireError, Acquired, Grant, LeaseEvent, LeaseTable, Place, Term};
 use crate::{FencingToken, Mode};
 
+/// # Acquiring
 impl LeaseTable {
     /// Grants `name` to `owner` alone for `ttl`. Fails if somebody holds `name`, even if that is
     /// the same `owner`.

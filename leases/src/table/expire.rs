@@ -18,6 +18,7 @@ pub(super) enum Step {
     Nothing,
 }
 
+/// # Expiry
 impl LeaseTable {
     /// Ends all leases that have expired by `now`, and returns them: the earliest first, those of
     /// one instant by token. Each lease is returned once.

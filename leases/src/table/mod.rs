@@ -3,26 +3,19 @@
 //! [`LeaseTable`] is the service itself. The other types are its requests, answers, events and
 //! errors.
 //!
-//! With the clock of the machine:
-//!
-//! ```
-//! use core::time::Duration;
-//! use quorate_clocks::SystemClock;
-//! use quorate_leases::{LeaseTable, Limits};
-//!
-//! let clock = SystemClock::new(); // one for the whole process, because each starts at zero
-//! let mut table = LeaseTable::new(Limits::default());
-//! let ttl = Duration::from_secs(10);
-//! let ann = table.acquire(clock.now(), "accounts", "ann", ttl)?;
-//! assert!(table.acquire(clock.now(), "accounts", "bob", ttl).is_err());
-//! table.release(clock.now(), "accounts", ann.token)?;
-//! assert!(table.acquire(clock.now(), "accounts", "bob", ttl).is_ok());
-//! # Ok::<(), Box<dyn std::error::Error>>(())
-//! ```
-//!
-//! To replicate the table, use a [`LeaseClock`] instead.
+//! Take the time of each command from a [`LeaseClock`].
+
+// The reference shows the methods in the order of these modules.
+mod create;
 
 mod acquire;
+
+mod renew;
+
+mod expire;
+
+mod snapshot;
+
 mod clock;
 mod contention;
 mod delay;
@@ -30,7 +23,6 @@ mod end;
 mod entry;
 mod error;
 mod event;
-mod expire;
 mod hash;
 mod index;
 mod lease;
@@ -42,13 +34,11 @@ mod owned;
 mod owners;
 mod queue;
 mod records;
-mod renew;
 mod request;
 mod session;
 mod sessions;
 mod sharing;
 mod slab;
-mod snapshot;
 mod steal;
 mod timeline;
 mod token;
@@ -77,7 +67,6 @@ pub use snapshot::RestoreError;
 pub use token::FencingToken;
 
 use event::Events;
-use hash::Secret;
 use records::Records;
 use watch::Watches;
 
@@ -100,7 +89,7 @@ use watch::Watches;
 /// The table is deterministic: it depends on its commands and their instants alone. Apply the same
 /// commands in the same order on several replicas, and all tables are the same, byte for byte
 /// ([`snapshot`](Self::snapshot)). Use a [`LeaseClock`] for the instants, because the clock changes
-/// with the leader.
+/// with each restart and each leader.
 ///
 /// A holder may be paused and write after its lease has expired. Only a [`Fence`](crate::Fence)
 /// prevents that.
@@ -163,76 +152,8 @@ pub struct LeaseTable {
     events: Events,
 }
 
+/// # Holders, events and time
 impl LeaseTable {
-    /// An empty table. Its first grant has token 1, so use it only with resources whose fences are
-    /// new too.
-    ///
-    /// Clients choose the names, so the table hashes them with a secret from the operating system.
-    /// Without the feature `std` everybody knows the secret: set one with
-    /// [`with_hash_secret`](Self::with_hash_secret).
-    pub fn new(limits: Limits) -> Self {
-        Self::with_tokens_after(limits, FencingToken::NONE)
-    }
-
-    /// An empty table whose tokens are all larger than `last`, to replace a table that was lost.
-    /// Take `last` from the fences: it is the newest token that any of them has seen.
-    ///
-    /// Clients that waited in the lost table must send new requests, without the number of their
-    /// [place](Place::request). The new table may give the same number to another request, and both
-    /// would get the same lease.
-    pub fn with_tokens_after(limits: Limits, last: FencingToken) -> Self {
-        Self::empty(limits, last, Secret::random())
-    }
-
-    /// Makes the token of the next grant at least `next`. Never lowers it, and leaves all grants as
-    /// they are.
-    ///
-    /// A table that is restored from an old snapshot would grant its later tokens again. To prevent
-    /// that, pass the time in microseconds since 1970 before each grant, and compare
-    /// `Lease::request` before a renewal or a release. This is a command: replicas must apply it in
-    /// the same order.
-    ///
-    /// ```
-    /// use core::time::Duration;
-    /// use quorate_clocks::Instant;
-    /// use quorate_leases::{FencingToken, LeaseTable, Limits};
-    ///
-    /// let mut table = LeaseTable::new(Limits::default());
-    /// let ttl = Duration::from_secs(10);
-    /// table.skip_tokens_to(FencingToken(500));
-    /// assert_eq!(table.acquire(Instant::ORIGIN, "disk", "ann", ttl)?.token, FencingToken(500));
-    /// table.skip_tokens_to(FencingToken(7));
-    /// assert_eq!(table.acquire(Instant::ORIGIN, "tape", "bob", ttl)?.token, FencingToken(501));
-    /// # Ok::<(), quorate_leases::AcquireError>(())
-    /// ```
-    pub fn skip_tokens_to(&mut self, next: FencingToken) {
-        let before = FencingToken(next.0.saturating_sub(1));
-        self.last_token = self.last_token.max(before);
-    }
-
-    /// Sets the secret that names are hashed with. It changes no answer, so each replica may have
-    /// its own.
-    #[must_use]
-    pub fn with_hash_secret(self, secret: [u64; 2]) -> Self {
-        let bytes = self.snapshot();
-        Self::restore_with(self.limits, &bytes, Secret(secret)).unwrap_or(self)
-    }
-
-    fn empty(limits: Limits, last: FencingToken, secret: Secret) -> Self {
-        Self {
-            limits,
-            now: Instant::ORIGIN,
-            last_token: last,
-            last_session: SessionId(0),
-            last_number: 0,
-            records: Records::new(secret),
-            alarms: BTreeMap::new(),
-            waiting: 0,
-            watches: Watches::new(),
-            events: Events::default(),
-        }
-    }
-
     /// The holder of `name` at `now`. Of several that share the lease, the one with the oldest
     /// grant.
     pub fn get(&self, now: Instant, name: &str) -> Option<Lease<'_>> {

@@ -11,6 +11,7 @@ use super::records::NewGrant;
 use super::session::Queued;
 use super::{Acquire, AcquireError, Cancelled, LeaseEvent, LeaseTable, Place};
 
+/// # Queues
 impl LeaseTable {
     /// The number of requests in the queue for `name`.
     pub fn waiting(&self, name: &str) -> usize {

@@ -9,6 +9,7 @@ use super::entry::{Entry, Hold};
 use super::{Grant, LeaseTable, ReleaseError, RenewError, SessionId};
 use crate::FencingToken;
 
+/// # Renewing and releasing
 impl LeaseTable {
     /// Extends the grant `token` of `name` to `ttl` from `now`. Never shortens it.
     ///

@@ -13,6 +13,7 @@ use super::slab::Slab;
 use super::timeline::{Deadlines, Due, Rank};
 use super::{LeaseEvent, LeaseTable, SessionError, SessionGrant, SessionId};
 
+/// # Sessions
 impl LeaseTable {
     /// Opens a session. It ends after `ttl`, unless [`keep_alive`](Self::keep_alive) extends it.
     ///

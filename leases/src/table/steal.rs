@@ -13,6 +13,7 @@ use super::{
 };
 use crate::FencingToken;
 
+/// # Taking a lease away
 impl LeaseTable {
     /// Asks all holders of `name` to give the lease up when they can. Returns the newest of them.
     ///

@@ -22,6 +22,7 @@ impl Watches {
     }
 }
 
+/// # Watches
 impl LeaseTable {
     /// Records that a session watches `name`, which need not be held. The watch ends with the
     /// session. Watching again changes nothing.

@@ -39,6 +39,7 @@ const VERSION: u8 = 3;
 /// The approximate size of a name with a grant, without the texts.
 const RECORD_BYTES: usize = 80;
 
+/// # Saving
 impl LeaseTable {
     /// The replicated state as bytes: everything but the limits and the events.
     ///

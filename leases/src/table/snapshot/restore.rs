@@ -64,8 +64,23 @@ impl From<Truncated> for RestoreError {
     }
 }
 
+/// # Restoring
 impl LeaseTable {
     /// Restores the table from a [`snapshot`](Self::snapshot).
+    ///
+    /// **Continue the saved time with a [`LeaseClock`](crate::LeaseClock).** A new monotonic clock
+    /// would stop expiry for as long as the previous process ran.
+    ///
+    /// ```
+    /// use quorate_leases::{LeaseClock, LeaseTable, Limits, SystemClock};
+    ///
+    /// # let saved = LeaseTable::new(Default::default()).snapshot();
+    /// let system = SystemClock::new();
+    /// let mut table = LeaseTable::restore(Limits::default(), &saved)?;
+    /// let clock = LeaseClock::resume(table.now(), system.now());
+    /// table.expire(clock.at(system.now()));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     ///
     /// Memory use is proportional to the length of `bytes`, whatever they contain.
     ///
