@@ -9,10 +9,10 @@ use crate::{DriftRate, NodeId};
 ///
 /// ```
 /// use core::time::Duration;
-/// use quorate_clocks::{DriftRate, NodeId, TimeSyncConfig};
+/// use quorate_clocks::{DriftRate, NodeId, TimeSyncConfig, random_seed};
 ///
 /// let drift = DriftRate::from_ppm(200).expect("less than 100 %");
-/// let config = TimeSyncConfig::new([1, 2, 3].map(NodeId), drift, 0xC0FFEE)?
+/// let config = TimeSyncConfig::new([1, 2, 3].map(NodeId), drift, random_seed())?
 ///     .with_period(Duration::from_secs(16))
 ///     .with_faulty(1)?;
 /// assert_eq!(config.faulty(), 1);
@@ -39,9 +39,11 @@ impl TimeSyncConfig {
     /// fewer than half of them are wrong, and forget a source's answers after 10 minutes of
     /// silence.
     ///
-    /// `drift` limits how wrong the speed of any clock is, here and at the sources. `seed`
-    /// determines the nonces of the requests: use a different one after each start, so that answers
-    /// to an earlier process are ignored.
+    /// `drift` limits how wrong the speed of any clock is, here and at the sources.
+    ///
+    /// **Use a new `seed` at each start**, such as `random_seed()`. The nonce of a request depends
+    /// on the seed and on `now`. If both repeat after a restart, a delayed answer to the earlier
+    /// process counts as new, and the interval can miss the true time.
     ///
     /// # Errors
     ///

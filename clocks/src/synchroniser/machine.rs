@@ -33,6 +33,9 @@ use crate::{Disagreement, Instant, IntervalClock, NodeId, NotSynchronised, TimeI
 /// `now` is the machine's monotonic clock. It must count suspended time and have a fine resolution:
 /// the interval can be wrong by one tick.
 ///
+/// There is nothing to save. After a restart, create a new synchroniser with a [new
+/// seed](TimeSyncConfig::new).
+///
 /// # Security
 ///
 /// Nonces match answers to requests, but do not stop forgers, because each reveals the next. A
@@ -47,11 +50,12 @@ use crate::{Disagreement, Instant, IntervalClock, NodeId, NotSynchronised, TimeI
 /// ```
 /// use core::time::Duration;
 /// use quorate_clocks::{
-///     DriftRate, Instant, NodeId, TimeInterval, TimeMessage, TimeSyncConfig, TimeSynchroniser, WallTime,
+///     DriftRate, Instant, NodeId, TimeInterval, TimeMessage, TimeSyncConfig, TimeSynchroniser,
+///     WallTime, random_seed,
 /// };
 ///
 /// let drift = DriftRate::from_ppm(200).expect("less than 100 %");
-/// let config = TimeSyncConfig::new([1, 2, 3].map(NodeId), drift, 42)?;
+/// let config = TimeSyncConfig::new([1, 2, 3].map(NodeId), drift, random_seed())?;
 /// let mut machine = TimeSynchroniser::new(config);
 ///
 /// // Ask three sources. Two answer after 4 ms, and a third one, an hour off, after 1 ms.
@@ -167,7 +171,8 @@ impl TimeSynchroniser {
                 continue;
             };
             let node = source.node;
-            let nonce = self.random.next_u64();
+            // With `now`, nonces differ after most restarts even if the seed is repeated.
+            let nonce = self.random.next_u64() ^ now.as_nanos();
             source.set_request(nonce, now);
             let lost = source.forget(self.config.forget_after, now);
             self.send(node, TimeMessage::Request { nonce });

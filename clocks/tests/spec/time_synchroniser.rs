@@ -510,3 +510,30 @@ fn golden_bytes_and_invalid_bytes() {
         assert!(read(&bytes).is_err(), "{bytes:?}");
     }
 }
+
+#[test]
+fn an_answer_from_before_a_restart_counts_only_if_the_seed_and_the_instant_repeat() {
+    let start = |seed, now| {
+        let drift = DriftRate::from_ppm(DRIFT_PPM).unwrap();
+        let config = TimeSyncConfig::new([NodeId(1)], drift, seed).unwrap();
+        let mut machine = TimeSynchroniser::new(config);
+        machine.handle_timeout(now);
+        machine
+    };
+    let request = start(1, Instant::from_nanos(500)).poll_transmit();
+    let Some((source, TimeMessage::Request { nonce })) = request else {
+        panic!("{request:?} is no request");
+    };
+    for (seed, nanos, counts) in [(2, 500, false), (1, 501, false), (1, 500, true)] {
+        let now = Instant::from_nanos(nanos);
+        let sent = TimeInterval::around(WallTime::from_nanos(EPOCH), Duration::ZERO);
+        let held = Duration::ZERO;
+        let mut machine = start(seed, now);
+        machine.handle_message(source, TimeMessage::Response { nonce, sent, held }, now);
+        assert_eq!(
+            machine.now(now).is_ok(),
+            counts,
+            "seed {seed} at {nanos} ns"
+        );
+    }
+}
