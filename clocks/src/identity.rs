@@ -66,6 +66,17 @@ impl fmt::Display for Incarnation {
 /// assert!(first < second && first.node == second.node);
 /// assert_eq!(second.to_string(), "n3.2");
 /// ```
+///
+/// # Restarts
+///
+/// A node may keep its actor if it saves each count before others can see it. Otherwise it needs an
+/// incarnation that it has never used. No clock reliably detects a repeated one.
+///
+/// - If the disk is intact, take [`next_life`](Self::next_life) of the saved actor, and save the
+///   result before you use it.
+/// - Without a disk, or after restoring a backup, the next number may have been used already. Get
+///   one from the group, or draw `Incarnation(random_seed())`. The clocks of this crate need
+///   incarnations to differ, but not to grow.
 // `Ord` compares the fields in this order, so the incarnations of a node are next to each other.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]

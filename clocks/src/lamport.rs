@@ -94,13 +94,14 @@ pub struct LamportClock {
 }
 
 impl LamportClock {
-    /// Creates the clock of `node`, before its first event.
+    /// Creates the clock of `node`, before its first event. After a restart, call
+    /// [`resume`](Self::resume) instead, because a new clock repeats old stamps.
     pub const fn new(node: NodeId) -> Self {
         Self { node, time: 0 }
     }
 
-    /// Continues after a restart: every new stamp is larger than `last`. The node must have stored
-    /// `last` before sending any larger stamp.
+    /// Continues after a restart: every new stamp is larger than `last`. `last` must be at least as
+    /// large as every stamp that the node has used, so save each stamp before you send it.
     pub const fn resume(node: NodeId, last: LamportStamp) -> Self {
         Self {
             node,

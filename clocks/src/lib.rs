@@ -42,8 +42,8 @@
 //! - `alloc` (enabled by `std`): everything that needs a heap. Without it, there are hybrid,
 //!   Lamport, Bloom and interval clocks.
 //! - `system-clock`: [`SystemClock`] and [`NodeClock`].
-//! - `serde`: `Serialize` and `Deserialize` for stamps and identities. For JSON that a browser
-//!   reads, use the module `text`.
+//! - `serde`: `Serialize` and `Deserialize` for stamps, identities, messages and the states that
+//!   you save. For JSON that a browser reads, use the module `text`.
 //!
 #![cfg_attr(feature = "system-clock", doc = "[`SystemClock`]: SystemClock")]
 #![cfg_attr(not(feature = "system-clock"), doc = "[`SystemClock`]: #features")]

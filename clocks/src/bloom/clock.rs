@@ -62,8 +62,8 @@ pub struct BloomClock<const ROWS: usize = 4, const WIDTH: usize = 64> {
 }
 
 impl<const ROWS: usize, const WIDTH: usize> BloomClock<ROWS, WIDTH> {
-    /// Creates a clock that has seen no events. After a restart, use it with the [next
-    /// incarnation](Actor::next_life) of the actor, or call [`resume`](Self::resume).
+    /// Creates a clock that has seen no events. After a restart, use it with a new
+    /// [incarnation](Actor#restarts) of the actor, or call [`resume`](Self::resume).
     ///
     /// `ROWS` and `WIDTH` must be at least one, or the code does not compile.
     pub const fn new(actor: Actor) -> Self {

@@ -12,6 +12,7 @@
 /// assert!(limits.relay);
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct BroadcastLimits {
     /// How far past the last delivered message of a sender its messages are buffered.
     /// Default: 1024. At least one.
@@ -52,6 +53,7 @@ impl BroadcastLimits {
 
 /// Counters of a [`CausalBroadcast`](crate::CausalBroadcast), for monitoring.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]
 pub struct BroadcastCounts {
     /// Messages that this member has sent.

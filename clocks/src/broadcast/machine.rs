@@ -41,6 +41,7 @@ pub enum Received {
 /// This is a state machine without I/O. The network may lose, duplicate and reorder messages. The
 /// driver:
 ///
+/// - [saves the member](Self#restarts) before it sends anything;
 /// - calls [`broadcast`](Self::broadcast), and sends the message to all other members;
 /// - passes received messages to [`receive`](Self::receive), then calls
 ///   [`poll_deliver`](Self::poll_deliver) until it returns `None`. A message counts as delivered
@@ -100,10 +101,45 @@ pub enum Received {
 ///
 /// # Restarts
 ///
-/// A member that lost its state must not continue, because it would reuse the names of old
-/// messages. It joins as its [next incarnation](Actor::next_life), from the snapshot of another
-/// member, and its old incarnation leaves. If it continues anyway, it gets the error
-/// [`Amnesia`](BroadcastReceiveError::Amnesia).
+/// **Save before you send.** Save the member and the application's state in one atomic write,
+/// before you send a message, [`delivered`](Self::delivered) or [`held`](Self::held). Otherwise a
+/// restarted member gives an old number to a new message, or needs messages that the others have
+/// forgotten. One write can cover many calls. Also save after `join` and `leave`.
+///
+/// With the feature `serde`, save the whole member, which includes its buffered messages. Without
+/// it, save [`matrix`](Self::matrix) and [`all_kept`](Self::all_kept). Buffered messages are then
+/// requested again; if you have reported them as `held`, save and receive them again yourself.
+/// Either way, the member keeps its incarnation.
+///
+/// ```
+/// use quorate_clocks::{
+///     Actor, BroadcastLimits, BroadcastMessage, CausalBroadcast, Incarnation, MatrixClock, NodeId,
+/// };
+///
+/// let [me, peer] = [1, 2].map(|node| Actor::new(NodeId(node), Incarnation(1)));
+/// let limits = BroadcastLimits::default();
+/// let mut member = CausalBroadcast::new(me, MatrixClock::with_members([me, peer])?, limits)?;
+/// let first = member.broadcast(b"first".to_vec())?;
+///
+/// // Save these bytes with the application's state. Only then send `first`.
+/// let matrix = member.matrix().to_bytes();
+/// let kept: Vec<_> = member.all_kept().map(BroadcastMessage::to_bytes).collect();
+///
+/// // After a crash, the member can resend its message, and continues with the next number.
+/// let mut member = CausalBroadcast::new(me, MatrixClock::from_bytes(&matrix)?, limits)?;
+/// for bytes in &kept {
+///     member.restore(BroadcastMessage::from_bytes(bytes)?.map(<[u8]>::to_vec));
+/// }
+/// assert!(member.all_kept().eq([&first]));
+/// assert_eq!(member.broadcast(b"second".to_vec())?.dot().counter, 2);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+///
+/// A member that lost its state, or has only a backup, must not continue. It joins as a new
+/// [incarnation](Actor#restarts), from the snapshot of another member, and its old incarnation
+/// leaves. If it continues anyway, **its messages can vanish without an error**, because the others
+/// take them for duplicates. It gets [`Amnesia`](BroadcastReceiveError::Amnesia) only if it hears
+/// of an old message before it has reused that number.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct CausalBroadcast<P> {
     pub(super) me: Actor,
@@ -129,7 +165,8 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
     /// - the member's [`matrix`](Self::matrix), to pass to this function;
     /// - the messages of [`all_kept`](Self::all_kept), to pass to [`restore`](Self::restore).
     ///
-    /// All members must know the same members and removed members.
+    /// All members must know the same members and removed members. After a
+    /// [restart](Self#restarts), pass the saved matrix, never that of a new group.
     ///
     /// # Errors
     ///
@@ -142,18 +179,11 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
         let Some(delivered) = matrix.row(me).cloned() else {
             return Err(BroadcastError::NotMember { me });
         };
-        Ok(Self {
-            me,
-            limits,
-            matrix,
-            delivered,
-            inboxes: BTreeMap::new(),
-            kept: BTreeMap::new(),
-            counts: BroadcastCounts::default(),
-        })
+        Ok(Self::without_messages(me, matrix, delivered, limits))
     }
 
-    /// Creates a message, which the caller sends to all other members. It counts as delivered here.
+    /// Creates a message, which counts as delivered here. [Save the member](Self#restarts), and
+    /// then send the message to all other members.
     ///
     /// # Errors
     ///
@@ -302,17 +332,17 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
     /// each sender in order, before you receive others.
     pub fn restore(&mut self, message: BroadcastMessage<P>) -> bool {
         let dot = message.dot();
-        let wanted = self.limits.relay || dot.actor == self.me;
         let kept = self.kept.get(&dot.actor);
         let next = kept.is_none_or(|kept| kept.is_next(dot.counter));
-        let useful = wanted && next && self.delivered.contains(dot);
+        let useful = next && self.may_keep(dot);
         if useful {
             self.keep(message);
         }
         useful
     }
 
-    /// The messages that were delivered here, including our own. Send this to the other members.
+    /// The messages that were delivered here, including our own. [Save the
+    /// member](Self#restarts), and then send this to the other members.
     pub const fn delivered(&self) -> &VersionVector {
         &self.delivered
     }
@@ -361,6 +391,27 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
             held = counter;
         }
         held
+    }
+
+    pub(super) fn without_messages(
+        me: Actor,
+        matrix: MatrixClock,
+        delivered: VersionVector,
+        limits: BroadcastLimits,
+    ) -> Self {
+        Self {
+            me,
+            limits,
+            matrix,
+            delivered,
+            inboxes: BTreeMap::new(),
+            kept: BTreeMap::new(),
+            counts: BroadcastCounts::default(),
+        }
+    }
+
+    pub(super) fn may_keep(&self, dot: Dot) -> bool {
+        (self.limits.relay || dot.actor == self.me) && self.delivered.contains(dot)
     }
 
     fn buffer(&mut self, message: BroadcastMessage<P>) -> Result<Received, BroadcastReceiveError> {
@@ -506,7 +557,7 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
     /// This may drop the oldest message of another sender. That is safe: all members have the same
     /// limits, so the sender could only send this message because all members had delivered the
     /// oldest one.
-    fn keep(&mut self, message: BroadcastMessage<P>) {
+    pub(super) fn keep(&mut self, message: BroadcastMessage<P>) {
         let sender = message.sender();
         let kept = self.kept.entry(sender).or_insert_with(Kept::new);
         kept.push(message, &self.limits);

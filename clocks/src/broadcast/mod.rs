@@ -9,6 +9,8 @@ mod limits;
 mod machine;
 mod membership;
 mod message;
+#[cfg(feature = "serde")]
+mod saved;
 
 pub use error::{BroadcastAcknowledgeError, BroadcastError, BroadcastReceiveError, NotBroadcast};
 pub use limits::{BroadcastCounts, BroadcastLimits};

@@ -8,7 +8,8 @@ use crate::{NodeId, SystemClock, WallTime};
 /// The hybrid clock of a process: it reads the system's time, and threads share it without a lock.
 ///
 /// Its stamps grow, also when the system's time goes back. After a restart it begins at that time
-/// again; [`AtomicDurableHybridClock`](crate::AtomicDurableHybridClock) remembers its stamps. If the
+/// again, so first [`receive`](Self::receive) the largest stamp that you have saved. If you do not
+/// save every stamp, use an [`AtomicDurableHybridClock`](crate::AtomicDurableHybridClock). If the
 /// system's time was far ahead, see [`reset_if_ahead`](Self::reset_if_ahead).
 ///
 /// Each process needs its own [`NodeId`]. If that comes from the environment, use a `LazyLock`:

@@ -13,7 +13,9 @@ use crate::{Actor, Dot, VersionVector};
 /// cannot be decoded from bytes: record the vectors that others send in a matrix clock instead.
 ///
 /// A certificate stays true, because the matrix clock only lets members join that have seen at
-/// least as much.
+/// least as much. It says nothing about messages that are still in flight, or about changes that
+/// no vector counts. So it is only one of the conditions for [dropping a
+/// tombstone](crate::DottedSet#forgetting-a-deleted-key).
 ///
 /// ```
 /// use quorate_clocks::{Actor, Dot, Incarnation, MatrixClock, NodeId, VersionVector};

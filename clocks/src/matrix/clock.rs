@@ -15,6 +15,11 @@ use crate::{Actor, Causality, Dot, Relation, VersionVector};
 /// [`record`](Self::record) it. Members can also exchange whole matrices and [`merge`](Self::merge)
 /// them.
 ///
+/// A member must **save its events before it sends a vector** that includes them. Rows never
+/// shrink, so the others would forget something that the member lacks after a crash. Save the
+/// matrix together with the state from which you forget. A member that lost its state, or restored
+/// a backup, must be removed, and join as a new [incarnation](Actor#restarts).
+///
 /// # Silent members
 ///
 /// **One silent member stops everything**: no new event becomes stable until it sends its vector or

@@ -21,6 +21,9 @@ use crate::{Actor, Dot, StabilityCertificate, VersionVector};
 /// members, which is the same everywhere. Then every member can [restore](Self::restore) the
 /// vectors that others pruned, including those of earlier tables.
 ///
+/// Save the table before you save a vector that it has pruned, and before the matrix
+/// [forgets](crate::MatrixClock::forget) the actors. Only the table can restore those vectors.
+///
 /// Tables are identified by a 64-bit hash of their actors. It does not protect against members who
 /// choose actors to make two hashes equal.
 ///

@@ -70,8 +70,12 @@ use super::{TreeAmnesia, TreeEvent, TreeExhausted, TreeReceiveError};
 /// byte comes first, and the last byte is filled with zeros. Each value has one encoding.
 ///
 /// Encoding copies the id, so decode the bytes only once: after a restart, or to hand the id over
-/// to another node. The bytes must not be older than the last event that was sent. If they are, the
-/// first message that knows more is [refused](TreeAmnesia).
+/// to another node. Save the stamp before you send an event, and save your half of a fork before
+/// you send the other half. Delete the saved stamp before you hand over the whole id.
+///
+/// A stamp from older bytes reuses counts, or owns an id that it has given away, so updates are
+/// lost. It reports [`TreeAmnesia`] only while others know a higher count than it has reached.
+/// After restoring a backup, ask a member for a new id.
 ///
 /// # Trust
 ///

@@ -9,7 +9,9 @@ use crate::Actor;
 /// and pass received vectors to [`receive`](Self::receive). The vectors of two events then tell
 /// with certainty whether one happened before the other.
 ///
-/// The clock detects when others know more of its own events than it does: see [`Amnesia`].
+/// Save the clock before you send its vector. With the feature `serde`, its fields are `actor` and
+/// `vector`. A clock that restarts from an older state reuses numbers. It reports [`Amnesia`] only
+/// if it hears of a lost event before it has reused that number.
 ///
 /// ```
 /// use quorate_clocks::{Actor, Incarnation, NodeId, Relation, VectorClock};
@@ -26,14 +28,15 @@ use crate::Actor;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct VectorClock {
     actor: Actor,
     vector: VersionVector,
 }
 
 impl VectorClock {
-    /// Creates a clock that has seen no events. After a restart, use it with the [next
-    /// incarnation](Actor::next_life) of the actor, or call [`resume`](Self::resume).
+    /// Creates a clock that has seen no events. After a restart, use it with a new
+    /// [incarnation](Actor#restarts) of the actor, or call [`resume`](Self::resume).
     pub fn new(actor: Actor) -> Self {
         Self::resume(actor, VersionVector::new())
     }

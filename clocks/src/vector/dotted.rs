@@ -54,13 +54,73 @@ use crate::{Actor, Causality, Relation};
 /// trusted, keep the contexts on the server, or authenticate their canonical
 /// [bytes](VersionVector#bytes).
 ///
+/// # Restarts
+///
+/// Save a set before you send it or its context, and before you acknowledge a write. A replica
+/// that lost a set, or restored an older copy, must write as a new [incarnation](Actor#restarts).
+///
 /// # Forgetting a deleted key
 ///
-/// If you drop the set of a deleted key, its counters are lost. When the same actor creates the key
-/// again, it counts from one, and a replica that was away takes the new values for old, deleted
-/// ones. Riak lost data this way (riak_kv, pull request 1094). To prevent this, create missing keys
-/// as a **new incarnation** of the actor ([`Actor::next_life`]), or drop a set only once a
-/// [`StabilityCertificate`](crate::StabilityCertificate) covers it.
+/// The empty set of a deleted key is a *tombstone*. Keeping it is always safe. To drop it, follow
+/// **all** of these rules. Otherwise deleted values return or new ones vanish, without an error.
+///
+/// 1. **Wait until every replica has the deletion.** The [`context`](Self::context) cannot tell,
+///    because `delete` creates no event. So count each put and delete in a second version vector,
+///    `applied`, which covers all keys of the replica. Keep each key's `changes` with its set, and
+///    merge both in a sync. Merge a peer's `applied` only together with all sets that it covers,
+///    and record it in a [`MatrixClock`](crate::MatrixClock). Drop an empty set once the
+///    certificate includes its `changes`.
+/// 2. **Ignore old messages**, which can still carry the deleted value. Send `applied` with the
+///    sets, and ignore a message whose `applied` does not include all stable events. Also ignore
+///    the messages of removed replicas.
+/// 3. **Write to each new set as a new incarnation.** Tombstones on other replicas and contexts of
+///    clients still cover the old counters. Take the [next incarnation](Actor::next_life) whenever
+///    you create the set of a missing key, for a client **or for a sync**. Keep that actor with the
+///    set, on this replica only. The actor that counts in `applied` stays the same.
+/// 4. **Save before you send.** Save the keys, `applied`, the matrix and the last incarnation in
+///    one atomic write. A replica that lost its state must not use a backup, which has deleted
+///    values. Remove it from the matrix, and let it join with a new `NodeId` and a peer's data.
+///
+/// ```
+/// use quorate_clocks::{Actor, DottedSet, Incarnation, MatrixClock, NodeId, VersionVector};
+///
+/// let [a, b] = [1, 2].map(|node| Actor::new(NodeId(node), Incarnation(1)));
+/// let mut matrix = MatrixClock::with_members([a, b])?;
+/// let mut applied = VersionVector::new();
+/// let mut changes = VersionVector::new();
+///
+/// // `a` writes a value. `b` gets it, and sends a message that is delayed.
+/// let mut here = DottedSet::new();
+/// here.put(&VersionVector::new(), a, "old")?;
+/// changes.observe(applied.increment(a)?);
+/// let mut there = here.clone();
+/// matrix.record(b, &applied)?;
+/// let applied_in_delayed_message = applied.clone();
+///
+/// // Rule 1: the deletion is counted, so `a` keeps the tombstone until `b` has saved it.
+/// here.delete(&here.context(), a)?;
+/// changes.observe(applied.increment(a)?);
+/// matrix.record(a, &applied)?;
+/// assert!(!matrix.certificate().includes(&changes));
+/// there.sync(&here)?;
+/// matrix.record(b, &applied)?;
+/// assert!(here.is_empty() && matrix.certificate().includes(&changes));
+/// drop(here);
+///
+/// // Rule 2: `a` ignores the delayed message.
+/// assert!(!applied_in_delayed_message.includes(&matrix.stable()));
+///
+/// // Rule 3: a new value survives the tombstone that `b` still has.
+/// let writer = a.next_life().ok_or("no incarnation is left")?;
+/// let mut here = DottedSet::new();
+/// here.put(&VersionVector::new(), writer, "new")?;
+/// here.sync(&there)?;
+/// assert!(here.values().eq([&"new"]));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+///
+/// The example `leaderless_store` of `quorate-consistency` is a whole store that follows these
+/// rules. Riak lost data for lack of the third (riak_kv, pull request 1094).
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(
@@ -194,6 +254,9 @@ impl<V> DottedSet<V> {
     }
 
     /// Deletes the values that the client has seen, and keeps the others. `actor` is the server.
+    ///
+    /// This creates no event. Keep the empty set until it is [safe to
+    /// drop](Self#forgetting-a-deleted-key).
     ///
     /// # Errors
     ///

@@ -70,7 +70,9 @@ impl Gap {
 ///
 /// Either we lost our state, or another process uses our identity. If we continued to count, new
 /// events would get the names of old ones, and others would ignore them as duplicates. Continue as
-/// the [next incarnation](Actor::next_life), which has its own counter.
+/// a new [incarnation](Actor#restarts), which has its own counter.
+///
+/// Do not rely on this error: an actor that has already reused the lost numbers does not get it.
 ///
 /// ```
 /// use quorate_clocks::{Actor, Incarnation, NodeId, VectorClock};

@@ -3,6 +3,7 @@
 mod bloom_clock;
 mod causal_broadcast;
 mod causal_membership;
+mod causal_restarts;
 mod dotted_sets;
 mod happens_before;
 mod interval_clock;
@@ -11,5 +12,6 @@ mod node_clock;
 mod serde_forms;
 mod texts;
 mod time_synchroniser;
+mod tombstones;
 mod tree_clock;
 mod vector_clock;

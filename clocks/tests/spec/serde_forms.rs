@@ -8,9 +8,10 @@ use std::time::Duration;
 use proptest::prelude::*;
 use quorate_clocks::text::{AsText, Text};
 use quorate_clocks::{
-    Actor, BroadcastMessage, CausalContext, Dot, DotRange, DottedSet, HybridStamp, Incarnation,
-    Instant, LamportStamp, MatrixClock, NodeId, NodeStamp, PackedStamp, PrunedVector, Relation,
-    Retired, TimeInterval, TimeMessage, VersionVector, WallTime,
+    Actor, BroadcastLimits, BroadcastMessage, CausalBroadcast, CausalContext, Dot, DotRange,
+    DottedSet, HybridStamp, Incarnation, Instant, LamportStamp, MatrixClock, NodeId, NodeStamp,
+    PackedStamp, PrunedVector, Relation, Retired, TimeInterval, TimeMessage, TreeStamp,
+    VectorClock, VersionVector, WallTime,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -359,4 +360,138 @@ fn types_with_random_ids_are_one_string_and_still_read_their_default_form() {
     let json = r#""{n11400714819323198485.18446744073709551615: 3}""#;
     survives(&AsText(vector.clone()), json);
     check(vector);
+}
+
+/// Like `survives`, and also from a reader, from a `Value`, in a tagged enum and in postcard.
+#[track_caller]
+fn survives_everywhere<T>(value: T, json: &str, bytes: &[u8])
+where
+    T: Serialize + DeserializeOwned + PartialEq + Debug,
+{
+    #[derive(Debug, PartialEq, Serialize, serde::Deserialize)]
+    #[serde(tag = "type")]
+    enum Tagged<T> {
+        Saved { value: T },
+    }
+
+    survives(&value, json);
+    assert_eq!(
+        serde_json::from_reader::<_, T>(json.as_bytes()).unwrap(),
+        value
+    );
+    assert_eq!(postcard::to_allocvec(&value).unwrap(), bytes);
+    assert_eq!(postcard::from_bytes::<T>(bytes).unwrap(), value);
+    let tagged = Tagged::Saved { value };
+    let tree = serde_json::to_value(&tagged).unwrap();
+    assert_eq!(serde_json::from_value::<Tagged<T>>(tree).unwrap(), tagged);
+}
+
+#[test]
+fn a_type_with_an_encoding_is_a_sequence_of_bytes() {
+    let stamp = TreeStamp::seed();
+    let bytes = stamp.to_bytes();
+    let json = format!("{bytes:?}").replace(' ', "");
+    survives_everywhere(stamp, &json, &[&[bytes.len() as u8], &bytes[..]].concat());
+}
+
+#[test]
+fn a_vector_clock() {
+    let json = |dots| format!(r#"{{"actor":{{"node":1,"incarnation":1}},"vector":{dots}}}"#);
+    let clock = VectorClock::resume(A, vector(3, 4));
+    survives_everywhere(
+        clock,
+        &json(list(&[(1, 3), (2, 4)])),
+        &[1, 1, 2, 1, 1, 3, 2, 1, 4],
+    );
+    refuses::<VectorClock>("not ascending", &[&json(list(&[(2, 4), (1, 3)]))]);
+}
+
+fn message(sender: Actor, a: u64, b: u64) -> BroadcastMessage<String> {
+    BroadcastMessage::new(sender, vector(a, b), "m".to_owned()).unwrap()
+}
+
+/// `A` keeps its first message, and has buffered the second one of `B`.
+fn busy_member() -> CausalBroadcast<String> {
+    let limits = BroadcastLimits {
+        pending_messages: 4,
+        pending_bytes: 100,
+        kept_messages: 5,
+        kept_bytes: 101,
+        relay: true,
+    };
+    let group = MatrixClock::with_members([A, B]).unwrap();
+    let mut member = CausalBroadcast::new(A, group, limits).unwrap();
+    assert_eq!(member.broadcast("m".to_owned()), Ok(message(A, 1, 0)));
+    member.receive(message(B, 0, 2)).unwrap();
+    member
+}
+
+#[test]
+fn a_causal_broadcast() {
+    let json = r#"{
+        "me": $A,
+        "limits": {
+            "pending_messages": 4, "pending_bytes": 100,
+            "kept_messages": 5, "kept_bytes": 101, "relay": true
+        },
+        "matrix": {"members": [[$A, $OURS], [$B, $THEIRS]], "removed": []},
+        "delivered": $OURS,
+        "kept": [{"sender": $A, "vector": $OURS, "payload": "m"}],
+        "pending": [{"sender": $B, "vector": $THEIRS, "payload": "m"}],
+        "counts": {
+            "broadcast": 1, "delivered": 0, "duplicates": 0,
+            "refused": 0, "evicted": 0, "uncounted": 0
+        }
+    }"#;
+    let json = json
+        .replace(char::is_whitespace, "")
+        .replace("$A", r#"{"node":1,"incarnation":1}"#)
+        .replace("$B", r#"{"node":2,"incarnation":1}"#)
+        .replace("$OURS", &list(&[(1, 1)]))
+        .replace("$THEIRS", &list(&[(2, 2)]));
+    let bytes = [
+        1, 1, // me
+        4, 100, 5, 101, 1, // limits
+        2, 1, 1, 1, 1, 1, 1, 2, 1, 1, 2, 1, 2, 0, // matrix
+        1, 1, 1, 1, // delivered
+        1, 1, 1, 1, 1, 1, 1, 1, b'm', // kept
+        1, 2, 1, 1, 2, 1, 2, 1, b'm', // pending
+        1, 0, 0, 0, 0, 0, // counts
+    ];
+    survives_everywhere(busy_member(), &json, &bytes);
+
+    let mut member: CausalBroadcast<String> = postcard::from_bytes(&bytes).unwrap();
+    member.receive(message(B, 0, 1)).unwrap();
+    assert_eq!(member.poll_deliver(), Some(message(B, 0, 1)));
+    assert_eq!(member.poll_deliver(), Some(message(B, 0, 2)));
+}
+
+#[test]
+fn a_causal_broadcast_after_a_member_has_left() {
+    for (leaver, last) in [(A, 0), (A, 1), (B, 1), (B, 2)] {
+        let mut member = busy_member();
+        member.leave(leaver, last).unwrap();
+        survives(&member, &serde_json::to_string(&member).unwrap());
+    }
+}
+
+#[test]
+fn a_causal_broadcast_that_contradicts_itself_is_refused() {
+    use serde_json::json;
+
+    for (field, value, reason) in [
+        ("/me/node", json!(3), "never was a member"),
+        ("/delivered", json!([]), "differs"),
+        ("/kept/0", json!(message(A, 2, 0)), "not delivered"),
+        ("/kept", json!(vec![message(A, 1, 0); 2]), "not ascending"),
+        ("/limits/kept_bytes", json!(1), "exceed the limits"),
+        ("/limits/pending_messages", json!(1), "a pending message"),
+        ("/limits/pending_bytes", json!(1), "a pending message"),
+        ("/pending/0", json!(message(A, 1, 0)), "a pending message"),
+        ("/pending/0", json!(message(B, 2, 1)), "a pending message"),
+    ] {
+        let mut saved = json!(busy_member());
+        *saved.pointer_mut(field).unwrap() = value;
+        refuses::<CausalBroadcast<String>>(reason, &[&saved.to_string()]);
+    }
 }
