@@ -11,7 +11,8 @@ use quorate_consistency::choose::{
 use quorate_consistency::session::{
     Admit, Age, Certainty, Coarsened, Guarantees, Indexes, Lineage, LineageBytesError,
     LineageError, MergeError, NeedsStore, Newest, Op, OpenError, Placed, Position, Requirement,
-    Seal, SealedToken, Session, TagError, Token, TokenError, WriteOrder,
+    Seal, SealedToken, Session, TagError, Token, TokenError, VectorAdmit, VectorSession,
+    VectorToken, VectorTokenError, WriteOrder,
 };
 use quorate_consistency::{Guarantee, Level, LevelParseError, audit};
 

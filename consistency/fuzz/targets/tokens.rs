@@ -1,8 +1,13 @@
 //! Session tokens: each has one encoding, and can be merged.
 
-use quorate_consistency::session::Token;
+use quorate_consistency::session::{Token, VectorToken};
 
 pub fn run(bytes: &[u8]) {
+    let prefixed = [b"v1.", bytes].concat();
+    if let Ok(token) = VectorToken::from_bytes(&prefixed) {
+        assert_eq!(token.to_bytes(), prefixed, "a token with two encodings");
+        assert_eq!(token.to_string().parse(), Ok(token));
+    }
     if let Ok(text) = core::str::from_utf8(bytes)
         && let Ok(token) = text.parse::<Token>()
     {

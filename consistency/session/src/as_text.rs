@@ -21,4 +21,10 @@ macro_rules! as_text {
         }
     )*};
 }
-as_text!(Level, choose::ConsistencyModel, session::Token);
+as_text!(
+    Level,
+    choose::ConsistencyModel,
+    session::Token,
+    session::SealedToken,
+    session::VectorToken
+);

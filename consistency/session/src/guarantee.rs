@@ -2,8 +2,8 @@
 
 use core::fmt;
 
-/// A session guarantee for one session and one key (Terry et al., "Session Guarantees for Weakly
-/// Consistent Replicated Data", 1994).
+/// A session guarantee (Terry et al., "Session Guarantees for Weakly Consistent Replicated Data",
+/// 1994).
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Guarantee {
     /// A read shows the session's last write, or something newer.

@@ -19,3 +19,5 @@ pub mod session;
 
 pub use guarantee::Guarantee;
 pub use level::{Level, LevelParseError};
+#[doc(no_inline)]
+pub use quorate_clocks::{Actor, Dot, DotRange, Incarnation, Instant, NodeId, VersionVector};

@@ -196,8 +196,19 @@ pub enum WriteOrder {
     /// write before its prerequisites, or everyone who reads the write also gets the prerequisites
     /// and [merges](super::Session::merge) them into the session.
     ///
-    /// A store with a single log meets this without further work.
+    /// A store with a single log meets this without further work. A store without a leader has
+    /// [its own rules](super::VectorSession#what-the-store-must-do).
     Everywhere,
+}
+
+impl WriteOrder {
+    pub(super) fn check(self, wanted: Guarantees) -> Result<(), NeedsStore> {
+        let guarantees = wanted.by_store();
+        if self == Self::Unordered && !guarantees.is_empty() {
+            return Err(NeedsStore { guarantees });
+        }
+        Ok(())
+    }
 }
 
 /// A session cannot have these guarantees, because they depend on the store and its [`WriteOrder`]

@@ -44,7 +44,13 @@
 //! | writes follow reads | everybody who sees a write also sees what its session had read before | the same |
 //!
 //! All four together are causal consistency. [`Session::new`] refuses guarantees that the store
-//! does not support.
+//! does not support. To check a store, record its history for `isolation::diagnose` of
+//! `quorate-consistency`, and ask for `Promise::CAUSAL`.
+//!
+//! # Without a leader
+//!
+//! If every replica accepts writes, as in Dynamo, there is no common log. [`VectorSession`] gives
+//! the same four guarantees with version vectors.
 //!
 //! # Failovers, splits and merges
 //!
@@ -68,7 +74,7 @@
 //!
 //! ```
 //! use core::time::Duration;
-//! use quorate_clocks::Instant;
+//! use quorate_session::Instant;
 //! use quorate_session::choose::{ConsistencyModel::*, Decision, Models, Policy, View, types};
 //! use quorate_session::session::{Op, Session};
 //!
@@ -95,13 +101,17 @@
 //! - A token grows with the number of shards that the session uses. [`Token`] has a table, and ways
 //!   to keep it small.
 //! - Clients can forge tokens. [`SealedToken`] prevents that.
+
+// Rustdoc lists the methods of `Session` in the order of these modules.
+mod tracker;
+
 mod admit;
 mod guarantees;
 mod lineage;
 mod position;
 mod staleness;
 mod token;
-mod tracker;
+mod vector;
 
 pub use admit::Admit;
 pub use guarantees::{Guarantees, NeedsStore, Op, WriteOrder};
@@ -112,6 +122,7 @@ pub use token::{
     Coarsened, MergeError, OpenError, Requirement, Seal, SealedToken, TagError, Token, TokenError,
 };
 pub use tracker::Session;
+pub use vector::{VectorAdmit, VectorSession, VectorToken, VectorTokenError};
 
 #[cfg(test)]
 mod tests;

@@ -28,6 +28,7 @@ use core::fmt;
 /// assert_eq!(restored.partial_cmp(&before), None);
 /// ```
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[allow(missing_docs)]
 pub struct Position {
     pub epoch: u64,

@@ -53,12 +53,7 @@ impl Session {
     ///
     /// Fails if `guarantees` need the store, and `order` is [`WriteOrder::Unordered`].
     pub fn new(guarantees: Guarantees, order: WriteOrder) -> Result<Self, NeedsStore> {
-        let by_store = guarantees.by_store();
-        if order == WriteOrder::Unordered && !by_store.is_empty() {
-            return Err(NeedsStore {
-                guarantees: by_store,
-            });
-        }
+        order.check(guarantees)?;
         Ok(Self {
             guarantees,
             ..Self::default()

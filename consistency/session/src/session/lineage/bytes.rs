@@ -20,6 +20,8 @@ use super::{Indexes, Kept, Lineage};
 
 const VERSION: u8 = 1;
 
+quorate_clocks::internal::serde_as_bytes!(Lineage);
+
 impl Lineage {
     /// Encodes the lineage, to be stored with the log and sent to followers. Equal lineages have
     /// equal bytes.

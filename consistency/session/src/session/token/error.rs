@@ -7,7 +7,7 @@ use thiserror::Error;
 
 use super::Token;
 
-const ADVICE: &str =
+pub(in crate::session) const ADVICE: &str =
     "Send the token exactly as the last answer returned it, or start a new session without a token";
 
 /// Why a text or some bytes are not a [`Token`].

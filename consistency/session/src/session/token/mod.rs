@@ -10,6 +10,7 @@ mod text;
 mod watermarks;
 
 pub use coarsen::Coarsened;
+pub(super) use error::ADVICE;
 pub use error::{MergeError, TokenError};
 pub use requirement::Requirement;
 pub use seal::{OpenError, Seal, SealedToken, TagError};
