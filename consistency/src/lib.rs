@@ -12,7 +12,8 @@
 //! | check a long history in steps, with progress | [`Checker`] |
 //! | find out which isolation a database kept | [`isolation::diagnose`] |
 //! | check transactions while clients run them, for days | [`isolation::Monitor`] |
-//! | check session guarantees | [`check_sessions`] |
+//! | check all four session guarantees, or causal consistency | [`isolation::diagnose`], with [`Promise::CAUSAL`](isolation::Promise::CAUSAL) |
+//! | check only that no session goes back to an older revision of a key | [`check_sessions`] |
 //! | find lost or duplicated increments | [`CounterAudit`] |
 //! | verify a verdict independently of the search | [`verify`], [`verify_violation`] |
 //! | draw a history with its violation | [`Picture`] |
@@ -20,7 +21,7 @@
 //! | store histories as JSON lines | the module `json`, with the feature `json` |
 //! | choose how fresh a read must be | [`Level`] |
 //! | choose a consistency model for an operation, and what to give up in a partition | [`choose::Policy`] |
-//! | let users read their own writes from any replica | [`session::Session`] and its token |
+//! | let users read their own writes from any replica | [`session::Session`] and its token; [`session::VectorSession`] without a leader |
 //!
 //! | Your data | Model |
 //! |---|---|
@@ -80,6 +81,8 @@ pub use verdict::{Inconclusive, Verdict};
 
 #[doc(no_inline)]
 pub use audit::*;
+#[doc(no_inline)]
+pub use bytes::Bytes;
 #[cfg(feature = "std")]
 #[doc(no_inline)]
 pub use formats::ReadLimits;

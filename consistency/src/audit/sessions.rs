@@ -73,7 +73,11 @@ impl<K: fmt::Debug> fmt::Display for SessionViolation<K> {
 
 impl<K: fmt::Debug> core::error::Error for SessionViolation<K> {}
 
-/// Checks the guarantees of all sessions in `O(n log n)`.
+/// Checks that no session goes back to an older revision of a key, in `O(n log n)`.
+///
+/// **This compares only accesses of one session to one key.** Monotonic writes and writes follow
+/// reads also concern other sessions and other keys. To check those, use
+/// [`diagnose`](crate::isolation::diagnose), as [shown below](#across-keys-and-sessions).
 ///
 /// An access is compared with those that returned before it was called. If one returns in the
 /// nanosecond in which another is called, their order in the slice decides. So a sequential client
@@ -98,6 +102,51 @@ impl<K: fmt::Debug> core::error::Error for SessionViolation<K> {}
 /// let violation = check_sessions(&accesses).unwrap_err();
 /// assert_eq!(violation.guarantee, Guarantee::MonotonicReads);
 /// assert_eq!((violation.earlier.operation, violation.later.operation), (1, 2));
+/// ```
+///
+/// # Across keys and sessions
+///
+/// A store that orders writes only [within a shard](crate::session::WriteOrder::WithinShard) may
+/// show an album without its photo, or an answer without its question. The accesses do not say
+/// which keys share a shard, so this function accepts both histories. `diagnose` rejects them:
+///
+/// ```
+/// use quorate_consistency::isolation::{Options, Promise, diagnose};
+/// use quorate_consistency::{Access, Action, Operation, Seen, SessionAccess, check_sessions};
+///
+/// let writes = Access::Write { revision: 1 };
+/// let sees = Access::Read { revision: 1 };
+/// let misses = Access::Read { revision: 0 };
+/// let breaks_monotonic_writes = vec![
+///     (1, writes, "photo"), (1, writes, "album"),
+///     (2, sees, "album"), (2, misses, "photo"),
+/// ];
+/// let breaks_writes_follow_reads = vec![
+///     (1, writes, "question"),
+///     (2, sees, "question"), (2, writes, "answer"),
+///     (3, sees, "answer"), (3, misses, "question"),
+/// ];
+/// for steps in [breaks_monotonic_writes, breaks_writes_follow_reads] {
+///     let mut accesses = Vec::new();
+///     let mut history = Vec::new();
+///     for (operation, (session, access, key)) in steps.into_iter().enumerate() {
+///         let call = 10 * operation as u64;
+///         accesses.push(SessionAccess { operation, session, key, access, call, ret: call + 5 });
+///
+///         // For `diagnose`, each session is a process, and each access a transaction.
+///         let key = key.into();
+///         let (action, seen) = if access == writes {
+///             (Action::Write { key, value: "1".into() }, Seen::Done)
+///         } else {
+///             (Action::Read { key }, Seen::Value((access == sees).then(|| "1".into())))
+///         };
+///         history.push(Operation::ok(session, vec![action], vec![seen], call, call + 5));
+///     }
+///     assert!(check_sessions(&accesses).is_ok());
+///     let diagnosis = diagnose(&history.into(), &Options::default())?;
+///     assert!(diagnosis.verdict(Promise::CAUSAL).violation().is_some());
+/// }
+/// # Ok::<(), quorate_consistency::isolation::Unusable>(())
 /// ```
 pub fn check_sessions<K: Clone + Ord>(
     accesses: &[SessionAccess<K>],
