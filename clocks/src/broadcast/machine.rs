@@ -154,6 +154,7 @@ pub struct CausalBroadcast<P> {
     pub(super) counts: BroadcastCounts,
 }
 
+/// # Starting, sending and delivering
 impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
     /// Creates the member `me` of a group.
     ///
@@ -244,7 +245,10 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
         }
         Some(message)
     }
+}
 
+/// # Repairing lost messages
+impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
     /// Records what another member has delivered, and forgets the messages that all members have.
     /// Returns how many.
     ///
@@ -317,7 +321,10 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
         let kept = self.kept.get(&range.actor()).into_iter();
         kept.flat_map(move |kept| kept.range(range))
     }
+}
 
+/// # Saving and restoring
+impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
     /// All messages that are kept, those of each sender in order. They are part of the snapshot for
     /// a new member.
     pub fn all_kept(&self) -> impl Iterator<Item = &BroadcastMessage<P>> {
@@ -340,7 +347,10 @@ impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
         }
         useful
     }
+}
 
+/// # Inspecting
+impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
     /// The messages that were delivered here, including our own. [Save the
     /// member](Self#restarts), and then send this to the other members.
     pub const fn delivered(&self) -> &VersionVector {

@@ -3,6 +3,7 @@
 use super::CausalBroadcast;
 use crate::{Actor, Dot, MatrixJoinError, MatrixRemoveError, VersionVector};
 
+/// # Changing the members
 impl<P: AsRef<[u8]> + Clone> CausalBroadcast<P> {
     /// Adds a member that starts from the snapshot of another one. `start` is the vector that the
     /// other member had [delivered](Self::delivered) when it made the snapshot. Call this on every

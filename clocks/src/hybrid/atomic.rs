@@ -36,6 +36,7 @@ pub struct AtomicHybridClock<const COUNTER_BITS: u32 = 16> {
     rules: Rules,
 }
 
+/// # Starting
 impl AtomicHybridClock {
     /// Like [`HybridClock::new`](crate::HybridClock::new).
     #[cfg(not(all(test, loom)))]
@@ -53,6 +54,7 @@ impl AtomicHybridClock {
     }
 }
 
+/// # Restarting and configuring
 impl<const COUNTER_BITS: u32> AtomicHybridClock<COUNTER_BITS> {
     /// Like [`HybridClock::resume`](crate::HybridClock::resume).
     pub fn resume(last: PackedStamp<COUNTER_BITS>, max_drift: Duration) -> Self {
@@ -68,7 +70,10 @@ impl<const COUNTER_BITS: u32> AtomicHybridClock<COUNTER_BITS> {
         self.rules = self.rules.with_overflow(overflow);
         self
     }
+}
 
+/// # Stamping events
+impl<const COUNTER_BITS: u32> AtomicHybridClock<COUNTER_BITS> {
     /// Like [`HybridClock::now`](crate::HybridClock::now).
     ///
     /// # Errors
@@ -95,7 +100,10 @@ impl<const COUNTER_BITS: u32> AtomicHybridClock<COUNTER_BITS> {
     ) -> Result<PackedStamp<COUNTER_BITS>, HybridReceiveError<COUNTER_BITS>> {
         self.advance(|last| self.rules.receive(Share::ALL, last, from, stamp, wall))
     }
+}
 
+/// # Inspecting
+impl<const COUNTER_BITS: u32> AtomicHybridClock<COUNTER_BITS> {
     /// The latest stamp, or zero before the first. Other threads may already have issued larger
     /// ones.
     pub fn last(&self) -> PackedStamp<COUNTER_BITS> {

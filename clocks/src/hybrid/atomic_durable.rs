@@ -36,6 +36,7 @@ pub struct AtomicDurableHybridClock<const COUNTER_BITS: u32 = 16> {
     bound: Bound<COUNTER_BITS>,
 }
 
+/// # Starting
 impl AtomicDurableHybridClock {
     /// Like [`DurableHybridClock::new`](crate::DurableHybridClock::new).
     pub fn new(max_drift: Duration, look_ahead: Duration) -> Self {
@@ -43,6 +44,7 @@ impl AtomicDurableHybridClock {
     }
 }
 
+/// # Restarting and configuring
 impl<const COUNTER_BITS: u32> AtomicDurableHybridClock<COUNTER_BITS> {
     /// Like [`DurableHybridClock::restart`](crate::DurableHybridClock::restart).
     pub fn restart(
@@ -62,7 +64,10 @@ impl<const COUNTER_BITS: u32> AtomicDurableHybridClock<COUNTER_BITS> {
         self.clock = self.clock.with_overflow(overflow);
         self
     }
+}
 
+/// # Stamping events
+impl<const COUNTER_BITS: u32> AtomicDurableHybridClock<COUNTER_BITS> {
     /// Like [`DurableHybridClock::now`](crate::DurableHybridClock::now).
     ///
     /// # Errors
@@ -100,7 +105,10 @@ impl<const COUNTER_BITS: u32> AtomicDurableHybridClock<COUNTER_BITS> {
                 .map_err(|refused| refused.on_receipt(from))
         })
     }
+}
 
+/// # Saving the bound
+impl<const COUNTER_BITS: u32> AtomicDurableHybridClock<COUNTER_BITS> {
     /// Like [`DurableHybridClock::poll_write`](crate::DurableHybridClock::poll_write).
     #[must_use = "the clock stops at its old bound when the new one is not stored"]
     pub fn poll_write(&self, wall: WallTime) -> Option<PackedStamp<COUNTER_BITS>> {
@@ -117,7 +125,10 @@ impl<const COUNTER_BITS: u32> AtomicDurableHybridClock<COUNTER_BITS> {
     pub fn handle_write_failed(&self, bound: PackedStamp<COUNTER_BITS>) {
         self.bound.handle_write_failed(bound);
     }
+}
 
+/// # Inspecting
+impl<const COUNTER_BITS: u32> AtomicDurableHybridClock<COUNTER_BITS> {
     /// The latest stamp, or the bound of the previous run before the first. Other threads may
     /// already have issued larger ones.
     pub fn last(&self) -> PackedStamp<COUNTER_BITS> {

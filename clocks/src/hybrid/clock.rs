@@ -44,6 +44,7 @@ pub struct HybridClock<const COUNTER_BITS: u32 = 16> {
     rules: Rules,
 }
 
+/// # Starting
 impl HybridClock {
     /// Creates a clock of [`HybridStamp`](crate::HybridStamp)s that refuses stamps more than
     /// `max_drift` ahead of the wall clock. `max_drift` is rounded down to milliseconds;
@@ -55,6 +56,7 @@ impl HybridClock {
     }
 }
 
+/// # Restarting and configuring
 impl<const COUNTER_BITS: u32> HybridClock<COUNTER_BITS> {
     /// Continues after a restart: every new stamp is larger than `last`, whatever the wall clock
     /// shows.
@@ -74,7 +76,10 @@ impl<const COUNTER_BITS: u32> HybridClock<COUNTER_BITS> {
         self.rules = self.rules.with_overflow(overflow);
         self
     }
+}
 
+/// # Stamping events
+impl<const COUNTER_BITS: u32> HybridClock<COUNTER_BITS> {
     /// Stamps an event of this node, such as a write or an outgoing message.
     ///
     /// # Errors
@@ -106,7 +111,10 @@ impl<const COUNTER_BITS: u32> HybridClock<COUNTER_BITS> {
             .receive(Share::ALL, self.last, from, stamp, wall)?;
         Ok(self.last)
     }
+}
 
+/// # Inspecting
+impl<const COUNTER_BITS: u32> HybridClock<COUNTER_BITS> {
     /// The latest stamp, or zero before the first.
     pub const fn last(&self) -> PackedStamp<COUNTER_BITS> {
         self.last

@@ -86,6 +86,7 @@ pub struct DurableHybridClock<const COUNTER_BITS: u32 = 16> {
     wanted: PackedStamp<COUNTER_BITS>,
 }
 
+/// # Starting
 impl DurableHybridClock {
     /// Creates a clock of [`HybridStamp`](crate::HybridStamp)s for a node that has never stored a
     /// bound.
@@ -97,6 +98,7 @@ impl DurableHybridClock {
     }
 }
 
+/// # Restarting and configuring
 impl<const COUNTER_BITS: u32> DurableHybridClock<COUNTER_BITS> {
     /// Continues after a restart. `bound` is the one that was stored last, or [`PackedStamp::ZERO`]
     /// if there is none. Every new stamp is larger than all earlier ones, whatever the wall clock
@@ -124,7 +126,10 @@ impl<const COUNTER_BITS: u32> DurableHybridClock<COUNTER_BITS> {
         self.rules = self.rules.with_overflow(overflow);
         self
     }
+}
 
+/// # Stamping events
+impl<const COUNTER_BITS: u32> DurableHybridClock<COUNTER_BITS> {
     /// Like [`HybridClock::now`](crate::HybridClock::now), but only issues stamps below the durable
     /// bound.
     ///
@@ -170,7 +175,10 @@ impl<const COUNTER_BITS: u32> DurableHybridClock<COUNTER_BITS> {
         self.last = next;
         Ok(next)
     }
+}
 
+/// # Saving the bound
+impl<const COUNTER_BITS: u32> DurableHybridClock<COUNTER_BITS> {
     /// The next bound to store, if one is due. It is larger than the stored one, which it replaces.
     /// Each bound is returned once.
     ///
@@ -201,7 +209,10 @@ impl<const COUNTER_BITS: u32> DurableHybridClock<COUNTER_BITS> {
             self.asked = self.bound;
         }
     }
+}
 
+/// # Inspecting
+impl<const COUNTER_BITS: u32> DurableHybridClock<COUNTER_BITS> {
     /// The latest stamp, or the bound of the previous run before the first.
     pub const fn last(&self) -> PackedStamp<COUNTER_BITS> {
         self.last

@@ -2,6 +2,7 @@
 
 use super::TimeInterval;
 
+/// # Combining several sources
 impl TimeInterval {
     /// The smallest interval that is sure to contain the true time if at most `faulty` of the
     /// intervals are wrong.

@@ -68,6 +68,7 @@ pub enum ClockStatus {
     Unsynchronised,
 }
 
+/// # Starting
 impl IntervalClock {
     /// Creates a clock that does not know the time yet. `drift` limits how wrong the speed of the
     /// monotonic clock is.
@@ -98,7 +99,10 @@ impl IntervalClock {
         self.max_error = max_error;
         self
     }
+}
 
+/// # Setting and reading the time
+impl IntervalClock {
     /// Tells the clock that the true time was within `interval` at the instant `at`.
     ///
     /// The clock keeps the intersection with what it already knows, so its interval never becomes

@@ -3,11 +3,13 @@
 //! [`IntervalClock`] returns the current [`TimeInterval`], and [`CommitWait`] waits until a
 //! timestamp is certainly past.
 
+// First, because rustdoc lists the methods of `TimeInterval` in the order of the modules.
+mod time_interval;
+
 mod agreement;
 mod clock;
 mod commit_wait;
 mod drift;
-mod time_interval;
 
 pub use clock::{ClockStatus, Disagreement, IntervalClock, NotSynchronised};
 pub use commit_wait::{CommitProgress, CommitWait};

@@ -38,6 +38,7 @@ pub struct TimeInterval {
     latest: WallTime,
 }
 
+/// # Creating and comparing
 impl TimeInterval {
     /// All dates: the time is unknown.
     pub const ALWAYS: Self = Self {
@@ -132,7 +133,10 @@ impl TimeInterval {
             latest: self.latest.max(date),
         }
     }
+}
 
+/// # Sending and saving
+impl TimeInterval {
     /// Encodes the interval. See [Bytes](Self#bytes).
     pub const fn to_bytes(self) -> [u8; 16] {
         let both = ((self.earliest.as_nanos() as u128) << 64) | self.latest.as_nanos() as u128;

@@ -92,6 +92,7 @@ pub(crate) struct Uncounted {
     pub(crate) last: u64,
 }
 
+/// # Creating and recording
 impl MatrixClock {
     /// The maximum number of members, and of removed members that are remembered.
     pub const MAX_MEMBERS: usize = 1024;
@@ -166,7 +167,52 @@ impl MatrixClock {
         }
         Ok(grown)
     }
+}
 
+/// # Finding stable events
+impl MatrixClock {
+    /// The events that every member has seen. Empty if there are no members.
+    pub fn stable(&self) -> VersionVector {
+        let mut rows = self.rows.iter().map(|(_, row)| row);
+        let Some(first) = rows.next() else {
+            return VersionVector::new();
+        };
+        let mut stable = first.clone();
+        for row in rows {
+            if stable.is_empty() {
+                break;
+            }
+            if !row.includes(&stable) {
+                stable = stable.meet(row);
+            }
+        }
+        stable
+    }
+
+    /// Proves which events are [stable](Self::stable).
+    pub fn certificate(&self) -> StabilityCertificate {
+        let stable = self.stable();
+        let gone = self
+            .removed()
+            .filter(|(gone, last)| stable.get(*gone) >= *last);
+        let gone = gone.map(|(gone, last)| Dot::new(gone, last)).collect();
+        StabilityCertificate::new(self.members().collect(), stable, gone)
+    }
+
+    /// Whether every member has seen this event. False if there are no members.
+    pub fn is_stable(&self, dot: Dot) -> bool {
+        !self.rows.is_empty() && self.behind(dot).next().is_none()
+    }
+
+    /// The members that have not seen this event, as far as is known.
+    pub fn behind(&self, dot: Dot) -> impl Iterator<Item = Actor> {
+        let rows = self.rows().filter(move |(_, row)| !row.contains(dot));
+        rows.map(|(member, _)| member)
+    }
+}
+
+/// # Changing the members
+impl MatrixClock {
     /// Adds a member that starts from a snapshot. `start` is the version vector of the snapshot.
     ///
     /// Take the snapshot from a member as late as possible. If events have become stable since,
@@ -290,46 +336,10 @@ impl MatrixClock {
         }
         forgotten
     }
+}
 
-    /// The events that every member has seen. Empty if there are no members.
-    pub fn stable(&self) -> VersionVector {
-        let mut rows = self.rows.iter().map(|(_, row)| row);
-        let Some(first) = rows.next() else {
-            return VersionVector::new();
-        };
-        let mut stable = first.clone();
-        for row in rows {
-            if stable.is_empty() {
-                break;
-            }
-            if !row.includes(&stable) {
-                stable = stable.meet(row);
-            }
-        }
-        stable
-    }
-
-    /// Proves which events are [stable](Self::stable).
-    pub fn certificate(&self) -> StabilityCertificate {
-        let stable = self.stable();
-        let gone = self
-            .removed()
-            .filter(|(gone, last)| stable.get(*gone) >= *last);
-        let gone = gone.map(|(gone, last)| Dot::new(gone, last)).collect();
-        StabilityCertificate::new(self.members().collect(), stable, gone)
-    }
-
-    /// Whether every member has seen this event. False if there are no members.
-    pub fn is_stable(&self, dot: Dot) -> bool {
-        !self.rows.is_empty() && self.behind(dot).next().is_none()
-    }
-
-    /// The members that have not seen this event, as far as is known.
-    pub fn behind(&self, dot: Dot) -> impl Iterator<Item = Actor> {
-        let rows = self.rows().filter(move |(_, row)| !row.contains(dot));
-        rows.map(|(member, _)| member)
-    }
-
+/// # Inspecting
+impl MatrixClock {
     /// The members that have seen this event, so that you can request it from them.
     pub fn holders(&self, dot: Dot) -> impl Iterator<Item = Actor> {
         let rows = self.rows().filter(move |(_, row)| row.contains(dot));

@@ -7,6 +7,7 @@ use crate::codec::{Reader, put_varint};
 use crate::wire::{DecodeError, finish, put_actor, read_actor};
 use crate::{Actor, VersionVector};
 
+/// # Sending and saving
 impl MatrixClock {
     /// Encodes the matrix. See [Bytes](Self#bytes).
     #[must_use]

@@ -105,6 +105,7 @@ const MAX_QUEUED: usize = 4 * TimeSyncConfig::MAX_SOURCES;
 /// the queue is reserved for our own requests.
 const MAX_QUEUED_TO_ANSWER: usize = MAX_QUEUED / 2;
 
+/// # Starting and reading the time
 impl TimeSynchroniser {
     /// Creates a synchroniser that asks all sources at the first
     /// [`handle_timeout`](Self::handle_timeout).
@@ -141,7 +142,10 @@ impl TimeSynchroniser {
     pub const fn clock(&self) -> &IntervalClock {
         &self.clock
     }
+}
 
+/// # Driving
+impl TimeSynchroniser {
     /// Handles a received message. Drops answers that match no open request.
     pub fn handle_message(&mut self, from: NodeId, message: TimeMessage, now: Instant) {
         match message {

@@ -89,6 +89,7 @@ pub struct TreeStamp {
     event: TreeEvent,
 }
 
+/// # Creating, forking and joining
 impl TreeStamp {
     /// How often the interval can be halved. Decoding refuses deeper trees.
     pub const MAX_DEPTH: u32 = MAX_DEPTH;
@@ -143,7 +144,10 @@ impl TreeStamp {
             }),
         }
     }
+}
 
+/// # Counting events
+impl TreeStamp {
     /// Counts an event, such as a write.
     ///
     /// # Errors
@@ -200,7 +204,10 @@ impl TreeStamp {
         TreeAmnesia::check(&self.id, &self.event, other)?;
         Ok(self.event.merge(other))
     }
+}
 
+/// # Inspecting
+impl TreeStamp {
     /// How often the smallest part of the id was halved.
     pub fn depth(&self) -> u32 {
         self.id.depth()

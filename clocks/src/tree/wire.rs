@@ -88,6 +88,7 @@ impl TreeEvent {
     }
 }
 
+/// # Sending and saving
 impl TreeStamp {
     /// Encodes the stamp. See [Bytes](Self#bytes). This copies the id, so decode the result only
     /// once.

@@ -34,6 +34,7 @@ pub struct VectorClock {
     vector: VersionVector,
 }
 
+/// # Starting and saving
 impl VectorClock {
     /// Creates a clock that has seen no events. After a restart, use it with a new
     /// [incarnation](Actor#restarts) of the actor, or call [`resume`](Self::resume).
@@ -56,7 +57,10 @@ impl VectorClock {
     pub const fn vector(&self) -> &VersionVector {
         &self.vector
     }
+}
 
+/// # Counting events
+impl VectorClock {
     /// Counts an event, such as a write or an outgoing message.
     ///
     /// # Errors

@@ -184,6 +184,7 @@ impl<V> History<V> {
     }
 }
 
+/// # Creating and reading
 impl<V> DottedSet<V> {
     /// Creates the set of a key that was never written.
     pub const fn new() -> Self {
@@ -224,7 +225,10 @@ impl<V> DottedSet<V> {
             .iter()
             .all(|history| history.alive.is_empty())
     }
+}
 
+/// # Writing
+impl<V> DottedSet<V> {
     /// Writes a value and replaces those that the client has seen. `actor` is the server, not the
     /// client.
     ///
@@ -267,7 +271,10 @@ impl<V> DottedSet<V> {
         self.replace(seen);
         Ok(())
     }
+}
 
+/// # Converting and comparing
+impl<V> DottedSet<V> {
     /// Converts the values.
     pub fn map<W>(self, mut change: impl FnMut(V) -> W) -> DottedSet<W> {
         let histories = self.histories.into_iter();
@@ -368,6 +375,7 @@ impl<V> DottedSet<V> {
     }
 }
 
+/// # Replicating
 impl<V: Clone + PartialEq> DottedSet<V> {
     /// Merges the state of another replica: keeps the values that neither replica knows to be
     /// replaced.

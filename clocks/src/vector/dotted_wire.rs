@@ -38,6 +38,7 @@ impl<V: AsRef<[u8]>> DottedSet<V> {
     }
 }
 
+/// # Decoding
 impl<'a> DottedSet<&'a [u8]> {
     /// Decodes a set. See [Bytes](DottedSet#bytes). The values borrow from `bytes`;
     /// [`map`](DottedSet::map) converts them.

@@ -7,6 +7,7 @@ use super::VersionVector;
 use super::walk::{Entry, actor, walk};
 use crate::small::SmallVec;
 
+/// # Merging
 impl VersionVector {
     /// Adds everything that the other vector includes.
     ///

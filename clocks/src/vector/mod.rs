@@ -10,6 +10,9 @@
 //! C. Fidge, "Timestamps in Message-Passing Systems That Preserve the Partial Ordering" (ACSC
 //! 1988); F. Mattern, "Virtual Time and Global States of Distributed Systems" (1989).
 
+// First, because rustdoc lists the methods of `VersionVector` in the order of the modules.
+mod version;
+
 mod clock;
 mod context;
 mod dot;
@@ -18,7 +21,6 @@ mod dotted_wire;
 mod error;
 mod merge;
 mod range;
-mod version;
 mod walk;
 mod wire;
 

@@ -58,6 +58,7 @@ pub struct VersionVector {
     pub(super) entries: SmallVec<Entry, 8>,
 }
 
+/// # Creating and reading
 impl VersionVector {
     const EMPTY: Self = Self {
         entries: SmallVec::Inline {
@@ -99,7 +100,10 @@ impl VersionVector {
     pub fn is_empty(&self) -> bool {
         self.entries.as_slice().is_empty()
     }
+}
 
+/// # Counting events
+impl VersionVector {
     /// Counts a new event of an actor, and returns it.
     ///
     /// # Errors
@@ -157,7 +161,10 @@ impl VersionVector {
         self.observe(dot);
         Ok(Applied::New)
     }
+}
 
+/// # Comparing
+impl VersionVector {
     /// Whether the vector includes an event.
     #[inline]
     pub fn contains(&self, dot: Dot) -> bool {

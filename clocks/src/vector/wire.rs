@@ -7,6 +7,7 @@ use super::{Dot, VersionVector};
 use crate::codec::{Reader, put_varint};
 use crate::wire::{DecodeError, decode_all, read_count};
 
+/// # Sending and saving
 impl VersionVector {
     /// Encodes the vector. See [Bytes](Self#bytes).
     #[must_use]

@@ -137,6 +137,7 @@ pub struct History<I, O> {
     pub operations: Vec<Operation<I, O>>,
 }
 
+/// # Creating and inspecting
 #[allow(missing_docs)]
 impl<I, O> History<I, O> {
     /// An empty history.

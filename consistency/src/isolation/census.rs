@@ -38,6 +38,7 @@ pub struct Tally {
     pub promise: Promise,
 }
 
+/// # Counting anomalies
 impl Diagnosis {
     /// Counts the anomalies that one read or two transactions show, in linear time. Takes the
     /// history and the options of this diagnosis. `go_on` is called every few milliseconds, and

@@ -134,6 +134,7 @@ enum Found {
     Undecided(Inconclusive),
 }
 
+/// # Reading the result
 impl Diagnosis {
     pub(super) const EMPTY: Self = Self {
         found: Vec::new(),
@@ -164,6 +165,16 @@ impl Diagnosis {
             !broken().any(|(other, _)| other != *promise && promise.implies(other))
         };
         broken().filter(is_weakest).collect()
+    }
+
+    /// Returns whether the history keeps a promise.
+    pub fn verdict(&self, promise: Promise) -> Verdict<(), &Anomaly> {
+        match self.found(promise) {
+            Some(Found::Kept) => Verdict::Holds(()),
+            Some(Found::Broken(anomaly)) => Verdict::Violated(&self.anomalies[anomaly]),
+            Some(Found::Undecided(reason)) => Verdict::Unknown(reason),
+            None => Verdict::Unknown(Inconclusive::NoTimes),
+        }
     }
 
     /// Whether writes were tried, and none was committed or read. Such a history proves nothing,
@@ -215,16 +226,6 @@ impl Diagnosis {
             _ => None,
         };
         Promise::all().filter_map(undecided).collect()
-    }
-
-    /// Returns whether the history keeps a promise.
-    pub fn verdict(&self, promise: Promise) -> Verdict<(), &Anomaly> {
-        match self.found(promise) {
-            Some(Found::Kept) => Verdict::Holds(()),
-            Some(Found::Broken(anomaly)) => Verdict::Violated(&self.anomalies[anomaly]),
-            Some(Found::Undecided(reason)) => Verdict::Unknown(reason),
-            None => Verdict::Unknown(Inconclusive::NoTimes),
-        }
     }
 
     /// Returns the result for a promise. A stronger promise that is kept, or a weaker one that is

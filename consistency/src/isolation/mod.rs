@@ -57,11 +57,13 @@
 //!   and the promise allows stale reads.
 //! - Predicates, such as `WHERE balance > 0`, are not recorded, so phantoms are not found.
 
+// First, because rustdoc lists the methods of `Diagnosis` in the order of the modules.
+mod diagnosis;
+
 mod anomaly;
 mod census;
 mod checker;
 mod cycles;
-mod diagnosis;
 mod explain;
 mod facts;
 mod graph;

@@ -42,6 +42,9 @@
 //! checked from every possible state, which finds a local contradiction behind the hard part.
 //! That needs a register, a key of a map, or an object with at most 128 states.
 
+// First, because rustdoc lists the methods of `Violation` in the order of the modules.
+mod verdict;
+
 mod beam;
 mod certificate;
 mod checker;
@@ -58,7 +61,6 @@ mod refutation;
 mod search;
 pub(crate) mod sorted;
 mod transitions;
-mod verdict;
 mod visited;
 mod window;
 

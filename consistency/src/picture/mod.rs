@@ -95,6 +95,7 @@ pub enum Times {
     Events,
 }
 
+/// # Creating and configuring
 impl<'a, M: Model> Picture<'a, M> {
     /// Draws a history and the verdict of its check.
     pub const fn new(
@@ -174,7 +175,10 @@ impl<'a, M: Model> Picture<'a, M> {
         self.writers = writers;
         self
     }
+}
 
+/// # Drawing
+impl<'a, M: Model> Picture<'a, M> {
     /// Writes the page.
     ///
     /// # Errors

@@ -76,20 +76,8 @@ impl Admit {
     }
 }
 
+/// # Serving a request after a failover, split or merge
 impl Session {
-    /// Whether a replica that has applied the log of `shard` up to `have` may run an operation of
-    /// this session.
-    ///
-    /// For a write, `have` is the end of the log to which the write will be appended.
-    ///
-    /// This method knows nothing of earlier epochs, so it reports [`Admit::EpochChanged`] after
-    /// each failover. If the epochs of your store change, call [`admit_by`](Self::admit_by). If it
-    /// splits or merges shards, you must.
-    pub fn admit(&self, op: Op, shard: u64, have: impl Into<Position>) -> Admit {
-        let have: Position = have.into();
-        self.admit_by(op, &Lineage::new(shard, have.epoch), have.index)
-    }
-
     /// Like [`admit`](Self::admit), for a replica that knows the [`Lineage`] of its log and has
     /// applied it up to `index`.
     ///

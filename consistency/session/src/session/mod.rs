@@ -102,7 +102,7 @@
 //!   to keep it small.
 //! - Clients can forge tokens. [`SealedToken`] prevents that.
 
-// Rustdoc lists the methods of `Session` in the order of these modules.
+// First, because rustdoc lists the methods of `Session` in the order of the modules.
 mod tracker;
 
 mod admit;

@@ -1,7 +1,7 @@
 //! What a session has seen, and what it requires.
 
 use super::{
-    Guarantees, Lineage, MergeError, NeedsStore, Op, Placed, Position, Requirement, Token,
+    Admit, Guarantees, Lineage, MergeError, NeedsStore, Op, Placed, Position, Requirement, Token,
     WriteOrder,
 };
 
@@ -46,6 +46,7 @@ impl Default for Session {
     }
 }
 
+/// # Starting a session
 impl Session {
     /// A session that has seen nothing.
     ///
@@ -86,6 +87,22 @@ impl Session {
     pub fn with_service(self, service: u64) -> Self {
         Self { service, ..self }
     }
+}
+
+/// # Serving a request
+impl Session {
+    /// Whether a replica that has applied the log of `shard` up to `have` may run an operation of
+    /// this session.
+    ///
+    /// For a write, `have` is the end of the log to which the write will be appended.
+    ///
+    /// This method knows nothing of earlier epochs, so it reports [`Admit::EpochChanged`] after
+    /// each failover. If the epochs of your store change, call [`admit_by`](Self::admit_by). If it
+    /// splits or merges shards, you must.
+    pub fn admit(&self, op: Op, shard: u64, have: impl Into<Position>) -> Admit {
+        let have: Position = have.into();
+        self.admit_by(op, &Lineage::new(shard, have.epoch), have.index)
+    }
 
     /// Records a read of `shard` on a replica that had applied the log up to `at`.
     pub fn observe_read(&mut self, shard: u64, at: impl Into<Position>) {
@@ -97,41 +114,19 @@ impl Session {
         self.token.observe_write(self.service, shard, at.into());
     }
 
-    /// Like [`observe_read`](Self::observe_read), on a replica that knows the [`Lineage`] of its
-    /// log.
-    ///
-    /// The session also records that the shard's ancestors have ended. Replicas of an ancestor that
-    /// do not know this cannot serve the session any more, because they miss newer writes. Each
-    /// ancestor takes one entry in the token, until you [drop](Token::drop_stable) it.
-    ///
-    /// ```
-    /// use quorate_session::session::{Admit, Lineage, Op, Session};
-    ///
-    /// let parent = Lineage::new(0, 0);
-    /// let child = Lineage::heir(1, 1, &[(&parent, 40)])?;
-    /// let mut session = Session::default();
-    /// session.observe_read_by(&child, 3);
-    /// // The key has moved to the child, so the parent must not serve it.
-    /// assert_eq!(session.admit_by(Op::Read, &parent, 40), Admit::Redirect);
-    /// # Ok::<(), quorate_session::session::LineageError>(())
-    /// ```
-    pub fn observe_read_by(&mut self, lineage: &Lineage, index: u64) {
-        self.observe_by(lineage, index, Self::observe_read);
+    /// What the session has seen. Send it with each request.
+    pub const fn token(&self) -> &Token {
+        &self.token
     }
 
-    /// Like [`observe_write`](Self::observe_write), on a replica that knows the [`Lineage`] of its
-    /// log. See [`observe_read_by`](Self::observe_read_by).
-    pub fn observe_write_by(&mut self, lineage: &Lineage, index: u64) {
-        self.observe_by(lineage, index, Self::observe_write);
+    /// What the session has seen.
+    pub fn into_token(self) -> Token {
+        self.token
     }
+}
 
-    fn observe_by(&mut self, lineage: &Lineage, index: u64, observe: fn(&mut Self, u64, Position)) {
-        observe(self, lineage.shard(), Position::new(lineage.epoch(), index));
-        for (ancestor, end) in lineage.ancestors() {
-            observe(self, ancestor, Position::new(end, 0));
-        }
-    }
-
+/// # Combining and inspecting
+impl Session {
     /// What a replica must have applied of `shard` before it runs `op` for this session.
     pub fn requirement(&self, op: Op, shard: u64) -> Requirement<'_> {
         self.token
@@ -174,6 +169,54 @@ impl Session {
         self.token.merge(other)
     }
 
+    /// The guarantees of the session.
+    pub const fn guarantees(&self) -> Guarantees {
+        self.guarantees
+    }
+
+    /// The selected [service](Self::with_service).
+    pub const fn service(&self) -> u64 {
+        self.service
+    }
+}
+
+/// # Following failovers, splits and merges
+impl Session {
+    /// Like [`observe_read`](Self::observe_read), on a replica that knows the [`Lineage`] of its
+    /// log.
+    ///
+    /// The session also records that the shard's ancestors have ended. Replicas of an ancestor that
+    /// do not know this cannot serve the session any more, because they miss newer writes. Each
+    /// ancestor takes one entry in the token, until you [drop](Token::drop_stable) it.
+    ///
+    /// ```
+    /// use quorate_session::session::{Admit, Lineage, Op, Session};
+    ///
+    /// let parent = Lineage::new(0, 0);
+    /// let child = Lineage::heir(1, 1, &[(&parent, 40)])?;
+    /// let mut session = Session::default();
+    /// session.observe_read_by(&child, 3);
+    /// // The key has moved to the child, so the parent must not serve it.
+    /// assert_eq!(session.admit_by(Op::Read, &parent, 40), Admit::Redirect);
+    /// # Ok::<(), quorate_session::session::LineageError>(())
+    /// ```
+    pub fn observe_read_by(&mut self, lineage: &Lineage, index: u64) {
+        self.observe_by(lineage, index, Self::observe_read);
+    }
+
+    /// Like [`observe_write`](Self::observe_write), on a replica that knows the [`Lineage`] of its
+    /// log. See [`observe_read_by`](Self::observe_read_by).
+    pub fn observe_write_by(&mut self, lineage: &Lineage, index: u64) {
+        self.observe_by(lineage, index, Self::observe_write);
+    }
+
+    fn observe_by(&mut self, lineage: &Lineage, index: u64, observe: fn(&mut Self, u64, Position)) {
+        observe(self, lineage.shard(), Position::new(lineage.epoch(), index));
+        for (ancestor, end) in lineage.ancestors() {
+            observe(self, ancestor, Position::new(end, 0));
+        }
+    }
+
     /// Converts entries of the shard's earlier epochs to its current epoch, so that the token needs
     /// only one entry for them. What was seen of its ancestors is added to that entry. Entries that
     /// were lost or are unknown stay, and so do the ancestors' own entries.
@@ -212,25 +255,5 @@ impl Session {
     /// [`follow`](Self::follow) first, to keep what was not lost.
     pub fn forget(&mut self, shard: u64, epoch: u64) {
         self.token.forget(self.service, shard, epoch);
-    }
-
-    /// What the session has seen. Send it with each request.
-    pub const fn token(&self) -> &Token {
-        &self.token
-    }
-
-    /// What the session has seen.
-    pub fn into_token(self) -> Token {
-        self.token
-    }
-
-    /// The guarantees of the session.
-    pub const fn guarantees(&self) -> Guarantees {
-        self.guarantees
-    }
-
-    /// The selected [service](Self::with_service).
-    pub const fn service(&self) -> u64 {
-        self.service
     }
 }

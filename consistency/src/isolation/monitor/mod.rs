@@ -87,6 +87,7 @@ struct Running {
     call: u64,
 }
 
+/// # Starting and recording
 impl Monitor {
     /// Begins with empty keys, or with those of [`Options::initial`].
     pub const fn new(isolation: Isolation, options: Options) -> Self {
@@ -171,7 +172,10 @@ impl Monitor {
         self.now += 1;
         self.memory.forget(key, self.now);
     }
+}
 
+/// # Reading the result
+impl Monitor {
     /// Returns whether all transactions kept the promise, or the first anomaly. The monitor ignores
     /// what comes after an anomaly.
     pub fn verdict(&self) -> Verdict<(), &Anomaly> {

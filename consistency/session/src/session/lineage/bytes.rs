@@ -22,6 +22,7 @@ const VERSION: u8 = 1;
 
 quorate_clocks::internal::serde_as_bytes!(Lineage);
 
+/// # Sending and saving
 impl Lineage {
     /// Encodes the lineage, to be stored with the log and sent to followers. Equal lineages have
     /// equal bytes.

@@ -125,6 +125,7 @@ impl Kept {
     }
 }
 
+/// # Recording and looking up epochs
 impl Lineage {
     /// The maximum number of earlier logs, and of other shards, that a lineage remembers. A shard
     /// that fails over more often must [`forget`](Self::forget) the oldest.

@@ -49,6 +49,7 @@ const ANOTHER_EPOCH: u8 = 8;
 /// The lowest distance that does not fit into the head.
 const FAR: u64 = 15;
 
+/// # Sending and saving
 impl Token {
     /// The length of the longest encoding. [`from_bytes`](Self::from_bytes) refuses longer input
     /// without reading it.

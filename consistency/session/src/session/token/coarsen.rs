@@ -45,6 +45,7 @@ impl Coarsened {
     }
 }
 
+/// # Limiting the size
 impl Token {
     /// The smallest size that [`fit`](Self::fit) can reach, in bytes.
     pub const MIN_BYTES: usize = 2;

@@ -90,6 +90,7 @@ pub struct Token {
     others_unknown: bool,
 }
 
+/// # Creating, merging and inspecting
 impl Token {
     /// The maximum number of entries, over all services, shards and epochs. If a session observes
     /// more, its token is [coarsened](Self::is_coarsened).
