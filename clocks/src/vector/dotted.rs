@@ -66,10 +66,11 @@ use crate::{Actor, Causality, Relation};
 ///
 /// 1. **Wait until every replica has the deletion.** The [`context`](Self::context) cannot tell,
 ///    because `delete` creates no event. So count each put and delete in a second version vector,
-///    `applied`, which covers all keys of the replica. Keep each key's `changes` with its set, and
-///    merge both in a sync. Merge a peer's `applied` only together with all sets that it covers,
-///    and record it in a [`MatrixClock`](crate::MatrixClock). Drop an empty set once the
-///    certificate includes its `changes`.
+///    `applied`, which covers all keys of the replica. With each set, keep a vector `changes` of
+///    the events that changed it, and merge both in a sync. Merge a peer's `applied` only together
+///    with all sets that it covers. Record each replica's `applied` in a
+///    [`MatrixClock`](crate::MatrixClock). Drop an empty set once the matrix's certificate includes
+///    its `changes`.
 /// 2. **Ignore old messages**, which can still carry the deleted value. Send `applied` with the
 ///    sets, and ignore a message whose `applied` does not include all stable events. Also ignore
 ///    the messages of removed replicas.
