@@ -54,6 +54,10 @@ fn panic(_: &core::panic::PanicInfo<'_>) -> ! {
 #[unsafe(no_mangle)]
 extern "C" fn rust_eh_personality() {}
 
+/// The precompiled `format!` names it, for the same reason.
+#[unsafe(no_mangle)]
+extern "C" fn _Unwind_Resume() {}
+
 #[unsafe(no_mangle)]
 extern "C" fn main(_: i32, _: *const *const u8) -> i32 {
     i32::from(!raft_elects_itself() || serde_round_trip() != Some(true))
