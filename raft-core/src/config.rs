@@ -180,8 +180,7 @@ crate::saved::saved!(struct Config {
 /// them. A restart makes it forget the loss.
 ///
 /// ```
-/// use quorate_clocks::NodeId;
-/// use quorate_raft_core::{Config, LogRegression};
+/// use quorate_raft_core::{Config, LogRegression, NodeId};
 ///
 /// let mut config = Config::new(NodeId(1), [1, 2, 3].map(NodeId));
 /// assert_eq!(config.log_regression, LogRegression::Resynchronise);
@@ -220,8 +219,7 @@ impl Config {
     /// defaults suit a local network.
     ///
     /// ```
-    /// use quorate_clocks::NodeId;
-    /// use quorate_raft_core::Config;
+    /// use quorate_raft_core::{Config, NodeId};
     ///
     /// let config = Config::new(NodeId(1), [NodeId(1), NodeId(2), NodeId(3)]);
     /// assert_eq!(config.founders.members().len(), 3);
@@ -237,11 +235,10 @@ impl Config {
     /// log that it receives names it as a voter.
     ///
     /// ```
-    /// use quorate_clocks::{Instant, NodeId};
-    /// use quorate_raft_core::{Config, Raft, Recovered};
+    /// use quorate_raft_core::{Config, Instant, NodeId, Raft, Recovered};
     ///
     /// let config = Config::joining(NodeId(4));
-    /// let raft = Raft::new(config, Recovered::default(), 0, Instant::ORIGIN)?;
+    /// let raft = Raft::start(config, Recovered::default(), Instant::ORIGIN)?;
     /// assert!(raft.membership().members().is_empty());
     /// # Ok::<(), quorate_raft_core::StartError>(())
     /// ```
@@ -291,8 +288,7 @@ impl Config {
     /// nothing is ever committed after that entry.
     ///
     /// ```
-    /// use quorate_clocks::NodeId;
-    /// use quorate_raft_core::Config;
+    /// use quorate_raft_core::{Config, NodeId};
     ///
     /// let mut config = Config::joining(NodeId(1));
     /// config.max_command_bytes = 20 << 20;

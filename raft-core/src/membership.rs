@@ -31,7 +31,7 @@ pub use quorum::QuorumSet;
 /// | witness | only their terms | yes | no | yes |
 /// | learner | yes | its vote does not count | no | no |
 ///
-/// [`Raft::membership`](crate::Raft::membership) returns the current one, and a
+/// [`Raft::membership`](crate::Raft::membership) returns the current membership, and a
 /// [`MembershipChange`] changes it. Create one yourself for
 /// [`Config::founding`](crate::Config::founding).
 ///
@@ -47,8 +47,7 @@ pub use quorum::QuorumSet;
 /// [`cluster`](Self::cluster).
 ///
 /// ```
-/// use quorate_clocks::NodeId;
-/// use quorate_raft_core::Membership;
+/// use quorate_raft_core::{Membership, NodeId};
 ///
 /// let members = Membership::of_voters([1, 2, 3].map(NodeId))?.with_learners([NodeId(4)])?;
 /// assert!(members.is_voter(NodeId(2)) && members.is_learner(NodeId(4)));
@@ -80,7 +79,7 @@ struct Inner {
 
 /// # Creating a membership
 impl Membership {
-    /// Maximum number of members.
+    /// Maximum number of members: 1,024.
     pub const MAX_MEMBERS: usize = MAX_MEMBERS;
 
     /// A membership in which a majority of the voters decides.

@@ -14,11 +14,11 @@ use crate::{DiskId, Entries, Index, Membership, Position, Tagged, Term};
 /// A message between two members. [`to_bytes`](Self::to_bytes) encodes it.
 ///
 /// ```
-/// use quorate_raft_core::{Index, Message, Position, Raft, Recovered, Config, Term, VoteRequest};
-/// use quorate_clocks::{Instant, NodeId};
+/// use quorate_raft_core::{Config, Index, Instant, Message, NodeId, Position, Raft, Recovered};
+/// use quorate_raft_core::{Term, VoteRequest};
 ///
 /// let config = Config::new(NodeId(1), [NodeId(1), NodeId(2)]);
-/// let mut raft = Raft::new(config, Recovered::default(), 0, Instant::ORIGIN)?;
+/// let mut raft = Raft::start(config, Recovered::default(), Instant::ORIGIN)?;
 /// let last = Position { term: Term(1), index: Index(1) };
 /// let request = Message::Vote(VoteRequest { term: Term(2), last, is_transfer: false });
 /// raft.handle_message(NodeId(2), request, Instant::ORIGIN);

@@ -41,7 +41,8 @@ use crate::{Received, Transport};
 /// ```
 ///
 /// The waiter does not run a transport's background tasks. For `quorate-tcp`, keep a tokio runtime
-/// with a worker thread alive. In async code, call [`Transport::poll_recv`] instead.
+/// with a worker thread alive, and bind and close the transport with its `block_on`. In async code,
+/// call [`Transport::poll_recv`] instead.
 #[derive(Debug)]
 pub struct Waiter {
     signal: Arc<Signal>,
