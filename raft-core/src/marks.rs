@@ -55,7 +55,7 @@ impl Raft {
         {
             return newest.mark;
         }
-        let mark = draw(&mut self.random, round);
+        let mark = draw(&mut self.random, round, now);
         if self.marks.made.len() == MAX_MARKS {
             self.marks.made.pop_front();
         }
@@ -65,9 +65,10 @@ impl Raft {
 }
 
 /// A new mark for the heartbeat of `round`. A leader's rounds only grow, so the mark differs from
-/// those before a restart even if the seed is repeated.
-pub(crate) fn draw(random: &mut SplitMix64, round: u64) -> u64 {
-    (random.next_u64() ^ round).max(NO_MARK + 1)
+/// those before a restart even if the seed is repeated. `now` helps if the network also repeats
+/// the heartbeat.
+pub(crate) fn draw(random: &mut SplitMix64, round: u64, now: Instant) -> u64 {
+    (random.next_u64() ^ round.rotate_left(40) ^ now.as_nanos()).max(NO_MARK + 1)
 }
 
 /// A mark, and when the follower made it.

@@ -62,9 +62,9 @@ impl Raft {
     /// `applied` is the last entry that the application's state includes, with or without a
     /// command. `None` until then, and on a member that does not lead.
     ///
-    /// From then on, only this member adds commands in that term. So it can continue a value of the
-    /// state, such as the time of a `LeaseClock` or a `KeyClock`. Start such clocks again whenever
-    /// the term differs, and pass their stamps to [`propose_in_term`](Self::propose_in_term).
+    /// From then on, this member can continue a value of the state, such as the time of a
+    /// `LeaseClock` or a `KeyClock`. Resume such clocks whenever the term differs. Propose a
+    /// stamped command with [`propose_in_term`](Self::propose_in_term), and never on a follower.
     ///
     /// A newer leader may exist already, so this does not make a [read](Self::read) linearizable.
     pub fn ready_term(&self, applied: Index) -> Option<Term> {

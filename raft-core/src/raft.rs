@@ -195,7 +195,8 @@ impl Raft {
     /// request: the time, the log, the leader's heartbeats, the command, or the count of starts
     /// that [`identify`](Self::identify) keeps. If all of these repeat too, the leader can drop
     /// commands of [`propose_anywhere`](Self::propose_anywhere), a ticket can get the result of
-    /// another command, and a read on a follower can be stale.
+    /// another command, and a read on a follower can be stale. For
+    /// [`current_as_of`](Self::current_as_of), only the time and the heartbeats help.
     pub fn new(
         config: Config,
         recovered: Recovered,

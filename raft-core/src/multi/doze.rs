@@ -433,7 +433,7 @@ impl DozingFollower {
             (_, mark) => return mark,
         };
         *free = MadeMark {
-            mark: marks::draw(random, round),
+            mark: marks::draw(random, round, now),
             at: now,
         };
         free.mark

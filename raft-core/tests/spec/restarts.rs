@@ -140,6 +140,11 @@ fn a_later_heartbeat_gets_another_mark_despite_a_repeated_seed() {
         ..Life::FIRST
     };
     assert_ne!(Life::FIRST.nonces().mark, later.nonces().mark);
+    let repeated = Life {
+        millis: 2,
+        ..Life::FIRST
+    };
+    assert_ne!(Life::FIRST.nonces().mark, repeated.nonces().mark);
 }
 
 #[test]
