@@ -16,10 +16,12 @@ use super::{Guarantees, NeedsStore, Op, WriteOrder};
 /// (Terry et al., "Session Guarantees for Weakly Consistent Replicated Data", 1994). A replica may
 /// serve it if the replica's own vector includes those that the guarantees require:
 ///
-/// | Before a | the writes that it has read, for | the writes that it has made, for |
+/// | Guarantee | Checked before | The replica must have |
 /// |---|---|---|
-/// | read | monotonic reads | read your writes |
-/// | write | writes follow reads | monotonic writes |
+/// | read your writes | a read | the session's writes |
+/// | monotonic reads | a read | the writes that the session has read |
+/// | monotonic writes | a write | the session's writes |
+/// | writes follow reads | a write | the writes that the session has read |
 ///
 /// As with a [`Session`](super::Session), a client can keep it, or a server can create one from the
 /// token of each request.
@@ -67,6 +69,9 @@ use super::{Guarantees, NeedsStore, Op, WriteOrder};
 ///
 /// Declare these rules with [`WriteOrder::Everywhere`]. If each shard has its own vectors, use
 /// [`WriteOrder::WithinShard`], and one session for each shard.
+///
+/// With a `DottedSet`, choose [`Guarantees::CAUSAL`]. Without writes follow reads, a client's
+/// context can remove values on a replica whose vector lacks the writes that replaced them.
 ///
 /// The example `leaderless_store` of `quorate-consistency` is such a store.
 ///
