@@ -60,9 +60,9 @@ impl Waiter {
 
     /// Returns the next message, or `None` after `timeout` or an interruption.
     ///
-    /// A message that is ready always comes first. [`Duration::ZERO`] polls the transport once, and
-    /// [`Duration::MAX`] waits without a limit. A closed transport has no messages, so the call
-    /// waits for the timeout.
+    /// A message that is ready at the call comes first. [`Duration::ZERO`] polls the transport
+    /// once, and [`Duration::MAX`] waits without a limit. A closed transport has no messages, so
+    /// the call waits for the timeout.
     #[must_use = "the message is returned only once"]
     pub fn recv_timeout<T: Transport + ?Sized>(
         &mut self,

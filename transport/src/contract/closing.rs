@@ -6,10 +6,13 @@
 
 use alloc::sync::Arc;
 use alloc::task::Wake;
-use core::sync::atomic::{AtomicBool, Ordering};
+use core::sync::atomic::{AtomicU32, Ordering};
 use core::task::{Context, Poll, Waker};
 
 use crate::Transport;
+
+/// The default wakes the probe this often. An implementation may wake it once or twice.
+const SIGNAL: u32 = 17;
 
 /// Which `poll_close` has finished.
 pub(super) enum Close {
@@ -23,7 +26,7 @@ pub(super) fn poll(transport: &mut impl Transport) -> Option<Close> {
     let waker = Arc::clone(&probe).into_waker();
     match transport.poll_close(&mut Context::from_waker(&waker)) {
         Poll::Pending => None,
-        Poll::Ready(()) if probe.0.load(Ordering::Relaxed) => Some(Close::Default),
+        Poll::Ready(()) if probe.0.load(Ordering::Relaxed) == SIGNAL => Some(Close::Default),
         Poll::Ready(()) => Some(Close::Implemented),
     }
 }
@@ -31,12 +34,12 @@ pub(super) fn poll(transport: &mut impl Transport) -> Option<Close> {
 /// Wakes only a probe. A task that polls a closed transport again would otherwise never sleep.
 pub(crate) fn report_default(cx: &Context<'_>) {
     if cx.waker().vtable() == Probe::into_waker(Arc::default()).vtable() {
-        cx.waker().wake_by_ref();
+        (0..SIGNAL).for_each(|_| cx.waker().wake_by_ref());
     }
 }
 
 #[derive(Default)]
-struct Probe(AtomicBool);
+struct Probe(AtomicU32);
 
 impl Probe {
     /// Not inlined, so that all probes have the same vtable.
@@ -48,6 +51,6 @@ impl Probe {
 
 impl Wake for Probe {
     fn wake(self: Arc<Self>) {
-        self.0.store(true, Ordering::Relaxed);
+        self.0.fetch_add(1, Ordering::Relaxed);
     }
 }

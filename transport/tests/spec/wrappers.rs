@@ -606,7 +606,7 @@ enum How {
     WakesForNothing,
     NeverCloses,
     NeverEndsClosing,
-    DeliversAfterClosing,
+    WakesAndNeverCloses,
 }
 
 impl Transport for Bad {
@@ -676,8 +676,8 @@ impl Transport for Bad {
                 cx.waker().wake_by_ref();
                 return Poll::Pending;
             }
-            How::DeliversAfterClosing => {
-                self.closed = true;
+            How::WakesAndNeverCloses => {
+                cx.waker().wake_by_ref();
                 return Poll::Ready(());
             }
             _ => {}
@@ -724,7 +724,7 @@ fn the_kit_catches_every_way_to_break_the_contract() {
     for how in [
         How::NeverCloses,
         How::NeverEndsClosing,
-        How::DeliversAfterClosing,
+        How::WakesAndNeverCloses,
     ] {
         assert!(matches!(violation(how), V::NotClosed { .. }));
     }

@@ -267,8 +267,6 @@ where
         let is_closed = match (0..PATIENCE).find_map(|_| closing::poll(transport)) {
             Some(Close::Default) => return Ok(()),
             Some(Close::Implemented) => {
-                // The peer may refuse this message, but the endpoint must not deliver it.
-                let _ = peer.transport.send(transmit(endpoint.id));
                 transport.send(transmit(peer.id)).is_err()
                     && transport.poll_recv(&mut cx).is_pending()
             }
