@@ -315,11 +315,10 @@ impl LeaseHolder {
         // The clock may have jumped in either direction.
         self.now = now;
         self.last_read = now;
-        // A clone of this machine continues with the old tickets.
-        self.last_ticket = self
-            .last_ticket
-            .wrapping_sub(ticket_offset(self.incarnation.0))
-            .wrapping_add(ticket_offset(incarnation.0));
+        // A clone of this machine continues with the old tickets. The skip is at most 2^16, so
+        // tickets still fit in 32 bits after tens of thousands of disruptions.
+        let skip = 1 + (mix(incarnation.0) >> 48);
+        self.last_ticket = self.last_ticket.wrapping_add(skip);
         self.incarnation = incarnation;
         self.start_over(EndReason::Disrupted);
     }
@@ -487,7 +486,7 @@ impl LeaseHolder {
 }
 
 /// Keeps the tickets of two holders apart, so that neither accepts an answer to the other. The
-/// result has 51 bits, so tickets stay exact in JavaScript.
+/// result has 29 bits, because programs may send a ticket in 32 bits.
 const fn ticket_offset(number: u64) -> u64 {
-    mix(number) >> 13
+    mix(number) >> 35
 }

@@ -10,8 +10,8 @@ use crate::{AcquireError, FencingToken, RenewError};
 /// The number of an attempt. Pass it back with the answer.
 ///
 /// A retry is the same request with a new ticket. The deadline of the lease counts from when the
-/// answered attempt was sent, so a mix-up would make the lease too long. Each holder starts at
-/// another number, so send all 64 bits.
+/// answered attempt was sent, so a mix-up would make the lease too long. A holder's tickets start
+/// at a random number below 2<sup>30</sup>, and only grow.
 ///
 /// ```
 /// use core::time::Duration;

@@ -64,7 +64,6 @@ fn a_restarted_holder_ignores_the_answer_to_its_predecessor() {
         let new = ask(&mut restarted);
         assert!(!accepts(&mut restarted, old));
         assert!(accepts(&mut restarted, new));
-        assert!(new.0 < 1 << 53, "JavaScript would round it");
     }
 }
 
@@ -76,4 +75,20 @@ fn a_cloned_holder_ignores_the_answer_to_its_original() {
     let own = ask(&mut clone);
     assert!(!accepts(&mut clone, ask(&mut original)));
     assert!(accepts(&mut clone, own));
+}
+
+/// Programs compare tickets, and send them in 32 bits.
+#[test]
+fn tickets_start_small_and_only_grow() {
+    for seed in 0..20 {
+        let mut holder = holder(seed, seed);
+        let mut last = ask(&mut holder);
+        assert!(last.0 < 1 << 30, "{last:?}");
+        for incarnation in 100..1_100 {
+            holder.handle_disruption(Incarnation(incarnation), NOW);
+            let next = ask(&mut holder);
+            assert!(last < next && next.0 < 1 << 31, "{last:?}, then {next:?}");
+            last = next;
+        }
+    }
 }
