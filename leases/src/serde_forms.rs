@@ -2,9 +2,10 @@
 
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::convert::Infallible;
 use core::time::Duration;
 
-use quorate_clocks::internal::serde_as_bytes;
+use quorate_clocks::internal::{as_bytes, serde_as_bytes};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -18,7 +19,12 @@ serde_as_bytes!(Raised; |raised| raised.to_bytes(), |bytes| Self::from_bytes(&by
 #[derive(Deserialize, Serialize)]
 struct Saved<L> {
     limits: L,
+    #[serde(serialize_with = "as_bytes::serialize", deserialize_with = "bytes")]
     snapshot: Vec<u8>,
+}
+
+fn bytes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
+    as_bytes::deserialize(deserializer, Ok::<_, Infallible>)
 }
 
 /// Serialised as `limits` and the bytes of its `snapshot`.
