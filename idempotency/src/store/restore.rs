@@ -125,13 +125,11 @@ impl KeyStore {
         let ages = Ages::new(store.policy.key_age, offset);
         store.records.set_ages(ages, store.time);
         let lowest_floor = ages.floor_at(store.time.now);
-        let is_low = version == VERSION && store.time.floor < lowest_floor;
-        let is_high = offset.is_none() && store.time.floor > store.time.now;
-        if is_high || is_low {
-            return Err(invalid(
-                reader,
-                "the floor must be between `now - key_age` and `now`",
-            ));
+        if version == VERSION && store.time.floor < lowest_floor {
+            return Err(invalid(reader, "the floor is lower than `key_age` allows"));
+        }
+        if offset.is_none() && store.time.floor > store.time.now {
+            return Err(invalid(reader, "the floor must not be after `now`"));
         }
         store.next_token = reader.u64()?;
         if store.next_token == 0 {
