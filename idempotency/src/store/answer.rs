@@ -59,6 +59,9 @@ pub enum Claim {
     ///
     /// This happens only to requests that carry the [creation time of their
     /// key](crate::Request::born_at).
+    ///
+    /// With [`aged_at`](crate::Request::aged_at), this answer is not final. If the server's wall
+    /// clock was ahead, a request that never ran can still run once that clock is corrected.
     TooOld {
         /// The earliest creation time with which an unknown key can still run.
         horizon: Instant,

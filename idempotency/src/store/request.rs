@@ -60,8 +60,8 @@ impl<'a> Request<'a> {
     /// Protects a key that carries its creation time from running twice, however late its retry
     /// comes. `wall` is the server's wall clock. In a log, the leader writes it into the command.
     ///
-    /// The creation time is that of an earlier call of [`born_at`](Self::born_at), or else
-    /// [`Key::born_at`]. Without one, this does nothing. An unknown key that is older than
+    /// The creation time comes from [`born_at`](Self::born_at), called before or after, or else
+    /// from [`Key::born_at`]. Without one, `wall` has no effect. An unknown key that is older than
     /// [`Policy::key_age`](crate::Policy::key_age) gets [`Claim::TooOld`](crate::Claim::TooOld).
     ///
     /// ```
@@ -86,6 +86,12 @@ impl<'a> Request<'a> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
+    /// # One scale for each store
+    ///
+    /// Call `aged_at` for all requests that have a creation time, or for none. One such request
+    /// switches the store to creation times that count from 1970, and the switch is final. After
+    /// `key_age`, creation times on the store's own scale are refused as too old.
+    ///
     /// # Wrong clocks
     ///
     /// As long as you keep the store, no wall clock makes a key run twice or shortens its
@@ -98,11 +104,18 @@ impl<'a> Request<'a> {
     /// `key_age`. Learning a later date takes time linear in the number of keys, at most once in
     /// each `key_age`.
     ///
-    /// If a client and the server are *both* ahead, that client's keys stay until their creation
-    /// time is too old. If no correct request follows within `key_age`, or a full store must drop
-    /// such a key's tombstone, the [horizon](crate::KeyStore::horizon) moves ahead too. It never
-    /// moves back, so new keys with a creation time are refused until the true time reaches it.
-    /// The same holds for a store whose own time was once set far ahead of the wall clock.
+    /// A client and the server can *both* be ahead, for example on one host. That client's keys
+    /// then stay until their creation time is too old. Even one such key moves the
+    /// [horizon](crate::KeyStore::horizon) ahead in two cases:
+    ///
+    /// - No new key with the correct time follows within `key_age`. In a `SharedStore`, it must
+    ///   reach the same shard, because each shard learns its own date.
+    /// - A full store drops that key's tombstone, which moves the horizon of its scope. Later
+    ///   tombstones of the scope inherit the wrong time, so they stay and can fill the store.
+    ///
+    /// The horizon never moves back, so new keys with a creation time are refused until the true
+    /// time reaches it. The same holds for a store whose own time was once far ahead of the wall
+    /// clock. Requests without a creation time are never too old.
     ///
     /// # Snapshots
     ///
@@ -111,31 +124,33 @@ impl<'a> Request<'a> {
     #[must_use]
     pub fn aged_at(self, wall: WallTime) -> Self {
         let of_key = || self.key.born_at().map(instant_of);
-        match self.birth.born_at().or_else(of_key) {
-            Some(born_at) => Self {
-                birth: Birth::InWallTime { born_at, wall },
-                ..self
-            },
-            None => self,
-        }
+        let birth = match self.birth.born_at().or_else(of_key) {
+            Some(born_at) => Birth::InWallTime { born_at, wall },
+            None => Birth::UnknownAt { wall },
+        };
+        Self { birth, ..self }
     }
 
-    /// Sets when the client created the key. The time counts from 1970 if you then call
-    /// [`aged_at`](Self::aged_at). Otherwise it is on the scale of the store's time.
+    /// Sets when the client created the key. The time counts from 1970 if you also call
+    /// [`aged_at`](Self::aged_at), in either order. Otherwise it is on the scale of the store's
+    /// time. All requests to a store must use one scale, and the switch to `aged_at` is final.
     ///
     /// An unknown key that is older than [`Policy::key_age`](crate::Policy::key_age) then gets
-    /// [`Claim::TooOld`](crate::Claim::TooOld) and never runs, so a retry that comes very late does
-    /// no harm. Without a creation time, a key that was forgotten runs again.
+    /// [`Claim::TooOld`](crate::Claim::TooOld), so a retry that comes very late does no harm.
+    /// Without a creation time, a key that was forgotten runs again.
     ///
     /// The time must be a part of the key, so that all retries carry the same one.
     /// `aged_at` reads it from a UUID of version 7 or a ULID; use this method for other formats. A
     /// client that lies about the time harms only itself: its request may be refused or run twice.
     #[must_use]
     pub const fn born_at(self, born_at: Instant) -> Self {
-        Self {
-            birth: Birth::InStoreTime(born_at),
-            ..self
-        }
+        let birth = match self.birth {
+            Birth::Unknown | Birth::InStoreTime(_) => Birth::InStoreTime(born_at),
+            Birth::InWallTime { wall, .. } | Birth::UnknownAt { wall } => {
+                Birth::InWallTime { born_at, wall }
+            }
+        };
+        Self { birth, ..self }
     }
 
     /// Sets [`born_at`](Self::born_at) to the creation time that the key contains: see
@@ -160,12 +175,14 @@ pub(super) enum Birth {
     Unknown,
     InStoreTime(Instant),
     InWallTime { born_at: Instant, wall: WallTime },
+    // Keeps the wall clock for a later call of `Request::born_at`.
+    UnknownAt { wall: WallTime },
 }
 
 impl Birth {
     pub(super) const fn born_at(self) -> Option<Instant> {
         match self {
-            Self::Unknown => None,
+            Self::Unknown | Self::UnknownAt { .. } => None,
             Self::InStoreTime(born_at) | Self::InWallTime { born_at, .. } => Some(born_at),
         }
     }
@@ -173,7 +190,7 @@ impl Birth {
     pub(super) const fn wall(self) -> Option<Instant> {
         match self {
             Self::Unknown | Self::InStoreTime(_) => None,
-            Self::InWallTime { wall, .. } => Some(instant_of(wall)),
+            Self::InWallTime { wall, .. } | Self::UnknownAt { wall } => Some(instant_of(wall)),
         }
     }
 }
