@@ -5,10 +5,10 @@ use core::time::Duration;
 use quorate_clocks::{Instant, WallTime};
 use thiserror::Error;
 
-use crate::KeyStore;
+use crate::{ClientSessions, KeyStore};
 
-/// The clock for a [`KeyStore`] or for [`ClientSessions`](crate::ClientSessions). It continues
-/// their time across restarts and changes of leader.
+/// The clock for a [`KeyStore`] or for [`ClientSessions`]. It continues their time across
+/// restarts and changes of leader.
 ///
 /// A monotonic clock starts again with each process, so a restored store would wait for it to catch
 /// up. A wall clock can jump ahead, which would expire all keys. This clock starts at the store's
@@ -22,6 +22,8 @@ use crate::KeyStore;
 /// 1. Create or restore the store. Then call [`resume`](Self::resume) with its time.
 /// 2. Pass [`at`](Self::at) to each call. Save or replicate the call before you answer.
 /// 3. At [`next_tick`](Self::next_tick), call [`KeyStore::expire`], and save or replicate that too.
+///    For sessions, call [`ClientSessions::expire`] at
+///    [`next_session_tick`](Self::next_session_tick).
 ///
 /// ```
 /// use core::time::Duration;
@@ -45,11 +47,11 @@ use crate::KeyStore;
 /// ```
 ///
 /// The time between the last saved call and `resume` does not count. So an outage makes keys and
-/// attempts last longer, never shorter. A store that was saved on any other clock needs no
-/// conversion.
+/// attempts last longer, never shorter. You can resume a store that was saved on any other clock.
 ///
-/// This time is not the wall time. For keys that carry their creation time, pass the wall clock to
-/// [`Request::aged_at`](crate::Request::aged_at).
+/// This time is not the wall time. So **replace [`Request::aged`](crate::Request::aged) with
+/// [`Request::aged_at`](crate::Request::aged_at)**, and add `aged_at` wherever `born_at` gets a
+/// wall time. Otherwise new keys are refused as created in the future.
 ///
 /// # In a replicated log
 ///
@@ -90,10 +92,20 @@ impl KeyClock {
     /// is applied, so a leader proposes one tick at a time.
     pub fn next_tick(&self, store: &KeyStore, every: Duration) -> Option<Instant> {
         store.next_expiry()?;
-        let latest = self
-            .monotonic_start
-            .saturating_add(store.now().since(self.start));
-        Some(latest.saturating_add(every))
+        Some(self.tick_after(store.now(), every))
+    }
+
+    /// Like [`next_tick`](Self::next_tick), for [`ClientSessions::expire`]. Choose `every` well
+    /// below [`SessionLimits::idle`](crate::SessionLimits::idle).
+    pub fn next_session_tick(&self, sessions: &ClientSessions, every: Duration) -> Option<Instant> {
+        sessions.next_expiry()?;
+        Some(self.tick_after(sessions.now(), every))
+    }
+
+    fn tick_after(&self, latest: Instant, every: Duration) -> Instant {
+        self.monotonic_start
+            .saturating_add(latest.since(self.start))
+            .saturating_add(every)
     }
 }
 
@@ -123,7 +135,8 @@ impl KeyClock {
     /// # Errors
     ///
     /// Fails if the wall clock is more than `away` after `last`. Use [`resume`](Self::resume) then,
-    /// which keeps all keys.
+    /// which keeps all keys. Also replace [`Request::aged`](crate::Request::aged) with
+    /// [`Request::aged_at`](crate::Request::aged_at), or new keys seem to come from the future.
     ///
     /// ```
     /// use core::time::Duration;
@@ -166,7 +179,7 @@ pub(crate) const fn instant_of(wall: WallTime) -> Instant {
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[error(
     "the wall clock shows {wall}, more than {away:?} after the store's last time, {last}. Call \
-     `KeyClock::resume`, which keeps all keys and needs no wall clock"
+     `KeyClock::resume`, which keeps all keys, and replace `Request::aged` with `aged_at`"
 )]
 pub struct CalendarAhead {
     /// The wall clock.

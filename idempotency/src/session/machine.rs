@@ -49,8 +49,8 @@ pub(super) const SLICE: usize = 64;
 /// [`complete`](Self::complete) in one entry of the log: a replica that has the change then also
 /// knows the request. `examples/replicated_counter.rs` in the repository shows this.
 ///
-/// Take the time from a [`KeyClock`](crate::KeyClock). While there are sessions and no other
-/// commands, replicate [`expire`](Self::expire) as its tick.
+/// Take the time from a [`KeyClock`](crate::KeyClock). Save or replicate [`expire`](Self::expire)
+/// at its [`next_session_tick`](crate::KeyClock::next_session_tick).
 ///
 /// # Guarantees
 ///

@@ -266,6 +266,23 @@ fn a_restored_session_lasts_for_the_rest_of_its_time() {
 }
 
 #[test]
+fn idle_sessions_end_on_a_server_that_restarts_often() {
+    let every = Duration::from_secs(HOUR / 4);
+    let mut sessions = ClientSessions::new(SessionLimits::default());
+    sessions.open(at(30 * DAY)).unwrap();
+    for own in [0, DAY, 5, 90 * DAY] {
+        sessions = ClientSessions::restore(&sessions.snapshot()).unwrap();
+        let clock = KeyClock::resume(sessions.now(), at(own));
+        let tick = clock.next_session_tick(&sessions, every).unwrap();
+        assert_eq!(tick, at(own) + every);
+        sessions.expire(clock.at(tick), 1);
+        let next = (!sessions.is_empty()).then_some(tick + every);
+        assert_eq!(clock.next_session_tick(&sessions, every), next);
+    }
+    assert!(sessions.is_empty());
+}
+
+#[test]
 fn the_offset_has_golden_bytes() {
     let mut service = new_service();
     assert!(service.runs_new_key(0));
@@ -281,5 +298,19 @@ fn the_offset_has_golden_bytes() {
         assert!((0..bytes.len()).all(|len| restore(bytes.slice(..len)).is_err()));
         assert!(restore([offset, &bytes[..]].concat().into()).is_err());
         assert_eq!(restore(bytes).as_ref(), Ok(&store));
+    }
+}
+
+#[test]
+fn the_order_of_born_at_and_aged_at_does_not_matter() {
+    let wall = WallTime::from_millis(START * 1_000);
+    for name in ["order", "017f22e2-79b0-7cc3-98c4-dc0c0c07398f"] {
+        let key = Key::new("shop", name).unwrap();
+        let plain = Request::new(&key, Fingerprint(1));
+        let request = plain.aged_at(wall).born_at(at(START));
+        let claim = KeyStore::new(Limits::default()).claim(at(0), request);
+        assert!(matches!(claim, Ok(Claim::Run(_))), "{claim:?}");
+        assert_eq!(request, plain.born_at(at(START)).aged_at(wall));
+        assert_eq!(plain.aged_at(wall).aged(), plain.aged().aged_at(wall));
     }
 }
