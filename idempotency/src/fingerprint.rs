@@ -38,7 +38,16 @@ use core::fmt;
 /// The hash has no secret. Whoever can guess all fields of a request can check the guess against
 /// its fingerprint, so do not publish fingerprints of secret fields.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-pub struct Fingerprint(pub u128);
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(transparent)
+)]
+pub struct Fingerprint(
+    /// Serde writes it as 32 hexadecimal digits.
+    #[cfg_attr(feature = "serde", serde(with = "quorate_clocks::internal::as_hex"))]
+    pub u128,
+);
 
 impl Fingerprint {
     /// Hashes fields, each with a name and a value.

@@ -266,7 +266,16 @@ impl fmt::Display for Key {
 /// The idempotency key of a call to another service, from [`Key::downstream`]. Displayed as 32
 /// hexadecimal digits.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-pub struct DownstreamKey(pub u128);
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(transparent)
+)]
+pub struct DownstreamKey(
+    /// Serde writes it as 32 hexadecimal digits.
+    #[cfg_attr(feature = "serde", serde(with = "quorate_clocks::internal::as_hex"))]
+    pub u128,
+);
 
 impl fmt::Display for DownstreamKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -8,8 +8,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
-    ClientSessions, DownstreamKey, Fingerprint, FrozenKeys, Key, KeyStore, Policy, Pressure,
-    Remember, SequenceWindow, SnapshotDigest,
+    ClientSessions, FrozenKeys, Key, KeyStore, Policy, Pressure, Remember, SequenceWindow,
 };
 
 serde_as_bytes!(KeyStore; Self::snapshot, |bytes| Self::restore(&bytes.into()));
@@ -22,29 +21,6 @@ impl Serialize for FrozenKeys {
         as_bytes::serialize(&self.snapshot(), serializer)
     }
 }
-
-/// Tagged enums and `serde_json::Value` cannot hold a `u128`, so these are text.
-macro_rules! serde_as_hex {
-    ($($type:ty),*) => {$(
-        /// Serialised as 32 hexadecimal digits.
-        impl Serialize for $type {
-            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                serializer.collect_str(&format_args!("{:032x}", self.0))
-            }
-        }
-
-        impl<'de> Deserialize<'de> for $type {
-            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                let text = String::deserialize(deserializer)?;
-                if text.len() != 32 || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-                    return Err(Error::custom("expected 32 hexadecimal digits"));
-                }
-                u128::from_str_radix(&text, 16).map(Self).map_err(Error::custom)
-            }
-        }
-    )*};
-}
-serde_as_hex!(Fingerprint, DownstreamKey, SnapshotDigest);
 
 #[derive(Deserialize, Serialize)]
 #[serde(rename = "Key")]

@@ -4,6 +4,8 @@
 
 #[cfg(all(feature = "alloc", feature = "serde"))]
 pub mod as_bytes;
+#[cfg(all(feature = "alloc", feature = "serde"))]
+pub mod as_hex;
 #[cfg(feature = "alloc")]
 mod excerpt;
 pub mod html;

@@ -25,7 +25,16 @@ use crate::fingerprint::first_half;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-pub struct SnapshotDigest(pub u128);
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(transparent)
+)]
+pub struct SnapshotDigest(
+    /// Serde writes it as 32 hexadecimal digits.
+    #[cfg_attr(feature = "serde", serde(with = "quorate_clocks::internal::as_hex"))]
+    pub u128,
+);
 
 impl SnapshotDigest {
     /// Hashes a snapshot of a [`KeyStore`](crate::KeyStore) or of

@@ -15,7 +15,16 @@ use crate::DiskId;
 /// assert_eq!(ClusterId(0x52e1_07bd << 96).to_string(), "52e107bd");
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-pub struct ClusterId(pub u128);
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(transparent)
+)]
+pub struct ClusterId(
+    /// Serde writes it as 32 hexadecimal digits.
+    #[cfg_attr(feature = "serde", serde(with = "quorate_clocks::internal::as_hex"))]
+    pub u128,
+);
 
 /// The first eight digits, which are enough to compare two clusters.
 impl fmt::Display for ClusterId {

@@ -19,7 +19,16 @@ use super::Lineage;
 /// assert_eq!(DiskId(0x7f3a_9c01 << 96).to_string(), "7f3a9c01");
 /// ```
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-pub struct DiskId(pub u128);
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(transparent)
+)]
+pub struct DiskId(
+    /// Serde writes it as 32 hexadecimal digits.
+    #[cfg_attr(feature = "serde", serde(with = "quorate_clocks::internal::as_hex"))]
+    pub u128,
+);
 
 /// The first eight digits, which are enough to compare two disks.
 impl fmt::Display for DiskId {

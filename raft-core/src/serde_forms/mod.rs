@@ -5,7 +5,6 @@ mod founders;
 mod settings;
 
 use alloc::collections::BTreeMap;
-use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
@@ -13,7 +12,7 @@ use quorate_clocks::NodeId;
 use serde::de::{Error, Unexpected};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::{ClusterId, Contact, DiskId, Membership, QuorumSet};
+use crate::{Contact, Membership, QuorumSet};
 
 /// Writes a membership inside a status, where people read it.
 pub(crate) fn readable<S: Serializer>(
@@ -64,36 +63,5 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for ById<T> {
             .map(parse)
             .collect::<Result<_, _>>()
             .map(Self)
-    }
-}
-
-/// A number of 128 bits fits neither a JSON value nor a tagged enum.
-macro_rules! hexadecimal {
-    ($($id:ty),*) => {$(
-        /// Serialised as a text of 32 hexadecimal digits.
-        impl Serialize for $id {
-            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                serializer.serialize_str(&format!("{:032x}", self.0))
-            }
-        }
-
-        impl<'de> Deserialize<'de> for $id {
-            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                parse_id(&String::deserialize(deserializer)?).map(Self)
-            }
-        }
-    )*};
-}
-
-hexadecimal!(ClusterId, DiskId);
-
-/// Refuses the eight digits that `Display` shows, which would name another id.
-fn parse_id<E: Error>(text: &str) -> Result<u128, E> {
-    match u128::from_str_radix(text, 16) {
-        Ok(id) if text.len() == 32 && !text.starts_with('+') => Ok(id),
-        _ => Err(E::invalid_value(
-            Unexpected::Str(text),
-            &"32 hexadecimal digits",
-        )),
     }
 }
