@@ -124,6 +124,7 @@ impl Drop for EndFile {
     }
 }
 
+/// # Periodic maintenance
 impl Log {
     /// Makes it durable how far the log is synced, and checks that its segments still have names.
     /// Call it about once a second, as a node does.

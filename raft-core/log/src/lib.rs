@@ -6,6 +6,7 @@
 //!
 //! | to | use |
 //! |---|---|
+//! | serve a Raft core on the same thread | [`Log::claim_identity`], [`Log::save_writes`], [`Log::answer_event`] |
 //! | write entries and votes, and make them durable | [`Log::write`], then [`Log::sync`] for all of them |
 //! | read entries for a slow follower | [`Log::entries`] |
 //! | save a small snapshot | [`Log::save_snapshot`] |
@@ -82,6 +83,10 @@
 // This crate does I/O on files.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
+// The reference page of `Log` follows the order of the modules.
+mod log;
+mod read;
+
 mod aside;
 pub mod contract;
 mod directories;
@@ -95,13 +100,11 @@ mod format;
 mod identity;
 mod index;
 mod kept;
-mod log;
 mod memory;
 mod options;
 mod own_disk;
 mod owner;
 mod prepared;
-mod read;
 mod record;
 mod recovered;
 mod recovery;
@@ -124,6 +127,7 @@ mod tests;
 #[doc(hidden)]
 pub use aside::{has_damaged_files, last_members, set_aside};
 pub use error::{OpenError, ReadError, StoreError, WriteError};
+pub use log::drive::AnswerError;
 pub use log::{Log, Opened};
 pub use memory::{MemoryDisk, MemoryLog};
 pub use options::LogOptions;

@@ -1,33 +1,34 @@
 //! Writing, syncing, saving snapshots and purging.
 
+// The reference page of `Log` begins with these modules, in this order.
+mod open;
+
+pub(crate) mod drive;
+
 use std::collections::VecDeque;
 use std::fmt;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use bytes::BytesMut;
 use quorate_raft_core::{DiskRecord, HardState, Index, Persist, Position, Recovered, Snapshot};
 
-use crate::directories;
 use crate::disk::LockedDirectory;
 use crate::end::{self, End, EndFile};
-use crate::files::{FileSystem, System};
 use crate::format::{UNFINISHED_SUFFIX, segment_name, spare_name};
-use crate::index::{LogIndex, OutOfOrder, SPAN_BYTES, follow};
+use crate::index::{LogIndex, OutOfOrder, follow};
 use crate::kept::Kept;
 use crate::owner::Owner;
 use crate::record::Draft;
-use crate::recovered::recovered;
-use crate::recovery::recover;
 use crate::segment::{
     Active, LARGE_BATCH_BYTES, Opening, PAGE_BYTES, Segment, ZERO_STEP_BYTES, begin,
 };
 use crate::snapshot::{self, Origin};
 use crate::spares::Spares;
 use crate::{
-    LogOptions, LogStats, OpenError, PreparedSnapshot, ReadError, Repair, SnapshotFile,
-    SnapshotWriter, WriteError,
+    LogOptions, LogStats, PreparedSnapshot, ReadError, Repair, SnapshotFile, SnapshotWriter,
+    WriteError,
 };
 
 /// A larger buffer is freed after a sync.
@@ -84,8 +85,8 @@ pub struct Log {
 /// The content of a log when it was opened.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Opened {
-    /// The argument for [`Raft::new`](quorate_raft_core::Raft::new). `applied` is the index of the
-    /// snapshot, or zero. Raise it if the application stores its own state durably.
+    /// The argument for [`Raft::start`](quorate_raft_core::Raft::start). `applied` is the index of
+    /// the snapshot, or zero. Raise it if the application stores its own state durably.
     pub recovered: Recovered,
     /// The newest snapshot. Restore the application's state from it.
     pub snapshot: Option<Snapshot>,
@@ -96,97 +97,8 @@ pub struct Opened {
     pub damaged_snapshots: Vec<PathBuf>,
 }
 
+/// # Write
 impl Log {
-    /// Opens the log in `directory` and locks it. Creates the directory and its parents if they do
-    /// not exist.
-    ///
-    /// Reads and checks the whole log. A torn end is removed and reported. Damage is an error, and
-    /// leaves the files unchanged: see [`repair`](Self::repair).
-    pub fn open(directory: &Path, options: LogOptions) -> Result<(Self, Opened), OpenError> {
-        Self::open_in(Arc::new(System), directory, options)
-    }
-
-    /// Like [`open`](Self::open), on the given file system.
-    #[doc(hidden)]
-    pub fn open_in(
-        files: Arc<dyn FileSystem>,
-        directory: &Path,
-        options: LogOptions,
-    ) -> Result<(Self, Opened), OpenError> {
-        Self::open_with_spans(files, directory, options, SPAN_BYTES)
-    }
-
-    /// `span_bytes` replaces [`SPAN_BYTES`].
-    pub(crate) fn open_with_spans(
-        files: Arc<dyn FileSystem>,
-        directory: &Path,
-        options: LogOptions,
-        span_bytes: u64,
-    ) -> Result<(Self, Opened), OpenError> {
-        Self::open_locked(Self::lock(files, directory, &options)?, options, span_bytes)
-    }
-
-    pub(crate) fn lock(
-        files: Arc<dyn FileSystem>,
-        directory: &Path,
-        options: &LogOptions,
-    ) -> Result<Arc<LockedDirectory>, OpenError> {
-        if options.must_exist && directories::is_bare(&*files, directory) {
-            // Check this before the directory and its lock file are created.
-            let path = directory.to_path_buf();
-            return Err(OpenError::Missing { path });
-        }
-        LockedDirectory::lock(files, directory).map(Arc::new)
-    }
-
-    pub(crate) fn open_locked(
-        disk: Arc<LockedDirectory>,
-        options: LogOptions,
-        span_bytes: u64,
-    ) -> Result<(Self, Opened), OpenError> {
-        let options = options.bounded();
-        let recovery = recover(&disk, &options, options.scaled(span_bytes))?;
-        let snapshot = recovery.snapshot.as_ref().map(|found| found.position);
-        let opened = Opened {
-            recovered: recovered(
-                recovery.hard_state,
-                recovery.snapshot.as_ref(),
-                &recovery.index,
-                recovery.tail,
-            ),
-            snapshot: recovery.snapshot,
-            torn_bytes: recovery.torn_bytes,
-            damaged_snapshots: recovery.damaged_snapshots,
-        };
-        let log = Self {
-            end: recovery.end,
-            has_end: recovery.has_end,
-            has_promise: false,
-            repaired: None,
-            snapshot_writer: SnapshotWriter::new(Arc::clone(&disk)),
-            disk,
-            options,
-            owner: recovery.owner,
-            disk_record: recovery.disk_record,
-            hard_state: recovery.hard_state,
-            index: recovery.index,
-            snapshot,
-            buffered_snapshot: None,
-            snapshots: recovery.snapshots,
-            damaged_snapshot: OnceLock::new(),
-            segments: recovery.segments,
-            active: recovery.active,
-            spares: Spares::new(recovery.spares),
-            kept: recovery.kept,
-            buffer: BytesMut::new(),
-            sequence: recovery.sequence,
-            batch: recovery.sequence,
-            poison: None,
-            stats: LogStats::default(),
-        };
-        Ok((log, opened))
-    }
-
     /// Adds a write to the buffer. The next [`sync`](Self::sync) makes it durable, completely or
     /// not at all.
     ///
@@ -327,7 +239,10 @@ impl Log {
         }
         self.done("write", end::FILE.name, noted)
     }
+}
 
+/// # Snapshots and compaction
+impl Log {
     /// Saves a snapshot that this member has taken, and syncs all earlier writes.
     /// [`purge`](Self::purge) removes the entries.
     ///
@@ -479,7 +394,10 @@ impl Log {
         );
         Ok(true)
     }
+}
 
+/// # Inspect
+impl Log {
     /// The term and the vote, durable or buffered.
     pub const fn hard_state(&self) -> HardState {
         self.hard_state

@@ -41,6 +41,7 @@ pub(crate) fn write(disk: &LockedDirectory, record: &DiskRecord) -> std::io::Res
     SmallFile { version, ..FILE }.write(disk, |out| record.encode(out))
 }
 
+/// # The record of the disk
 impl Log {
     /// Returns the record of this disk, for [`Raft::identify`](quorate_raft_core::Raft::identify).
     /// The first call on a directory makes a random [`DiskId`](quorate_raft_core::DiskId) and saves

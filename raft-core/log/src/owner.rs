@@ -163,6 +163,7 @@ fn named(founders: &Membership) -> String {
     }
 }
 
+/// # The owner of the directory
 impl Log {
     /// Checks that the log belongs to `id` and that `asked` are the initial members of its cluster,
     /// and returns the initial members.

@@ -39,6 +39,7 @@ impl Wanted {
     }
 }
 
+/// # Read entries
 impl Log {
     /// Returns the entries from `from` to `to`, both inclusive, including those that are not
     /// synced.

@@ -54,6 +54,7 @@ enum Way {
     WithoutSnapshot,
 }
 
+/// # Repair a damaged log
 impl Log {
     /// Like [`open`](Self::open), but replaces a damaged log by its readable part if the member has
     /// peers. Their leader sends the rest again. [`repaired`](Self::repaired) tells what was done.

@@ -6,6 +6,7 @@
 )]
 
 mod contract;
+mod drive;
 mod files;
 mod known_bugs;
 mod renames;
