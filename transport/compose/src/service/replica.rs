@@ -1,0 +1,293 @@
+//! One replica: it connects Raft, the log and the state with any transport. It reads no clock.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_clocks::{Instant, NodeId, WallTime};
+use quorate_consistency::session::{Op, Session};
+use quorate_idempotency::KeyClock;
+use quorate_leases::LeaseClock;
+use quorate_raft_core::{
+    Config, Entry, Event, Founding, Index, Payload, Position, ProposeError, Raft, Snapshot, Term,
+};
+use quorate_raft_log::Log;
+use quorate_transport::{Lane, Received, Refused, Transmit, Transport};
+
+use super::Result;
+use super::protocol::{Answer, Call, Packet, Reply, Request, SHARD, encode};
+use super::state::{Command, State};
+
+const TICK: Duration = Duration::from_secs(1);
+/// The most that a [`Packet`] adds to a message of Raft.
+const PACKET_BYTES: usize = 16;
+const MIN_BYTES_BETWEEN_SNAPSHOTS: usize = 4 << 10;
+
+/// Settings whose messages fit a datagram, and whose bursts fit the buffer of a socket.
+pub fn config(id: NodeId, members: impl IntoIterator<Item = NodeId>) -> Config {
+    let mut config = Config::new(id, members);
+    // Otherwise two members that have lost their disks could bootstrap a second cluster.
+    config.founding = Founding::All;
+    config.max_command_bytes = 4_000;
+    config.max_append_bytes = 8_000;
+    config.snapshot_chunk_bytes = 3_900;
+    config.max_bytes_in_flight = 64_000;
+    config.max_uncommitted_bytes = 1 << 20;
+    config
+}
+
+/// The sender and the number of a call.
+type Caller = (NodeId, u64);
+
+pub struct Replica<T> {
+    pub raft: Raft,
+    pub log: Log,
+    pub transport: T,
+    pub state: State,
+    /// The last entry that `state` includes.
+    applied: Position,
+    /// This member's clocks as the leader of that term.
+    clocks: Option<(Term, KeyClock, LeaseClock)>,
+    callers: BTreeMap<Position, Caller>,
+    next_tick: Instant,
+    last_snapshot: Index,
+    bytes_until_snapshot: usize,
+}
+
+impl<T: Transport<Message = Packet>> Replica<T> {
+    /// Starts or restarts a replica. `raft` and `snapshot` come from what `log` has recovered.
+    pub fn new(
+        mut raft: Raft,
+        mut log: Log,
+        snapshot: Option<Snapshot>,
+        mut transport: T,
+        now: Instant,
+    ) -> Result<Self> {
+        // Raft would repeat a message that is too large forever, and commit nothing after it.
+        let needed = raft.config().max_message_bytes() + PACKET_BYTES;
+        let limit = transport.max_message_bytes();
+        if needed > limit {
+            return Err(format!("messages need {needed} bytes, the transport has {limit}").into());
+        }
+        raft.identify(log.claim_identity(raft.config())?, now);
+        transport.report_new_connections();
+        let mut replica = Self {
+            raft,
+            log,
+            transport,
+            state: State::default(),
+            applied: Position::ZERO,
+            clocks: None,
+            callers: BTreeMap::new(),
+            next_tick: now,
+            last_snapshot: Index::ZERO,
+            bytes_until_snapshot: MIN_BYTES_BETWEEN_SNAPSHOTS,
+        };
+        if let Some(snapshot) = snapshot {
+            replica.restore(&snapshot)?;
+        }
+        Ok(replica)
+    }
+
+    /// Handles a packet. Read `now` after it has arrived, or a lease begins before its request.
+    ///
+    /// A member stays silent if it cannot serve a call yet. The client repeats it to all members.
+    pub fn receive(&mut self, received: Received<Packet>, now: Instant, wall: WallTime) {
+        let Received { from, message } = received;
+        match message {
+            Packet::Raft(message) if self.raft.config().founders.contains(from) => {
+                self.raft.handle_message(from, message, now);
+            }
+            Packet::Call(number, Call::Run(request)) => {
+                self.propose(Some(((from, number), request)), now, wall);
+            }
+            Packet::Call(number, Call::Read(token)) => {
+                let session = Session::default().with_token(token);
+                let admit = session.admit(Op::Read, SHARD, self.applied.index.0);
+                if admit.is_serve() {
+                    let answer = Answer::Found(self.state.total, self.state.report.clone());
+                    self.reply((from, number), answer);
+                }
+            }
+            Packet::Call(number, Call::Replace(id)) => {
+                if let Some(answer) = self.replace(id, now) {
+                    self.reply((from, number), answer);
+                }
+            }
+            Packet::Raft(_) | Packet::Reply(..) => {}
+        }
+    }
+
+    /// When to call [`step`](Self::step) if no packet arrives.
+    pub fn deadline(&self) -> Instant {
+        let timeout = self.raft.poll_timeout().unwrap_or(self.next_tick);
+        timeout.min(self.next_tick)
+    }
+
+    /// Does everything that is due, and returns notes for the operator. After an error, exit.
+    pub fn step(&mut self, now: Instant, wall: WallTime) -> Result<Vec<String>> {
+        self.raft.handle_timeout(now);
+        if now >= self.next_tick {
+            self.next_tick = now + TICK;
+            // The next leader knows only the time that is in the log.
+            if self.state.leases.next_expiry().is_some() || !self.state.keys.is_empty() {
+                self.propose(None, now, wall);
+            }
+            self.promote(now);
+            self.log.tend()?;
+        }
+        let mut notes = Vec::new();
+        loop {
+            if let Some(Transmit { to, lane, message }) = self.raft.poll_transmit() {
+                let message = Packet::Raft(message);
+                match self.transport.send(Transmit { to, lane, message }) {
+                    Ok(()) => {}
+                    Err(Refused::Full(_)) => self.raft.handle_full(to, now),
+                    Err(Refused::Unreachable(_)) => self.raft.handle_unreachable(to, now),
+                    Err(permanent) => return Err(permanent.into()),
+                }
+            } else if let Some(event) = self.raft.poll_event() {
+                self.log.answer_event(&mut self.raft, &event, now)?;
+                self.handle_event(event, &mut notes)?;
+            } else if !self.log.save_writes(&mut self.raft, now)? {
+                break;
+            }
+        }
+        self.start_clocks(now);
+        self.take_snapshot()?;
+        Ok(notes)
+    }
+
+    fn handle_event(&mut self, event: Event, notes: &mut Vec<String>) -> Result<()> {
+        match event {
+            Event::Committed { entries } => {
+                for entry in entries {
+                    self.apply(entry)?;
+                }
+            }
+            Event::Restore { snapshot } => self.restore(&snapshot)?,
+            Event::ProposalLost { position, .. } => _ = self.callers.remove(&position),
+            Event::Rejected(rejection) => return Err(rejection.into()),
+            Event::LogsDiverged { .. } => return Err(format!("split brain: {event:?}").into()),
+            Event::LogRegressed { .. } => notes.push(format!("check this disk: {event:?}")),
+            Event::Conflict(conflict) => notes.push(conflict.to_string()),
+            Event::RoleChanged { leader, .. } => notes.extend(leader.map(|n| format!("{n} leads"))),
+            // All addresses are fixed, so `PeerAddress` needs no handling.
+            Event::MembershipChanged { membership, .. } => notes.push(membership.to_string()),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// A new leader continues both times, once it has applied all commands of earlier leaders.
+    fn start_clocks(&mut self, now: Instant) {
+        if let Some(term) = self.raft.ready_term(self.applied.index)
+            && self.clocks.is_none_or(|(started, ..)| started != term)
+        {
+            let keys = KeyClock::resume(self.state.keys.now(), now);
+            let leases = LeaseClock::resume(self.state.leases.now(), now);
+            self.clocks = Some((term, keys, leases));
+        }
+    }
+
+    fn propose(&mut self, call: Option<(Caller, Request)>, now: Instant, wall: WallTime) {
+        let Some((term, keys, leases)) = self.clocks else {
+            return;
+        };
+        let (caller, request) = call.unzip();
+        let command = encode(&Command {
+            key_time: keys.at(now),
+            lease_time: leases.at(now),
+            date: wall,
+            request,
+        });
+        match (self.raft.propose_in_term(term, command, now), caller) {
+            (Ok(position), Some(caller)) => _ = self.callers.insert(position, caller),
+            (Err(error @ ProposeError::TooLarge { .. }), Some(caller)) => {
+                self.reply(caller, Answer::Failed(error.to_string()));
+            }
+            _ => {}
+        }
+    }
+
+    fn apply(&mut self, entry: Entry) -> Result<()> {
+        self.applied = entry.position;
+        if let Payload::Command(bytes) = entry.payload {
+            self.bytes_until_snapshot = self.bytes_until_snapshot.saturating_sub(bytes.len());
+            if let Some(answer) = self.state.apply(postcard::from_bytes(&bytes)?)
+                && let Some(caller) = self.callers.remove(&entry.position)
+            {
+                self.reply(caller, answer);
+            }
+        }
+        Ok(())
+    }
+
+    fn reply(&mut self, (to, number): Caller, answer: Answer) {
+        let index = self.applied.index;
+        let message = Packet::Reply(number, Reply { answer, index });
+        let lane = Lane::Log;
+        // If the reply is lost, the client retries.
+        let _ = self.transport.send(Transmit { to, lane, message });
+    }
+
+    fn take_snapshot(&mut self) -> Result<()> {
+        if self.bytes_until_snapshot == 0
+            && let Some(membership) = self.raft.membership_at(self.applied.index)
+        {
+            let snapshot = Snapshot {
+                position: self.applied,
+                membership: membership.clone(),
+                data: encode(&self.state),
+            };
+            self.log.save_snapshot(&snapshot)?;
+            // A follower may be receiving the previous snapshot, so keep the entries after it.
+            self.raft.compact(self.last_snapshot);
+            self.log.purge(self.last_snapshot)?;
+            self.plan_next_snapshot(&snapshot);
+        }
+        Ok(())
+    }
+
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<()> {
+        self.state = postcard::from_bytes(&snapshot.data)?;
+        self.applied = snapshot.position;
+        self.plan_next_snapshot(snapshot);
+        Ok(())
+    }
+
+    /// The next snapshot is due when the log has grown by the size of this one.
+    fn plan_next_snapshot(&mut self, snapshot: &Snapshot) {
+        self.last_snapshot = snapshot.position.index;
+        self.bytes_until_snapshot = snapshot.data.len().max(MIN_BYTES_BETWEEN_SNAPSHOTS);
+    }
+
+    /// Removes a member, and adds it as a learner without a disk. Each retry takes one step.
+    fn replace(&mut self, id: NodeId, now: Instant) -> Option<Answer> {
+        self.raft.ready_term(self.applied.index)?;
+        let status = self.raft.status();
+        let is_running = id == status.id || status.peers.iter().any(|it| it.id == id && it.active);
+        let disk = status.membership.contact(id).and_then(|it| it.disk);
+        let change = if !self.raft.config().founders.contains(id) {
+            return Some(Answer::Failed(format!("{id} is not a member")));
+        } else if !status.membership.contains(id) {
+            self.raft.change().learner(id)
+        } else if disk.is_none() {
+            return (status.membership_index <= status.commit).then_some(Answer::Done);
+        } else if is_running {
+            return Some(Answer::Failed(format!("{id} may be running; stop it")));
+        } else {
+            self.raft.change().remove(id)
+        };
+        // Fails until the previous step is committed.
+        let _ = self.raft.change_membership(&change, now);
+        None
+    }
+
+    fn promote(&mut self, now: Instant) {
+        for id in self.raft.membership().learners().to_vec() {
+            let change = self.raft.change().voter(id);
+            // Fails unless this member leads, and the learner has caught up.
+            let _ = self.raft.change_membership(&change, now);
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! What the clients saw, and the checks of it.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use quorate_clocks::Instant;
+use quorate_consistency::session::Session;
+use quorate_consistency::{
+    Access, Budget, Counter, CounterInput, CounterOutput, FencedLease, FencedLeaseInput,
+    FencedLeaseOutput, History, Operation, SessionAccess, check, check_sessions,
+};
+use quorate_raft_core::Index;
+
+use crate::service::Result;
+use crate::service::protocol::{Action, Answer, Call, SHARD};
+
+/// A call, from its first attempt to its answer.
+#[derive(Clone, Debug)]
+pub struct Record {
+    pub client: u64,
+    pub call: Call,
+    pub answer: Answer,
+    pub index: Index,
+    pub span: Range<Instant>,
+}
+
+impl Record {
+    fn operation<I, O>(&self, input: I, output: O) -> Operation<I, O> {
+        let Range { start, end } = self.span;
+        Operation::ok(self.client, input, output, start.as_nanos(), end.as_nanos())
+    }
+}
+
+/// A read with the session token that the client has after this history.
+pub fn read_after(history: &[Record], client: u64) -> Call {
+    let mut session = Session::default();
+    for record in history.iter().filter(|record| record.client == client) {
+        match record.call {
+            Call::Read(_) => session.observe_read(SHARD, record.index.0),
+            _ => session.observe_write(SHARD, record.index.0),
+        };
+    }
+    Call::Read(session.token().clone())
+}
+
+/// Checks a history in which the calls of each client are in order.
+pub fn judge(history: &[Record]) -> Result<()> {
+    let operations = without_replays(history)?;
+    check_linearizable(&operations)?;
+    check_reads(&operations)?;
+    check_leases(history)
+}
+
+/// A later call with the same key is not another operation. It must repeat the first answer.
+fn without_replays(history: &[Record]) -> Result<Vec<&Record>> {
+    let mut answers = BTreeMap::new();
+    let mut operations = Vec::new();
+    for record in history {
+        let earlier = match &record.call {
+            Call::Run(request) => answers.insert((&request.client, &request.key), &record.answer),
+            _ => None,
+        };
+        match (earlier, &record.answer) {
+            (None, _) => operations.push(record),
+            (Some(Answer::Locked(old, _)), Answer::Locked(new, _) | Answer::Expired(new))
+                if old == new => {}
+            (Some(old), new) if old == new => {}
+            (Some(old), _) => return Err(format!("a retry of {old:?} ran: {record:?}").into()),
+        }
+    }
+    Ok(operations)
+}
+
+fn check_linearizable(operations: &[&Record]) -> Result<()> {
+    let mut payments = History::default();
+    let mut lock = History::default();
+    for record in operations {
+        let Call::Run(request) = &record.call else {
+            continue;
+        };
+        let input = match (&request.action, &record.answer) {
+            (Action::Pay { amount }, Answer::Paid(total)) => {
+                let input = CounterInput::AddAndGet((*amount).into());
+                payments.push(record.operation(input, CounterOutput::Value((*total).into())));
+                continue;
+            }
+            (Action::Pay { .. }, _) => return Err(format!("unexpected: {record:?}").into()),
+            (Action::Lock, _) => FencedLeaseInput::Acquire,
+            (Action::WriteReport { token, text }, _) => FencedLeaseInput::Write {
+                token: token.0,
+                value: text.clone(),
+            },
+        };
+        let output = match record.answer {
+            Answer::Locked(token, _) | Answer::Expired(token) => {
+                FencedLeaseOutput::Granted { token: token.0 }
+            }
+            Answer::Done => FencedLeaseOutput::Done,
+            Answer::Refused(_) => FencedLeaseOutput::Refused,
+            _ => return Err(format!("unexpected: {record:?}").into()),
+        };
+        lock.push(record.operation(input, output));
+    }
+    let payments = check(&Counter::new(), &payments, Budget::default());
+    if !payments.holds() {
+        return Err(format!("the payments fail the check: {payments:?}").into());
+    }
+    let lock = check(&FencedLease::new(), &lock, Budget::default());
+    if !lock.holds() {
+        return Err(format!("the lock fails the check: {lock:?}").into());
+    }
+    Ok(())
+}
+
+/// A read on a follower is not linearizable, so only the session guarantees apply to it.
+fn check_reads(operations: &[&Record]) -> Result<()> {
+    let mut accesses = Vec::new();
+    for (operation, record) in operations.iter().enumerate() {
+        let (Answer::Paid(total) | Answer::Found(total, _)) = record.answer else {
+            continue;
+        };
+        // The total only grows, so it serves as its own revision.
+        let revision = total.into();
+        accesses.push(SessionAccess {
+            operation,
+            session: record.client,
+            key: "total",
+            access: match record.call {
+                Call::Read(_) => Access::Read { revision },
+                _ => Access::Write { revision },
+            },
+            call: record.span.start.as_nanos(),
+            ret: record.span.end.as_nanos(),
+        });
+    }
+    Ok(check_sessions(&accesses)?)
+}
+
+/// `FencedLease` lets a lease end at any time. This compares each promise with the true time.
+fn check_leases(history: &[Record]) -> Result<()> {
+    for holder in history {
+        let Answer::Locked(token, remaining) = holder.answer else {
+            continue;
+        };
+        let promised = holder.span.start + remaining;
+        let shows_end = |other: &&Record| match other.answer {
+            Answer::Locked(next, _) => next > token,
+            Answer::Expired(ended) => ended >= token,
+            _ => false,
+        };
+        let mut ends = history.iter().filter(shows_end);
+        if let Some(early) = ends.find(|other| other.span.end < promised) {
+            return Err(format!("the lease {token} ended before {promised}: {early:?}").into());
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,124 @@
+//! Large bursts, large states, and bad requests.
+
+use std::time::Duration;
+
+use quorate_clocks::{Instant, WallTime};
+use quorate_compose::service::Result;
+use quorate_compose::service::protocol::{Action, Answer, Call, encode};
+use quorate_compose::service::replica::Replica;
+use quorate_compose::service::state::{Command, State};
+use quorate_compose::story::cluster::{Cluster, ENDPOINTS, IDS, in_memory};
+use quorate_compose::story::history::{judge, read_after};
+use quorate_idempotency::Limits;
+use quorate_raft_core::{Config, Raft};
+use quorate_raft_log::{Log, LogOptions};
+use quorate_transport::Transport;
+
+use crate::clients::{PAY, run, write};
+use crate::udp::mesh;
+
+#[test]
+fn a_burst_and_a_snapshot_of_several_datagrams_pass_udp() -> Result<()> {
+    let mut cluster = Cluster::new(mesh(&ENDPOINTS), 1)?;
+    cluster.pace = || std::thread::sleep(Duration::from_millis(1));
+    cluster.call(0, run(0, "lock", Action::Lock))?;
+    let late = IDS[2];
+    cluster.lose_power(late);
+    cluster.leader()?;
+    for client in 1..=1_000 {
+        cluster.begin(client, run(client, "pay", PAY), &IDS[..2]);
+    }
+    cluster.finish()?;
+    // The largest commands, until the log no longer has the burst.
+    let text = "x".repeat(3_950);
+    for key in 0..50 {
+        assert_eq!(cluster.call(0, run(0, key, write(1, &text)))?, Answer::Done);
+    }
+    cluster.start(late)?;
+    cluster.begin(0, read_after(&cluster.history, 0), &[late]);
+    assert!(matches!(cluster.finish()?, Answer::Found(1_000, Some((read, _))) if read == text));
+    let replica = &cluster.replicas[&late];
+    assert!(replica.raft.counters().snapshots_installed > 0);
+    let snapshot = replica.log.latest_snapshot()?.unwrap();
+    assert!(snapshot.data.len() > 3 * replica.transport.max_message_bytes());
+    judge(&cluster.history)
+}
+
+#[test]
+fn settings_that_exceed_a_datagram_fail_at_the_start() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let (log, opened) = Log::open(directory.path(), LogOptions::default())?;
+    let raft = Raft::start(Config::new(IDS[0], IDS), opened.recovered, Instant::ORIGIN)?;
+    let started = Replica::new(raft, log, None, mesh(&IDS).remove(0), Instant::ORIGIN);
+    let error = started.err().unwrap().to_string();
+    assert!(error.ends_with("the transport has 8186"), "{error}");
+    Ok(())
+}
+
+#[test]
+fn the_log_stays_short() -> Result<()> {
+    let mut cluster = in_memory(1)?;
+    cluster.call(0, run(0, "lock", Action::Lock))?;
+    for key in 0..100 {
+        cluster.call(0, run(0, key, write(1, "x".repeat(3_000))))?;
+    }
+    let leader = cluster.leader()?;
+    assert!(cluster.replicas[&leader].log.stats().log_bytes < 60_000);
+    Ok(())
+}
+
+#[test]
+fn a_full_store_refuses_new_keys_until_a_tick_expires_the_old_ones() {
+    let mut state = State::default();
+    let limits = *state.keys.limits();
+    state.keys.set_limits(Limits { keys: 2, ..limits });
+    let mut pay = |key| {
+        let Call::Run(request) = run(0, key, PAY) else {
+            unreachable!()
+        };
+        state.apply(Command {
+            key_time: Instant::ORIGIN,
+            lease_time: Instant::ORIGIN,
+            date: WallTime::from_millis(0),
+            request: Some(request),
+        })
+    };
+    assert_eq!(pay("a"), Some(Answer::Paid(1)));
+    assert_eq!(pay("b"), Some(Answer::Paid(2)));
+    assert!(matches!(pay("c"), Some(Answer::Failed(_))));
+    assert_eq!(pay("a"), Some(Answer::Paid(1)));
+
+    let mut state: State = postcard::from_bytes(&encode(&state)).unwrap();
+    assert_eq!(state.keys.len(), 2);
+    let later = Instant::ORIGIN + Duration::from_secs(25 * 3_600);
+    state.apply(Command {
+        key_time: later,
+        lease_time: later,
+        date: WallTime::from_millis(0),
+        request: None,
+    });
+    assert!(state.keys.is_empty());
+    assert_eq!(state.leases.now(), later);
+}
+
+#[test]
+fn bad_requests_are_answered_and_change_nothing() -> Result<()> {
+    let mut cluster = in_memory(1)?;
+    cluster.call(0, run(0, "pay", PAY))?;
+    for (key, action, reason) in [
+        ("pay", Action::Lock, "another request"),
+        ("", PAY, "Failed"),
+        ("a", Action::Pay { amount: u32::MAX }, "too much"),
+        ("b", write(u64::MAX, "text"), "never granted"),
+        ("c", write(0, "text"), "Refused"),
+        ("d", write(1, "x".repeat(5_000)), "the limit is 4000"),
+    ] {
+        let answer = cluster.call(0, run(0, key, action))?;
+        assert!(format!("{answer:?}").contains(reason), "{answer:?}");
+    }
+    let found = cluster.call(0, read_after(&cluster.history, 0))?;
+    assert_eq!(found, Answer::Found(1, None));
+    cluster.call(0, run(0, "lock", Action::Lock))?;
+    assert_eq!(cluster.call(0, run(0, "e", write(1, "")))?, Answer::Done);
+    Ok(())
+}
