@@ -5,7 +5,7 @@ use alloc::collections::VecDeque;
 use super::{BroadcastLimits, BroadcastMessage};
 use crate::DotRange;
 
-/// The latest delivered messages of one sender, without gaps, oldest first.
+/// The latest delivered messages of one sender, oldest first.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct Kept<P> {
     messages: VecDeque<BroadcastMessage<P>>,
@@ -44,10 +44,10 @@ impl<P> Kept<P> {
 
     /// The stored messages of a range.
     pub(super) fn range(&self, range: DotRange) -> impl Iterator<Item = &BroadcastMessage<P>> {
-        let oldest = self.messages.front().map_or(0, |first| first.dot().counter);
-        let skip = usize::try_from(range.first().saturating_sub(oldest)).unwrap_or(usize::MAX);
+        // A member that was restored with only some of its messages has gaps.
+        let skip = (self.messages).partition_point(|it| it.dot().counter < range.first());
         self.messages
-            .range(skip.min(self.messages.len())..)
+            .range(skip..)
             .take_while(move |message| message.dot().counter <= range.last())
     }
 }

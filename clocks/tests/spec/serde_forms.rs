@@ -476,6 +476,17 @@ fn a_causal_broadcast_after_a_member_has_left() {
 }
 
 #[test]
+fn a_causal_broadcast_finds_the_kept_messages_after_a_gap() {
+    let matrix = MatrixClock::with_members([A, B]).unwrap();
+    let mut member = CausalBroadcast::new(A, matrix, BroadcastLimits::default()).unwrap();
+    let sent = ["1", "2", "3", "4"].map(|text| member.broadcast(text.to_owned()).unwrap());
+    let mut saved = serde_json::json!(member);
+    saved["kept"].as_array_mut().unwrap().remove(1);
+    let member: CausalBroadcast<String> = serde_json::from_value(saved).unwrap();
+    assert!(member.kept(DotRange::new(A, 3, 4).unwrap()).eq(&sent[2..]));
+}
+
+#[test]
 fn a_causal_broadcast_that_contradicts_itself_is_refused() {
     use serde_json::json;
 
