@@ -108,7 +108,8 @@ impl Replica {
     /// error, the replica must restart.
     fn receive(&mut self, peer: &State) -> Result<()> {
         // Rule 2: an old message can carry a value whose tombstone is gone.
-        if !peer.applied.includes(&self.state.matrix.stable()) {
+        let matrix = &self.state.matrix;
+        if !matrix.is_member(peer.me) || !peer.applied.includes(&matrix.stable()) {
             return Ok(());
         }
         self.state.matrix.record(peer.me, &peer.applied)?;

@@ -79,8 +79,13 @@ use crate::{Actor, Causality, Relation};
 ///    you create the set of a missing key, for a client **or for a sync**. Keep that actor with the
 ///    set, on this replica only. The actor that counts in `applied` stays the same.
 /// 4. **Save before you send.** Save the keys, `applied`, the matrix and the last incarnation in
-///    one atomic write. A replica that lost its state must not use a backup, which has deleted
-///    values. Remove it from the matrix, and let it join with a new `NodeId` and a peer's data.
+///    one atomic write.
+///
+/// A replica that lost its state must not use a backup, which has deleted values. Replace it by a
+/// new `NodeId` with a copy of a peer's data, and with actors of its own for the sets. **Every**
+/// replica must [`remove`](crate::MatrixClock::remove) the old member,
+/// [`join`](crate::MatrixClock::join) the new one with the copy's `applied`, and save. Only then
+/// may the new replica send or receive.
 ///
 /// ```
 /// use quorate_clocks::{Actor, DottedSet, Incarnation, MatrixClock, NodeId, VersionVector};

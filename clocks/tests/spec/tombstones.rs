@@ -19,6 +19,8 @@ enum Mistake {
     SendsBeforeSaving,
     MatrixIsNotSaved,
     IncarnationIsNotSaved,
+    /// One replica learns of a replacement only from its first message.
+    JoinsLate,
 }
 
 #[derive(Clone)]
@@ -112,6 +114,30 @@ impl World {
         }
     }
 
+    /// Replaces a replica that loses its disk after the others have got its writes.
+    fn replace(&mut self, at: usize, node: NodeId) {
+        let [donor, other] = [(at + 1) % 3, (at + 2) % 3];
+        let lost = self.send(at);
+        self.receive(donor, &lost);
+        self.receive(other, &lost);
+        let me = Actor::new(node, Incarnation(0));
+        let start = self.replicas[donor].applied.clone();
+        for peer in [donor, other] {
+            let is_late = peer == other && self.makes(Mistake::JoinsLate);
+            let matrix = &mut self.replicas[peer].matrix;
+            let has_joined = is_late || matrix.join(me, &start).is_ok();
+            let has_left = matrix.remove(lost.me, &lost.applied).is_ok();
+            self.refusals += usize::from(!has_joined || !has_left);
+            self.save(peer);
+        }
+        let mut copy = self.replicas[donor].clone();
+        copy.me = me;
+        copy.last_writer = me;
+        copy.keys.values_mut().for_each(|entry| entry.writer = me);
+        self.replicas[at] = copy;
+        self.save(at);
+    }
+
     fn read(&mut self, at: usize, key: u64) -> Read {
         self.save(at);
         let entry = self.replicas[at].keys.get(&key);
@@ -148,6 +174,14 @@ impl World {
     }
 
     fn receive(&mut self, at: usize, message: &Replica) {
+        let joins_late = self.makes(Mistake::JoinsLate);
+        let matrix = &mut self.replicas[at].matrix;
+        if joins_late {
+            let _ = matrix.join(message.me, &message.applied);
+        }
+        if !matrix.is_member(message.me) {
+            return;
+        }
         let is_old = !message.applied.includes(&self.replicas[at].matrix.stable());
         if is_old && !self.makes(Mistake::MergesOldMessages) {
             return;
@@ -223,6 +257,10 @@ fn run(seed: u64, mistake: Option<Mistake>) -> Result<World, usize> {
             }
             6 | 7 => world.receive(at, &messages[random.index(messages.len())]),
             8 => world.restart(at),
+            // A mistake must do its harm without a replacement.
+            9 if step % 8 == 0 && mistake.is_none() => {
+                world.replace(at, NodeId(3 + step as u64));
+            }
             _ => world.collect(at),
         }
     }
@@ -280,6 +318,27 @@ fn a_set_that_returns_from_a_peer_needs_a_new_incarnation_too() {
         let message = world.send(1);
         world.receive(0, &message);
         world.write(0, &missing, Some(3));
+        world.exchange();
+        assert_eq!(world.is_right(), mistake.is_none());
+    }
+}
+
+#[test]
+fn every_replica_must_know_a_replacement_before_it_takes_part() {
+    for mistake in [None, Some(Mistake::JoinsLate)] {
+        let mut world = World::new(mistake);
+        let missing = world.read(0, 0);
+        world.write(0, &missing, Some(1));
+        world.exchange();
+        world.replace(2, NodeId(3));
+        let read = world.read(1, 0);
+        world.write(1, &read, None);
+        // Replica 1 may drop the tombstone before the new replica has seen it.
+        for (from, to) in [(1, 0), (0, 1), (1, 2), (2, 0)] {
+            let message = world.send(from);
+            world.receive(to, &message);
+            world.collect(to);
+        }
         world.exchange();
         assert_eq!(world.is_right(), mistake.is_none());
     }

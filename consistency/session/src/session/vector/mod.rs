@@ -56,7 +56,9 @@ use super::{Guarantees, NeedsStore, Op, WriteOrder};
 /// vector includes exactly the writes that it has applied, so it applies each actor's writes
 /// without gaps. The context of a `DottedSet` is not such a vector: it covers one key, and counts
 /// no deletes. A replica saves its vector with its data before it answers or sends either. If it
-/// loses that state, it continues as a new [incarnation](quorate_clocks::Actor#restarts).
+/// loses that state, it copies a peer's before it serves, and continues as a new
+/// [incarnation](quorate_clocks::Actor#restarts). A store that drops tombstones has
+/// [stricter rules](quorate_clocks::DottedSet#forgetting-a-deleted-key).
 ///
 /// That suffices for [`Guarantees::READS`]. The other two guarantees need two more rules. Call the
 /// writes that a replica had applied when it accepted a write the *predecessors* of that write.
