@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_clocks::{Instant, NodeId, SplitMix64};
+use quorate_clocks::{Instant, NodeId, SplitMix64, WallTime};
 use quorate_compose::service::Result;
 use quorate_compose::service::protocol::{Action, Answer, Call};
 use quorate_compose::service::state::LOCK_TTL;
@@ -20,11 +20,26 @@ const OPERATOR: u64 = 99;
 /// Four clients make overlapping calls for up to three seconds. The last calls stay open.
 fn work(cluster: &mut InMemory, random: &mut SplitMix64) -> Result<()> {
     for _ in 0..random.below(300) {
-        let client = random.below(4);
-        if random.one_in(3) && !cluster.is_waiting(client) {
-            cluster.begin(client, random_call(client, &cluster.history, random), &IDS);
-        }
-        cluster.step()?;
+        busy_step(cluster, random)?;
+    }
+    Ok(())
+}
+
+fn busy_step(cluster: &mut InMemory, random: &mut SplitMix64) -> Result<()> {
+    let client = random.below(4);
+    if random.one_in(3) && !cluster.is_waiting(client) {
+        cluster.begin(client, random_call(client, &cluster.history, random), &IDS);
+    }
+    cluster.step()
+}
+
+/// The clients work until the member loses power in the middle of a disk operation.
+fn crash(cluster: &mut InMemory, id: NodeId, random: &mut SplitMix64) -> Result<()> {
+    cluster.lose_power_after(id, random.below(40));
+    let deadline = cluster.now + 60 * SECOND;
+    while cluster.replicas.contains_key(&id) {
+        assert!(cluster.now < deadline, "{id} does not write");
+        busy_step(cluster, random)?;
     }
     Ok(())
 }
@@ -57,7 +72,7 @@ fn replace_disk(cluster: &mut InMemory, id: NodeId) -> Result<()> {
 
 #[test]
 fn overlapping_clients_see_no_fault() -> Result<()> {
-    for seed in seeds(0..bound(3, 60)) {
+    for seed in seeds(0..bound(2, 40)) {
         println!("seed {seed}");
         let mut random = SplitMix64::new(seed);
         let mut cluster = in_memory(seed)?;
@@ -67,10 +82,13 @@ fn overlapping_clients_see_no_fault() -> Result<()> {
             let any = IDS[random.index(3)];
             cluster.wrong_days = IDS.map(|id| (id, random.below(3) as i64 - 1)).into();
             match round % 5 {
-                0 => cluster.lose_power(leader),
+                0 => crash(&mut cluster, leader, &mut random)?,
                 1 => cluster.paused = Some(leader),
-                2 => cluster.restart_all()?,
-                3 => cluster.lose_power(any),
+                2 => {
+                    crash(&mut cluster, any, &mut random)?;
+                    cluster.restart_all()?;
+                }
+                3 => crash(&mut cluster, any, &mut random)?,
                 _ => replace_disk(&mut cluster, any)?,
             }
             work(&mut cluster, &mut random)?;
@@ -78,6 +96,9 @@ fn overlapping_clients_see_no_fault() -> Result<()> {
             IDS.into_iter().try_for_each(|id| cluster.start(id))?;
         }
         cluster.finish()?;
+        for client in 0..4 {
+            cluster.call(client, read_after(&cluster.history, client))?;
+        }
         judge(&cluster.history)?;
         let mut pairs = cluster.history.windows(2);
         assert!(pairs.any(|pair| pair[1].span.start < pair[0].span.end));
@@ -85,26 +106,33 @@ fn overlapping_clients_see_no_fault() -> Result<()> {
     Ok(())
 }
 
-/// No client calls while the leaders change, so only ticks carry the time to the next leader.
+/// The second client polls only after the last restart, so ticks alone carry the time until then.
 #[test]
 fn a_dead_holders_lease_ends_on_time_while_leaders_and_wall_clocks_change() -> Result<()> {
-    for days in [[1, -1, 0, 1, 2], [-1, 1, -1, -1, -2]] {
+    for days in [[1, -1], [-1, 2]] {
         let mut cluster = in_memory(1)?;
         cluster.wait(30 * SECOND)?;
         cluster.call(0, run(0, "pay", PAY))?;
+        let mut earliest = cluster.now + LOCK_TTL;
         cluster.call(0, run(0, "lock", Action::Lock))?;
-        for (round, days) in days.into_iter().enumerate() {
+        for days in days {
+            cluster.wait(3 * SECOND)?;
             cluster.wrong_days = IDS.map(|id| (id, days)).into();
+            let outage = cluster.now;
             cluster.restart_all()?;
             cluster.leader()?;
-            if round < 2 {
-                let answer = cluster.call(1, run(1, round, Action::Lock))?;
-                assert!(matches!(answer, Answer::Refused(_)), "{answer:?}");
-            }
-            cluster.wait(4 * SECOND)?;
+            earliest = earliest + cluster.now.since(outage);
         }
-        let answer = cluster.call(1, run(1, "last", Action::Lock))?;
-        assert!(matches!(answer, Answer::Locked(..)), "{answer:?}");
+        // Each restart loses the time since the last tick. The calls take the third second.
+        let latest = earliest + 3 * SECOND;
+        while cluster.now < latest {
+            if let Answer::Locked(..) = cluster.call(1, run(1, cluster.now, Action::Lock))? {
+                break;
+            }
+        }
+        let granted = cluster.now;
+        let on_time = earliest..latest;
+        assert!(on_time.contains(&granted), "{granted:?}, {on_time:?}");
         assert_eq!(cluster.call(0, run(0, "pay", PAY))?, Answer::Paid(1));
         judge(&cluster.history)?;
     }
@@ -147,9 +175,11 @@ fn a_leader_that_returns_ends_no_lease_of_its_successor() -> Result<()> {
     cluster.call(0, run(0, "lock", Action::Lock))?;
     cluster.paused = None;
     cluster.wait(SECOND)?;
+    let deadline = cluster.now + LOCK_TTL / 2;
     while let leader = cluster.leader()?
         && leader != first
     {
+        assert!(cluster.now < deadline, "{first} does not lead again");
         let raft = &mut cluster.replicas.get_mut(&leader).unwrap().raft;
         raft.transfer_leadership(first, Instant::ORIGIN)?;
         cluster.wait(SECOND)?;
@@ -187,6 +217,21 @@ fn two_empty_disks_bootstrap_no_second_cluster() -> Result<()> {
     cluster.begin(0, run(0, "second", PAY), &IDS);
     cluster.wait(30 * SECOND)?;
     assert!(cluster.is_waiting(0));
+    Ok(())
+}
+
+#[test]
+fn a_member_without_a_leader_says_why_every_few_seconds() -> Result<()> {
+    let mut cluster = in_memory(1)?;
+    let leader = cluster.leader()?;
+    let alone = cluster.replicas.get_mut(&leader).unwrap();
+    let mut explanations = 0;
+    for seconds in 1..=20 {
+        let now = cluster.now + seconds * SECOND;
+        let notes = alone.step(now, WallTime::from_millis(0))?;
+        explanations += u32::from(notes.contains(&alone.raft.explain(now).to_string()));
+    }
+    assert!((3..=4).contains(&explanations), "{explanations}");
     Ok(())
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_clocks::{Instant, WallTime};
 use quorate_compose::service::Result;
-use quorate_compose::service::protocol::{Action, Answer, Call, encode};
+use quorate_compose::service::protocol::{Action, Answer, Call, Packet, encode};
 use quorate_compose::service::replica::Replica;
 use quorate_compose::service::state::{Command, State};
 use quorate_compose::story::cluster::{Cluster, ENDPOINTS, IDS, in_memory};
@@ -12,10 +12,39 @@ use quorate_compose::story::history::{judge, read_after};
 use quorate_idempotency::Limits;
 use quorate_raft_core::{Config, Raft};
 use quorate_raft_log::{Log, LogOptions};
-use quorate_transport::Transport;
+use quorate_transport::{Memory, Transport};
 
 use crate::clients::{PAY, run, write};
 use crate::udp::mesh;
+
+/// One client writes the largest reports without a pause, until the condition holds.
+fn write_until<T: Transport<Message = Packet>>(
+    cluster: &mut Cluster<T>,
+    holds: impl Fn(&Cluster<T>) -> bool,
+) -> Result<()> {
+    let deadline = cluster.now + Duration::from_secs(600);
+    while !holds(cluster) {
+        assert!(cluster.now < deadline, "the writes do not end");
+        if !cluster.is_waiting(0) {
+            let key = cluster.history.len();
+            cluster.begin(0, run(0, key, write(1, "x".repeat(3_950))), &IDS);
+        }
+        cluster.step()?;
+    }
+    Ok(())
+}
+
+fn apply(state: &mut State, call: Call) -> Option<Answer> {
+    let Call::Run(request) = call else {
+        unreachable!()
+    };
+    state.apply(Command {
+        key_time: Instant::ORIGIN,
+        lease_time: Instant::ORIGIN,
+        date: WallTime::from_millis(0),
+        request: Some(request),
+    })
+}
 
 #[test]
 fn a_burst_and_a_snapshot_of_several_datagrams_pass_udp() -> Result<()> {
@@ -24,7 +53,8 @@ fn a_burst_and_a_snapshot_of_several_datagrams_pass_udp() -> Result<()> {
     cluster.call(0, run(0, "lock", Action::Lock))?;
     let late = IDS[2];
     cluster.lose_power(late);
-    cluster.leader()?;
+    // The leader keeps entries for a follower that has answered recently.
+    cluster.wait(Duration::from_secs(3))?;
     for client in 1..=1_000 {
         cluster.begin(client, run(client, "pay", PAY), &IDS[..2]);
     }
@@ -35,13 +65,49 @@ fn a_burst_and_a_snapshot_of_several_datagrams_pass_udp() -> Result<()> {
         assert_eq!(cluster.call(0, run(0, key, write(1, &text)))?, Answer::Done);
     }
     cluster.start(late)?;
-    cluster.begin(0, read_after(&cluster.history, 0), &[late]);
-    assert!(matches!(cluster.finish()?, Answer::Found(1_000, Some((read, _))) if read == text));
+    cluster.begin(1, read_after(&cluster.history, 0), &[late]);
+    write_until(&mut cluster, |cluster| !cluster.is_waiting(1))?;
+    cluster.finish()?;
+    let read = cluster.history.iter().rfind(|it| it.client == 1).unwrap();
+    assert!(matches!(&read.answer, Answer::Found(1_000, Some((read, _))) if *read == text));
     let replica = &cluster.replicas[&late];
     assert!(replica.raft.counters().snapshots_installed > 0);
     let snapshot = replica.log.latest_snapshot()?.unwrap();
     assert!(snapshot.data.len() > 3 * replica.transport.max_message_bytes());
     judge(&cluster.history)
+}
+
+#[test]
+fn a_slow_follower_needs_one_snapshot_under_steady_writes() -> Result<()> {
+    let mut cluster = Cluster::new(Memory::mesh(ENDPOINTS, 1_024), 1)?;
+    cluster.call(0, run(0, "lock", Action::Lock))?;
+    let late = IDS[2];
+    cluster.lose_disk(late);
+    cluster.wait(Duration::from_secs(3))?;
+    write_until(&mut cluster, |cluster| cluster.history.len() > 10)?;
+    cluster.call(1, Call::Replace(late))?;
+    cluster.start(late)?;
+    // The follower runs five times a second, and the leader takes snapshots more often.
+    for _ in 0..25 {
+        cluster.paused = Some(late);
+        let end = cluster.now + Duration::from_millis(200);
+        write_until(&mut cluster, |cluster| cluster.now >= end)?;
+        cluster.paused = None;
+        cluster.step()?;
+    }
+    let raft = &cluster.replicas[&late].raft;
+    assert_eq!(raft.counters().snapshots_installed, 1);
+    let recent = cluster.history.iter().nth_back(20).unwrap();
+    assert!(raft.applied() >= recent.index);
+    Ok(())
+}
+
+#[test]
+fn a_client_that_polls_for_the_lock_leaves_keys_for_the_others() {
+    let mut state = State::default();
+    let mut polls = (0..=10_000).map(|key| apply(&mut state, run(0, key, Action::Lock)));
+    assert!(polls.any(|answer| matches!(answer, Some(Answer::Failed(_)))));
+    assert_eq!(apply(&mut state, run(1, 0, PAY)), Some(Answer::Paid(1)));
 }
 
 #[test]
@@ -72,17 +138,7 @@ fn a_full_store_refuses_new_keys_until_a_tick_expires_the_old_ones() {
     let mut state = State::default();
     let limits = *state.keys.limits();
     state.keys.set_limits(Limits { keys: 2, ..limits });
-    let mut pay = |key| {
-        let Call::Run(request) = run(0, key, PAY) else {
-            unreachable!()
-        };
-        state.apply(Command {
-            key_time: Instant::ORIGIN,
-            lease_time: Instant::ORIGIN,
-            date: WallTime::from_millis(0),
-            request: Some(request),
-        })
-    };
+    let mut pay = |key| apply(&mut state, run(0, key, PAY));
     assert_eq!(pay("a"), Some(Answer::Paid(1)));
     assert_eq!(pay("b"), Some(Answer::Paid(2)));
     assert!(matches!(pay("c"), Some(Answer::Failed(_))));

@@ -1,6 +1,6 @@
 //! Three real processes, which are killed while clients call them.
 
-use std::net::UdpSocket;
+use std::net::{TcpListener, UdpSocket};
 use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::sync::mpsc::{self, TryRecvError};
@@ -9,15 +9,18 @@ use std::{fs, io, thread};
 
 use quorate_clocks::{NodeId, SplitMix64, SystemClock};
 use quorate_compose::service::process::{self, Members};
+use quorate_compose::service::protocol::Call;
 use quorate_compose::story::cluster::IDS;
-use quorate_compose::story::history::{Record, judge};
-use quorate_test_kit::{PATIENCE, Process, block_until};
+use quorate_compose::story::history::{Record, judge, read_after};
+use quorate_test_kit::{PATIENCE, Process, block_for, block_until};
 use tempfile::TempDir;
 
 use crate::clients::random_call;
 
 struct Deployment {
     members: Members,
+    /// The TCP ports with the same numbers. They keep other runs off the port of a killed member.
+    _claims: Vec<TcpListener>,
     directory: TempDir,
     clock: SystemClock,
     history: Mutex<Vec<Record>>,
@@ -27,10 +30,13 @@ impl Deployment {
     fn new() -> Self {
         // Below the ephemeral ports, so that no client takes the port of a killed member.
         let ports = 10_000 + (std::process::id() % 6_000 * 3) as u16..32_768;
-        let free = ports.filter_map(|port| UdpSocket::bind(("127.0.0.1", port)).ok());
-        let addresses = free.map(|socket| socket.local_addr().unwrap());
+        let address = |claim: &TcpListener| claim.local_addr().unwrap();
+        let claims = ports.filter_map(|port| TcpListener::bind(("127.0.0.1", port)).ok());
+        let free = claims.filter(|claim| UdpSocket::bind(address(claim)).is_ok());
+        let claims = Vec::from_iter(free.take(IDS.len()));
         Self {
-            members: IDS.into_iter().zip(addresses).collect(),
+            members: IDS.into_iter().zip(claims.iter().map(address)).collect(),
+            _claims: claims,
             directory: tempfile::tempdir().unwrap(),
             clock: SystemClock::new(),
             history: Mutex::default(),
@@ -50,22 +56,28 @@ impl Deployment {
         Process::start(&mut self.command(&format!("serve {} {id}", id.0)))
     }
 
-    /// Makes calls until the sender of `stop` is dropped.
+    /// Makes calls until the sender of `stop` is dropped, and ends with a read.
     fn run_client(&self, client: u64, stop: &mpsc::Receiver<()>) {
         let mut random = SplitMix64::new(client);
         while stop.try_recv() == Err(TryRecvError::Empty) {
             let call = random_call(client, &self.history.lock().unwrap(), &mut random);
-            let began = self.clock.now();
-            let reply = process::call(&self.members, &call, PATIENCE).unwrap();
-            self.history.lock().unwrap().push(Record {
-                client,
-                call,
-                answer: reply.answer,
-                index: reply.index,
-                span: began..self.clock.now(),
-            });
+            self.call(client, call);
             thread::sleep(Duration::from_millis(random.below(10)));
         }
+        let read = read_after(&self.history.lock().unwrap(), client);
+        self.call(client, read);
+    }
+
+    fn call(&self, client: u64, call: Call) {
+        let began = self.clock.now();
+        let reply = process::call(&self.members, &call, PATIENCE).unwrap();
+        self.history.lock().unwrap().push(Record {
+            client,
+            call,
+            answer: reply.answer,
+            index: reply.index,
+            span: began..self.clock.now(),
+        });
     }
 
     fn until_more_answers(&self) {
@@ -75,9 +87,12 @@ impl Deployment {
     }
 }
 
-fn until_line(process: &Process, is_wanted: impl Fn(&str) -> bool) -> String {
-    let mut lines = std::iter::from_fn(|| process.line());
-    lines.find(|line| is_wanted(line)).unwrap()
+fn new_lines(process: &Process) -> impl Iterator<Item = String> {
+    std::iter::from_fn(|| process.try_line())
+}
+
+fn until_line(process: &Process, is_wanted: impl Fn(&str) -> bool) {
+    block_until("a line", || new_lines(process).any(|line| is_wanted(&line)));
 }
 
 #[test]
@@ -92,9 +107,9 @@ fn clients_see_no_fault_while_members_are_killed_and_a_disk_is_lost() {
         });
         deployment.until_more_answers();
 
-        let line = until_line(&members[0], |line| line.ends_with(" leads"));
-        let leads = |id| line == format!("{id} leads");
-        let leader = IDS.into_iter().position(leads).unwrap();
+        let announced = |line| IDS.iter().position(|id| line == format!("{id} leads"));
+        let latest = || new_lines(&members[0]).filter_map(announced).last();
+        let leader = block_for("a leader", latest);
         members[leader].kill();
         deployment.until_more_answers();
         members[leader] = deployment.start(IDS[leader]);

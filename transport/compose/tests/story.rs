@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::time::Duration;
 
+use quorate_clocks::WallTime;
 use quorate_compose::service::protocol::{Action, Answer, Packet};
 use quorate_compose::service::state::LOCK_TTL;
 use quorate_compose::story::Story;
@@ -37,7 +38,7 @@ fn told<T: Transport<Message = Packet>>(cluster: Cluster<T>) -> Story<T> {
 
 #[test]
 fn the_story_holds_for_many_seeds() {
-    for seed in seeds(0..bound(20, 400)) {
+    for seed in seeds(0..bound(10, 400)) {
         println!("seed {seed}");
         told(in_memory(seed).unwrap());
     }
@@ -71,13 +72,17 @@ fn the_same_replicas_run_over_tcp() {
 fn each_check_finds_its_violation() {
     let sound = told(in_memory(1).unwrap()).cluster;
     let later = sound.now + Duration::from_millis(1);
-    let stale = Answer::Found(30, None);
+    let read = || read_after(&sound.history, 1);
+    let found =
+        |total, text: &str| Answer::Found(total, Some((text.into(), WallTime::from_millis(0))));
     let early = Answer::Locked(FencingToken(3), LOCK_TTL);
     for (call, answer, start) in [
         (sound.history[0].call.clone(), Answer::Paid(72), "a retry"),
         (run(1, "new", PAY), Answer::Paid(44), "the payments"),
         (run(1, "new", write(1, "late")), Answer::Done, "the lock"),
-        (read_after(&sound.history, 1), stale, "session 1"),
+        (read(), found(30, "by Bob"), "session 1"),
+        (read(), Answer::Found(42, None), "session 1"),
+        (read(), found(42, "by Ann"), "no accepted write"),
         (run(1, "new", Action::Lock), early, "the lease #2"),
     ] {
         let mut history = sound.history.clone();

@@ -134,3 +134,28 @@ fn it_still_receives_after_icmp_errors() {
     peer.send(&with_checksum(&[1, 0, 1, 7, 2, 3])).unwrap();
     assert_eq!(receive(&mut udp).from, PEER);
 }
+
+/// Linux has a second loopback address, which a socket on all addresses would occupy too.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_client_of_local_members_listens_only_on_loopback() {
+    use quorate_compose::service::process::call;
+    use quorate_compose::service::protocol::{Answer, Reply};
+
+    let member = socket();
+    let members = [(PEER, member.local_addr().unwrap())].into();
+    let client = std::thread::spawn(move || call(&members, &Call::Replace(PEER), PATIENCE).is_ok());
+    let (_, address) = member.peek_from(&mut [0; 64]).unwrap();
+    UdpSocket::bind(("127.0.0.2", address.port())).unwrap();
+
+    let mut udp = Udp::new(member, [(PEER, address)].into()).unwrap();
+    let Packet::Call(number, _) = receive(&mut udp).message else {
+        panic!("the client sends only calls");
+    };
+    let reply = Reply {
+        answer: Answer::Done,
+        index: quorate_raft_core::Index::ZERO,
+    };
+    udp.send(to(PEER, Packet::Reply(number, reply))).unwrap();
+    assert!(client.join().unwrap());
+}

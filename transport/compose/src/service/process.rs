@@ -50,8 +50,12 @@ pub fn serve(id: NodeId, mut members: Members, directory: &Path) -> Result<()> {
 
 /// Sends a call to all members, and repeats it until one of them answers.
 pub fn call(members: &Members, call: &Call, timeout: Duration) -> Result<Reply> {
-    let is_ipv6 = members.values().any(SocketAddr::is_ipv6);
-    let socket = UdpSocket::bind(if is_ipv6 { "[::]:0" } else { "0.0.0.0:0" })?;
+    let is_local = members.values().all(|address| address.ip().is_loopback());
+    let socket = match members.values().next() {
+        Some(member) if is_local => UdpSocket::bind((member.ip(), 0))?,
+        _ if members.values().any(SocketAddr::is_ipv6) => UdpSocket::bind("[::]:0")?,
+        _ => UdpSocket::bind("0.0.0.0:0")?,
+    };
     let mut transport = Udp::new(socket, members.clone())?;
     // An earlier client on this port may still get replies.
     let number = random_seed();

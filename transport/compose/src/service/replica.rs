@@ -18,9 +18,12 @@ use super::protocol::{Answer, Call, Packet, Reply, Request, SHARD, encode};
 use super::state::{Command, State};
 
 const TICK: Duration = Duration::from_secs(1);
+const EXPLAIN_AFTER: Duration = Duration::from_secs(5);
 /// The most that a [`Packet`] adds to a message of Raft.
 const PACKET_BYTES: usize = 16;
 const MIN_BYTES_BETWEEN_SNAPSHOTS: usize = 4 << 10;
+/// A larger log is compacted even if a follower still needs it.
+const MAX_LOG_BYTES: u64 = 256 << 20;
 
 /// Settings whose messages fit a datagram, and whose bursts fit the buffer of a socket.
 pub fn config(id: NodeId, members: impl IntoIterator<Item = NodeId>) -> Config {
@@ -49,6 +52,7 @@ pub struct Replica<T> {
     clocks: Option<(Term, KeyClock, LeaseClock)>,
     callers: BTreeMap<Position, Caller>,
     next_tick: Instant,
+    next_explanation: Instant,
     last_snapshot: Index,
     bytes_until_snapshot: usize,
 }
@@ -79,6 +83,7 @@ impl<T: Transport<Message = Packet>> Replica<T> {
             clocks: None,
             callers: BTreeMap::new(),
             next_tick: now,
+            next_explanation: now + EXPLAIN_AFTER,
             last_snapshot: Index::ZERO,
             bytes_until_snapshot: MIN_BYTES_BETWEEN_SNAPSHOTS,
         };
@@ -150,6 +155,12 @@ impl<T: Transport<Message = Packet>> Replica<T> {
                 self.handle_event(event, &mut notes)?;
             } else if !self.log.save_writes(&mut self.raft, now)? {
                 break;
+            }
+        }
+        if now >= self.next_explanation {
+            self.next_explanation = now + EXPLAIN_AFTER;
+            if self.raft.leader().is_none() {
+                notes.push(self.raft.explain(now).to_string());
             }
         }
         self.start_clocks(now);
@@ -240,9 +251,13 @@ impl<T: Transport<Message = Packet>> Replica<T> {
                 data: encode(&self.state),
             };
             self.log.save_snapshot(&snapshot)?;
-            // A follower may be receiving the previous snapshot, so keep the entries after it.
-            self.raft.compact(self.last_snapshot);
-            self.log.purge(self.last_snapshot)?;
+            // Keep the entries that a follower needs, or it may get one snapshot after another.
+            let has_room = self.log.stats().log_bytes < MAX_LOG_BYTES;
+            let members = self.raft.membership().members().iter();
+            let passed = members.filter_map(|&id| self.raft.passed_by(id).filter(|_| has_room));
+            let through = passed.fold(self.last_snapshot, Index::min);
+            self.raft.compact(through);
+            self.log.purge(through)?;
             self.plan_next_snapshot(&snapshot);
         }
         Ok(())

@@ -40,6 +40,7 @@ impl Default for State {
             // A snapshot blocks the replica, so the state must stay small.
             keys: KeyStore::new(idempotency::Limits {
                 keys: 100_000,
+                keys_per_scope: 10_000, // so that one client cannot fill the store
                 tombstones: 0,
                 ..Default::default()
             }),

@@ -1,12 +1,14 @@
 //! Three replicas and their clients in one thread, with simulated clocks and disks.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use quorate_clocks::{Instant, NodeId, SplitMix64, WallTime};
 use quorate_raft_core::Raft;
-use quorate_raft_log::files::{Fate, Simulated};
+use quorate_raft_log::files::{Fate, Operation, Simulated};
 use quorate_raft_log::{Log, LogOptions};
 use quorate_transport::{Faults, Faulty, Lane, Memory, Transmit, Transport};
 
@@ -52,6 +54,8 @@ pub struct Cluster<T> {
     stopped: BTreeMap<NodeId, T>,
     clients: T,
     disks: BTreeMap<NodeId, Simulated>,
+    /// How many more changes of its disk each process survives.
+    changes_left: BTreeMap<NodeId, Arc<AtomicU64>>,
     /// The monotonic clock of each process begins at zero.
     started: BTreeMap<NodeId, Instant>,
     open_calls: BTreeMap<u64, OpenCall>,
@@ -80,6 +84,7 @@ impl<T: Transport<Message = Packet>> Cluster<T> {
             stopped: IDS.into_iter().zip(&mut transports).collect(),
             clients: transports.next().ok_or("the clients have no transport")?,
             disks: BTreeMap::new(),
+            changes_left: BTreeMap::new(),
             started: BTreeMap::new(),
             open_calls: BTreeMap::new(),
             random: SplitMix64::new(seed),
@@ -102,7 +107,13 @@ impl<T: Transport<Message = Packet>> Cluster<T> {
             tail_bytes: 256,
             ..LogOptions::default()
         };
-        let files = self.disks[&id].start(|_, _| Fate::Succeeds);
+        let left = Arc::new(AtomicU64::new(u64::MAX));
+        self.changes_left.insert(id, Arc::clone(&left));
+        let files = self.disks[&id].start(move |operation, _| match operation {
+            Operation::Open | Operation::Look | Operation::Read => Fate::Succeeds,
+            _ if left.fetch_sub(1, Relaxed) == 0 => Fate::Dies,
+            _ => Fate::Succeeds,
+        });
         let (log, opened) = Log::open_in(files, "/data".as_ref(), options)?;
         let seed = self.random.next_u64();
         let raft = Raft::new(config(id, IDS), opened.recovered, seed, Instant::ORIGIN)?;
@@ -118,6 +129,11 @@ impl<T: Transport<Message = Packet>> Cluster<T> {
             self.disks[&id].lose_power();
             self.stopped.insert(id, replica.transport);
         }
+    }
+
+    /// The member completes this many changes of its disk, and loses power during the next one.
+    pub fn lose_power_after(&mut self, id: NodeId, changes: u64) {
+        self.changes_left[&id].store(changes, Relaxed);
     }
 
     pub fn lose_disk(&mut self, id: NodeId) {
@@ -142,6 +158,7 @@ impl<T: Transport<Message = Packet>> Cluster<T> {
         for transport in self.stopped.values_mut() {
             while transport.poll_recv(&mut context).is_ready() {}
         }
+        let mut crashed = Vec::new();
         for (id, replica) in &mut self.replicas {
             if self.paused == Some(*id) {
                 continue;
@@ -155,9 +172,15 @@ impl<T: Transport<Message = Packet>> Cluster<T> {
                 replica.receive(received, now, WallTime::from_millis(wall));
                 is_due = true;
             }
-            if is_due {
-                replica.step(now, WallTime::from_millis(wall))?;
+            if is_due && let Err(error) = replica.step(now, WallTime::from_millis(wall)) {
+                if !self.disks[id].is_dead() {
+                    return Err(error);
+                }
+                crashed.push(*id);
             }
+        }
+        for id in crashed {
+            self.lose_power(id);
         }
         while let Poll::Ready(received) = self.clients.poll_recv(&mut context) {
             if let Packet::Reply(number, reply) = received.message

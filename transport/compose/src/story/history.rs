@@ -9,10 +9,11 @@ use quorate_consistency::{
     Access, Budget, Counter, CounterInput, CounterOutput, FencedLease, FencedLeaseInput,
     FencedLeaseOutput, History, Operation, SessionAccess, check, check_sessions,
 };
+use quorate_leases::FencingToken;
 use quorate_raft_core::Index;
 
 use crate::service::Result;
-use crate::service::protocol::{Action, Answer, Call, SHARD};
+use crate::service::protocol::{Action, Answer, Call, Request, SHARD};
 
 /// A call, from its first attempt to its answer.
 #[derive(Clone, Debug)]
@@ -28,6 +29,17 @@ impl Record {
     fn operation<I, O>(&self, input: I, output: O) -> Operation<I, O> {
         let Range { start, end } = self.span;
         Operation::ok(self.client, input, output, start.as_nanos(), end.as_nanos())
+    }
+
+    /// The token and the text, if this call has written the report.
+    fn written(&self) -> Option<(FencingToken, &str)> {
+        let Call::Run(Request { action, .. }) = &self.call else {
+            return None;
+        };
+        match (action, &self.answer) {
+            (Action::WriteReport { token, text }, Answer::Done) => Some((*token, text)),
+            _ => None,
+        }
     }
 }
 
@@ -114,24 +126,43 @@ fn check_linearizable(operations: &[&Record]) -> Result<()> {
 
 /// A read on a follower is not linearizable, so only the session guarantees apply to it.
 fn check_reads(operations: &[&Record]) -> Result<()> {
+    // The fence orders the reports by their tokens, and each holder writes one at a time.
+    let mut reports = Vec::from_iter(operations.iter().filter_map(|record| {
+        let (token, text) = record.written()?;
+        Some((token, record.span.start, text))
+    }));
+    reports.sort_unstable();
+    let revision_of = |text: &str, record: &Record| {
+        let mut reports = reports.iter();
+        let rank = reports.rposition(|&(_, began, it)| it == text && began <= record.span.end);
+        let error = || format!("no accepted write has this report: {record:?}");
+        rank.map(|rank| rank as u64 + 1).ok_or_else(error)
+    };
     let mut accesses = Vec::new();
     for (operation, record) in operations.iter().enumerate() {
-        let (Answer::Paid(total) | Answer::Found(total, _)) = record.answer else {
-            continue;
+        let mut push = |key, revision| {
+            accesses.push(SessionAccess {
+                operation,
+                session: record.client,
+                key,
+                access: match record.call {
+                    Call::Read(_) => Access::Read { revision },
+                    _ => Access::Write { revision },
+                },
+                call: record.span.start.as_nanos(),
+                ret: record.span.end.as_nanos(),
+            });
         };
-        // The total only grows, so it serves as its own revision.
-        let revision = total.into();
-        accesses.push(SessionAccess {
-            operation,
-            session: record.client,
-            key: "total",
-            access: match record.call {
-                Call::Read(_) => Access::Read { revision },
-                _ => Access::Write { revision },
-            },
-            call: record.span.start.as_nanos(),
-            ret: record.span.end.as_nanos(),
-        });
+        if let Answer::Paid(total) | Answer::Found(total, _) = record.answer {
+            // The total only grows, so it serves as its own revision.
+            push("total", total.into());
+        }
+        match (&record.answer, record.written()) {
+            (Answer::Found(_, None), _) => push("report", 0),
+            (Answer::Found(_, Some((text, _))), _) => push("report", revision_of(text, record)?),
+            (_, Some((_, text))) => push("report", revision_of(text, record)?),
+            _ => {}
+        }
     }
     Ok(check_sessions(&accesses)?)
 }
