@@ -82,7 +82,7 @@ impl Forwarded {
         }
     }
 
-    pub(crate) const fn next_proposal(&mut self) -> ProposeTicket {
+    pub(crate) fn next_proposal(&mut self) -> ProposeTicket {
         debug_assert!(self.number >= MIN_NUMBER);
         self.number += 1;
         ProposeTicket(self.number)
