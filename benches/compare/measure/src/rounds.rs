@@ -1,0 +1,72 @@
+//! The order in which systems run.
+
+use quorate_clocks::{SplitMix64, random_seed};
+
+use crate::{Summary, control_name};
+
+/// The numbers below `count`, in a new random order at each call.
+pub fn random_order(count: usize) -> Vec<usize> {
+    let mut random = SplitMix64::new(random_seed());
+    let mut order: Vec<_> = (0..count).collect();
+    for last in (1..count).rev() {
+        order.swap(last, random.index(last + 1));
+    }
+    order
+}
+
+/// The runs of some systems, and of a control that repeats the first system.
+#[derive(Debug)]
+pub struct Rounds {
+    /// The control is the last.
+    names: Vec<String>,
+    runs: Vec<Run>,
+}
+
+#[derive(Debug)]
+struct Run {
+    /// An index into the names.
+    name: usize,
+    sample: f64,
+}
+
+impl Rounds {
+    /// Plans `count` rounds, each in its own random order.
+    pub fn new(names: impl IntoIterator<Item = impl Into<String>>, count: usize) -> Self {
+        let mut names: Vec<String> = names.into_iter().map(Into::into).collect();
+        names.extend(names.first().map(|first| control_name(first)));
+        let runs = (0..count)
+            .flat_map(|_| random_order(names.len()))
+            .map(|name| Run {
+                name,
+                sample: f64::NAN,
+            })
+            .collect();
+        Self { names, runs }
+    }
+
+    /// For each run, the index of the system and the place for its sample. The control has the
+    /// index 0, so the caller cannot treat it differently from the first system.
+    pub fn runs(&mut self) -> impl Iterator<Item = (usize, &mut f64)> {
+        let systems = self.names.len().saturating_sub(1);
+        self.runs
+            .iter_mut()
+            .map(move |run| (run.name % systems, &mut run.sample))
+    }
+
+    /// The results in the order of the names, and then those of the control.
+    pub fn summaries(&self) -> Vec<Summary> {
+        let summary = |(at, name): (usize, &String)| {
+            let runs = self.runs.iter().filter(|run| run.name == at);
+            Summary::of(name, runs.map(|run| run.sample).collect())
+        };
+        self.names.iter().enumerate().map(summary).collect()
+    }
+
+    /// Calls `run` with the index of the system for each run, and summarises its results.
+    pub fn measure(mut self, mut run: impl FnMut(usize) -> f64) -> Vec<Summary> {
+        for (system, sample) in self.runs() {
+            *sample = run(system);
+        }
+        self.summaries()
+    }
+}
