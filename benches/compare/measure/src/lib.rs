@@ -9,9 +9,11 @@ mod rounds;
 mod row;
 mod statistic;
 mod summary;
+#[cfg(test)]
+mod tests;
 
 pub use ratio::Ratio;
-pub use rounds::{Rounds, random_order};
+pub use rounds::{Rounds, method, random_order};
 pub use row::{Row, number};
 pub use statistic::{MIN_PAIRS, Statistic, median};
 pub use summary::{Role, Summary, control_name};

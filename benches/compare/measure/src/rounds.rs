@@ -6,7 +6,10 @@ use crate::{Summary, control_name};
 
 /// The numbers below `count`, in a new random order at each call.
 pub fn random_order(count: usize) -> Vec<usize> {
-    let mut random = SplitMix64::new(random_seed());
+    order_from(&mut SplitMix64::new(random_seed()), count)
+}
+
+pub(crate) fn order_from(random: &mut SplitMix64, count: usize) -> Vec<usize> {
     let mut order: Vec<_> = (0..count).collect();
     for last in (1..count).rev() {
         order.swap(last, random.index(last + 1));
@@ -14,15 +17,24 @@ pub fn random_order(count: usize) -> Vec<usize> {
     order
 }
 
+/// Explains the rows that this many [`Rounds`] give, for a terminal.
+pub fn method(rounds: usize) -> String {
+    format!(
+        "Runs of each system: {}, in rounds of random order. The figures are geometric means.\n\
+         Above 1×, the first system is better. The control repeats it, and shows the noise.",
+        rounds.max(1)
+    )
+}
+
 /// The runs of some systems, and of a control that repeats the first system.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Rounds {
     /// The control is the last.
     names: Vec<String>,
     runs: Vec<Run>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Run {
     /// An index into the names.
     name: usize,
@@ -30,11 +42,11 @@ struct Run {
 }
 
 impl Rounds {
-    /// Plans `count` rounds, each in its own random order.
+    /// Plans `count` rounds, but at least one. Each has its own random order.
     pub fn new(names: impl IntoIterator<Item = impl Into<String>>, count: usize) -> Self {
         let mut names: Vec<String> = names.into_iter().map(Into::into).collect();
         names.extend(names.first().map(|first| control_name(first)));
-        let runs = (0..count)
+        let runs = (0..count.max(1))
             .flat_map(|_| random_order(names.len()))
             .map(|name| Run {
                 name,

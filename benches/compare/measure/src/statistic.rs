@@ -69,7 +69,7 @@ fn t_interval(above: &[f64], below: &[f64]) -> (f64, f64) {
 }
 
 /// The two-sided critical value of Student's t with these degrees of freedom, found by bisection.
-fn critical_t(degrees: usize) -> f64 {
+pub(crate) fn critical_t(degrees: usize) -> f64 {
     let (mut low, mut high) = (0.0_f64, FRAC_PI_2);
     for _ in 0..50 {
         let middle = low.midpoint(high);
