@@ -47,7 +47,7 @@ class Command:
     expected: list[str] = field(default_factory=list)
 
     def kind(self) -> str:
-        if re.search(r"--release|--profile|^cargo bench", self.text):
+        if re.search(r"--release|--profile|^cargo (bench|compare)", self.text):
             return "optimised"
         if self.text.startswith("cargo loom"):
             return "loom"

@@ -1,5 +1,4 @@
-//! Checks that the README and the guides copy their Rust code from tested programs, and their
-//! figures from the comparison.
+//! Checks that the README and the guides copy their Rust code from tested programs.
 
 use crate::{WORKSPACE, read};
 
@@ -25,42 +24,6 @@ fn the_code_in_the_readme_is_in_the_example() {
         blocks += 1;
     }
     assert_eq!(blocks, tested.len());
-}
-
-fn cells(row: &str) -> Vec<&str> {
-    row.trim_matches('|').split('|').map(str::trim).collect()
-}
-
-#[test]
-fn the_figures_in_the_readme_are_those_of_the_comparison() {
-    let readme = read("README.md");
-    let comparison = read("benches/README.md");
-    let (_, clusters) = comparison
-        .split_once("\n## Clusters of three processes\n")
-        .unwrap();
-    let measured = clusters.lines().filter(|line| line.starts_with('|'));
-    let measured = Vec::from_iter(measured.map(cells));
-
-    let (_, section) = readme.split_once("\n## How fast is it?\n").unwrap();
-    let section = section.split("\n## ").next().unwrap();
-    let mut table = &measured[..0];
-    let mut checked = 0;
-    for row in section.lines().filter(|line| line.starts_with("| ")) {
-        let [name, ours, theirs, ratio] = cells(row)[..] else {
-            panic!("a table compares two systems: {row}");
-        };
-        if ratio == "ratio" {
-            let is_head = |row: &Vec<&str>| row[1..].starts_with(&[ours, theirs]);
-            table = &measured[measured.iter().position(is_head).unwrap()..];
-            continue;
-        }
-        let source = table.iter().find(|row| row[0] == name).unwrap();
-        let (number, _unit) = theirs.split_once(' ').unwrap();
-        assert_eq!(source[1], ours, "{name}");
-        assert_eq!(source[2], format!("{number} ({ratio})"), "{name}");
-        checked += 1;
-    }
-    assert!(checked > 0);
 }
 
 /// A line `<!-- from PATH -->` names the tested program that the next block of code is taken from.

@@ -22,7 +22,6 @@ mod raft_cores;
 mod raft_rs;
 mod reads;
 mod registers;
-mod report;
 mod table;
 mod transport;
 
@@ -32,9 +31,9 @@ pub use allocator::{Allocated, Meter};
 
 /// Compares the speed of Quorate with that of other crates that do the same work.
 ///
-/// Without a command, it runs all comparisons, which takes about 25 minutes after they are built,
-/// and writes a report. All systems take turns, so that other load on the machine slows them
-/// equally. Measure with the profile `bench`: cargo run --profile bench -p quorate-compare
+/// Without a command, it builds and runs all comparisons, which takes over an hour, and writes a
+/// report. `cargo compare` measures the main rows in minutes. Give a command the profile `bench`:
+/// cargo run --profile bench -p quorate-compare -- clocks
 #[derive(Debug, Parser)]
 #[command(
     version,
@@ -49,7 +48,7 @@ struct Arguments {
     #[command(subcommand)]
     command: Option<Command>,
     #[command(flatten)]
-    report: report::Arguments,
+    report: quorate_report::Arguments,
 }
 
 /// Compares how fast Raft cores replicate entries: Quorate, omnipaxos and raft-rs.
@@ -112,8 +111,8 @@ pub fn compare_raft_cores() {
 pub fn compare(meter: Option<Meter>) {
     let Arguments { command, report } = Arguments::parse();
     let Some(command) = command else {
-        report::report(&report);
-        return;
+        let outcome = quorate_report::run(&report, quorate_report::Scope::Full);
+        return outcome.unwrap_or_else(|error| exit_with(&error));
     };
     match command {
         Command::BusyGroups(arguments) => busy_groups::report(&arguments),

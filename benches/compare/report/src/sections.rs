@@ -1,7 +1,9 @@
 //! The comparisons in the report, with what readers need to judge them.
 
+use quorate_measure::Row;
+
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) enum Program {
+pub(crate) enum Program {
     Compare,
     RaftCores,
     /// `quorate-compare` with the rivals that take long to build. Only [`Build::Untuned`] has them.
@@ -13,7 +15,7 @@ pub(super) enum Program {
 }
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) enum Build {
+pub(crate) enum Build {
     /// As `cargo build --release` builds a new project.
     Untuned,
     /// With the profile `bench`.
@@ -23,31 +25,80 @@ pub(super) enum Build {
 }
 
 /// A comparison, which runs as a process of its own.
-pub(super) struct Section {
+pub(crate) struct Section {
     /// For `--only`.
-    pub(super) name: &'static str,
-    pub(super) title: &'static str,
+    pub(crate) name: &'static str,
+    pub(crate) title: &'static str,
     /// How it is measured, and why each system is used as it is.
-    pub(super) about: &'static str,
+    pub(crate) about: &'static str,
     /// Why others are ahead. Shown only if they are.
-    pub(super) obstacle: &'static str,
-    pub(super) program: Program,
+    pub(crate) obstacle: &'static str,
+    pub(crate) program: Program,
     /// Separated by spaces.
-    pub(super) arguments: &'static str,
+    pub(crate) arguments: &'static str,
     /// More arguments for `--quick`.
-    pub(super) quick: &'static str,
-    pub(super) builds: &'static [Build],
+    pub(crate) quick: &'static str,
+    pub(crate) builds: &'static [Build],
     /// `tables.md` shows the rows whose title contains one of these texts, except for those of
     /// `costs.md`.
-    pub(super) in_summary: &'static [&'static str],
-    pub(super) drawing: Option<Drawing>,
+    pub(crate) in_summary: &'static [&'static str],
+    /// The rivals that do less than Quorate. The one line in `benches/README.md` ignores them.
+    pub(crate) doing_less: &'static [&'static str],
+    /// The rows of the quick command. A full run has them too.
+    pub(crate) overview: &'static [Pick],
+    /// The quick command passes these instead of `arguments`.
+    pub(crate) overview_arguments: &'static [&'static str],
 }
 
-/// The curves of a section.
-pub(super) struct Drawing {
-    pub(super) file: &'static str,
-    /// What changes along the curves.
-    pub(super) axis: &'static str,
+impl Section {
+    /// Keeps only the rows of the overview, and fails if one is missing.
+    pub(crate) fn keep_overview(&self, rows: &mut Vec<Row>) -> Result<(), String> {
+        rows.retain(|row| self.overview.iter().any(|pick| pick.matches(row)));
+        let is_missing = |pick: &&Pick| !rows.iter().any(|row| pick.matches(row));
+        match self.overview.iter().find(is_missing) {
+            Some(pick) => Err(format!("{} has no row {:?}", self.name, pick.title)),
+            None => Ok(()),
+        }
+    }
+}
+
+/// A row of the overview.
+pub(crate) struct Pick {
+    pub(crate) group: &'static str,
+    /// At most 22 characters, for the terminal.
+    pub(crate) label: &'static str,
+    /// The title that the program prints.
+    title: &'static str,
+    /// Whether the short table in `README.md` always has the row.
+    pub(crate) is_headline: bool,
+}
+
+impl Pick {
+    const fn new(group: &'static str, label: &'static str, title: &'static str) -> Self {
+        Self {
+            group,
+            label,
+            title,
+            is_headline: false,
+        }
+    }
+
+    const fn headline(mut self) -> Self {
+        self.is_headline = true;
+        self
+    }
+
+    /// A full run repeats titles for fat LTO, for SQLite and for the service.
+    pub(crate) fn matches(&self, row: &Row) -> bool {
+        let variant = row.variant().map(String::as_str);
+        row.title == self.title
+            && !row.is_tuned
+            && matches!(variant, Some("quorate" | "quorate Member"))
+    }
+}
+
+const fn member(label: &'static str, title: &'static str) -> Pick {
+    Pick::new("Embedded Raft", label, title)
 }
 
 /// The values that most sections share.
@@ -61,35 +112,48 @@ const USUAL: Section = Section {
     quick: "--runs 3 --millis 20",
     builds: &[Build::Untuned],
     in_summary: &[""],
-    drawing: None,
+    doing_less: &[],
+    overview: &[],
+    overview_arguments: &[],
 };
 
 const BOTH_PROFILES: &[Build] = &[Build::Untuned, Build::Tuned];
 const WITH_MEMORY: &[Build] = &[Build::Untuned, Build::Counting];
 
-pub(super) const CLUSTERS: &str = "clusters";
+pub(crate) const CLUSTERS: &str = "clusters";
 
-pub(super) const SECTIONS: &[Section] = &[
+pub(crate) const SECTIONS: &[Section] = &[
     Section {
         name: CLUSTERS,
         title: "Clusters of three processes",
         about: "Three processes talk over TCP, and a majority fsyncs each write. Only the systems \
-                of one table are comparable. The state has 100,000 values of 1,000 bytes, in \
+                of one table are comparable. A large state has 100,000 values of 1,000 bytes, in \
                 memory except with SQLite, hiqlite and etcd. Writes of 16 bytes go to 1,000 keys. \
-                `Node` in memory is one process without TCP or disk. A leader with its state on \
-                disk waits for that disk, so a hang pauses it longer. Our SQLite has smaller \
-                checkpoints than hiqlite's. `benches/DETAILS.md` has the settings, processor times \
-                and flushes.",
+                `Node` in memory is one process without TCP or disk. The processor time of a \
+                call is that of all three nodes, and the flushes are those of the whole disk.",
         obstacle: "Quorate has threads of its own for Raft and for the state, and each call \
                    crosses them. `Member` also runs each write exactly once, and by default reads \
                    each snapshot back into a second state.",
         program: Program::Clusters,
         quick: "--runs 1",
-        in_summary: &["writes", "reads", "memory", "gap"],
-        drawing: Some(Drawing {
-            file: "latency.svg",
-            axis: "p99 of the latency against the writes per second",
-        }),
+        overview: &[
+            member("writes, 1 caller", "writes of 16 bytes, 1 caller").headline(),
+            member("writes, 64 callers", "writes of 16 bytes, 64 callers").headline(),
+            member("writes, 4,096 callers", "writes of 16 bytes, 4,096 callers"),
+            member(
+                "writes, batches of 256",
+                "writes of 16 bytes, 16 batches of 256",
+            )
+            .headline(),
+            member(
+                "reads, 64 callers",
+                "linearizable reads of 16 bytes, 64 callers",
+            ),
+            member("p50 at 1,000 writes/s", "p50 at 1,000 writes a second"),
+            member("p99 at 1,000 writes/s", "p99 at 1,000 writes a second").headline(),
+            member("failover after a kill", "gap after the leader is killed").headline(),
+        ],
+        overview_arguments: &["--overview"],
         ..USUAL
     },
     Section {
@@ -104,6 +168,21 @@ pub(super) const SECTIONS: &[Section] = &[
         arguments: "--payload 256 --batch 1,4,16,64,256 --millis 80",
         builds: BOTH_PROFILES,
         in_summary: &["of 1,", "of 64,"],
+        overview: &[
+            Pick::new(
+                "Raft core",
+                "entry, alone",
+                "3 members, batches of 1, 256 bytes",
+            )
+            .headline(),
+            Pick::new(
+                "Raft core",
+                "entry, batches of 64",
+                "3 members, batches of 64, 256 bytes",
+            )
+            .headline(),
+        ],
+        overview_arguments: &["--payload=256", "--batch=1,64", "--runs=12", "--millis=30"],
         ..USUAL
     },
     Section {
@@ -178,6 +257,7 @@ pub(super) const SECTIONS: &[Section] = &[
                    then the lock of the queue and the ownership of each message.",
         arguments: "transport",
         quick: "--runs 5",
+        doing_less: &["tokio, messages"],
         ..USUAL
     },
     Section {
@@ -185,10 +265,16 @@ pub(super) const SECTIONS: &[Section] = &[
         title: "Hybrid clocks",
         about: "The wall clock stands still. Threads can always share the clocks of uhlc and \
                 hlc-gen, so only the shared rows (`AtomicHybridClock`) compare like with like. The \
-                others use `HybridClock`, which has one owner. The last column gives each thread a \
-                `HybridHandle`.",
+                others use `HybridClock`, which has one owner. With a handle each, every thread \
+                has a `HybridHandle`.",
         obstacle: "A shared clock needs one atomic instruction for each stamp, in every crate.",
         arguments: "clocks --only hybrid --millis 60",
+        overview: &[Pick::new(
+            "Clocks",
+            "shared hybrid clock",
+            "hybrid clock: shared, next stamp on one thread",
+        )],
+        overview_arguments: &["clocks", "--only=on one thread", "--runs=12", "--millis=20"],
         builds: BOTH_PROFILES,
         ..USUAL
     },
@@ -198,6 +284,17 @@ pub(super) const SECTIONS: &[Section] = &[
         about: "The vectors have the same actors and counters in each crate.",
         arguments: "clocks --only vector --millis 20",
         in_summary: &["16 actors: compare", "16 actors: merge"],
+        overview: &[Pick::new(
+            "Clocks",
+            "compare vectors of 16",
+            "version vectors of 16 actors: compare (Concurrent)",
+        )],
+        overview_arguments: &[
+            "clocks",
+            "--only=16 actors: compare (Concurrent)",
+            "--runs=12",
+            "--millis=20",
+        ],
         ..USUAL
     },
     Section {
@@ -205,12 +302,27 @@ pub(super) const SECTIONS: &[Section] = &[
         title: "Idempotency keys in memory",
         about: "Each store holds a million keys. dashmap and moka only store entries: they \
                 neither fence off slow attempts nor refuse keys when memory is full. idempotent's \
-                store is a task, which runs on the caller's thread here.",
+                store is a task, which runs on the caller's thread here. If a table has two stores \
+                of Quorate, the first is `SharedStore`, which threads can share like the rivals. \
+                `KeyStore` has one owner.",
         obstacle: "Cache misses take most of the time. dashmap has its entries in its table. \
                    Quorate has them behind an index, in pages that a snapshot can share, and also \
                    keeps deadlines, quotas and attempt tokens.",
         program: Program::LargeRivals,
-        arguments: "keys --runs 3",
+        arguments: "keys",
+        overview: &[
+            Pick::new(
+                "Idempotency keys",
+                "run a new key",
+                "run a new key and remove the oldest",
+            ),
+            Pick::new(
+                "Idempotency keys",
+                "replay a known key",
+                "replay the response of a known key",
+            ),
+        ],
+        overview_arguments: &["keys", "--runs=12", "--millis=30"],
         quick: "--runs 1 --millis 20",
         ..USUAL
     },
@@ -240,7 +352,7 @@ pub(super) const SECTIONS: &[Section] = &[
                 so it gets only the smallest histories. `benches/DETAILS.md` has a stronger rival, \
                 Porcupine.",
         obstacle: "Quorate also shrinks a violation to the few operations that cause it.",
-        arguments: "histories --runs 5 --millis 40",
+        arguments: "histories --runs 6 --millis 40",
         builds: BOTH_PROFILES,
         in_summary: &["16 operations", "1000 operations, 3 values", "Jepsen"],
         ..USUAL
@@ -252,7 +364,7 @@ pub(super) const SECTIONS: &[Section] = &[
                 ran on lists. Quorate judges 30 promises, and adya only strict serializability.",
         obstacle: "Half of Quorate's memory is the schedule of its search for an order. A quarter \
                    is the graph of dependencies.",
-        arguments: "isolation --runs 3",
+        arguments: "isolation --runs 6",
         quick: "--runs 1",
         builds: WITH_MEMORY,
         ..USUAL

@@ -1,8 +1,13 @@
 //! Where the results come from.
 
+use std::path::Path;
 use std::process::Command;
 
 use serde::{Deserialize, Serialize};
+
+use crate::WORKSPACE;
+
+pub(crate) const NEEDS_LINUX: &str = "The clusters are not measured, because they need Linux.";
 
 /// The crates whose versions the report names.
 const RIVALS: [&str; 16] = [
@@ -31,18 +36,18 @@ const SERVERS: [(&str, &str); 3] = [
     ("Redis", "redis-server"),
 ];
 
-#[derive(Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub(super) struct Machine {
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub(crate) struct Machine {
     /// Such as `AMD EPYC 7B13`.
-    pub(super) processor: String,
+    pub(crate) processor: String,
     /// The cores, the generation of the processor, and the operating system.
-    pub(super) details: String,
+    pub(crate) details: String,
     /// Of Quorate, the compiler, the rivals and the servers.
-    pub(super) versions: Vec<String>,
+    pub(crate) versions: Vec<String>,
 }
 
 impl Machine {
-    pub(super) fn this() -> Self {
+    pub(crate) fn this() -> Self {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let about = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
         let field = |wanted: &str| {
@@ -67,6 +72,43 @@ impl Machine {
             versions,
         }
     }
+
+    /// Such as `Quorate 0.1.3`.
+    pub(crate) fn version(&self) -> &str {
+        let ours = self.versions.iter().find(|it| it.starts_with("Quorate "));
+        ours.map_or("Quorate", String::as_str)
+    }
+
+    /// The first cell of each table.
+    pub(crate) fn heading(&self) -> String {
+        format!("{}, {}", self.version(), self.processor.replace("(R)", ""))
+    }
+}
+
+/// The commit of the workspace, if it is a Git checkout. Changed pages and results do not count as
+/// local changes.
+pub(crate) fn commit() -> Option<String> {
+    // Git would otherwise describe a repository around an unpacked archive.
+    Path::new(WORKSPACE).join(".git").metadata().ok()?;
+    let git = |arguments: &str| {
+        let output = Command::new("git")
+            .current_dir(WORKSPACE)
+            .args(arguments.split(' '))
+            .output()
+            .ok()?;
+        output
+            .status
+            .success()
+            .then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    };
+    let commit = git("rev-parse --short=8 HEAD")?;
+    let changes = git("--no-optional-locks status --porcelain -- *.rs *.toml *.lock")?;
+    let remark = if changes.is_empty() {
+        ""
+    } else {
+        " with local changes"
+    };
+    Some(commit + remark)
 }
 
 fn crate_version(name: &str) -> Option<String> {

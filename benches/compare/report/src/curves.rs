@@ -1,11 +1,16 @@
-//! Latency against load, as SVG.
+//! Latency against load, as SVG. Only the results of version 0.1.3 and earlier have such rows.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use quorate_clocks::internal::html::Escaped;
+use quorate_measure::number;
 
-use crate::output::{Row, number};
+use crate::results::Results;
+use crate::sections::CLUSTERS;
+
+pub(crate) const FILE: &str = "latency.svg";
+pub(crate) const AXIS: &str = "p99 of the latency against the writes per second";
 
 const WIDTH: f64 = 760.0;
 const HEIGHT: f64 = 340.0;
@@ -17,21 +22,26 @@ const BELOW: f64 = 50.0;
 const COLOURS: [&str; 3] = ["#0a7a5c", "#c2570c", "#2563c9"];
 
 /// Draws a curve for each system, if the rows have at least two points. Both axes are logarithmic.
-pub(super) fn draw(out: &mut String, axis: &str, rows: &[Row]) {
+pub(crate) fn draw(results: &Results) -> Option<String> {
+    let rows = &results.find(CLUSTERS)?.rows;
     let untuned = rows.iter().filter(|row| !row.is_tuned);
     let points = untuned.filter_map(|row| Some((row.at? as f64, row)));
     let points: Vec<_> = points.collect();
     let places: BTreeSet<_> = points.iter().filter_map(|(_, row)| row.at).collect();
     let places: Vec<_> = places.into_iter().map(|at| at as f64).collect();
     let [first, .., last] = &places[..] else {
-        return;
+        return None;
     };
+    let mut out = String::new();
     let row = points[0].1;
     let values = points.iter().flat_map(|(_, row)| &row.systems);
     let values = values.map(|system| system.median);
     let (low, high) = values.fold((f64::MAX, 0.0_f64), |(low, high), value| {
         (low.min(value), high.max(value))
     });
+    if low <= 0.0 || low >= high {
+        return None;
+    }
     let share = |value: f64, from: f64, to: f64| (value / from).ln() / (to / from).ln();
     let x = |at: f64| LEFT + share(at, *first, *last) * (WIDTH - LEFT - RIGHT);
     let y = |value: f64| 10.0 + (1.0 - share(value, low, high)) * (HEIGHT - BELOW - 10.0);
@@ -53,7 +63,7 @@ pub(super) fn draw(out: &mut String, axis: &str, rows: &[Row]) {
     }
     let _ = writeln!(
         out,
-        "<text x=\"{LEFT}\" y=\"{}\">{axis}</text>",
+        "<text x=\"{LEFT}\" y=\"{}\">{AXIS}</text>",
         HEIGHT - 8.0
     );
     let mut power = 10_f64.powf(low.log10().ceil());
@@ -106,5 +116,5 @@ pub(super) fn draw(out: &mut String, axis: &str, rows: &[Row]) {
             Escaped(&system.name)
         );
     }
-    out.push_str("</svg>\n");
+    Some(out + "</svg>\n")
 }

@@ -1,0 +1,120 @@
+//! The generated parts of the repository's pages.
+
+use std::path::Path;
+
+use quorate_measure::Row;
+
+use crate::losses::{self, Loss};
+use crate::markdown::{self, escaped, paragraph};
+use crate::overview::{Measurement, Overview};
+use crate::results::{Results, Scope};
+use crate::sections::SECTIONS;
+use crate::{chart, curves, files, text};
+
+pub(crate) const DETAILS: &str = "benches/DETAILS.md";
+const UNPUBLISHED: &str = "No run of the quick comparison is published.\n\n";
+
+/// The path and the content of each page and picture, for these saved results.
+pub(crate) fn generate(root: &Path, saved: &[Results]) -> Result<Vec<(String, String)>, String> {
+    let mut pages = Vec::new();
+    let mut front = UNPUBLISHED.to_owned();
+    let mut summary = UNPUBLISHED.to_owned();
+    let mut details = String::new();
+    for results in saved {
+        if results.scope == Scope::Overview {
+            let overview = Overview::of(results);
+            pages.push((format!("benches/{}", chart::FILE), chart::draw(&overview)));
+            front = format!("{}\n\n{}", chart::image("benches/"), short_table(&overview));
+            summary = table(&overview, |_| true);
+            details += &markdown::overview(results);
+        } else {
+            let path = format!("benches/{}", curves::FILE);
+            pages.extend(curves::draw(results).map(|drawing| (path, drawing)));
+            details += &markdown::published(results);
+        }
+    }
+    for (path, parts) in [
+        ("README.md", vec![("overview", front)]),
+        (
+            "benches/README.md",
+            vec![("overview", summary), ("losses", worst_rows(saved))],
+        ),
+        (DETAILS, vec![("tables", details)]),
+    ] {
+        let mut page = files::read(&root.join(path))?;
+        for (name, content) in parts {
+            replace(&mut page, name, &content)
+                .map_err(|mark| format!("{path} lacks the line `{mark}`; restore it"))?;
+        }
+        pages.push((path.to_owned(), page));
+    }
+    Ok(pages)
+}
+
+/// Replaces the text between the marks of a part, or returns the mark that is missing.
+fn replace(page: &mut String, name: &str, content: &str) -> Result<(), String> {
+    let opening = format!("<!-- Generated from benches/results: {name} -->");
+    let closing = format!("<!-- End of {name} -->");
+    let start = opening.len() + page.find(&opening).ok_or(opening)?;
+    let end = start + page[start..].find(&closing).ok_or(closing)?;
+    let line_end = if page.contains("\r\n") { "\r\n" } else { "\n" };
+    let content = format!("\n{}\n", content.trim_end());
+    page.replace_range(start..end, &content.replace('\n', line_end));
+    Ok(())
+}
+
+/// The headlines, and the row with Quorate's lowest ratio.
+fn short_table(overview: &Overview<'_>) -> String {
+    let ratio = |it: &Measurement<'_>| Some(it.others.first()?.ratio?.value);
+    let worst = overview
+        .measurements
+        .iter()
+        .filter_map(ratio)
+        .reduce(f64::min);
+    table(overview, |it| it.pick.is_headline || ratio(it) == worst)
+}
+
+/// A line for each measurement, against its best rival.
+fn table(overview: &Overview<'_>, is_shown: impl Fn(&Measurement<'_>) -> bool) -> String {
+    let heading = escaped(&overview.results.machine.heading());
+    let mut out = format!("| {heading} | Quorate | best rival | ratio |\n|---|---:|---|---|\n");
+    let mut notes = vec![text::RATIOS.to_owned()];
+    for measurement in overview.measurements.iter().filter(|it| is_shown(it)) {
+        let Measurement { pick, ours, .. } = measurement;
+        if let Some(rival) = measurement.others.first() {
+            let label = format!("{}: {}", pick.group, pick.label);
+            let theirs = format!("{}: {}", rival.name, rival.figure);
+            out += &markdown::line([&label, ours, &theirs, &rival.verdict].map(|it| escaped(it)));
+            notes.extend(measurement.notes());
+        }
+    }
+    notes.extend(overview.controls());
+    format!("{out}\n{}", paragraph(&escaped(&notes.join(" "))))
+}
+
+/// A line for each comparison in which a rival is ahead.
+fn worst_rows(saved: &[Results]) -> String {
+    let mut out = paragraph(&format!(
+        "{} Each line has a comparison's worst row.",
+        losses::RULE
+    ));
+    for section in SECTIONS {
+        let comparisons = saved
+            .iter()
+            .filter_map(|results| results.find(section.name));
+        let rows = comparisons.flat_map(|comparison| &comparison.rows);
+        let has_samples = |row: &Row| row.systems.iter().any(|it| !it.samples.is_empty());
+        let is_superseded = |old: &Row| {
+            let mut same = rows
+                .clone()
+                .filter(|it| it.label() == old.label() && it.variant() == old.variant());
+            !has_samples(old) && same.any(has_samples)
+        };
+        let current = rows.clone().filter(|row| !is_superseded(row));
+        if let Some(loss) = Loss::worst(current, section.doing_less) {
+            let anchor = section.title.to_lowercase().replace(' ', "-");
+            out += &format!("- [{}](DETAILS.md#{anchor}), {loss}\n", section.title);
+        }
+    }
+    out
+}
