@@ -1,14 +1,16 @@
 //! Thousands of Raft groups, each with a member on all of three nodes.
 
+use std::hint::black_box;
 use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::multi::{GroupId, MultiConfig, MultiEvent, MultiRaft, Parcel};
-use quorate_raft_core::{Config, Event, Membership, Recovered, Role};
+use quorate_raft_core::{Config, Entries, Event, Membership, Recovered, Role};
 use quorate_transport::Transmit;
 
-use crate::decoded;
+use crate::raft::first_bytes;
+use crate::{COMPACT_EVERY, decoded};
 
 /// Three nodes in one thread that host many Raft groups together. Their network and disks take no
 /// time.
@@ -110,7 +112,8 @@ impl MultiCluster {
         self.deliver_all();
     }
 
-    /// Proposes `count` copies of `template` to the leader of `group`, at once.
+    /// Proposes `count` copies of `template` to the leader of `group`, at once. Each member reads
+    /// the first byte of each, and compacts its log every [`COMPACT_EVERY`] entries.
     ///
     /// # Panics
     ///
@@ -123,14 +126,31 @@ impl MultiCluster {
                     .propose(command)
                     .expect("the leader accepts the command");
             }
+            group.applied()
         });
-        proposed.expect("the group exists");
-        assert_eq!(self.deliver_all(), 3 * count);
+        let before = proposed.expect("the group exists").0;
+        let mut applied = 0;
+        self.deliver_and_apply(|entries| {
+            let (commands, _) = black_box(first_bytes(entries));
+            applied += commands;
+        });
+        assert_eq!(applied, 3 * count as u64);
+        if before % COMPACT_EVERY + count as u64 >= COMPACT_EVERY {
+            for node in &mut self.nodes {
+                node.with(GroupId(group), self.now, |group| {
+                    let applied = group.applied();
+                    group.compact(applied);
+                })
+                .expect("the group exists");
+            }
+        }
     }
 
-    /// Returns the number of entries that the members have applied.
-    fn deliver_all(&mut self) -> usize {
-        let mut applied = 0;
+    fn deliver_all(&mut self) {
+        self.deliver_and_apply(|_| {});
+    }
+
+    fn deliver_and_apply(&mut self, mut apply: impl FnMut(&Entries)) {
         loop {
             for (id, node) in (0..).map(NodeId).zip(&mut self.nodes) {
                 while let Some(write) = node.poll_write() {
@@ -145,12 +165,12 @@ impl MultiCluster {
                         ..
                     } = event
                     {
-                        applied += entries.len();
+                        apply(&entries);
                     }
                 }
             }
             if self.network.is_empty() {
-                return applied;
+                return;
             }
             for (from, transmit) in self.network.drain(..) {
                 let node = &mut self.nodes[transmit.to.0 as usize];

@@ -184,7 +184,7 @@ impl Member {
 }
 
 /// Returns the number of commands, and the sum of their first bytes.
-fn first_bytes(entries: &Entries) -> (u64, u64) {
+pub(crate) fn first_bytes(entries: &Entries) -> (u64, u64) {
     let mut count = 0;
     let mut sum = 0;
     for entry in entries {

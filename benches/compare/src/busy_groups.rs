@@ -13,6 +13,7 @@ const CALLERS: u64 = 1_024;
 static COMMAND: [u8; 256] = [1; 256];
 
 pub(crate) fn report(arguments: &Arguments) {
+    crate::allocator::keep_memory();
     table::report(
         "Nanoseconds per command of 256 bytes, until all three members of its group have applied \
          it. 1,024 commands at a time go to random groups.\nThe cores share one thread. Messages \

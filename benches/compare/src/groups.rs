@@ -2,36 +2,26 @@
 //! memory.
 
 use std::hint::black_box;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate_benches::MultiCluster;
+use quorate_measure::{MIN_PAIRS, Rounds, Row, Summary, method};
 
 use crate::Meter;
-use crate::measure::Summary;
-use crate::output::{Output, Row};
+use crate::measure::{System, at_least_one};
+use crate::output::Output;
 use crate::raft_rs::RaftRsGroups;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
     /// Number of groups, each with three members
-    #[arg(long, default_value_t = 10_000)]
+    #[arg(long, default_value_t = 10_000, value_parser = at_least_one::<u64>)]
     groups: u64,
-    /// Heartbeat intervals to measure for each system
+    /// Heartbeat intervals to measure for each system. They are divided among 6 runs
     #[arg(long, default_value_t = 200)]
     rounds: usize,
     #[command(flatten)]
     output: Output,
-}
-
-/// A system whose groups all have a leader and are idle.
-struct System {
-    name: &'static str,
-    /// Runs one heartbeat interval of all groups.
-    round: Box<dyn FnMut()>,
-    /// Memory of all groups. `None` without a [`Meter`].
-    bytes: Option<i64>,
-    /// Nanoseconds per group, for each round.
-    nanos: Vec<f64>,
 }
 
 pub(crate) fn report(arguments: &Arguments, meter: Option<Meter>) {
@@ -42,74 +32,76 @@ pub(crate) fn report(arguments: &Arguments, meter: Option<Meter>) {
     } = *arguments;
     output.explain(&format!(
         "{groups} idle groups of three members in one thread.\nProcessor time per group and \
-         heartbeat interval, for the ticks, heartbeats and answers of all members.\nEach system \
-         has {rounds} intervals, in turn."
+         heartbeat interval, for the ticks, heartbeats and answers of all members.\n{}",
+        method(MIN_PAIRS)
     ));
-    let mut systems = systems(groups, meter);
-    for _ in 0..rounds {
-        for system in &mut systems {
-            let started = Instant::now();
-            (system.round)();
-            let nanos = started.elapsed().as_nanos() as f64;
-            system.nanos.push(nanos / groups as f64);
-        }
-    }
-    let bytes = systems.iter().filter_map(|system| {
-        let bytes = system.bytes? as f64 / groups as f64;
-        Some(Summary::exact(system.name, bytes))
+    let systems = systems(groups);
+    let with_control = systems.iter().chain(systems.first());
+    let mut instances: Vec<_> = with_control.map(|system| (system.start)()).collect();
+    let intervals = rounds.div_ceil(MIN_PAIRS).max(1);
+    let names = systems.iter().map(|system| &system.name);
+    // The systems take turns after each interval, because a real one finds the caches cold.
+    let mut times = Rounds::new(names, MIN_PAIRS * intervals).measure_instances(|at| {
+        let started = crate::processor_time();
+        let groups = instances[at]();
+        (crate::processor_time() - started).as_nanos() as f64 / groups as f64
     });
-    let bytes: Vec<_> = bytes.collect();
-    let time = systems.map(|system| Summary::of(system.name, system.nanos));
+    drop(instances);
+    // A run is the arithmetic mean of its intervals, so that periodic work counts in full.
+    for time in &mut times {
+        let mean = |run: &[f64]| run.iter().sum::<f64>() / run.len() as f64;
+        *time = Summary::of(
+            &time.name,
+            time.samples.chunks(intervals).map(mean).collect(),
+        );
+    }
     output.show(&Row::new(
         "a quiet group, for a heartbeat interval",
         "ns",
-        time.into(),
+        times,
     ));
-    if bytes.is_empty() {
-        output.explain("\nTo measure the memory, too, run cargo with `--bin count-memory`.");
+    if let Some(meter) = meter {
+        let bytes = systems.map(|system| {
+            Summary::exact(
+                &system.name,
+                kept_bytes(&system, meter) as f64 / groups as f64,
+            )
+        });
+        output.show(&Row::new("memory of a quiet group", "bytes", bytes.into()));
     } else {
-        output.show(&Row::new("memory of a quiet group", "bytes", bytes));
+        output.explain("\nTo measure the memory, too, run cargo with `--bin count-memory`.");
     }
 }
 
-fn systems(groups: u64, meter: Option<Meter>) -> [System; 3] {
+fn kept_bytes(system: &System<'_>, meter: Meter) -> i64 {
+    let mut instance = None;
+    meter(&mut || instance = Some((system.start)())).kept_bytes
+}
+
+fn systems(groups: u64) -> [System<'static>; 3] {
+    let awake = |groups| MultiCluster::new(groups, None);
+    let asleep = |groups| MultiCluster::new(groups, Some(Duration::from_secs(1)));
     [
-        system(
-            "quorate, awake",
-            || MultiCluster::new(groups, None),
-            MultiCluster::round,
-            meter,
-        ),
-        system(
-            "quorate, asleep",
-            || MultiCluster::new(groups, Some(Duration::from_secs(1))),
-            MultiCluster::round,
-            meter,
-        ),
-        system(
-            "raft-rs",
-            || RaftRsGroups::new(groups),
-            RaftRsGroups::round,
-            meter,
-        ),
+        system("quorate, awake", groups, awake, MultiCluster::round),
+        system("quorate, asleep", groups, asleep, MultiCluster::round),
+        system("raft-rs", groups, RaftRsGroups::new, RaftRsGroups::round),
     ]
 }
 
+/// A system whose step is one heartbeat interval of all groups.
 fn system<C: 'static>(
-    name: &'static str,
-    make: impl Fn() -> C,
+    name: &str,
+    groups: u64,
+    make: fn(u64) -> C,
     round: fn(&mut C),
-    meter: Option<Meter>,
-) -> System {
-    let mut measured = None;
-    let bytes = meter.map(|meter| meter(&mut || measured = Some(make())).kept_bytes);
-    let mut cluster = measured.unwrap_or_else(make);
-    System {
-        name,
-        round: Box::new(move || round(black_box(&mut cluster))),
-        bytes,
-        nanos: Vec::new(),
-    }
+) -> System<'static> {
+    System::new(name, move || {
+        let mut cluster = make(groups);
+        move || {
+            round(black_box(&mut cluster));
+            groups
+        }
+    })
 }
 
 #[cfg(test)]
@@ -122,8 +114,7 @@ mod tests {
             kept_bytes: allocation_counter::measure(work).bytes_current,
             peak_bytes: 0,
         };
-        let systems = systems(3_000, Some(meter));
-        let [awake, asleep, theirs] = systems.map(|system| system.bytes.expect("counted"));
+        let [awake, asleep, theirs] = systems(3_000).map(|system| kept_bytes(&system, meter));
         assert!(awake * 10 <= theirs, "{awake} {theirs}");
         assert!(asleep * 10 <= theirs, "{asleep} {theirs}");
     }

@@ -8,10 +8,11 @@ use bytes::Bytes;
 use quorate_clocks::SplitMix64;
 use quorate_consistency::isolation::{Options, Promise, diagnose};
 use quorate_consistency::{Action, Operation, Outcome, Seen, Transactions};
+use quorate_measure::{Rounds, Row, Summary, method};
 
 use crate::Meter;
-use crate::measure::Summary;
-use crate::output::{Output, Row};
+use crate::measure::at_least_one;
+use crate::output::Output;
 
 const PROCESSES: usize = 16;
 /// The number of lists in use. After this many elements, a list is replaced.
@@ -21,10 +22,10 @@ const ELEMENTS: u64 = 32;
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
     /// The number of transactions of each history
-    #[arg(long, default_value_t = 100_000)]
+    #[arg(long, default_value_t = 100_000, value_parser = at_least_one::<usize>)]
     transactions: usize,
-    /// Runs of each checker
-    #[arg(long, default_value_t = 5)]
+    /// Runs of each checker. An interval needs at least 6
+    #[arg(long, default_value_t = 6)]
     runs: usize,
     #[command(flatten)]
     output: Output,
@@ -32,10 +33,11 @@ pub(crate) struct Arguments {
 
 pub(crate) fn report(arguments: &Arguments, meter: Option<Meter>) {
     arguments.output.explain(&format!(
-        "{} transactions over lists by {PROCESSES} clients: the processor time of {} runs in \
-         turn, and the peak memory of the\ncheck, without the history. Quorate judges 30 \
-         promises, and adya strict serializability.",
-        arguments.transactions, arguments.runs
+        "{} transactions over lists by {PROCESSES} clients: the processor time, and the peak \
+         memory of the\ncheck, without the history. Quorate judges 30 promises, and adya strict \
+         serializability.\n{}",
+        arguments.transactions,
+        method(arguments.runs)
     ));
     if meter.is_none() {
         let how = "To measure the memory, too, run cargo with `--bin count-memory`.";
@@ -56,19 +58,15 @@ pub(crate) fn report(arguments: &Arguments, meter: Option<Meter>) {
             report.valid == adya::Valid::True
         };
         let checkers: [(&str, &dyn Fn() -> bool); 2] = [("quorate", &ours), ("adya", &adya)];
-        let mut times = [const { Vec::new() }; 2];
-        for _ in 0..arguments.runs {
-            for ((_, check), times) in checkers.iter().zip(&mut times) {
-                let started = crate::processor_time();
-                assert_eq!(black_box(check()), !has_snapshots, "wrong verdict");
-                let took = crate::processor_time() - started;
-                times.push(took.as_nanos() as f64 / history.len() as f64);
-            }
-        }
-        let times = checkers.iter().zip(times);
-        let times = times.map(|((name, _), times)| Summary::of(name, times));
+        let times = Rounds::new(checkers.map(|(name, _)| name), arguments.runs).measure(|at| {
+            let (_, check) = checkers[at];
+            let started = crate::processor_time();
+            assert_eq!(black_box(check()), !has_snapshots, "wrong verdict");
+            let took = crate::processor_time() - started;
+            took.as_nanos() as f64 / history.len() as f64
+        });
         let title = format!("a history with {title}");
-        let time = Row::new(format!("{title}: time"), "ns", times.collect());
+        let time = Row::new(format!("{title}: time"), "ns", times);
         arguments.output.show(&time);
         let bytes = checkers.iter().filter_map(|(name, check)| {
             let allocated = meter?(&mut || _ = black_box(check()));

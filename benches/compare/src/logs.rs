@@ -1,6 +1,7 @@
 //! How fast logs append entries and sync them: Quorate's log, raft-engine and redb.
 
 use std::cell::RefCell;
+use std::ops::Bound;
 use std::path::Path;
 use std::rc::Rc;
 
@@ -28,7 +29,7 @@ pub(crate) fn report(arguments: &table::Arguments) {
         std::env::temp_dir().display()
     );
     let ours = Writer::<Log>::warm();
-    let raft_engine = Writer::<Engine>::warm();
+    let raft_engine = Writer::<RaftEngine>::warm();
     let redb = Writer::<Database>::warm();
     let tables = [1, 64, 1_024].map(|batch| Table {
         title: format!("batches of {batch}"),
@@ -152,7 +153,13 @@ impl MessageExt for RaftRsEntries {
     }
 }
 
-impl Store for Engine {
+struct RaftEngine {
+    engine: Engine,
+    /// A write empties the batch, and keeps its buffers for the next one.
+    batch: LogBatch,
+}
+
+impl Store for RaftEngine {
     fn create(folder: &Path) -> Self {
         let config = raft_engine::Config {
             dir: folder.display().to_string(),
@@ -165,7 +172,10 @@ impl Store for Engine {
             purge_threshold: ReadableSize::mb(16),
             ..raft_engine::Config::default()
         };
-        Self::open(config).expect("a new log opens")
+        Self {
+            engine: Engine::open(config).expect("a new log opens"),
+            batch: LogBatch::default(),
+        }
     }
 
     fn append(&mut self, first: u64, count: u64, payload: &Bytes) {
@@ -175,15 +185,15 @@ impl Store for Engine {
             data: payload.clone(),
             ..eraftpb::Entry::default()
         });
-        let mut batch = LogBatch::default();
+        let Self { engine, batch } = self;
         let added = batch.add_entries::<RaftRsEntries>(GROUP, &entries.collect::<Vec<_>>());
         added.expect("the batch is small");
-        self.write(&mut batch, true).expect("the disk works");
+        engine.write(batch, true).expect("the disk works");
     }
 
     fn compact(&mut self, last: u64) {
-        self.compact_to(GROUP, last);
-        self.purge_expired_files().expect("the disk works");
+        self.engine.compact_to(GROUP, last);
+        self.engine.purge_expired_files().expect("the disk works");
     }
 }
 
@@ -198,10 +208,14 @@ impl Store for Database {
     fn append(&mut self, first: u64, count: u64, payload: &Bytes) {
         let transaction = self.begin_write().expect("the disk works");
         let mut table = transaction.open_table(ENTRIES).expect("the disk works");
+        // A cursor inserts ascending keys without a search for each.
+        let end = table.upper_bound_mut(Bound::<u64>::Unbounded);
+        let mut end = end.expect("the disk works");
         for index in first..first + count {
-            let inserted = table.insert(index, (1, &payload[..]));
+            let inserted = end.insert_before(index, (1, &payload[..]));
             inserted.expect("the disk works");
         }
+        end.close().expect("the disk works");
         drop(table);
         transaction.commit().expect("the disk works");
     }

@@ -1,5 +1,4 @@
-//! A cluster of omnipaxos 0.2 in one thread, whose network and disks take no time. This is its
-//! fastest configuration.
+//! A cluster of omnipaxos 0.2 in one thread, whose network and disks take no time.
 //!
 //! Entries are `Arc`s, so that members share them and could run on several threads. omnipaxos
 //! flushes its log once for each proposed batch.
@@ -131,19 +130,18 @@ impl<C: Command> OmniPaxosCluster<C> {
         cluster
     }
 
+    /// As in Quorate's cluster, messages go straight to their receivers. omnipaxos hands them over
+    /// without a copy if `network` is empty.
     fn deliver_all(&mut self) {
         self.due.add(self.leader);
-        loop {
+        while !self.due.is_empty() {
             for at in std::mem::take(&mut self.due) {
                 self.members[at].drain(&mut self.network);
-            }
-            if self.network.is_empty() {
-                return;
-            }
-            for message in self.network.drain(..) {
-                let to = message.get_receiver() as usize - 1;
-                self.members[to].node.handle_incoming(message);
-                self.due.add(to);
+                for message in self.network.drain(..) {
+                    let to = message.get_receiver() as usize - 1;
+                    self.members[to].node.handle_incoming(message);
+                    self.due.add(to);
+                }
             }
         }
     }
@@ -154,7 +152,7 @@ impl<C: Command> Member<C> {
         self.node.take_outgoing_messages(network);
         if self.node.get_decided_idx() as u64 > self.applied {
             let decided = self.node.read_decided_suffix(self.applied as usize);
-            for entry in decided.into_iter().flatten() {
+            for entry in &decided.unwrap_or_default() {
                 if let LogEntry::Decided(command) = entry {
                     self.applied += 1;
                     self.checksum += u64::from(command.first_byte());

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use quorate_benches::{RaftCluster, Replicated};
+use quorate_measure::{Row, method};
 
-use crate::measure::{System, interleaved};
+use crate::measure::{System, at_least_one, paired};
 use crate::omni_paxos::{BatchSlice, OmniPaxosCluster, OwnBytes};
-use crate::output::{Output, Row};
+use crate::output::Output;
 use crate::raft_rs::{Proposals, RaftRsCluster};
 
 /// Fewest entries between two readings of the clock. One reading takes a twentieth of an entry's
@@ -17,18 +18,20 @@ const ENTRIES_IN_A_STEP: usize = 64;
 pub(crate) struct Arguments {
     /// Entries per batch; one row for each value
     #[arg(long, value_delimiter = ',', default_values_t = [1, 16, 64, 256])]
+    #[arg(value_parser = at_least_one::<usize>)]
     batch: Vec<usize>,
     /// Bytes per entry; one table for each value
     #[arg(long, value_delimiter = ',', default_values_t = [16, 256, 4096])]
+    #[arg(value_parser = at_least_one::<usize>)]
     payload: Vec<usize>,
     /// Members of the cluster; more tables for each value
     #[arg(long, value_delimiter = ',', default_values_t = [3])]
     members: Vec<u64>,
-    /// Runs of each system
-    #[arg(long, default_value_t = 7)]
+    /// Runs of each system. An interval needs at least 6
+    #[arg(long, default_value_t = 6)]
     runs: usize,
     /// Approximate duration of each run, in milliseconds
-    #[arg(long, default_value_t = 250)]
+    #[arg(long, default_value_t = 240)]
     millis: u64,
     #[command(flatten)]
     output: Output,
@@ -43,14 +46,14 @@ pub(crate) fn report(arguments: &Arguments) {
     } = *arguments;
     output.explain(&format!(
         "Nanoseconds per entry, from its proposal until all members have applied it.\nAll members \
-         run in one thread; network and disks take no time.\nEach system has {runs} runs of about \
-         {millis} ms, in turn. The ratio is its median divided by Quorate's."
+         run in one thread; network and disks take no time.\n{}",
+        method(runs)
     ));
     for &members in &arguments.members {
         for &payload in &arguments.payload {
             for &batch in &arguments.batch {
                 let span = Duration::from_millis(millis);
-                let summaries = interleaved(&systems(members, batch, payload), runs, span);
+                let summaries = paired(&systems(members, batch, payload), runs, span, 1.0);
                 let title = format!("{members} members, batches of {batch}, {payload} bytes");
                 let row = Row::new(title, "ns", summaries);
                 output.show(&row);

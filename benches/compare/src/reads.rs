@@ -40,6 +40,11 @@ fn tables() -> Vec<Table> {
             systems: vec![
                 system("quorate", ours, RaftCluster::lease_read),
                 system("raft-rs", by_lease, RaftRsCluster::read),
+                system(
+                    "raft-rs, without a Ready",
+                    by_lease,
+                    RaftRsCluster::local_read,
+                ),
             ],
         },
     ]

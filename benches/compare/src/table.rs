@@ -2,22 +2,34 @@
 
 use std::time::Duration;
 
-use crate::measure::{System, interleaved};
-use crate::output::{Output, Row};
+use quorate_measure::{Row, method};
+
+use crate::measure::{System, paired};
+use crate::output::Output;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
-    /// Runs of each system
-    #[arg(long, default_value_t = 7)]
-    runs: usize,
+    /// Runs of each system. An interval needs at least 6
+    #[arg(long, default_value_t = 6)]
+    pub(crate) runs: usize,
     /// Approximate duration of each run, in milliseconds
-    #[arg(long, default_value_t = 100)]
+    #[arg(long, default_value_t = 75)]
     millis: u64,
     /// Measure only the tables whose title contains this text
     #[arg(long, default_value = "", hide_default_value = true)]
     only: String,
     #[command(flatten)]
     pub(crate) output: Output,
+}
+
+impl Arguments {
+    pub(crate) const fn span(&self) -> Duration {
+        Duration::from_millis(self.millis)
+    }
+
+    pub(crate) fn wants(&self, title: &str) -> bool {
+        title.contains(&self.only)
+    }
 }
 
 /// One operation, and the systems that can do it. The first is Quorate.
@@ -38,21 +50,12 @@ pub(crate) fn report_micros(what: &str, tables: Vec<Table>, arguments: &Argument
 }
 
 fn report_in(unit: &str, nanos: f64, what: &str, tables: Vec<Table>, arguments: &Arguments) {
-    let Arguments {
-        runs,
-        millis,
-        output,
-        ..
-    } = *arguments;
-    output.explain(&format!(
-        "{what}\nEach system has {runs} runs of about {millis} ms, in turn. The ratio is its \
-         median divided by Quorate's."
-    ));
+    let Arguments { runs, output, .. } = *arguments;
+    output.explain(&format!("{what}\n{}", method(runs)));
     for Table { title, systems } in tables {
-        if title.contains(&arguments.only) {
-            let summaries = interleaved(&systems, runs, Duration::from_millis(millis));
-            let summaries = summaries.into_iter().map(|one| one.in_units_of(nanos));
-            output.show(&Row::new(title, unit, summaries.collect()));
+        if arguments.wants(&title) {
+            let summaries = paired(&systems, runs, arguments.span(), nanos);
+            output.show(&Row::new(title, unit, summaries));
         }
     }
 }

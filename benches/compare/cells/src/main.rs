@@ -18,11 +18,11 @@ type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error>>;
 #[derive(Parser)]
 #[command(about, args_override_self = true)]
 struct Arguments {
-    /// Runs of each system
-    #[arg(long, default_value_t = 7)]
+    /// Runs of each system. An interval needs at least 6
+    #[arg(long, default_value_t = 6)]
     runs: usize,
     /// Approximate duration of each run, in milliseconds
-    #[arg(long, default_value_t = 300)]
+    #[arg(long, default_value_t = 230)]
     millis: u64,
     /// Measure only the tables whose title contains this text
     #[arg(long, default_value = "", hide_default_value = true)]
@@ -43,7 +43,10 @@ async fn main() -> Result {
         json,
     } = Arguments::parse();
     if !json {
-        println!("One client. The median of {runs} runs, and the fastest and the slowest one.");
+        println!(
+            "Microseconds per call of one client.\n{}",
+            quorate_measure::method(runs)
+        );
     }
     let mut tables = Vec::new();
     let postgres = quorate_test_servers::Postgres::start().ok_or("install postgresql")?;
@@ -54,9 +57,12 @@ async fn main() -> Result {
     tables.extend(etcd::tables(&etcd).await?);
     tables.retain(|table| table.title.contains(&only));
     for table in tables {
-        table
-            .report(runs.max(1), Duration::from_millis(millis), json)
-            .await;
+        let row = table.measure(runs, Duration::from_millis(millis)).await;
+        if json {
+            println!("{}", row.to_json());
+        } else {
+            println!("\n{row}");
+        }
     }
     Ok(())
 }

@@ -12,6 +12,10 @@ use crate::Result;
 use crate::measure::Table;
 use crate::ours::{Held, layer, pay};
 
+const RENEW: &str = "if redis.call('GET', KEYS[1]) == ARGV[1] then \
+    return redis.call('PEXPIRE', KEYS[1], 10000) end \
+    return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', 10000)";
+
 pub(crate) async fn tables(server: &Redis) -> Result<[Table; 3]> {
     let client = Client::open(server.url())?;
     let connection = client.get_connection_manager().await?;
@@ -35,6 +39,17 @@ pub(crate) async fn tables(server: &Redis) -> Result<[Table; 3]> {
     #[cfg(feature = "idempotent")]
     let (new, replay) = with_idempotent(client, new, replay).await?;
 
+    // Quorate also sends only the hash of its script.
+    let load = redis::cmd("SCRIPT").arg("LOAD").arg(RENEW).take();
+    let hash: String = load.query_async(&mut connection.clone()).await?;
+    let renew = Rc::new(
+        redis::cmd("EVALSHA")
+            .arg(hash)
+            .arg(1)
+            .arg("lock")
+            .arg("ann")
+            .take(),
+    );
     let renewal = Table::new("Redis, a renewal of a lock")
         .system("quorate", move || {
             let held = held.clone();
@@ -42,16 +57,8 @@ pub(crate) async fn tables(server: &Redis) -> Result<[Table; 3]> {
         })
         .system("by hand", move || {
             let mut connection = connection.clone();
+            let renew = renew.clone();
             async move {
-                let renew = "if redis.call('GET', KEYS[1]) == ARGV[1] then \
-                    return redis.call('PEXPIRE', KEYS[1], 10000) end \
-                    return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', 10000)";
-                let renew = redis::cmd("EVAL")
-                    .arg(renew)
-                    .arg(1)
-                    .arg("lock")
-                    .arg("ann")
-                    .take();
                 let renewed = renew.exec_async(&mut connection).await;
                 renewed.expect("the server is up");
             }

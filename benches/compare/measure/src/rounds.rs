@@ -27,14 +27,14 @@ pub fn method(rounds: usize) -> String {
 }
 
 /// The runs of some systems, and of a control that repeats the first system.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Rounds {
     /// The control is the last.
     names: Vec<String>,
     runs: Vec<Run>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 struct Run {
     /// An index into the names.
     name: usize,
@@ -78,6 +78,15 @@ impl Rounds {
     pub fn measure(mut self, mut run: impl FnMut(usize) -> f64) -> Vec<Summary> {
         for (system, sample) in self.runs() {
             *sample = run(system);
+        }
+        self.summaries()
+    }
+
+    /// Like [`measure`](Self::measure), for instances that last through all rounds. The control has
+    /// an instance of its own, whose index follows those of the systems.
+    pub fn measure_instances(mut self, mut run: impl FnMut(usize) -> f64) -> Vec<Summary> {
+        for Run { name, sample } in &mut self.runs {
+            *sample = run(*name);
         }
         self.summaries()
     }

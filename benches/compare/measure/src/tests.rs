@@ -279,3 +279,9 @@ fn each_round_runs_every_system_and_the_control_in_a_new_order() {
     assert_eq!(summaries, expected);
     assert_eq!(order.chunks(3).collect::<BTreeSet<_>>().len(), 3);
 }
+
+#[test]
+fn a_lasting_control_has_its_own_instance() {
+    let summaries = Rounds::new(["a", "b"], 6).measure_instances(|at| at as f64);
+    assert_eq!(summaries[2], Summary::of("control: a", vec![2.0; 6]));
+}

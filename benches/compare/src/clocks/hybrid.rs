@@ -1,7 +1,6 @@
 //! Hybrid clocks. Their wall clock stands still, so that only the hybrid clock is measured.
 
 use std::hint::black_box;
-use std::sync::Arc;
 use std::time::Duration;
 
 use hlc_gen::source::ManualClock;
@@ -86,11 +85,12 @@ pub(super) fn tables() -> Vec<Table> {
             "shared, next stamp on two threads at once",
             vec![
                 contended("quorate", quorate_atomic, |clock| {
-                    black_box(clock.now(black_box(WALL)).is_ok());
+                    clock.now(black_box(WALL)).ok()
                 }),
                 System::new("quorate, a handle each", handles),
-                contended("uhlc", uhlc, |clock| {
-                    black_box(clock.new_timestamp());
+                contended("uhlc", uhlc, HLC::new_timestamp),
+                contended("hlc-gen", hlc_gen, |clock| {
+                    clock.next_timestamp().expect("the counter has room")
                 }),
             ],
         ),
@@ -144,7 +144,7 @@ fn handles() -> impl FnMut() -> u64 {
                 let mut handle = HybridHandle::new(&clock).expect("one of two");
                 scope.spawn(move || {
                     for _ in 0..EACH {
-                        black_box(handle.now(black_box(WALL)).is_ok());
+                        black_box(handle.now(black_box(WALL)).ok());
                     }
                 });
             }
@@ -154,23 +154,23 @@ fn handles() -> impl FnMut() -> u64 {
 }
 
 /// Stamps that each thread takes in a step. They take much longer than starting the threads.
-const EACH: u64 = 1_000 * STEP;
+const EACH: u64 = 500 * STEP;
 
-/// Two threads take stamps from one clock.
-fn contended<C: Send + Sync + 'static>(
+/// Two threads take stamps from one clock. Each step has a new clock, because hlc-gen's counter
+/// would overflow.
+fn contended<C: Sync + 'static, S>(
     name: &str,
-    make: impl Fn() -> C + 'static,
-    stamp: impl Fn(&C) + Copy + Send + Sync + 'static,
+    make: fn() -> C,
+    stamp: impl Fn(&C) -> S + Copy + Send + 'static,
 ) -> System<'static> {
     System::new(name, move || {
-        let clock = Arc::new(make());
         move || {
+            let clock = &make();
             std::thread::scope(|scope| {
                 for _ in 0..2 {
-                    let clock = Arc::clone(&clock);
                     scope.spawn(move || {
                         for _ in 0..EACH {
-                            stamp(&clock);
+                            black_box(stamp(clock));
                         }
                     });
                 }

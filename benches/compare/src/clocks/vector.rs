@@ -2,7 +2,7 @@
 
 use std::hint::black_box;
 
-use crdts::{CmRDT, CvRDT};
+use crdts::CmRDT;
 use quorate_benches::inputs::actor;
 use quorate_clocks::{Actor, Dot, Relation, VersionVector};
 
@@ -45,10 +45,15 @@ fn of_actors(actors: u64) -> [Table; 6] {
         compare(actors, base(), newer(), Relation::Before),
         compare(actors, other(), newer(), Relation::Concurrent),
         table(
-            format!("version vectors of {actors} actors: merge in place (crdts needs a clone)"),
+            format!("version vectors of {actors} actors: merge in place"),
             pairs(other(), newer()),
             |(a, b)| a.merge(b),
-            |(a, b)| a.merge(b.clone()),
+            // This is the `merge` of crdts, which would consume a clone of `b`.
+            |(a, b)| {
+                for dot in b.iter() {
+                    a.apply(crdts::Dot::new(*dot.actor, dot.counter));
+                }
+            },
             |(a, b)| a.merge(b),
         ),
         table(

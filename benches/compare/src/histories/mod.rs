@@ -57,7 +57,7 @@ pub(crate) fn report(arguments: &Arguments) {
         tables,
         &arguments.table,
     );
-    recorded::report(arguments.table.output);
+    recorded::report(arguments.table.runs, arguments.table.output);
 }
 
 /// The checkers that can finish the history in reasonable time.

@@ -11,20 +11,17 @@ use quorate_consistency::formats::{EventModel, Notation, read_events};
 use quorate_consistency::{
     Checker, Fuel, History, Model, ReadLimits, Register, Strings, Together, Verdict,
 };
+use quorate_measure::{Rounds, Row, Summary};
 use todc_utils::linearizability::WGLChecker;
 use todc_utils::specifications::etcd::{EtcdSpecification, history_from_log};
 
-use crate::measure::Summary;
-use crate::output::{Output, Row};
-
-/// Runs of each measurement.
-const RUNS: usize = 5;
+use crate::output::Output;
 
 /// Key-value history of ten clients. The published times of Porcupine are for this one, checked as
 /// one object.
 const LARGEST: &str = "c10-ok.txt";
 
-pub(super) fn report(output: Output) {
+pub(super) fn report(runs: usize, output: Output) {
     let Some(folder) = folder() else {
         output.explain(
             "\nTo check recorded histories, too, set QUORATE_HISTORIES to a folder with \
@@ -32,11 +29,11 @@ pub(super) fn report(output: Output) {
         );
         return;
     };
-    report_registers(&files(&folder.join("jepsen-log")), output);
-    report_key_values(&files(&folder.join("kv")), output);
+    report_registers(&files(&folder.join("jepsen-log")), runs, output);
+    report_key_values(&files(&folder.join("kv")), runs, output);
 }
 
-fn report_registers(logs: &[PathBuf], output: Output) {
+fn report_registers(logs: &[PathBuf], runs: usize, output: Output) {
     let read = |path: &PathBuf| read_history(&Register::new(), path, Notation::Log);
     let histories: Vec<_> = logs.iter().map(read).collect();
     let check_all = || -> Vec<bool> {
@@ -52,16 +49,11 @@ fn report_registers(logs: &[PathBuf], output: Output) {
     let check =
         |history: &_| WGLChecker::<EtcdSpecification>::is_linearizable(Clone::clone(history));
     let check_all_theirs = || -> Vec<bool> { theirs.iter().map(check).collect() };
-    assert_eq!(
-        check_all_theirs(),
-        check_all(),
-        "todc-utils and Quorate return different verdicts"
-    );
     let title = format!("{} histories of etcd by Jepsen", logs.len());
-    let systems = vec![
-        time("quorate", check_all),
-        time("todc-utils", check_all_theirs),
-    ];
+    let systems = time(
+        runs,
+        [("quorate", &check_all), ("todc-utils", &check_all_theirs)],
+    );
     output.show(&Row::new(title, "ms", systems));
     output.explain(
         "  Porcupine 1.1, by its own benchmark on another machine: 397 ms on one core for 102 of \
@@ -69,16 +61,19 @@ fn report_registers(logs: &[PathBuf], output: Output) {
     );
 }
 
-fn report_key_values(histories: &[PathBuf], output: Output) {
+fn report_key_values(histories: &[PathBuf], runs: usize, output: Output) {
     for path in histories {
         let history = read_history(&Strings, path, Notation::Edn);
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let systems = vec![
-            time("quorate, each key", || holds(&Strings, &history)),
-            time("quorate, as one object", || {
-                holds(&Together(Strings), &history)
-            }),
-        ];
+        let each_key = || holds(&Strings, &history);
+        let together = || holds(&Together(Strings), &history);
+        let systems = time(
+            runs,
+            [
+                ("quorate, each key", &each_key),
+                ("quorate, as one object", &together),
+            ],
+        );
         let title = format!("the key-value history {name} of Porcupine's tests");
         output.show(&Row::new(title, "ms", systems));
     }
@@ -155,12 +150,17 @@ fn holds<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> bool {
     }
 }
 
-/// Measures the processor time of [`RUNS`] runs, in milliseconds.
-fn time<R>(name: &str, mut run: impl FnMut() -> R) -> Summary {
-    let times = (0..RUNS).map(|_| {
+/// Measures the processor time of the checkers in milliseconds, and asserts that they agree.
+fn time<V: PartialEq>(runs: usize, checkers: [(&str, &dyn Fn() -> V); 2]) -> Vec<Summary> {
+    let [(first, check), _] = checkers;
+    let expected = check();
+    Rounds::new(checkers.map(|(name, _)| name), runs).measure(|at| {
+        let (name, check) = checkers[at];
         let started = crate::processor_time();
-        std::hint::black_box(run());
+        assert!(
+            check() == expected,
+            "{name} and {first} return different verdicts"
+        );
         (crate::processor_time() - started).as_secs_f64() * 1e3
-    });
-    Summary::of(name, times.collect())
+    })
 }

@@ -13,9 +13,11 @@ use super::{DAY, KEYS, Store, at, done};
 pub(super) struct Idempotent {
     runtime: Runtime,
     store: MemoryStore,
+    /// Validated and allocated beforehand, like the keys of the other stores.
+    keys: Vec<IdempotencyKey>,
 }
 
-pub(super) fn store() -> Idempotent {
+pub(super) fn store(keys: &[Key]) -> Idempotent {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .build()
@@ -23,39 +25,44 @@ pub(super) fn store() -> Idempotent {
     let store = MemoryStore::builder().sweep_interval(DAY);
     let store = store.runtime(runtime.handle().clone()).try_build();
     let store = store.expect("valid settings");
-    Idempotent { runtime, store }
+    let keys = keys.iter().map(idempotency_key).collect();
+    Idempotent {
+        runtime,
+        store,
+        keys,
+    }
 }
 
 impl Store for Idempotent {
     type Replay = InsertResult;
 
-    fn run(&mut self, keys: &[Key], number: u64) {
-        let key = idempotency_key(at(keys, number));
+    fn run(&mut self, _: &[Key], number: u64) {
+        let key = at(&self.keys, number);
         let oldest = number.checked_sub(KEYS);
-        let oldest = oldest.map(|oldest| idempotency_key(at(keys, oldest)));
+        let oldest = oldest.map(|oldest| at(&self.keys, oldest));
         let entry = entry();
         let store = &self.store;
         self.runtime.block_on(async {
             let Ok(InsertResult::Claimed { fencing_token }) =
-                store.try_insert(&key, entry.clone()).await
+                store.try_insert(key, entry.clone()).await
             else {
                 panic!("the key is new")
             };
             let _ = store
-                .complete(&key, entry.complete(response(), DAY), fencing_token)
+                .complete(key, entry.complete(response(), DAY), fencing_token)
                 .await;
             if let Some(oldest) = oldest {
-                let _ = store.purge(&oldest).await;
+                let _ = store.purge(oldest).await;
             }
         });
     }
 
-    fn replay(&mut self, key: &Key) -> InsertResult {
-        let key = idempotency_key(key);
+    fn replay(&mut self, _: &[Key], number: u64) -> InsertResult {
+        let key = at(&self.keys, number);
         let store = &self.store;
         let found = self
             .runtime
-            .block_on(async { store.try_insert(&key, entry()).await });
+            .block_on(async { store.try_insert(key, entry()).await });
         match found {
             Ok(found @ InsertResult::Exists(_)) => found,
             _ => panic!("the key has a response"),

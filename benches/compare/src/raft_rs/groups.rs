@@ -1,15 +1,13 @@
 //! Thousands of groups of raft-rs.
 
-use raft::eraftpb::Message;
 use raft::{Config, StateRole};
 
-use super::Member;
+use super::{Member, deliver_from};
 
 /// Groups of three members in one thread. Each is driven separately, because groups of raft-rs
 /// share nothing.
 pub(crate) struct RaftRsGroups {
     groups: Vec<[Member; 3]>,
-    network: Vec<Message>,
 }
 
 impl RaftRsGroups {
@@ -28,23 +26,22 @@ impl RaftRsGroups {
             };
             Member::new(&config, &[1, 2, 3])
         };
-        let mut network = Vec::new();
         let group = |at: u64| {
             let mut group = [1, 2, 3].map(member);
             let leader = &mut group[(at % 3) as usize].node;
             leader.campaign().expect("a voter can campaign");
-            deliver_all(&mut group, &mut network);
+            deliver_from(&mut group, (at % 3) as usize);
             assert_eq!(group[(at % 3) as usize].node.raft.state, StateRole::Leader);
+            // raft-rs has this call for hosts of many idle groups.
+            for member in &mut group {
+                member.node.raft.maybe_free_inflight_buffers();
+            }
             group
         };
         let mut groups = Self {
             groups: (0..groups).map(group).collect(),
-            network: Vec::new(),
         };
-        for _ in 0..20 {
-            groups.round();
-        }
-        groups.network = Vec::new();
+        groups.round();
         groups
     }
 
@@ -55,37 +52,18 @@ impl RaftRsGroups {
         let leader = &mut members[(group % 3) as usize];
         let goal = leader.applied + count as u64;
         leader.propose_batch(count, template);
-        leader.dirty = true;
-        deliver_all(members, &mut self.network);
+        deliver_from(members, (group % 3) as usize);
         assert!(members.iter().all(|member| member.applied == goal));
     }
 
     /// Lets one heartbeat interval pass, and delivers the heartbeats and their answers.
     pub(crate) fn round(&mut self) {
         for group in &mut self.groups {
-            for member in &mut *group {
-                member.dirty = member.node.tick();
+            for at in 0..group.len() {
+                if group[at].node.tick() {
+                    deliver_from(group, at);
+                }
             }
-            deliver_all(group, &mut self.network);
-        }
-    }
-}
-
-fn deliver_all(group: &mut [Member; 3], network: &mut Vec<Message>) {
-    loop {
-        for member in &mut *group {
-            if std::mem::take(&mut member.dirty) {
-                member.drain(network);
-            }
-        }
-        if network.is_empty() {
-            return;
-        }
-        for message in network.drain(..) {
-            let member = &mut group[message.to as usize - 1];
-            let taken = member.node.step(message);
-            taken.expect("the message is valid");
-            member.dirty = true;
         }
     }
 }

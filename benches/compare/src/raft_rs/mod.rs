@@ -1,18 +1,23 @@
-//! A cluster of raft-rs 0.7 in one thread, whose network and disks take no time. This is its
-//! fastest configuration: `RawNode` and a log without a lock.
+//! A cluster of raft-rs 0.7 in one thread, whose network and disks take no time. It uses
+//! `RawNode` with asynchronous `Ready`s, and a log without a lock.
 
 mod groups;
 mod storage;
 
-use quorate_benches::{COMPACT_EVERY, Replicated, decoded};
+use std::sync::LazyLock;
+
+use quorate_benches::{COMPACT_EVERY, Due, Replicated, decoded};
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{Config, RawNode, ReadOnlyOption, StateRole};
+use slog::Logger;
 
 pub(crate) use groups::RaftRsGroups;
 use storage::VecStorage;
 
 /// The position of the leader among the members.
 const LEADER: usize = 0;
+
+static LOGGER: LazyLock<Logger> = LazyLock::new(|| Logger::root(slog::Discard, slog::o!()));
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Proposals {
@@ -24,7 +29,6 @@ pub(crate) enum Proposals {
 
 pub(crate) struct RaftRsCluster {
     members: Vec<Member>,
-    network: Vec<Message>,
     proposals: Proposals,
 }
 
@@ -39,13 +43,10 @@ pub(crate) enum LeaderChecks {
 
 struct Member {
     node: RawNode<VecStorage>,
-    storage: VecStorage,
     applied: u64,
     compacted: u64,
     checksum: u64,
     confirmed_reads: u64,
-    /// Whether there may be work since the last `drain`.
-    dirty: bool,
 }
 
 impl RaftRsCluster {
@@ -73,7 +74,6 @@ impl RaftRsCluster {
         };
         let mut cluster = Self {
             members: ids.iter().map(start).collect(),
-            network: Vec::new(),
             proposals,
         };
         cluster.members[LEADER]
@@ -95,23 +95,33 @@ impl RaftRsCluster {
         assert_eq!(self.members[LEADER].confirmed_reads, goal);
     }
 
+    /// Returns the index for a read on the leader's lease. `read_index` makes the same two checks,
+    /// but answers through a `Ready`.
+    pub(crate) fn local_read(&mut self) -> u64 {
+        let raft = &self.members[LEADER].node.raft;
+        assert!(raft.state == StateRole::Leader && raft.commit_to_current_term());
+        raft.raft_log.committed
+    }
+
     fn deliver_all(&mut self) {
-        self.members[LEADER].dirty = true;
-        loop {
-            for at in 0..self.members.len() {
-                if self.members[at].dirty {
-                    self.members[at].dirty = false;
-                    self.members[at].drain(&mut self.network);
+        deliver_from(&mut self.members, LEADER);
+    }
+}
+
+/// Handles the work of the member `first`, and all work that follows from it. As in Quorate's
+/// cluster, a message goes straight to its receiver.
+fn deliver_from(members: &mut [Member], first: usize) {
+    let mut due = Due::default();
+    due.add(first);
+    while !due.is_empty() {
+        for at in std::mem::take(&mut due) {
+            while members[at].node.has_ready() {
+                for message in members[at].handle_ready() {
+                    let to = message.to as usize - 1;
+                    let taken = members[to].node.step(message);
+                    taken.expect("the message is valid");
+                    due.add(to);
                 }
-            }
-            if self.network.is_empty() {
-                return;
-            }
-            for message in self.network.drain(..) {
-                let member = &mut self.members[message.to as usize - 1];
-                let taken = member.node.step(message);
-                taken.expect("the message is valid");
-                member.dirty = true;
             }
         }
     }
@@ -120,16 +130,13 @@ impl RaftRsCluster {
 impl Member {
     fn new(config: &Config, voters: &[u64]) -> Self {
         let storage = VecStorage::new(voters);
-        let logger = slog::Logger::root(slog::Discard, slog::o!());
-        let node = RawNode::new(config, storage.clone(), &logger).expect("a valid configuration");
+        let node = RawNode::new(config, storage, &LOGGER).expect("a valid configuration");
         Self {
             node,
-            storage,
             applied: 0,
             compacted: 0,
             checksum: 0,
             confirmed_reads: 0,
-            dirty: true,
         }
     }
 
@@ -150,41 +157,44 @@ impl Member {
         taken.expect("the leader accepts the commands");
     }
 
-    fn drain(&mut self, network: &mut Vec<Message>) {
-        while self.node.has_ready() {
-            let mut ready = self.node.ready();
-            self.confirmed_reads += ready.take_read_states().len() as u64;
-            network.extend(ready.take_messages());
-            self.apply(ready.take_committed_entries());
-            {
-                let mut log = self.storage.0.borrow_mut();
-                log.append(ready.take_entries());
-                if let Some(state) = ready.hs() {
-                    log.hard_state = state.clone();
-                }
-            }
-            network.extend(ready.take_persisted_messages());
-            let mut light = self.node.advance(ready);
-            if let Some(commit) = light.commit_index() {
-                self.storage.0.borrow_mut().hard_state.commit = commit;
-            }
-            network.extend(light.take_messages());
-            self.apply(light.take_committed_entries());
-            self.node.advance_apply();
+    /// Saves and applies one `Ready`, and returns its messages.
+    fn handle_ready(&mut self) -> Vec<Message> {
+        let mut ready = self.node.ready();
+        self.confirmed_reads += ready.read_states().len() as u64;
+        // A `Ready` has only one kind of messages: a leader's need not wait for the disk.
+        let messages = if ready.messages().is_empty() {
+            ready.take_persisted_messages()
+        } else {
+            ready.take_messages()
+        };
+        let committed = ready.take_committed_entries();
+        let log = self.node.mut_store();
+        log.append(ready.take_entries());
+        if let Some(state) = ready.hs() {
+            log.hard_state = state.clone();
         }
-        if self.applied >= self.compacted + COMPACT_EVERY {
-            self.compacted = self.applied;
-            let through = self.node.raft.raft_log.applied;
-            self.storage.0.borrow_mut().compact(through);
+        // `advance` would also build a `LightReady`, which is usually empty.
+        let number = ready.number();
+        self.node.advance_append_async(ready);
+        self.node.on_persist_ready(number);
+        if !committed.is_empty() {
+            self.apply(&committed);
         }
+        messages
     }
 
-    fn apply(&mut self, entries: Vec<Entry>) {
+    fn apply(&mut self, entries: &[Entry]) {
         for entry in entries {
             if let Some(&first) = entry.data.first() {
                 self.applied += 1;
                 self.checksum += u64::from(first);
             }
+        }
+        self.node.advance_apply();
+        if self.applied >= self.compacted + COMPACT_EVERY {
+            self.compacted = self.applied;
+            let through = self.node.raft.raft_log.applied;
+            self.node.mut_store().compact(through);
         }
     }
 }

@@ -1,16 +1,11 @@
 //! A log in memory for raft-rs that takes entries by value and has no lock.
 
-use std::cell::RefCell;
 use std::collections::VecDeque;
-use std::rc::Rc;
 
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
-#[derive(Clone)]
-pub(super) struct VecStorage(pub(super) Rc<RefCell<VecLog>>);
-
-pub(super) struct VecLog {
+pub(super) struct VecStorage {
     pub(super) hard_state: HardState,
     conf_state: ConfState,
     /// Index and term of the last compacted entry.
@@ -20,7 +15,7 @@ pub(super) struct VecLog {
 
 impl VecStorage {
     pub(super) fn new(voters: &[u64]) -> Self {
-        Self(Rc::new(RefCell::new(VecLog {
+        Self {
             hard_state: HardState::default(),
             conf_state: ConfState {
                 voters: voters.to_vec(),
@@ -28,13 +23,7 @@ impl VecStorage {
             },
             start: (0, 0),
             entries: VecDeque::new(),
-        })))
-    }
-}
-
-impl VecLog {
-    fn last_index(&self) -> u64 {
-        self.start.0 + self.entries.len() as u64
+        }
     }
 
     pub(super) fn append(&mut self, entries: Vec<Entry>) {
@@ -46,20 +35,17 @@ impl VecLog {
     }
 
     pub(super) fn compact(&mut self, through: u64) {
-        while self.start.0 < through
-            && let Some(entry) = self.entries.pop_front()
-        {
-            self.start = (entry.index, entry.term);
-        }
+        let term = self.term(through).expect("the entry is in the log");
+        self.entries.drain(..(through - self.start.0) as usize);
+        self.start = (through, term);
     }
 }
 
 impl Storage for VecStorage {
     fn initial_state(&self) -> raft::Result<RaftState> {
-        let log = self.0.borrow();
         Ok(RaftState {
-            hard_state: log.hard_state.clone(),
-            conf_state: log.conf_state.clone(),
+            hard_state: self.hard_state.clone(),
+            conf_state: self.conf_state.clone(),
         })
     }
 
@@ -70,29 +56,25 @@ impl Storage for VecStorage {
         _: impl Into<Option<u64>>,
         _: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
-        let log = self.0.borrow();
-        if low <= log.start.0 {
+        if low <= self.start.0 {
             return Err(StorageError::Compacted.into());
         }
-        let skip = (low - log.start.0 - 1) as usize;
-        Ok(log
+        let place = |index| (index - self.start.0 - 1) as usize;
+        Ok(self
             .entries
-            .iter()
-            .skip(skip)
-            .take((high - low) as usize)
+            .range(place(low)..place(high))
             .cloned()
             .collect())
     }
 
     fn term(&self, index: u64) -> raft::Result<u64> {
-        let log = self.0.borrow();
-        if index == log.start.0 {
-            return Ok(log.start.1);
+        if index == self.start.0 {
+            return Ok(self.start.1);
         }
         let at = index
-            .checked_sub(log.start.0 + 1)
+            .checked_sub(self.start.0 + 1)
             .ok_or(StorageError::Compacted)?;
-        let entry = log
+        let entry = self
             .entries
             .get(at as usize)
             .ok_or(StorageError::Unavailable)?;
@@ -100,11 +82,11 @@ impl Storage for VecStorage {
     }
 
     fn first_index(&self) -> raft::Result<u64> {
-        Ok(self.0.borrow().start.0 + 1)
+        Ok(self.start.0 + 1)
     }
 
     fn last_index(&self) -> raft::Result<u64> {
-        Ok(self.0.borrow().last_index())
+        Ok(self.start.0 + self.entries.len() as u64)
     }
 
     fn snapshot(&self, _: u64, _: u64) -> raft::Result<Snapshot> {

@@ -17,6 +17,7 @@ pub(crate) fn report(arguments: &Arguments) {
     if instructions::is_counted(&tables()) {
         return;
     }
+    crate::allocator::keep_memory();
     let is_for_people = !arguments.output.is_json();
     if is_for_people {
         delays::report();

@@ -12,6 +12,9 @@ use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
 use super::{Echo, Responder};
 
+/// The size of each read buffer and write buffer.
+const BUFFER_BYTES: usize = 64 << 10;
+
 /// Connects to a thread that runs `respond`.
 fn connect<F: Future<Output = ()>>(
     respond: impl FnOnce(TcpStream) -> F + Send + 'static,
@@ -35,7 +38,7 @@ fn connect<F: Future<Output = ()>>(
 
 /// Sends raw bytes back, without finding the messages in them.
 async fn send_back(mut stream: TcpStream) {
-    let mut buffer = vec![0; 64 << 10];
+    let mut buffer = vec![0; BUFFER_BYTES];
     while let Ok(read @ 1..) = stream.read(&mut buffer).await {
         if stream.write_all(&buffer[..read]).await.is_err() {
             break;
@@ -135,7 +138,7 @@ impl<const SUMMED: bool> Messages<SUMMED> {
 type Buffered = BufReader<BufWriter<TcpStream>>;
 
 fn buffered(stream: TcpStream) -> Buffered {
-    BufReader::with_capacity(64 << 10, BufWriter::with_capacity(64 << 10, stream))
+    BufReader::with_capacity(BUFFER_BYTES, BufWriter::with_capacity(BUFFER_BYTES, stream))
 }
 
 impl<const SUMMED: bool> Echo for Messages<SUMMED> {
@@ -170,6 +173,11 @@ impl<const SUMMED: bool> Echo for Messages<SUMMED> {
 
 type Framing = Framed<TcpStream, LengthDelimitedCodec>;
 
+/// By default, `Framed` would write to the socket after every 8 KiB.
+fn framed(stream: TcpStream) -> Framing {
+    Framed::with_capacity(stream, LengthDelimitedCodec::new(), BUFFER_BYTES)
+}
+
 async fn feed(stream: &mut Framing, frame: Bytes) {
     let fed = stream.feed(frame).await;
     fed.expect("the connection is open");
@@ -189,7 +197,7 @@ pub(super) struct Frames {
 impl Echo for Frames {
     fn start(bytes: usize) -> (Self, Responder) {
         let (stream, responder) = connect(|stream| async move {
-            let mut stream = Framed::new(stream, LengthDelimitedCodec::new());
+            let mut stream = framed(stream);
             while let Some(Ok(frame)) = stream.next().await {
                 feed(&mut stream, frame.freeze()).await;
                 // Flush only when no complete frame has arrived.
@@ -199,7 +207,7 @@ impl Echo for Frames {
                 flush(&mut stream).await;
             }
         });
-        let stream = Framed::new(stream, LengthDelimitedCodec::new());
+        let stream = framed(stream);
         let payload = Bytes::from(vec![7; bytes]);
         (Self { stream, payload }, responder)
     }

@@ -11,18 +11,19 @@ use std::future::Future;
 use std::thread;
 use std::time::Duration;
 
+use quorate_measure::{Row, method};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
-use crate::measure::{System, interleaved};
-use crate::output::{Output, Row};
+use crate::measure::{System, paired};
+use crate::output::Output;
 use echoes::{Frames, Messages, WritePerMessage, WritePerRound};
 use quorate::Quorate;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
-    /// Runs of each system
-    #[arg(long, default_value_t = 41)]
+    /// Runs of each system. An interval needs at least 6
+    #[arg(long, default_value_t = 35)]
     runs: usize,
     /// Approximate duration of each run, in milliseconds. Other load on the machine seldom disturbs
     /// short runs
@@ -50,14 +51,13 @@ const ROUNDS: [(usize, usize); 4] = [(1, 256), (64, 256), (1_024, 256), (16, 64 
 pub(crate) fn report(arguments: &Arguments) {
     arguments.output.explain(&format!(
         "Messages travel to another thread and back over loopback TCP. A round ends when all its \
-         messages are back.\nEach system has {} runs of about {} ms, in turn. The ratio is its \
-         median divided by Quorate's.\n\n  quorate                        messages with \
+         messages are back.\n{}\n\n  quorate                        messages with \
          checksums, lanes and bounded queues\n  floor: bytes, many writes      raw bytes, with \
          one write per message\n  floor: bytes, one write        raw bytes, with one write per \
          round: the limit of the kernel\n  tokio, messages                messages whose length \
          both sides know\n  tokio, messages with a CRC-32  the same, with a checksum that both \
          sides compute\n  tokio-util, frames             messages with a length prefix",
-        arguments.runs, arguments.millis
+        method(arguments.runs)
     ));
     for (messages, bytes) in ROUNDS {
         let round = Round { messages, bytes };
@@ -81,12 +81,8 @@ pub(crate) fn report(arguments: &Arguments) {
             systems.truncate(1);
         }
         let span = Duration::from_millis(arguments.millis);
-        // Nanoseconds per message.
-        let summaries = interleaved(&systems, arguments.runs, span).into_iter();
-        let rounds = summaries.map(|summary| summary.in_units_of(1e3 / messages as f64));
-        arguments
-            .output
-            .show(&Row::new(title, "µs", rounds.collect()));
+        let summaries = paired(&systems, arguments.runs, span, 1e3);
+        arguments.output.show(&Row::new(title, "µs", summaries));
     }
 }
 
@@ -149,7 +145,7 @@ fn system<E: Echo>(
         let (mut echo, responder) = start(round.bytes);
         move || {
             responder.runtime.block_on(echo.round(round.messages));
-            round.messages as u64
+            1
         }
     })
 }
