@@ -91,14 +91,6 @@ impl Row {
         })
     }
 
-    /// The rival with the best figure.
-    pub fn best_rival(&self) -> Option<&Summary> {
-        let sign = if self.is_rate { -1.0 } else { 1.0 };
-        let cost = |system| sign * self.figure(system);
-        let rivals = self.systems.iter().filter(|system| system.is_rival());
-        rivals.min_by(|a, b| cost(a).total_cmp(&cost(b)))
-    }
-
     /// The row as one line of JSON.
     pub fn to_json(&self) -> String {
         serde_json::to_string(self).expect("all keys of a row are texts")

@@ -225,7 +225,7 @@ fn no_system_takes_the_place_of_a_failed_first_one() {
 }
 
 #[test]
-fn only_a_rival_is_the_best_rival() {
+fn a_stated_role_overrides_the_name() {
     let names = [
         "quorate",
         "control: quorate",
@@ -238,11 +238,10 @@ fn only_a_rival_is_the_best_rival() {
         .zip(names)
         .map(|(time, name)| Summary::exact(name, f64::from(time)));
     let mut row = Row::new("a", "ns", systems.collect());
-    assert_eq!(row.best_rival().unwrap().name, "x");
+    let rivals = |row: &Row| Vec::from_iter(row.systems.iter().map(Summary::is_rival));
+    assert_eq!(rivals(&row), [false, false, false, false, true, true]);
     row.systems[3].role = Some(Role::Rival);
-    assert_eq!(row.best_rival().unwrap().name, "floor2");
-    row.is_rate = true;
-    assert_eq!(row.best_rival().unwrap().name, "y");
+    assert_eq!(rivals(&row), [false, false, false, true, true, true]);
 }
 
 #[test]

@@ -30,7 +30,7 @@ pub struct Arguments {
     /// Add another build of `quorate-compare-clusters` to the clusters
     #[arg(long, value_name = "FILE", value_parser = program)]
     baseline: Option<PathBuf>,
-    /// Write `results.json` also for a part of the full comparison. Other runs always write it
+    /// Write `results.json`. The full comparison needs this option with --only, --from or --quick
     #[arg(long)]
     pub(crate) json: bool,
     /// Take the results from this `results.json`, and measure only the comparisons of `--only`

@@ -152,7 +152,7 @@ fn measure(
 /// The name and the content of each file.
 fn outputs(arguments: &Arguments, results: &Results) -> Vec<(&'static str, String)> {
     let mut files = Vec::new();
-    let is_whole = arguments.only.is_empty() && arguments.from.is_none();
+    let is_whole = arguments.only.is_empty() && arguments.from.is_none() && !arguments.quick;
     if arguments.json || is_whole || results.scope == Scope::Overview {
         files.push(("results.json", results.to_json()));
     }

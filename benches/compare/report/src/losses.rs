@@ -11,7 +11,7 @@ pub(crate) const RULE: &str = "A rival is ahead if the whole interval is below 1
 
 /// A row in which a rival is ahead. It displays as Markdown.
 pub(crate) struct Loss<'a> {
-    row: &'a Row,
+    pub(crate) row: &'a Row,
     rival: &'a Summary,
     /// `None` if Quorate has no result.
     ratio: Option<Ratio>,

@@ -8,6 +8,8 @@ use crate::results::{Comparison, Results};
 use crate::sections::{CLUSTERS, Section};
 use crate::{curves, text};
 
+pub(crate) const OVERVIEW_TITLE: &str = "The quick comparison";
+
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Extent {
     /// The most useful rows, without the costs.
@@ -59,7 +61,7 @@ pub(crate) fn published(results: &Results) -> String {
         out += &costs(results);
         out += &provenance(
             results,
-            &format!("cargo compare --full --only {}", section.name),
+            &format!("cargo compare --full --only {} --json", section.name),
         );
         if let Some(list) = lost_rows(comparison) {
             out += &paragraph(&format!("**Where others are ahead.** {}", section.obstacle));
@@ -71,7 +73,7 @@ pub(crate) fn published(results: &Results) -> String {
 
 /// The chapter of `benches/DETAILS.md` for the saved overview, with all variants and controls.
 pub(crate) fn overview(results: &Results) -> String {
-    let mut out = "## The quick comparison\n\n".to_owned();
+    let mut out = format!("## {OVERVIEW_TITLE}\n\n");
     for (_, comparison) in results.sections() {
         out += &table(
             &results.machine.heading(),

@@ -111,10 +111,21 @@ fn worst_rows(saved: &[Results]) -> String {
             !has_samples(old) && same.any(has_samples)
         };
         let current = rows.clone().filter(|row| !is_superseded(row));
-        if let Some(loss) = Loss::worst(current, section.doing_less) {
-            let anchor = section.title.to_lowercase().replace(' ', "-");
-            out += &format!("- [{}](DETAILS.md#{anchor}), {loss}\n", section.title);
-        }
+        let Some(loss) = Loss::worst(current, section.doing_less) else {
+            continue;
+        };
+        let has_row = |it: &&Results| it.rows().any(|row| std::ptr::eq(row, loss.row));
+        let source = saved.iter().find(has_row).expect("the row is a saved one");
+        let chapter = match source.scope {
+            Scope::Overview => markdown::OVERVIEW_TITLE,
+            Scope::Full => section.title,
+        };
+        let anchor = chapter.to_lowercase().replace(' ', "-");
+        let version = escaped(source.machine.version());
+        out += &format!(
+            "- [{}](DETAILS.md#{anchor}) ({version}), {loss}\n",
+            section.title
+        );
     }
     out
 }

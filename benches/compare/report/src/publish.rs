@@ -24,6 +24,10 @@ const WHOLE_RUN: [(&str, &str); 6] = [
     ("`Node` in memory: empty writes, 4,096 callers", "openraft"),
 ];
 
+/// Parts of the titles of tails and faults. A second run can reverse their ratios, so they are
+/// published only with intervals.
+const NEED_INTERVALS: [&str; 4] = ["p99", "longest write", "gap after", "restart"];
+
 /// Publishes a `results.json`.
 pub(crate) fn results(file: &Path) -> Result<(), String> {
     let parts = split(Results::read(file)?, MIN_PAIRS);
@@ -33,7 +37,7 @@ pub(crate) fn results(file: &Path) -> Result<(), String> {
 /// Publishes the output of `quorate-compare-clusters --json`.
 pub(crate) fn clusters(file: &Path) -> Result<(), String> {
     let rows: Result<Vec<_>, _> = parse_rows(&files::read(file)?).collect();
-    let rows = rows.map_err(|why| refusal(file, &why))?;
+    let mut rows = rows.map_err(|why| refusal(file, &why))?;
     for (title, rival) in WHOLE_RUN {
         let has_rival = |row: &Row| {
             row.failed.contains_key(rival) || row.systems.iter().any(|it| it.name == rival)
@@ -52,6 +56,7 @@ pub(crate) fn clusters(file: &Path) -> Result<(), String> {
         .all(|it| it.samples.is_empty())
     {
         machine.versions = vec!["Quorate 0.1.3 or earlier".to_owned()];
+        rows.retain(|row| !NEED_INTERVALS.iter().any(|part| row.title.contains(part)));
         commit = None;
         fewest_runs = 0;
     }
@@ -108,7 +113,7 @@ fn repository() -> Result<PathBuf, String> {
 /// Checks a run, and returns the name and the content of each file that it replaces.
 fn split(mut run: Results, fewest_runs: usize) -> Result<Vec<(&'static str, Results)>, String> {
     run.ensure_succeeded()
-        .map_err(|error| format!("{error}; measure them again with --from and --only"))?;
+        .map_err(|error| format!("{error}; measure them again with --from, --only and --json"))?;
     for row in run.comparisons.iter_mut().flat_map(|it| &mut it.rows) {
         tidy(row);
         check(row, fewest_runs)?;

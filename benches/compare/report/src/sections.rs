@@ -127,8 +127,9 @@ pub(crate) const SECTIONS: &[Section] = &[
         name: CLUSTERS,
         title: "Clusters of three processes",
         about: "Three processes talk over TCP, and a majority fsyncs each write. Only the systems \
-                of one table are comparable. A large state has 100,000 values of 1,000 bytes, in \
-                memory except with SQLite, hiqlite and etcd. Writes of 16 bytes go to 1,000 keys. \
+                of one table are comparable. Writes of 16 bytes go to 1,000 keys. Unless a row \
+                names another size, values have 1,000 bytes, and go to 100,000 keys. The state is \
+                in memory, except with SQLite, hiqlite and etcd. \
                 `Node` in memory is one process without TCP or disk. The processor time of a \
                 call is that of all three nodes, and the flushes are those of the whole disk.",
         obstacle: "Quorate has threads of its own for Raft and for the state, and each call \
@@ -302,9 +303,8 @@ pub(crate) const SECTIONS: &[Section] = &[
         title: "Idempotency keys in memory",
         about: "Each store holds a million keys. dashmap and moka only store entries: they \
                 neither fence off slow attempts nor refuse keys when memory is full. idempotent's \
-                store is a task, which runs on the caller's thread here. If a table has two stores \
-                of Quorate, the first is `SharedStore`, which threads can share like the rivals. \
-                `KeyStore` has one owner.",
+                store is a task, which runs on the caller's thread here. Threads can share the \
+                rivals and Quorate's `SharedStore`. Its `KeyStore` has one owner.",
         obstacle: "Cache misses take most of the time. dashmap has its entries in its table. \
                    Quorate has them behind an index, in pages that a snapshot can share, and also \
                    keeps deadlines, quotas and attempt tokens.",
@@ -349,8 +349,8 @@ pub(crate) const SECTIONS: &[Section] = &[
         title: "Linearizability checkers",
         about: "The time per operation, for a register with four concurrent clients. Quorate also \
                 returns a valid order or a minimal violation. stateright needs exponential time, \
-                so it gets only the smallest histories. `benches/DETAILS.md` has a stronger rival, \
-                Porcupine.",
+                so it gets only the smallest histories. Porcupine is a stronger rival, but is \
+                written in Go, and is measured separately.",
         obstacle: "Quorate also shrinks a violation to the few operations that cause it.",
         arguments: "histories --runs 6 --millis 40",
         builds: BOTH_PROFILES,

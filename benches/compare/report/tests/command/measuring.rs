@@ -67,6 +67,17 @@ fn both_commands_pass_on_systems() {
 }
 
 #[test]
+fn a_short_full_run_keeps_the_results_of_an_earlier_run() {
+    let folder = stand_ins();
+    folder.write("results.json", "earlier");
+    // The stand-ins lack some programs.
+    folder.fails(&["--full", "--quick", "--folder=."], "comparisons failed");
+    assert_eq!(folder.read("results.json"), "earlier");
+    folder.fails(&["--full", "--folder=."], "comparisons failed");
+    has(&folder.read("results.json"), "raft-batches");
+}
+
+#[test]
 fn mistakes_fail_before_the_build() {
     let folder = stand_ins();
     folder.fails(&["--system=a=./missing"], "is not a file");

@@ -51,7 +51,9 @@ fn a_quick_run_fills_the_readme_with_its_worst_row() {
         has(&readme, part);
     }
     assert!(!readme.contains("run a new key"));
-    has(&folder.read("benches/README.md"), "against \"map\"");
+    let summary = folder.read("benches/README.md");
+    let loss = summary.lines().find(|it| it.ends_with("against \"map\""));
+    has(loss.unwrap(), "#the-quick-comparison) (Quorate 9.9)");
     assert!(!folder.read("benches/ratios.svg").contains("baseline"));
     assert_eq!(folder.succeeds(&["--pages"]), "");
 }
@@ -165,6 +167,8 @@ fn the_output_of_the_clusters_is_published_also_without_samples() {
         &folder.read("benches/DETAILS.md"),
         "| Quorate 0.1.3 or earlier",
     );
+    let saved = folder.read("benches/results/clusters.json");
+    assert!(saved.contains("p50") && !saved.contains("p99") && !saved.contains("gap after"));
     folder.write("rows", lines(&rows) + "{\"title");
     folder.fails(&["--clusters=rows"], "line 12 is not a complete row");
 }
