@@ -28,6 +28,7 @@ ELSEWHERE = {
     ".ci/planted-bugs/added": "planted cargo thorough",
     ".ci/rolling-upgrades/tests": ".ci/rolling-upgrades/check",
     ".ci/tls": ".ci/tls/check",
+    "benches/compare/clusters": 'cargo test "${quick_clusters[@]}"',
     "benches/compare/src": "--package quorate-compare --lib",
 }
 

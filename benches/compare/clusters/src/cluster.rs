@@ -1,29 +1,27 @@
 //! Three processes of one system.
 
-use std::fs::{self, File};
+use std::fmt;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context, Error, Result};
-use futures_util::future::select_ok;
-use quorate_test_kit::free_address;
+use anyhow::{Context, Error, Result, ensure};
+use futures_util::future::{select_ok, try_join_all};
+use quorate_compare_system::Place;
+use quorate_compare_system::harness::{
+    Acknowledged, Call, ENDLESS, FILL, KEYS, Order, Outcome, Pace, Part, TINY_KEYS,
+};
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
 use crate::disk::Disk;
-use crate::load::{self, Call, ENDLESS, FILL, KEYS, Order, Outcome, Pace};
-use crate::node::{Addresses, Part, Place};
-use crate::systems::{System, etcd, service};
-use crate::{Arguments, delay, wire};
+use crate::network::Network;
+use crate::node::{NoAnswer, Node, TIMEOUT};
+use crate::systems::{Kind, System};
 
-/// After this time, a step fails.
-pub const PATIENCE: Duration = Duration::from_secs(120);
-
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Setup {
+    /// Only the first write.
+    Empty,
     /// A state of 100 MB.
     Large,
     /// A state of 1,000 tiny values.
@@ -43,211 +41,138 @@ pub enum Origin {
     Clients(usize),
 }
 
-/// Is killed when it is dropped.
-pub struct Process(pub Child);
+/// The context of an error after which a system gets no figures.
+#[derive(Debug)]
+pub struct MissingWrites;
 
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+impl fmt::Display for MissingWrites {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("acknowledged writes are missing")
     }
 }
 
-/// The callers of a service run in this process.
-enum Callers {
-    Inside,
-    Service(Arc<service::Client>),
-    Etcd(Arc<etcd::Client>),
-}
-
-pub struct Node {
-    place: Place,
-    command: Command,
-    pub process: Process,
-    callers: Callers,
-    empty_writes: u64,
-}
-
-impl Node {
-    fn start(place: Place, program: &Path) -> Result<Self> {
-        let clients = place.own().clients;
-        let (mut command, callers) = match place.system {
-            System::Service => (
-                service::command(program, &place),
-                Callers::Service(service::Client::new(clients).into()),
-            ),
-            System::Etcd => (
-                etcd::command(&place),
-                Callers::Etcd(etcd::Client::new(clients).into()),
-            ),
-            _ => {
-                let mut command = Command::new(program);
-                command.arg("--node").arg(serde_json::to_string(&place)?);
-                (command, Callers::Inside)
-            }
-        };
-        // Other variables could name a proxy, or change the addresses and settings of a node.
-        let kept = std::env::vars_os()
-            .filter(|(name, _)| name == "PATH" || name == "TOKIO_WORKER_THREADS");
-        command.env_clear().envs(kept).stdout(Stdio::null());
-        command.stderr(File::create(place.folder.with_extension("txt"))?);
-        let process = command
-            .spawn()
-            .with_context(|| format!("cannot start {:?}", command.get_program()))?;
-        Ok(Self {
-            place,
-            command,
-            process: Process(process),
-            callers,
-            empty_writes: 0,
-        })
-    }
-
-    pub fn restart(&mut self) -> Result<()> {
-        self.process.0.wait()?;
-        self.process = Process(self.command.spawn()?);
-        Ok(())
-    }
-
-    pub async fn ask(&self, order: Order) -> Result<Outcome> {
-        let outcome = async {
-            match &self.callers {
-                Callers::Service(client) => load::execute(client, order).await,
-                Callers::Etcd(client) => load::execute(client, order).await,
-                Callers::Inside => {
-                    let outcome: Result<_, String> =
-                        wire::call(self.place.own().orders, order).await?;
-                    outcome.map_err(Error::msg)
-                }
-            }
-        };
-        timeout(PATIENCE, outcome).await?
-    }
-
-    /// Repeats the order until it succeeds.
-    pub async fn insist(&self, order: Order) -> Result<()> {
-        let started = Instant::now();
-        while let Err(error) = self.ask(order.clone()).await {
-            if started.elapsed() > PATIENCE / 4 {
-                let log = fs::read_to_string(self.place.folder.with_extension("txt"))?;
-                let last: Vec<_> = log.lines().rev().take(3).collect();
-                return Err(error.context(format!("node {} last logged {last:?}", self.place.id)));
-            }
-            sleep(Duration::from_millis(10)).await;
-        }
-        Ok(())
-    }
-
-    fn about(&self, file: &str) -> Option<String> {
-        fs::read_to_string(format!("/proc/{}/{file}", self.process.0.id())).ok()
-    }
-
-    fn anonymous_kib(&self) -> Option<u64> {
-        let status = self.about("status")?;
-        status
-            .split_once("RssAnon:")?
-            .1
-            .split_whitespace()
-            .next()?
-            .parse()
-            .ok()
-    }
-
-    /// The processor time in user mode and in the kernel, in units of 10 ms.
-    fn ticks(&self) -> Option<u64> {
-        let stat = self.about("stat")?;
-        let fields = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(2);
-        fields.map(|field| field.parse::<u64>().ok()).sum()
-    }
-}
-
-pub struct Cluster {
-    pub system: System,
+pub struct Cluster<'a> {
+    pub system: &'a System,
     pub nodes: Vec<Node>,
     /// The most anonymous memory that a node has had during a run.
     pub peak_kib: u64,
-    program: PathBuf,
+    /// With [`Setup::Large`], the writes per second of the warm-up.
+    pub capacity: Option<f64>,
     next_number: u64,
-    disk: Disk,
+    disk: &'a Disk,
+    network: Network,
     _data: TempDir,
 }
 
-impl Cluster {
+impl<'a> Cluster<'a> {
     /// Returns when all nodes have applied a first write, except in memory.
-    pub async fn start(system: System, setup: Setup, arguments: &Arguments) -> Result<Self> {
-        let is_far = setup == Setup::Far;
-        let program = program(system, arguments)?;
-        // The temporary folder is often in memory.
-        let beside = std::env::current_exe()?.with_file_name("");
-        let data = tempfile::tempdir_in(arguments.folder.as_ref().unwrap_or(&beside))?;
-        let disk = Disk::of(data.path())?;
-        if is_far {
-            disk.await_quick_syncs()?;
-        }
-        let addresses = || {
-            let listen = free_address();
-            let advertised = if is_far {
-                delay::proxy(listen)?
-            } else {
-                listen
-            };
-            anyhow::Ok(Addresses {
-                listen,
-                advertised,
-                clients: free_address(),
-                orders: free_address(),
-            })
-        };
-        let all = [addresses()?, addresses()?, addresses()?];
+    pub async fn start(system: &'a System, setup: Setup, disk: &'a Disk) -> Result<Self> {
+        let data = tempfile::tempdir_in(&disk.folder)?;
+        let mut network = Network::default();
+        let mut add_node = || network.add_node(setup == Setup::Far);
+        let all = [add_node()?, add_node()?, add_node()?];
         let nodes = (1..=3_u64).map(|id| {
-            let folder = data.path().join(id.to_string());
             let part = if setup == Setup::InMemory {
                 Part::InMemory(id as usize - 1)
             } else {
                 Part::Node
             };
             let place = Place {
-                system: system.kind(),
-                part,
                 id,
-                folder,
+                folder: data.path().join(id.to_string()),
                 all,
+                system: system.kind.map(Kind::tag).unwrap_or_default(),
+                part,
+                has_default_timeouts: system.has_default_timeouts,
             };
-            Node::start(place, &program)
+            Node::start(system, place)
         });
-        let nodes = nodes.collect::<Result<_>>()?;
         let mut cluster = Self {
             system,
-            nodes,
+            nodes: nodes.collect::<Result<_>>()?,
             peak_kib: 0,
-            program,
+            capacity: None,
             next_number: KEYS,
             disk,
+            network,
             _data: data,
         };
-        if setup == Setup::InMemory {
-            return Ok(cluster);
+        if system.kind.is_none() {
+            try_join_all(cluster.nodes.iter().map(Node::ensure_is_child)).await?;
         }
-        let numbers = cluster.numbers(1);
-        let write = Order::Run(Call::Write, numbers.clone(), Pace::Callers(1, PATIENCE));
-        cluster.nodes[cluster.leader().await?].insist(write).await?;
-        cluster.check(Call::Write, numbers).await?;
+        if setup != Setup::InMemory {
+            let numbers = cluster.numbers(1);
+            let write = Order::Run(Call::Write, numbers.clone(), Pace::Callers(1, TIMEOUT));
+            cluster.nodes[cluster.leader().await?].insist(write).await?;
+            cluster.catch_up(Call::Write, numbers).await?;
+        }
         Ok(cluster)
     }
 
+    /// Fills the state, and opens the connections of the callers. After a first snapshot, logs also
+    /// reuse their files.
+    pub async fn warm_up(&mut self, setup: Setup) -> Result<()> {
+        let callers = |millis| Pace::Callers(1_024, Duration::from_millis(millis));
+        match setup {
+            Setup::Empty => {}
+            Setup::Large => {
+                self.fill().await?;
+                let outcome = self.run(Call::Write, 110_000, callers(4_000)).await?;
+                self.capacity = Some(outcome.rate());
+            }
+            Setup::Small => {
+                let batches = Pace::Batches {
+                    callers: 16,
+                    size: 250,
+                    span: Duration::from_millis(500),
+                };
+                // The reads need every key, also in a slow system.
+                self.run(Call::TinyWrite, TINY_KEYS, batches).await?;
+                self.run(Call::TinyWrite, ENDLESS, batches).await?;
+            }
+            Setup::Far => drop(self.run(Call::Write, ENDLESS, callers(100)).await?),
+            Setup::InMemory => drop(self.run_in_memory(callers(200)).await?),
+        }
+        Ok(())
+    }
+
+    /// Repeats the widest loads with a key for each write. In their rows, several open writes share
+    /// each key, so one of them can hide the loss of another.
+    pub async fn check_wide_loads(&mut self) -> Result<()> {
+        let batches = Pace::Batches {
+            callers: 16,
+            size: 256,
+            span: TIMEOUT,
+        };
+        for pace in [Pace::Callers(4_096, TIMEOUT), batches] {
+            self.run(Call::Write, 2 * 4_096, pace).await?;
+        }
+        Ok(())
+    }
+
     /// Writes every key once.
-    pub async fn fill(&self) -> Result<()> {
-        let fill = Order::Run(Call::Fill, 0..KEYS / FILL, Pace::Callers(4, PATIENCE));
-        self.nodes[self.leader().await?].ask(fill).await?;
-        self.check(Call::Fill, 0..KEYS).await
+    async fn fill(&self) -> Result<()> {
+        let limit = 4 * TIMEOUT;
+        let fill = Order::Run(Call::Fill, 0..KEYS / FILL, Pace::Callers(4, limit));
+        let written = FILL * self.nodes[self.leader().await?].ask(fill).await?.calls;
+        ensure!(
+            written == KEYS,
+            "wrote only {written} of {KEYS} keys within {limit:?}"
+        );
+        self.catch_up(Call::Fill, 0..KEYS).await
     }
 
     /// Waits for a leader, and returns its index in `nodes`.
     pub async fn leader(&self) -> Result<usize> {
         let nodes = self.nodes.iter().enumerate();
         let asked = nodes
-            .map(|(at, node)| Box::pin(async move { node.insist(Order::Lead).await.map(|()| at) }));
-        Ok(select_ok(asked).await?.0)
+            .map(|(at, node)| Box::pin(async move { node.insist(Order::Lead).await.map(|_| at) }));
+        Ok(select_ok(asked).await.context("no node leads")?.0)
+    }
+
+    /// Describes a node that has exited by itself.
+    pub fn exit(&self) -> Option<Error> {
+        self.nodes.iter().find_map(Node::exit)
     }
 
     /// Numbers that no write has had.
@@ -268,6 +193,7 @@ impl Cluster {
         count: u64,
         pace: Pace,
     ) -> Result<Outcome> {
+        self.disk.settle().await?;
         let leader = self.leader().await?;
         let numbers = self.numbers(count);
         let caller = match origin {
@@ -275,7 +201,6 @@ impl Cluster {
             Origin::Follower => &self.nodes[(leader + 1) % self.nodes.len()],
             Origin::Clients(clients) => &self.start_clients(leader, clients, call).await?,
         };
-        self.disk.settle().await?;
         let ticks = self.ticks();
         let flushes = self.disk.flushes();
         let mut running = Box::pin(caller.ask(Order::Run(call, numbers.clone(), pace)));
@@ -286,75 +211,97 @@ impl Cluster {
                 break outcome?;
             }
         };
-        if call != Call::Read {
-            self.check(call, numbers.start..numbers.start + outcome.calls)
-                .await?;
+        ensure!(outcome.calls > 0, "the run ended before its first call");
+        let numbers = numbers.start..numbers.start + outcome.calls;
+        if !call.is_read() {
+            // A follower that waits for its disk looks idle.
+            self.catch_up(call, numbers.clone()).await?;
         }
+        self.await_idle().await;
         outcome.processor_seconds = self.ticks().saturating_sub(ticks) as f64 / 100.0;
         outcome.flushes = flushes.and_then(|before| Some(self.disk.flushes()? - before));
+        if !call.is_read() {
+            let writes = Acknowledged {
+                call,
+                numbers,
+                concurrent: std::mem::take(&mut outcome.concurrent),
+            };
+            self.verify(&writes, None).await?;
+        }
         Ok(outcome)
     }
 
     /// Returns when the clients have opened their connections and sessions.
-    async fn start_clients(&self, leader: usize, count: usize, call: Call) -> Result<Node> {
+    async fn start_clients(&mut self, leader: usize, count: usize, call: Call) -> Result<Node> {
         let mut place = self.nodes[leader].place.clone();
         place.part = Part::Clients(count);
         place.folder.set_file_name("clients");
-        place.all[leader].orders = free_address();
-        let clients = Node::start(place, &self.program)?;
+        place.all[leader].orders = self.network.reserve()?;
+        let clients = Node::start(self.system, place)?;
         let pace = Pace::Callers(count as u64, Duration::from_millis(200));
         // The numbers of all runs are higher.
         clients.insist(Order::Run(call, 0..KEYS, pace)).await?;
         Ok(clients)
     }
 
-    /// Makes empty writes in one process after the other, and returns the rate of each.
-    pub async fn run_in_memory(&mut self, pace: Pace) -> Result<Vec<f64>> {
+    /// Makes empty writes in one process after the other, and returns the best rate.
+    pub async fn run_in_memory(&mut self, pace: Pace) -> Result<f64> {
         let call = Call::EmptyWrite;
-        let mut rates = Vec::new();
+        let mut best = 0.0;
         for node in &mut self.nodes {
             node.insist(Order::Lead).await?;
             let outcome = node.ask(Order::Run(call, 0..ENDLESS, pace)).await?;
             node.empty_writes += outcome.calls;
-            node.insist(Order::Check(call, 0..node.empty_writes))
-                .await?;
-            rates.push(outcome.rate());
+            let check = Order::Check(call, 0..node.empty_writes);
+            demand_writes(node, check).await?;
+            best = outcome.rate().max(best);
         }
-        Ok(rates)
+        Ok(best)
+    }
+
+    /// Fails unless the nodes have the writes. The node at `except` is not asked.
+    pub async fn verify(&self, writes: &Acknowledged, except: Option<usize>) -> Result<()> {
+        let asked = (0..self.nodes.len()).filter(|&at| Some(at) != except);
+        let checks = asked.map(|at| {
+            let node = &self.nodes[at];
+            let order = if self.system.is_old {
+                Order::Check(writes.call, writes.numbers.clone())
+            } else {
+                Order::Verify(writes.clone(), node.place.id)
+            };
+            demand_writes(node, order)
+        });
+        try_join_all(checks).await.map(drop)
+    }
+
+    async fn catch_up(&self, call: Call, numbers: Range<u64>) -> Result<()> {
+        for node in &self.nodes {
+            demand_writes(node, Order::Check(call, numbers.clone())).await?;
+        }
+        Ok(())
     }
 
     fn ticks(&self) -> u64 {
         self.nodes.iter().filter_map(Node::ticks).sum()
     }
 
-    /// Waits until all nodes have the writes. Then waits up to 3 s until they are idle, so that a
-    /// snapshot does not slow the next system.
-    async fn check(&self, call: Call, numbers: Range<u64>) -> Result<()> {
-        if !self.system.is_floor() {
-            for node in &self.nodes {
-                node.insist(Order::Check(call, numbers.clone())).await?;
-            }
-        }
-        for _ in 0..40 {
+    /// Waits up to 10 s, so that a snapshot or a lagging node does not slow the next system.
+    async fn await_idle(&self) {
+        for _ in 0..200 {
             let before = self.ticks();
-            sleep(Duration::from_millis(75)).await;
-            if self.ticks() <= before + 1 {
+            sleep(Duration::from_millis(50)).await;
+            if self.ticks() == before {
                 break;
             }
         }
-        Ok(())
     }
 }
 
-/// The program that runs the nodes of any system but etcd.
-fn program(system: System, arguments: &Arguments) -> Result<PathBuf> {
-    let this = std::env::current_exe()?;
-    if system.is_baseline() {
-        arguments.baseline.clone().context("--baseline is missing")
-    } else if system == System::Service {
-        let beside = this.with_file_name("quorate");
-        Ok(arguments.quorate.clone().unwrap_or(beside))
-    } else {
-        Ok(this)
+/// Only a node that runs and answers can show that writes are missing.
+pub async fn demand_writes(node: &Node, check: Order) -> Result<()> {
+    match node.insist(check).await {
+        Ok(_) => Ok(()),
+        Err(error) if error.is::<NoAnswer>() || node.exit().is_some() => Err(error),
+        Err(error) => Err(error.context(MissingWrites)),
     }
 }

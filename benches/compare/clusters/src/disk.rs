@@ -15,13 +15,19 @@ const DISCARDS: usize = 11;
 const FLUSHES: usize = 15;
 
 pub struct Disk {
-    folder: PathBuf,
+    pub folder: PathBuf,
     stat: PathBuf,
 }
 
 impl Disk {
     pub fn of(folder: &Path) -> Result<Self> {
-        let number = folder.metadata()?.dev();
+        let file = tempfile::tempfile_in(folder).with_context(|| {
+            format!(
+                "cannot write to {}; choose another --folder",
+                folder.display()
+            )
+        })?;
+        let number = file.metadata()?.dev();
         let major = number >> 8 & 0xfff;
         let minor = number & 0xff | number >> 12 & 0xf_ff00;
         let mut device = PathBuf::from(format!("/sys/dev/block/{major}:{minor}"));
@@ -47,7 +53,8 @@ impl Disk {
 
     /// Waits up to 30 s until syncs have been quick for 3 s. After gigabytes of files and memory
     /// are freed, a virtual disk can stall while its counters show no work.
-    pub fn await_quick_syncs(&self) -> Result<()> {
+    pub async fn await_quick_syncs(&self) -> Result<()> {
+        self.settle().await?;
         let file = tempfile::tempfile_in(&self.folder)?;
         let started = Instant::now();
         let mut quick_since = started;
@@ -58,20 +65,21 @@ impl Disk {
             if before.elapsed() > Duration::from_millis(20) {
                 quick_since = Instant::now();
             }
-            std::thread::sleep(Duration::from_millis(10));
+            sleep(Duration::from_millis(10)).await;
         }
         Ok(())
     }
 
-    /// Waits up to 20 s until earlier writes and deletions no longer keep the disk busy.
+    /// Waits until earlier writes and deletions no longer keep the disk busy. After the sync, it
+    /// waits at most a second, because other programs may never stop writing.
     pub async fn settle(&self) -> Result<()> {
         let mut sync = Command::new("sync");
         let synced = sync.arg("--file-system").arg(&self.folder).status();
         synced.context("cannot start sync")?;
         let requests = || Some(self.counter(WRITES)? + self.counter(DISCARDS)?);
-        for _ in 0..200 {
+        for _ in 0..25 {
             let before = requests();
-            sleep(Duration::from_millis(100)).await;
+            sleep(Duration::from_millis(40)).await;
             if requests() == before {
                 break;
             }

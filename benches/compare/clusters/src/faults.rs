@@ -1,45 +1,102 @@
 //! What a cluster does when its leader dies, or the leader's disk hangs.
 
 use std::io::{BufRead, BufReader};
+use std::ops::Range;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use futures_util::future::select_ok;
+use quorate_compare_system::harness::{Acknowledged, Call, Order, Pace};
+use quorate_measure::random_order;
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::{Cluster, Node, PATIENCE, Process};
-use crate::load::{Call, Order, Pace};
+use crate::cluster::{Cluster, demand_writes};
+use crate::node::{Node, Process, TIMEOUT};
 
-/// A longer gap counts as infinite.
+/// The longest wait for a write. A longer gap is `None`.
 pub const MAX_GAP: Duration = Duration::from_secs(15);
+const KEPT_WRITES: u64 = 1_000;
 const MISSED_WRITES: u64 = 5_000;
 
-/// Kills the leader, and starts it again after more writes. Returns the gap, and the time from the
-/// start until the node has applied these writes, in milliseconds.
-pub async fn kill(cluster: &mut Cluster) -> Result<[f64; 2]> {
+/// Kills the leader after a few writes, and returns the time until another node answers one.
+pub async fn kill(cluster: &mut Cluster<'_>) -> Result<Option<Duration>> {
     let old = cluster.leader().await?;
-    cluster.nodes[old].process.0.kill()?;
-    let gap = longest_gap(cluster, Duration::from_millis(100)).await;
-    let numbers = cluster.numbers(MISSED_WRITES);
-    let writes = Order::Run(Call::Write, numbers.clone(), Pace::Callers(64, PATIENCE));
-    let written = async { cluster.nodes[cluster.leader().await?].ask(writes).await }.await;
-    let started = Instant::now();
-    cluster.nodes[old].restart()?;
-    written?;
-    cluster.nodes[old]
-        .insist(Order::Check(Call::Write, numbers))
-        .await?;
-    Ok([gap, started.elapsed().as_secs_f64() * 1e3])
+    // A random length, so that the kills spread over the time between two heartbeats.
+    let before = cluster.numbers(1 + random_order(20)[0] as u64);
+    let writes = Order::Run(Call::Write, before.clone(), Pace::PerSecond(200));
+    cluster.nodes[old].ask(writes).await?;
+    cluster.nodes[old].kill()?;
+    let gap = write_anywhere(cluster, Some(old)).await?;
+    if gap.is_some() {
+        verify(cluster, before.start..before.end + 1, Some(old)).await?;
+    }
+    Ok(gap)
 }
 
-/// Lets every sync of the leader hang. Returns the gap in milliseconds.
-pub async fn hang(cluster: &mut Cluster) -> Result<f64> {
+/// Kills the leader, and starts it again after more writes. Returns the time from the start until
+/// the node has applied these writes.
+pub async fn restart(cluster: &mut Cluster<'_>) -> Result<Duration> {
+    // The node must also keep what it had before the kill.
+    let kept = write_on_leader(cluster, KEPT_WRITES).await?;
+    let old = cluster.leader().await?;
+    cluster.nodes[old].kill()?;
+    let missed = async {
+        let gap = write_anywhere(cluster, Some(old)).await?;
+        gap.context("no other node has taken over")?;
+        write_on_leader(cluster, MISSED_WRITES).await
+    };
+    let missed = missed.await;
+    let started = Instant::now();
+    // Also after an error, because the next rows need three nodes.
+    cluster.nodes[old].restart()?;
+    let missed = missed?;
+    let check = Order::Check(Call::Write, missed.clone());
+    demand_writes(&cluster.nodes[old], check).await?;
+    let elapsed = started.elapsed();
+    verify(cluster, kept.start..missed.end, None).await?;
+    Ok(elapsed)
+}
+
+/// Returns the numbers of the writes.
+async fn write_on_leader(cluster: &mut Cluster<'_>, count: u64) -> Result<Range<u64>> {
+    let numbers = cluster.numbers(count);
+    let writes = Order::Run(Call::Write, numbers.clone(), Pace::Callers(64, TIMEOUT));
+    let leader = cluster.leader().await?;
+    let calls = cluster.nodes[leader].ask(writes).await?.calls;
+    ensure!(
+        calls == count,
+        "made only {calls} of {count} writes within {TIMEOUT:?}"
+    );
+    Ok(numbers)
+}
+
+/// Lets every sync of the leader hang, writes for 3 s, and returns the longest wait for an answer.
+pub async fn hang(cluster: &mut Cluster<'_>) -> Result<Option<Duration>> {
+    let old = cluster.leader().await?;
+    let strace = hold_syncs(&cluster.nodes[old])?;
+    let mut written = cluster.numbers(0);
+    let mut longest = Duration::ZERO;
+    let started = Instant::now();
+    while started.elapsed() < Duration::from_secs(3) {
+        let Some(gap) = write_anywhere(cluster, None).await? else {
+            return Ok(None);
+        };
+        written.end += 1;
+        longest = longest.max(gap);
+        sleep(Duration::from_millis(5)).await;
+    }
+    drop(strace);
+    verify(cluster, written, Some(old)).await?;
+    Ok(Some(longest))
+}
+
+fn hold_syncs(node: &Node) -> Result<Process> {
     const SYNCS: &str = "fsync,fdatasync,msync";
-    let leader = cluster.nodes[cluster.leader().await?].process.0.id();
+    let id = node.process.0.id();
     // A preloaded library would not reach the system calls of Go.
     let options =
-        format!("-f -o /dev/null -p {leader} -e trace={SYNCS} -e inject={SYNCS}:delay_enter=60s");
+        format!("-f -o /dev/null -p {id} -e trace={SYNCS} -e inject={SYNCS}:delay_enter=60s");
     let strace = Command::new("strace")
         .args(options.split(' '))
         .stderr(Stdio::piped())
@@ -49,38 +106,34 @@ pub async fn hang(cluster: &mut Cluster) -> Result<f64> {
     BufReader::new(strace.0.stderr.as_mut().context("strace has no output")?)
         .read_line(&mut said)?;
     ensure!(said.contains("attached"), "{said}");
-    let gap = longest_gap(cluster, Duration::from_secs(3)).await;
-    drop(strace);
-    if gap.is_finite() {
-        // Waits until the former leader has caught up.
-        cluster
-            .run(Call::Write, 1, Pace::Callers(1, PATIENCE))
-            .await?;
-    }
-    Ok(gap)
+    Ok(strace)
 }
 
-/// Writes for at least `span`, and returns the longest time without an answer.
-async fn longest_gap(cluster: &mut Cluster, span: Duration) -> f64 {
-    let started = Instant::now();
-    let mut longest = Duration::ZERO;
-    while started.elapsed() < span {
-        let write = Order::Run(Call::Write, cluster.numbers(1), Pace::Callers(1, PATIENCE));
-        let tries = cluster
-            .nodes
-            .iter()
-            .map(|node| Box::pin(as_leader(node, write.clone())));
-        let sent = Instant::now();
-        if !matches!(timeout(MAX_GAP, select_ok(tries)).await, Ok(Ok(_))) {
-            return f64::INFINITY;
-        }
-        longest = longest.max(sent.elapsed());
-        sleep(Duration::from_millis(5)).await;
-    }
-    longest.as_secs_f64() * 1e3
+/// Offers the next write to each node that leads, and returns the time until the first answer.
+async fn write_anywhere(
+    cluster: &mut Cluster<'_>,
+    except: Option<usize>,
+) -> Result<Option<Duration>> {
+    let sent = Instant::now();
+    let write = Order::Run(Call::Write, cluster.numbers(1), Pace::Callers(1, TIMEOUT));
+    let asked = (0..cluster.nodes.len()).filter(|&at| Some(at) != except);
+    let tries = asked.map(|at| Box::pin(as_leader(&cluster.nodes[at], write.clone())));
+    let is_answered = matches!(timeout(MAX_GAP, select_ok(tries)).await, Ok(Ok(_)));
+    let gap = is_answered.then(|| sent.elapsed());
+    cluster.exit().map_or(Ok(gap), Err)
 }
 
 async fn as_leader(node: &Node, order: Order) -> Result<()> {
     node.insist(Order::Lead).await?;
-    node.insist(order).await
+    node.insist(order).await.map(drop)
+}
+
+/// Checks writes that are too few to share keys.
+async fn verify(cluster: &Cluster<'_>, numbers: Range<u64>, except: Option<usize>) -> Result<()> {
+    let writes = Acknowledged {
+        call: Call::Write,
+        numbers,
+        concurrent: Vec::new(),
+    };
+    cluster.verify(&writes, except).await
 }

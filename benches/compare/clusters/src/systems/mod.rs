@@ -1,103 +1,129 @@
-//! A map from numbers to bytes in each system.
+//! The systems that take part.
 
-pub mod clients;
-pub mod etcd;
-pub mod floor;
-pub mod hiqlite;
-pub mod member;
-pub mod memory;
-pub mod open_raft;
-pub mod service;
-pub mod sqlite;
+mod added;
+mod built_in;
+mod floor_state;
 
-use anyhow::Result;
-use bytes::Bytes;
-use futures_util::future::try_join_all;
-use serde::{Deserialize, Serialize};
+use std::path::{Path, PathBuf};
 
-/// The libraries save a snapshot when the log has twice the size of the state. `Member` also
-/// counts the headers of its entries, so its snapshots come slightly earlier.
-pub const WRITES_PER_SNAPSHOT: u64 = 2 * crate::load::KEYS;
+use anyhow::{Context, Result, ensure};
+use clap::ValueEnum;
+use quorate_compare_system::Abilities;
+use quorate_compare_system::harness::ABILITIES_FLAG;
+use quorate_measure::{Role, control_name};
 
-#[derive(Clone, Copy, Deserialize, PartialEq, Serialize, clap::ValueEnum)]
-pub enum System {
-    Member,
-    Openraft,
-    Floor,
-    FloorWithState,
-    Sqlite,
-    Hiqlite,
-    Service,
-    Etcd,
-    Node,
-    #[value(skip)]
-    MemberBaseline,
-    #[value(skip)]
-    SqliteBaseline,
-    #[value(skip)]
-    NodeBaseline,
+use crate::Arguments;
+pub use added::Added;
+pub use built_in::{Kind, run_node};
+
+const BASELINE: &str = "baseline";
+
+#[derive(Clone)]
+pub struct System {
+    pub name: String,
+    pub role: Role,
+    /// `None` for a system of `--system`.
+    pub kind: Option<Kind>,
+    pub program: PathBuf,
+    pub abilities: Abilities,
+    pub has_default_timeouts: bool,
+    /// A baseline of 0.1.3 or earlier, which knows neither `Order::Verify` nor `Call::TinyRead`.
+    pub is_old: bool,
 }
 
 impl System {
-    /// The system itself, or the one of which it is a baseline.
-    pub fn kind(self) -> Self {
-        match self {
-            Self::MemberBaseline => Self::Member,
-            Self::SqliteBaseline => Self::Sqlite,
-            Self::NodeBaseline => Self::Node,
-            other => other,
+    pub fn built_in(kind: Kind, program: PathBuf) -> Self {
+        Self {
+            name: kind.name().to_owned(),
+            role: kind.role(),
+            kind: Some(kind),
+            program,
+            abilities: kind.abilities(false),
+            has_default_timeouts: false,
+            is_old: false,
         }
     }
 
-    pub fn is_baseline(self) -> bool {
-        self.kind() != self
-    }
-
-    pub fn is_ours(self) -> bool {
-        matches!(
-            self,
-            Self::Member | Self::Sqlite | Self::Service | Self::Node
-        )
-    }
-
-    /// A floor only writes.
-    pub fn is_floor(self) -> bool {
-        matches!(self, Self::Floor | Self::FloorWithState)
-    }
-
-    pub fn has_sqlite(self) -> bool {
-        matches!(self.kind(), Self::Sqlite | Self::Hiqlite)
-    }
-
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Member => "quorate Member",
-            Self::Openraft => "openraft",
-            Self::Floor => "floor: no Raft",
-            Self::FloorWithState => "floor: with the state",
-            Self::Sqlite => "quorate Member, SQLite",
-            Self::Hiqlite => "hiqlite",
-            Self::Service => "quorate serve",
-            Self::Etcd => "etcd",
-            Self::Node => "quorate Node",
-            Self::MemberBaseline | Self::SqliteBaseline | Self::NodeBaseline => "baseline",
+    /// A second instance. Its ratio to the first shows the noise.
+    pub fn control(&self) -> Self {
+        Self {
+            name: control_name(&self.name),
+            role: Role::Control,
+            ..self.clone()
         }
+    }
+
+    pub fn with_default_timeouts(mut self) -> Self {
+        if let Some(kind) = self.kind {
+            self.abilities = kind.abilities(true);
+        }
+        self.has_default_timeouts = true;
+        self
+    }
+
+    /// Such a system writes its state as it goes, so a short run includes that cost.
+    pub fn has_state_on_disk(&self) -> bool {
+        matches!(self.kind, Some(Kind::Sqlite | Kind::Hiqlite | Kind::Etcd))
     }
 }
 
-/// One node, as its callers see it.
-pub trait Store: Send + Sync + 'static {
-    fn leads(&self) -> impl Future<Output = Result<bool>> + Send;
+/// A build of 0.1.3 or earlier names the flag that it does not know.
+async fn is_old_build(program: &Path) -> Result<bool> {
+    let answer = added::ask_for_abilities(program).await?;
+    let is_old = String::from_utf8_lossy(&answer.stderr).contains(ABILITIES_FLAG);
+    ensure!(
+        is_old || serde_json::from_slice::<Abilities>(&answer.stdout).is_ok(),
+        "{} is not a build of quorate-compare-clusters",
+        program.display()
+    );
+    Ok(is_old)
+}
 
-    /// Returns when a majority has synced the write, and this node has applied it.
-    fn put(&self, key: u64, value: Bytes) -> impl Future<Output = Result<()>> + Send;
-
-    /// Fails if the key is missing. A read that is not linearizable sees this node's own state.
-    fn get(&self, key: u64, is_linearizable: bool) -> impl Future<Output = Result<Bytes>> + Send;
-
-    /// Writes all pairs, with the system's call for batches if it has one.
-    fn put_many(&self, pairs: Vec<(u64, Bytes)>) -> impl Future<Output = Result<()>> + Send {
-        let puts = try_join_all(pairs.into_iter().map(|(key, value)| self.put(key, value)));
-        async { puts.await.map(drop) }
+/// The systems that the arguments ask for. Each of Quorate's comes before its rivals.
+pub async fn chosen(arguments: &Arguments) -> Result<Vec<System>> {
+    let this = std::env::current_exe()?;
+    let mut systems = Vec::new();
+    for &kind in Kind::value_variants() {
+        let is_named = arguments.only.contains(&kind);
+        ensure!(
+            kind.is_built() || !is_named,
+            "this build lacks {}; build it without --no-default-features",
+            kind.name()
+        );
+        if is_named || arguments.only.is_empty() && kind.is_built() {
+            let program = match (kind, &arguments.quorate) {
+                (Kind::Service, Some(program)) => program.clone(),
+                (Kind::Service, None) => this.with_file_name("quorate"),
+                _ => this.clone(),
+            };
+            systems.push(System::built_in(kind, program));
+        }
     }
+    if let Some(program) = &arguments.baseline {
+        let is_old = is_old_build(program)
+            .await
+            .context("cannot use --baseline")?;
+        for system in systems.clone() {
+            if matches!(system.kind, Some(Kind::Member | Kind::Sqlite | Kind::Node)) {
+                systems.push(System {
+                    name: BASELINE.to_owned(),
+                    role: Role::Baseline,
+                    program: program.clone(),
+                    is_old,
+                    ..system
+                });
+            }
+        }
+    }
+    for added in &arguments.added {
+        let name = &added.name;
+        let is_taken = |other: &System| other.name == *name || other.control().name == *name;
+        ensure!(
+            !systems.iter().any(is_taken),
+            "two systems are called {name:?}; give --system another name"
+        );
+        let system = added.system().await;
+        systems.push(system.with_context(|| format!("cannot use the system {name:?}"))?);
+    }
+    Ok(systems)
 }
