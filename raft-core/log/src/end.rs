@@ -130,8 +130,9 @@ impl Log {
     /// Call it about once a second, as a node does.
     ///
     /// A log that is tended keeps up to 256 purged segments for reuse, instead of 4. This call
-    /// removes them when the disk runs short of room, and after 60 calls without a new segment. It
-    /// also removes the files of earlier [repairs](Self::repair) that the member no longer needs.
+    /// removes them when the disk runs short of room. After 60 calls without a new segment, each
+    /// call frees 1 MiB of them. It also removes the files of earlier [repairs](Self::repair) that
+    /// the member no longer needs.
     ///
     /// # Errors
     ///

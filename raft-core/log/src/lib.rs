@@ -51,7 +51,7 @@
 //! | `segment-<number>.log` | records; the numbers have no gaps |
 //! | `end` | how far the segments were durable |
 //! | `damaged-<number>/` | the files that a repair has replaced. Its file `loss` has a line with the cluster and the last lost index. [`Log::tend`] removes an older folder once the log has reached that index in that cluster; the newest one stays |
-//! | `spare-<number>.log` | a purged segment to be reused; at most four, or 256 while the log is [tended](Log::tend) and busy. They can be deleted at any time |
+//! | `spare-<number>.log` | a purged segment to be reused; at most four, or 256 while the log is [tended](Log::tend). A quiet log frees those gradually. They can be deleted at any time |
 //! | `snapshot-<index>-<term>.snapshot` | a snapshot; only the newest is kept |
 //! | `*.tmp` | unfinished; removed when the log is opened |
 //!

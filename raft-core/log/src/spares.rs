@@ -13,7 +13,7 @@ const FEW: usize = 4;
 pub(crate) const MAX_SPARES: usize = 256;
 /// A log is quiet after this many calls of `tend` without a new segment.
 const QUIET_AFTER: u32 = 60;
-/// Writes wait while `tend` removes this many.
+/// Writes wait while `tend` removes this many, for a disk that is short of room or for a budget.
 const REMOVED_AT_ONCE: usize = 16;
 
 #[derive(Debug)]
@@ -67,14 +67,30 @@ impl Log {
         let wanted_bytes = (self.options.segment_bytes).saturating_mul(spares.names.len() as u64);
         let free = self.disk.files.free_bytes(&self.disk.path(""));
         let is_short = free.is_ok_and(|bytes| bytes < wanted_bytes);
-        spares.limit = if is_short || spares.tends >= QUIET_AFTER {
+        spares.limit = if is_short {
             FEW
         } else {
             fitting.clamp(FEW as u64, MAX_SPARES as u64) as usize
         };
         let excess = spares.names.len().saturating_sub(spares.limit);
-        let kept = spares.names.len() - excess.min(REMOVED_AT_ONCE);
-        for name in spares.names.split_off(kept) {
+        if excess > 0 {
+            return self.remove_spares(excess.min(REMOVED_AT_ONCE));
+        }
+        if spares.tends >= QUIET_AFTER && spares.are_many() && !self.shrink_newest_spare() {
+            return self.remove_spares(1);
+        }
+        Ok(())
+    }
+
+    /// Returns false if the spare must be removed instead.
+    fn shrink_newest_spare(&self) -> bool {
+        let file = self.spares.names.last().map(|name| self.disk.open(name));
+        matches!(file, Some(Ok(file)) if file.shrink().unwrap_or(false))
+    }
+
+    fn remove_spares(&mut self, count: usize) -> Result<(), WriteError> {
+        let kept = self.spares.names.len() - count;
+        for name in self.spares.names.split_off(kept) {
             match self.disk.remove(&name) {
                 // An operator may delete spares at any time.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}

@@ -124,6 +124,23 @@ pub trait OpenFile: Debug + Send + Sync {
     }
 }
 
+impl dyn OpenFile + '_ {
+    /// Frees the last MiB of a file whose content is not needed. Returns false and does nothing if
+    /// removing the file frees no more than that, as when it has another link.
+    ///
+    /// While a file system frees many blocks, the syncs of the log wait. All members become quiet
+    /// in the same second, so no majority would be free to commit.
+    #[doc(hidden)]
+    pub fn shrink(&self) -> io::Result<bool> {
+        const STEP_BYTES: u64 = 1 << 20;
+        let size = self.size()?;
+        if size <= STEP_BYTES || self.has_other_link()? {
+            return Ok(false);
+        }
+        self.set_size(size - STEP_BYTES).map(|()| true)
+    }
+}
+
 /// How a file is opened.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Mode {

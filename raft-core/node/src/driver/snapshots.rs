@@ -69,6 +69,7 @@ pub(super) struct Spare {
     /// When the log was last seen busy, and the bytes at which it will be again.
     busy_at: Instant,
     busy_from_bytes: u64,
+    is_quiet: bool,
 }
 
 /// What the workers with snapshot files need. Dropping it interrupts their writing.
@@ -293,7 +294,7 @@ impl<S: Replicated> Driver<'_, S> {
         self.transfers().clean(newest, keeps_spare);
     }
 
-    /// Removes the spare file when it is no longer worth its room.
+    /// Frees the spare file when it is no longer worth its room.
     #[cold]
     pub(super) fn tend_spare(&mut self) {
         let Some(spare) = &mut self.member.snapshots.spare else {
@@ -306,10 +307,13 @@ impl<S: Replicated> Driver<'_, S> {
             spare.busy_at = self.now;
         }
         let is_quiet = self.now.since(spare.busy_at) >= QUIET_TIME;
-        if is_quiet {
-            self.member.snapshots.spare = None;
-        }
+        spare.is_quiet = is_quiet;
         self.transfers().tend_spare(is_quiet);
+    }
+
+    /// A snapshot may have left a new spare since the worker removed the old one.
+    pub(super) fn forget_spare(&mut self) {
+        self.member.snapshots.spare.take_if(|spare| spare.is_quiet);
     }
 
     /// Ends a snapshot, and begins the next one if it is due. An idle member gets no later batch

@@ -603,6 +603,7 @@ impl<S: Replicated> Driver<'_, S> {
                 transfers.bulk.handle_written(receipt, self.now);
             }
             TransferReport::CopiesRemoved => self.send_copy(None),
+            TransferReport::SpareRemoved => self.forget_spare(),
             TransferReport::MarkNotSaved => self.member.health.handle_unsaved_mark(self.now),
             TransferReport::TieNotSaved => self.member.health.handle_unsaved_tie(self.now),
             TransferReport::NotWritten { from } => {

@@ -446,6 +446,18 @@ impl Folder {
         Ok(())
     }
 
+    /// Frees a part of the spare, or all of it if the disk is short of room. Returns whether some
+    /// of it is left.
+    pub(super) fn shrink_spare(&self) -> io::Result<bool> {
+        self.yield_spare()?;
+        let _alone = lock(&self.moving);
+        let file = self.files().open(&self.spare().join(STATE), Mode::Write);
+        if file.and_then(|file| file.shrink()).unwrap_or(false) {
+            return Ok(true);
+        }
+        self.remove(&self.spare()).map(|()| false)
+    }
+
     fn room_for_spare(&self) -> u64 {
         let free = self.files().free_bytes(&self.path).unwrap_or(u64::MAX);
         match self.host {

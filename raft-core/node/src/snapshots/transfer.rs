@@ -62,7 +62,7 @@ pub(crate) enum TransferJob {
     Tie(Option<Compared>),
     /// Remove the copies of the state.
     RemoveCopies,
-    /// Remove the spare if the node is quiet, or the disk is short of room.
+    /// Remove the spare if the disk is short of room, and shrink it if the node is quiet.
     TendSpare {
         is_quiet: bool,
     },
@@ -97,6 +97,8 @@ pub(crate) enum TransferReport {
     /// Everything up to this receipt is durable.
     Written(Receipt),
     CopiesRemoved,
+    /// A quiet node has nothing left to shrink.
+    SpareRemoved,
     MarkNotSaved,
     TieNotSaved,
     /// The disk has failed, or is full.
@@ -260,7 +262,9 @@ impl TransferFiles {
                 self.noted(cleaned);
             }
             TransferJob::TendSpare { is_quiet: true } => {
-                self.noted(self.folder.remove_spare());
+                if self.noted(self.folder.shrink_spare()) != Some(true) {
+                    self.done.report(TransferReport::SpareRemoved);
+                }
             }
             TransferJob::TendSpare { is_quiet: false } => {
                 self.noted(self.folder.yield_spare());
