@@ -308,7 +308,7 @@ impl ClientSessions {
 }
 
 /// Like [`ClientSessions::live`], but borrows only the table.
-fn live(table: &mut Table, id: SessionId, now: Instant) -> Option<&mut Session> {
+pub(super) fn live(table: &mut Table, id: SessionId, now: Instant) -> Option<&mut Session> {
     let found = table.get_mut(id);
     found.filter(|session| !session.has_ended(now))
 }

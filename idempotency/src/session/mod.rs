@@ -15,6 +15,7 @@ mod answer;
 mod error;
 mod limits;
 mod record;
+mod run;
 mod sorted;
 mod table;
 mod view;

@@ -52,6 +52,22 @@ impl<T> Sorted<T> {
         position.is_err()
     }
 
+    /// How many consecutive numbers from `first` on are not in use, without `u64::MAX`.
+    pub(super) fn unused_from(&self, first: u64) -> u64 {
+        let (Ok(at) | Err(at)) = self.position(first);
+        self.items.get(at).map_or(u64::MAX, |(next, _)| *next) - first
+    }
+
+    /// Inserts items with [unused](Self::unused_from) numbers. The other items move only once.
+    pub(super) fn insert_consecutive(&mut self, first: u64, items: impl Iterator<Item = T>) {
+        let (Ok(at) | Err(at)) = self.position(first);
+        let later = self.items.len() - at;
+        self.items.rotate_right(later);
+        let numbered = items.enumerate().map(|(at, it)| (first + at as u64, it));
+        self.items.extend(numbered);
+        self.items.rotate_left(later);
+    }
+
     pub(super) fn remove(&mut self, number: u64) -> Option<T> {
         let at = self.position(number).ok()?;
         let removed = match at {

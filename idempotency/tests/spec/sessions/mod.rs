@@ -1,5 +1,6 @@
 //! What must hold of client sessions.
 
+mod runs;
 mod snapshots;
 mod trace;
 
