@@ -1,6 +1,6 @@
 //! The results of [entries](crate::entry).
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use quorate_raft_node::NodeId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -70,8 +70,15 @@ impl Outcome {
 
     /// The encoded response. The outer error is a failure of a newer version of this crate.
     pub(crate) fn open(&self) -> Result<Result<Bytes, Failure>, String> {
+        self.clone().into_result()
+    }
+
+    /// Like [`open`](Self::open), without a further reference to the bytes.
+    #[inline]
+    pub(crate) fn into_result(mut self) -> Result<Result<Bytes, Failure>, String> {
         if self.is_response() {
-            return Ok(Ok(self.0.slice(1..)));
+            self.0.advance(1);
+            return Ok(Ok(self.0));
         }
         codec::read(self.0.get(1..).unwrap_or_default()).map(Err)
     }

@@ -207,7 +207,11 @@ impl Subscribers {
     }
 
     /// Never waits. A subscriber without room is dropped, which ends its stream.
-    pub(crate) fn publish(&mut self, index: Index, command: &Bytes, outcome: &Outcome) {
+    #[inline]
+    pub(crate) fn publish(&mut self, index: Index, command: &[u8], outcome: &Outcome) {
+        if self.0.get_mut().is_empty() {
+            return;
+        }
         let bytes = (CHANGE_BYTES + command.len() + outcome.0.len()).min(MAX_WAITING_BYTES);
         // The command is a slice of a larger message, which a slow subscriber must not keep.
         let mut copy = None;

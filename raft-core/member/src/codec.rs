@@ -77,6 +77,7 @@ pub(crate) fn buffer() -> Vec<u8> {
 
 /// Like [`freeze`], for an [outcome](crate::answer::Outcome). A response of one byte, such as `()`,
 /// `None` or a bool, needs no count of references, which each member would update four times.
+#[inline]
 pub(crate) fn freeze_outcome(value: Vec<u8>) -> Bytes {
     static SHORTEST: [[u8; 3]; 256] = {
         let mut all = [[0, MARK, 0]; 256];

@@ -29,9 +29,15 @@ impl Context {
 
     /// `key` is the random key of the command's session.
     pub(crate) fn of(index: Index, micros: u64, key: u64) -> Self {
+        let time = SystemTime::UNIX_EPOCH + Duration::from_micros(micros);
+        Self::at(index, time, key)
+    }
+
+    /// Like [`of`](Self::of), for commands that share their time.
+    #[inline]
+    pub(crate) const fn at(index: Index, time: SystemTime, key: u64) -> Self {
         // SplitMix64 (Steele, Lea and Flood, 2014). States depend on it, so it must not change.
         let seed = key.wrapping_add(index.0.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-        let time = SystemTime::UNIX_EPOCH + Duration::from_micros(micros);
         Self::new(index, time, mix(seed))
     }
 

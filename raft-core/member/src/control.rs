@@ -142,7 +142,7 @@ impl ControlState {
     pub(crate) fn apply(
         &mut self,
         entry: &Entry,
-        run: impl FnOnce(&Bytes, u64, u64) -> Result<Outcome, StoreError>,
+        run: impl FnOnce(&Bytes, SystemTime, u64) -> Result<Outcome, StoreError>,
     ) -> Result<Effect, StoreError> {
         match entry {
             Entry::Open { key } => return Ok(self.open(*key)),
@@ -224,7 +224,7 @@ impl ControlState {
         &mut self,
         ticket: &Ticket,
         command: &Command,
-        run: impl FnOnce(&Bytes, u64, u64) -> Result<Outcome, StoreError>,
+        run: impl FnOnce(&Bytes, SystemTime, u64) -> Result<Outcome, StoreError>,
     ) -> Result<Effect, StoreError> {
         // Without its session, nothing shows whether the command has run, so it must not run. The
         // key catches a session id that was reused after a recovery.
@@ -237,7 +237,7 @@ impl ControlState {
             (Some(_), None) => return Ok(Effect::Busy),
             (None, _) => {}
         }
-        let time = self.format_2.unwrap_or_default().time.now;
+        let time = self.time();
         let key = ticket.session.key;
         let now = self.sessions.now();
         let session = SessionId(ticket.session.id);
@@ -272,6 +272,26 @@ impl ControlState {
             }
         };
         Ok(Effect::Settled(outcome))
+    }
+
+    /// Applies the further writes of a [run](crate::entry::RunHead), directly after the command of
+    /// `first` has run. `run` gets a sequence number, and runs the next entry if that is this write.
+    ///
+    /// Invariant: the result equals that of [`apply`](Self::apply) for each entry, because members
+    /// cut the log into different batches, and 0.1.3 has no runs. These writes have the session, the
+    /// acknowledgement, the token and the version of `first`, so they pass the same checks. They also
+    /// have its stamp, and a repeated stamp does not move the time.
+    #[inline]
+    pub(crate) fn continue_run(
+        &mut self,
+        first: &Ticket,
+        mut run: impl FnMut(u64) -> Option<Result<Outcome, StoreError>>,
+    ) -> Result<(), StoreError> {
+        let Some(next) = first.sequence.checked_add(1) else {
+            return Ok(());
+        };
+        let respond = |sequence| Some(run(sequence)?.map(|outcome| outcome.0));
+        (self.sessions).run_consecutive(SessionId(first.session.id), next, respond)
     }
 
     /// The outcome of a command that must not run.

@@ -19,7 +19,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_clocks::codec::{Reader, put_varint};
+use quorate_clocks::codec::{Reader, put_varint, varint_len};
 use quorate_idempotency::Fingerprint;
 use quorate_raft_node::NodeId;
 use serde::{Deserialize, Serialize};
@@ -338,5 +338,41 @@ impl Entry {
             Self::Write(_, command) => command.bytes.len(),
             _ => 0,
         }
+    }
+}
+
+/// What the writes of a *run* share: consecutive entries of one bundle, which differ only in their
+/// sequence numbers and their commands.
+#[derive(Clone, Copy)]
+pub(crate) struct RunHead<'a> {
+    /// That of the first write.
+    pub(crate) ticket: Ticket,
+    before_sequence: &'a [u8],
+    after_sequence: &'a [u8],
+}
+
+impl<'a> RunHead<'a> {
+    /// `bytes` is the encoded entry. A numbered command begins no run, because its writer's number
+    /// decides whether it runs.
+    pub(crate) fn of(entry: &Entry, bytes: &'a [u8]) -> Option<Self> {
+        let Entry::Write(ticket, command @ Command { numbered: None, .. }) = entry else {
+            return None;
+        };
+        let stamp_bytes = command.stamp.map_or(0, |_| 8);
+        let start = 2 + stamp_bytes + varint_len(ticket.session.id) + 8;
+        let end = start + varint_len(ticket.sequence);
+        Some(Self {
+            ticket: *ticket,
+            before_sequence: &bytes[..start],
+            after_sequence: &bytes[end..bytes.len() - command.bytes.len()],
+        })
+    }
+
+    /// The command of an encoded entry, if that is the write of this run with this number.
+    #[inline]
+    pub(crate) fn command<'b>(&self, bytes: &'b [u8], sequence: u64) -> Option<&'b [u8]> {
+        let mut reader = Reader::new(bytes.strip_prefix(self.before_sequence)?);
+        let has_number = reader.varint() == Ok(sequence);
+        has_number.then(|| reader.rest().strip_prefix(self.after_sequence))?
     }
 }

@@ -14,6 +14,8 @@ use crate::answer::Outcome;
 const MAX_BYTES: usize = 4 << 20;
 /// The overhead of a change in bytes.
 const CHANGE_BYTES: usize = 64;
+/// Old changes go when this many bytes of them have gathered, or before a client could see them.
+const SLACK_BYTES: usize = 16 << 10;
 
 #[derive(Default)]
 pub(crate) struct History {
@@ -44,6 +46,7 @@ pub(crate) struct Page {
 }
 
 impl History {
+    #[inline]
     pub(crate) fn push(&mut self, index: Index, command: &[u8], outcome: &Outcome) {
         if !self.is_on {
             return;
@@ -51,14 +54,9 @@ impl History {
         self.since.get_or_insert(Index(index.0 - 1));
         debug_assert!(self.changes.back().is_none_or(|last| last.index < index));
         let room = MAX_BYTES.saturating_sub(command.len() + outcome.0.len());
-        while self.bytes.len() + CHANGE_BYTES * self.changes.len() > room
-            && let Some(oldest) = self.changes.pop_front()
-        {
-            self.bytes
-                .drain(..oldest.command_bytes + oldest.outcome_bytes);
-            self.since = Some(oldest.index);
+        if self.size() > room + SLACK_BYTES {
+            self.trim(room, 0);
         }
-        debug_assert!(!self.changes.is_empty() || self.bytes.is_empty());
         self.changes.push_back(KeptChange {
             index,
             command_bytes: command.len(),
@@ -67,6 +65,24 @@ impl History {
         self.bytes.extend(command);
         self.bytes.extend(&outcome.0[..]);
         self.waiting.clear();
+    }
+
+    fn size(&self) -> usize {
+        self.bytes.len() + CHANGE_BYTES * self.changes.len()
+    }
+
+    /// Removes the oldest changes until the rest has at most `max_bytes`, or `min_changes` are left.
+    fn trim(&mut self, max_bytes: usize, min_changes: usize) {
+        let mut gone_bytes = 0;
+        while self.size() - gone_bytes > max_bytes
+            && self.changes.len() > min_changes
+            && let Some(oldest) = self.changes.pop_front()
+        {
+            gone_bytes += oldest.command_bytes + oldest.outcome_bytes;
+            self.since = Some(oldest.index);
+        }
+        self.bytes.drain(..gone_bytes);
+        debug_assert!(!self.changes.is_empty() || self.bytes.is_empty());
     }
 
     /// Ends all streams: the state has changed without a command.
@@ -79,6 +95,7 @@ impl History {
 
     pub(crate) fn page(&mut self, after: Index, last: Index) -> Result<Page, String> {
         self.is_on = true;
+        self.trim(MAX_BYTES + CHANGE_BYTES, 1);
         let since = *self.since.get_or_insert(last);
         if after < since || after > last {
             return Err(format!(

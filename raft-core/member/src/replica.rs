@@ -10,6 +10,8 @@
 //!
 //! In format 2, the control state can be the first of a pair, beside a [`Window`].
 
+mod apply;
+
 use std::any::Any;
 use std::cell::RefCell;
 use std::path::Path;
@@ -22,13 +24,13 @@ use quorate_raft_node::{
     StoreError,
 };
 
-use crate::agreement::{Hashes, MARKER, Window};
+use crate::agreement::{Hashes, Window};
 use crate::answer::{Effect, Outcome};
 use crate::app::{Unknown, WITHOUT_MIGRATION};
 use crate::changes::Subscribers;
 use crate::codec::Encoding;
 use crate::control::ControlState;
-use crate::entry::{Command, Entry};
+use crate::entry::Command;
 use crate::format::Format;
 use crate::history::History;
 use crate::notes::NoteLog;
@@ -182,7 +184,7 @@ impl Replica {
         self.app.version() > self.control.version()
     }
 
-    /// This state for [`Entry::Format`].
+    /// This state for [`Entry::Format`](crate::entry::Entry::Format).
     pub(crate) fn as_first(&self) -> Result<Bytes, String> {
         if !self.app.is_in_memory() {
             return Ok(Bytes::new());
@@ -219,66 +221,6 @@ impl Replica {
     fn end_streams(&mut self) {
         self.subscribers = Subscribers::default();
         self.history.get_mut().cut();
-    }
-
-    fn apply_all(&mut self, batch: Batch<'_>, is_noted: bool) -> Result<Vec<Effect>, StoreError> {
-        let commands = batch.commands();
-        let mut answers = Vec::with_capacity(commands.size_hint().1.unwrap_or(0));
-        for (index, bytes) in commands {
-            let answer = self.apply_entry(index, bytes, is_noted);
-            answers.push(answer.map_err(|error| format!("at entry {index}: {error}"))?);
-        }
-        self.hashes.reach(batch.last().index);
-        Ok(answers)
-    }
-
-    fn apply_entry(
-        &mut self,
-        index: Index,
-        bytes: &Bytes,
-        is_noted: bool,
-    ) -> Result<Effect, StoreError> {
-        let entry = Entry::decode(bytes).ok_or(
-            "it is from another program, or from a newer quorate-raft. Upgrade this member",
-        )?;
-        let format = self.control.format();
-        let version = self.control.version();
-        let encoding = self.control.encoding();
-        let is_upgrading = self.is_upgrading();
-        self.hashes.reach(index);
-        // No command has run yet.
-        if self.control.token() == 0 && self.control.sessions() == 0 {
-            self.hashes.restart();
-        }
-        let mut ran = None;
-        let answer = self.control.apply(&entry, |command, time, key| {
-            let context = Context::of(index, time, key);
-            let (outcome, hash) = self.app.apply(command, &context, encoding)?;
-            self.hashes.add((!is_upgrading).then_some(hash));
-            self.subscribers.publish(index, command, &outcome);
-            self.history.get_mut().push(index, command, &outcome);
-            ran = is_noted.then(|| outcome.clone());
-            Ok(outcome)
-        })?;
-        check_version(&self.control, self.app.version())?;
-        // No entry undoes an upgrade.
-        debug_assert!(self.control.version() >= version);
-        debug_assert!(self.control.encoding() >= encoding);
-        debug_assert!(ran.is_none() || matches!(answer, Effect::Settled(_)));
-        match &entry {
-            Entry::Format { first, .. } if format == Format::Unset => self.adopt(first)?,
-            Entry::Format { .. } if format == Format::Released => self.hashes.restart(),
-            // In format 1, some members have passed this entry with 0.1.0, which migrates nothing.
-            Entry::Versions(_) if format >= Format::Timed => self.migrate(version)?,
-            Entry::Tick { .. } if entry == MARKER => self.hashes.mark(index, || self.app.hash()),
-            _ => {}
-        }
-        if is_noted {
-            let head = &bytes[..bytes.len() - entry.command_bytes()];
-            debug_assert!(Entry::decode(&bytes.slice_ref(head)).is_some());
-            self.notes.add(head, ran.as_ref());
-        }
-        Ok(answer)
     }
 
     fn window(&self) -> Option<Window> {
@@ -344,7 +286,7 @@ impl StateMachine for Replica {
 
     fn apply(&mut self, index: Index, command: &Bytes) -> Effect {
         let answer = self.apply_entry(index, command, false);
-        answer.expect("the entry can be applied")
+        answer.expect("the entry can be applied").0
     }
 
     fn try_apply_batch(&mut self, batch: Batch<'_>) -> Result<Vec<Effect>, StoreError> {

@@ -73,6 +73,7 @@ pub(crate) fn write_stream(
 }
 
 impl<'a> Encoder<'a> {
+    #[inline]
     fn begin(out: &'a mut Vec<u8>, stream: Option<&'a mut dyn Write>, marks: Marks) -> Self {
         out.push(MARK);
         Self {

@@ -14,6 +14,7 @@ mod progress;
 mod retries;
 mod routes;
 mod running;
+mod runs;
 mod snapshots;
 mod ties;
 mod writer;
