@@ -319,6 +319,7 @@ pub(crate) struct Collector {
 }
 
 impl Collector {
+    #[inline]
     pub(crate) fn push(&mut self, Entry { position, payload }: Entry) {
         if payload == Payload::Empty {
             return self.push_run(Batch::run(position, 1));

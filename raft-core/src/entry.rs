@@ -192,6 +192,7 @@ crate::saved::saved!(enum Payload {
 
 impl Payload {
     /// The size in bytes.
+    #[inline]
     pub fn len(&self) -> usize {
         match self {
             Self::Empty => 0,

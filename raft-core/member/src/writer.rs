@@ -21,10 +21,11 @@ use quorate_raft_node::NodeId;
 use quorate_tcp::yield_by_waking;
 use serde::de::DeserializeOwned;
 use tokio::runtime;
+use tokio::sync::oneshot;
 use tokio::task::coop::unconstrained;
 
-use self::attempts::{Answer, Unclaimed, Write, deliver};
-use self::bundles::{Bundle, Bundles, Caller};
+use self::attempts::{Answer, Results, Unclaimed, Write, deliver, deliver_call};
+use self::bundles::{Bundle, Bundles, Caller, is_too_large_to_share};
 pub(crate) use self::retries::{Missed, Retries};
 use self::window::Window;
 use crate::answer::{Effect, Failure};
@@ -174,27 +175,58 @@ pub(crate) async fn write_many(
         }
     };
     let bytes = commands.iter().flatten().map(|it| it.bytes.len()).sum();
+    let Results { all, unclaimed } = if is_too_large_to_share(commands.len(), bytes) {
+        write_alone(route, commands, timeout).await
+    } else {
+        write_each(route, &admission, commands, bytes, timeout).await
+    };
+    drop((admission, unclaimed));
+    if all.iter().all(Result::is_err) {
+        yield_after_error().await;
+    }
+    all
+}
+
+/// Gives the commands bundles of their own, and one channel for all results.
+async fn write_alone(
+    route: &Arc<impl Route>,
+    commands: Vec<Result<Command, Error>>,
+    timeout: Duration,
+) -> Results {
+    let count = commands.len();
+    let (caller, answer) = oneshot::channel();
+    let delivery = deliver_call(Arc::clone(route), commands, timeout, caller);
+    route.standby().back(Box::pin(delivery)).await;
+    unconstrained(answer).await.unwrap_or_else(|_| Results {
+        all: vec![Err(panicked()); count],
+        unclaimed: Vec::new(),
+    })
+}
+
+/// Gives each command a channel, so that it can join a shared bundle.
+async fn write_each(
+    route: &Arc<impl Route>,
+    admission: &Admission<'_>,
+    commands: Vec<Result<Command, Error>>,
+    bytes: usize,
+    timeout: Duration,
+) -> Results {
     let mut writes = Vec::with_capacity(commands.len());
     let answers = Vec::from_iter(commands.into_iter().map(|command| {
         let (write, answer) = Write::new(command?);
         writes.push(write);
         Ok(answer)
     }));
-    let mut sent = send(route, &admission, writes.into_iter(), bytes, timeout);
+    let mut sent = send(route, admission, writes.into_iter(), bytes, timeout);
     sent.drive().await;
-    let mut results = Vec::with_capacity(answers.len());
-    let mut all_unclaimed = Vec::with_capacity(answers.len());
+    let mut results = Results::with_capacity(answers.len());
     for answer in answers {
         let (result, unclaimed) = match answer {
             Ok(answer) => receive(answer).await,
             Err(refused) => (Err(refused), None),
         };
-        results.push(result);
-        all_unclaimed.push(unclaimed);
-    }
-    drop((admission, all_unclaimed));
-    if results.iter().all(Result::is_err) {
-        yield_after_error().await;
+        results.all.push(result);
+        results.unclaimed.extend(unclaimed);
     }
     results
 }
@@ -269,11 +301,12 @@ async fn carry(route: Arc<impl Route>, mut bundle: Bundle<Terms, Write>, timeout
 async fn receive(answer: Answer) -> (Result<Bytes, Error>, Option<Unclaimed>) {
     match unconstrained(answer).await {
         Ok((result, unclaimed)) => (result, Some(unclaimed)),
-        Err(_) => {
-            let why = "the task that sent the command has panicked";
-            (Err(Error::Unknown(why.to_owned())), None)
-        }
+        Err(_) => (Err(panicked()), None),
     }
+}
+
+fn panicked() -> Error {
+    Error::Unknown("the task that sent the command has panicked".to_owned())
 }
 
 pub(crate) fn read_response<R: DeserializeOwned>(response: &[u8]) -> Result<R, Error> {

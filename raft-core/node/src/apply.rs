@@ -176,21 +176,14 @@ impl<S: Replicated> Apply<S> {
                     responses,
                 });
             }
-            let mut responses = responses.into_iter();
-            let mut answered = SmallVec::<[_; 1]>::new();
-            for entry in applied {
-                let position = entry.position;
-                let caller = callers.next_if(|(of, _)| *of == position);
-                let response = command(entry.payload).and_then(|_| responses.next());
-                if let (Some(response), Some((_, caller))) = (response, caller) {
-                    answered.push((caller, Applied { position, response }));
-                }
-            }
-            if answered.len() > 1 {
-                self.inbox.responses.add(answered);
-                self.inbox.send_responses();
-            } else if let Some((caller, applied)) = answered.pop() {
-                caller.send(Ok(applied));
+            if callers.peek().is_some() {
+                let mut responses = responses.into_iter();
+                self.answer(applied.iter().filter_map(|entry| {
+                    let position = entry.position;
+                    let caller = callers.next_if(|(of, _)| *of == position);
+                    let response = command(entry.payload).and_then(|_| responses.next())?;
+                    Some((caller?.1, Applied { position, response }))
+                }));
             }
             entries = rest;
             self.take_digest();
@@ -202,6 +195,21 @@ impl<S: Replicated> Apply<S> {
         }
         self.serve_waiting();
         Ok(())
+    }
+
+    fn answer(&self, answers: impl Iterator<Item = (Reply<S::Response>, Applied<S::Response>)>) {
+        let mut answers = answers.peekable();
+        let mut waking = SmallVec::<[_; 1]>::new();
+        while let Some(first) = answers.next() {
+            first.0.store_siblings(&mut answers);
+            waking.push(first);
+        }
+        if waking.len() > 1 {
+            self.inbox.responses.add(waking);
+            self.inbox.send_responses();
+        } else if let Some((caller, applied)) = waking.pop() {
+            caller.send(Ok(applied));
+        }
     }
 
     /// The first entries, up to the next one after which a digest is due.

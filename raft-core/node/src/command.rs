@@ -1,6 +1,7 @@
 //! Commands from the handles to the node's task.
 
 use std::io;
+use std::iter::Peekable;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -38,6 +39,23 @@ impl<R> Reply<R> {
             // Fails if the caller has dropped the future.
             Self::One(reply) => drop(reply.send(outcome)),
             Self::OfMany(outcomes, at) => lock(&outcomes.all)[at] = outcome,
+        }
+    }
+
+    /// Takes the next answers that belong to the same call, and stores them under one lock. That
+    /// wakes nobody, because the call also waits for this reply.
+    pub(crate) fn store_siblings(
+        &self,
+        answers: &mut Peekable<impl Iterator<Item = (Self, Applied<R>)>>,
+    ) {
+        let Self::OfMany(call, _) = self else {
+            return;
+        };
+        let is_sibling =
+            |(reply, _): &(Self, _)| matches!(reply, Self::OfMany(of, _) if Arc::ptr_eq(of, call));
+        let mut outcomes = lock(&call.all);
+        while let Some((Self::OfMany(_, at), applied)) = answers.next_if(is_sibling) {
+            outcomes[at] = Ok(applied);
         }
     }
 }

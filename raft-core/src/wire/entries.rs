@@ -2,14 +2,14 @@
 
 use alloc::format;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use quorate_clocks::codec::Reader;
 use quorate_transport::WireError;
 
 use crate::entries::{Batch, Collector};
 use crate::{Entries, Entry, EntryRef, Payload};
 
-use super::fields::{invalid, put_count, put_position, take_count, take_position};
+use super::fields::{invalid, put_count, take_count, take_position};
 use super::membership::{decode_membership, encode_membership};
 
 /// Bytes of an entry before its payload.
@@ -35,15 +35,15 @@ pub(super) fn put_records(entries: &Entries, out: &mut BytesMut) {
         put_entry_header(entry, count, out);
         match entry.payload {
             Payload::Empty => {}
-            Payload::Command(command) => out.put_slice(command),
+            Payload::Command(command) => out.extend_from_slice(command),
             Payload::Membership(membership) => encode_membership(membership, out),
         }
     }
 }
 
 /// `count` is the length of a run of entries without a payload, and otherwise 1.
+#[inline]
 pub(super) fn put_entry_header(entry: EntryRef<'_>, count: u32, out: &mut BytesMut) {
-    put_position(entry.position, out);
     // `Config::max_command_bytes` fits a `u32`.
     let len = || u32::try_from(entry.payload.len()).unwrap_or(u32::MAX);
     let (kind, len) = match entry.payload {
@@ -51,8 +51,12 @@ pub(super) fn put_entry_header(entry: EntryRef<'_>, count: u32, out: &mut BytesM
         Payload::Command(_) => (COMMAND, len()),
         Payload::Membership(_) => (MEMBERSHIP, len()),
     };
-    out.put_u8(kind);
-    out.put_u32_le(len);
+    let mut header = [0; ENTRY_HEADER_BYTES];
+    header[..8].copy_from_slice(&entry.position.term.0.to_le_bytes());
+    header[8..16].copy_from_slice(&entry.position.index.0.to_le_bytes());
+    header[16] = kind;
+    header[17..].copy_from_slice(&len.to_le_bytes());
+    out.extend_from_slice(&header);
 }
 
 /// Takes entries off the front of `bytes`. Their payloads are slices of `bytes`, not copies.

@@ -14,9 +14,7 @@ use bytes::Bytes;
 use quorate_raft_node::NodeId;
 use tokio::sync::oneshot;
 
-use super::{
-    Effects, MAX_BUNDLE_BYTES, MAX_BUNDLE_WRITES, Missed, Retries, Route, Writer, error_of, ids,
-};
+use super::{Effects, MAX_BUNDLE_BYTES, MAX_BUNDLE_WRITES, Missed, Retries, Route, error_of, ids};
 use crate::answer::{Effect, Failure, Outcome};
 use crate::entry::{Command, Session, Ticket};
 use crate::{Error, lock};
@@ -36,9 +34,32 @@ impl Unclaimed {
     }
 }
 
+/// The results of one call, in the order of its commands.
+#[derive(Default)]
+pub(super) struct Results {
+    pub(super) all: Vec<Result<Bytes, Error>>,
+    pub(super) unclaimed: Vec<Unclaimed>,
+}
+
+impl Results {
+    pub(super) fn with_capacity(count: usize) -> Self {
+        Self {
+            all: Vec::with_capacity(count),
+            unclaimed: Vec::with_capacity(count),
+        }
+    }
+}
+
+/// Where the result of a write goes.
+enum Caller {
+    Channel(oneshot::Sender<(Result<Bytes, Error>, Unclaimed)>),
+    /// This place in [`Delivery::results`].
+    Place(usize),
+}
+
 pub(super) struct Write {
     command: Command,
-    caller: oneshot::Sender<(Result<Bytes, Error>, Unclaimed)>,
+    caller: Caller,
     sequence: u64,
     /// Whether an earlier attempt may have run, or may still run.
     is_in_doubt: bool,
@@ -49,50 +70,55 @@ pub(super) struct Write {
 impl Write {
     pub(super) fn new(command: Command) -> (Self, Answer) {
         let (caller, answer) = oneshot::channel();
-        let write = Self {
+        (Self::of(command, Caller::Channel(caller)), answer)
+    }
+
+    const fn of(command: Command, caller: Caller) -> Self {
+        Self {
             command,
             caller,
             sequence: 0,
             is_in_doubt: false,
             silent: Vec::new(),
-        };
-        (write, answer)
+        }
     }
 
-    fn answer(self, writer: &Writer, result: Result<Bytes, Error>) {
-        let _ = self.caller.send((result, writer.unclaimed.clone()));
-    }
-
-    /// For a failure that knows nothing about earlier attempts.
-    fn fail(mut self, writer: &Writer, error: Error) {
-        let error = match error {
-            Error::NotDone(why) if self.is_in_doubt => Error::Unknown(why),
-            _ if self.is_in_doubt => Error::Unknown(format!("an answer was lost; then, {error}")),
-            Error::NotDone(_) if !self.silent.is_empty() => {
-                Error::NeedsUpgrade(mem::take(&mut self.silent))
-            }
-            _ => error,
-        };
-        self.answer(writer, Err(error));
+    fn is_abandoned(&self) -> bool {
+        matches!(&self.caller, Caller::Channel(caller) if caller.is_closed())
     }
 }
 
 /// Returns when each write has its result, or has lost its caller. Writes that exceed one bundle
 /// wait until that is settled, which keeps their order.
 pub(super) async fn deliver(route: Arc<impl Route>, writes: Vec<Write>, timeout: Duration) {
-    let mut delivery = Delivery {
-        route: &route,
-        retries: route.retries(timeout),
-        waiting: writes.into(),
-        open: Vec::new(),
-        deferred: Vec::new(),
-    };
-    if let Err(error) = delivery.run().await {
-        let rest = delivery.open.into_iter().chain(delivery.waiting);
-        for write in rest.chain(delivery.deferred) {
-            write.fail(route.writer(), error.clone());
-        }
+    let mut delivery = Delivery::new(&route, writes, Results::default(), timeout);
+    delivery.answer_all().await;
+}
+
+/// Like [`deliver`], for the commands of one call. A command that is an error keeps it as its
+/// result.
+pub(super) async fn deliver_call(
+    route: Arc<impl Route>,
+    commands: Vec<Result<Command, Error>>,
+    timeout: Duration,
+    caller: oneshot::Sender<Results>,
+) {
+    let mut writes = Vec::with_capacity(commands.len());
+    let mut results = Results::with_capacity(commands.len());
+    for (at, command) in commands.into_iter().enumerate() {
+        let error = match command {
+            Ok(command) => {
+                writes.push(Write::of(command, Caller::Place(at)));
+                // The delivery replaces this.
+                Error::Unknown(String::new())
+            }
+            Err(refused) => refused,
+        };
+        results.all.push(Err(error));
     }
+    let mut delivery = Delivery::new(&route, writes, results, timeout);
+    delivery.answer_all().await;
+    let _ = caller.send(delivery.results);
 }
 
 struct Delivery<'a, R> {
@@ -103,9 +129,31 @@ struct Delivery<'a, R> {
     open: Vec<Write>,
     /// The session has recorded a passing refusal for these, so they need new numbers.
     deferred: Vec<Write>,
+    results: Results,
 }
 
-impl<R: Route> Delivery<'_, R> {
+impl<'a, R: Route> Delivery<'a, R> {
+    fn new(route: &'a Arc<R>, writes: Vec<Write>, results: Results, timeout: Duration) -> Self {
+        Self {
+            route,
+            retries: route.retries(timeout),
+            waiting: writes.into(),
+            open: Vec::new(),
+            deferred: Vec::new(),
+            results,
+        }
+    }
+
+    async fn answer_all(&mut self) {
+        if let Err(error) = self.run().await {
+            let open = mem::take(&mut self.open).into_iter();
+            let rest = open.chain(mem::take(&mut self.waiting));
+            for write in rest.chain(mem::take(&mut self.deferred)) {
+                self.fail(write, error.clone());
+            }
+        }
+    }
+
     async fn run(&mut self) -> Result<(), Error> {
         while !self.waiting.is_empty() {
             self.open = self.next_bundle();
@@ -174,7 +222,7 @@ impl<R: Route> Delivery<'_, R> {
 
     /// Also acknowledges all numbers below `first_open`, whose outcomes the session then drops.
     async fn attempt(&mut self, session: Session, first_open: u64) -> Effects {
-        self.open.retain(|write| !write.caller.is_closed());
+        self.open.retain(|write| !write.is_abandoned());
         if self.open.is_empty() {
             return Vec::new();
         }
@@ -203,11 +251,11 @@ impl<R: Route> Delivery<'_, R> {
         for (mut write, effect) in mem::take(&mut self.open).into_iter().zip(effects) {
             reason = match effect {
                 Ok(Effect::Settled(outcome)) => {
-                    self.finish(write, &outcome);
+                    self.finish(write, outcome);
                     continue;
                 }
                 Err(Missed::Final(error)) => {
-                    write.fail(self.route.writer(), error);
+                    self.fail(write, error);
                     continue;
                 }
                 Ok(Effect::NoSession) => "the session had ended".to_owned(),
@@ -225,9 +273,8 @@ impl<R: Route> Delivery<'_, R> {
         reason
     }
 
-    fn finish(&mut self, mut write: Write, outcome: &Outcome) {
-        let writer = self.route.writer();
-        match outcome.open() {
+    fn finish(&mut self, mut write: Write, outcome: Outcome) {
+        match outcome.into_result() {
             // The members announce their versions within a second after a start or an election.
             Ok(Err(Failure::NeedsUpgrade(older))) if older.iter().all(|(_, told)| *told == 0) => {
                 // The session has recorded the refusal, so no attempt of that number can run.
@@ -235,8 +282,33 @@ impl<R: Route> Delivery<'_, R> {
                 write.silent = ids(&older);
                 self.deferred.push(write);
             }
-            Ok(result) => write.answer(writer, result.map_err(error_of)),
-            Err(unreadable) => write.answer(writer, Err(Error::Unknown(unreadable))),
+            Ok(result) => self.answer(write, result.map_err(error_of)),
+            Err(unreadable) => self.answer(write, Err(Error::Unknown(unreadable))),
+        }
+    }
+
+    /// For a failure that knows nothing about earlier attempts.
+    fn fail(&mut self, mut write: Write, error: Error) {
+        let error = match error {
+            Error::NotDone(why) if write.is_in_doubt => Error::Unknown(why),
+            _ if write.is_in_doubt => Error::Unknown(format!("an answer was lost; then, {error}")),
+            Error::NotDone(_) if !write.silent.is_empty() => {
+                Error::NeedsUpgrade(mem::take(&mut write.silent))
+            }
+            _ => error,
+        };
+        self.answer(write, Err(error));
+    }
+
+    #[inline]
+    fn answer(&mut self, write: Write, result: Result<Bytes, Error>) {
+        let unclaimed = self.route.writer().unclaimed.clone();
+        match write.caller {
+            Caller::Channel(caller) => drop(caller.send((result, unclaimed))),
+            Caller::Place(at) => {
+                self.results.all[at] = result;
+                self.results.unclaimed.push(unclaimed);
+            }
         }
     }
 
@@ -247,7 +319,7 @@ impl<R: Route> Delivery<'_, R> {
         for write in mem::take(&mut self.open) {
             if write.is_in_doubt {
                 let why = "an answer was lost, and the session has ended since";
-                write.answer(self.route.writer(), Err(Error::Unknown(why.to_owned())));
+                self.answer(write, Err(Error::Unknown(why.to_owned())));
             } else {
                 self.open.push(write);
             }

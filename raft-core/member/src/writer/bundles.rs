@@ -13,6 +13,11 @@ const FULL_BYTES: usize = 128 << 10;
 /// Maximum number of bundles that fill at once, each for other terms.
 const MAX_FILLING: usize = 8;
 
+/// Whether the writes of one call get bundles of their own.
+pub(super) const fn is_too_large_to_share(writes: usize, bytes: usize) -> bool {
+    writes >= FULL_WRITES / 2 || bytes >= FULL_BYTES / 2
+}
+
 /// Each caller of a bundle holds one until it returns or gives up.
 pub(super) struct Caller {
     _presence: watch::Receiver<()>,
@@ -67,7 +72,7 @@ impl<T: PartialEq, W> Bundles<T, W> {
         writes: &mut impl ExactSizeIterator<Item = W>,
         bytes: usize,
     ) -> Option<(Caller, Option<Bundle<T, W>>)> {
-        if writes.len() >= FULL_WRITES / 2 || bytes >= FULL_BYTES / 2 {
+        if is_too_large_to_share(writes.len(), bytes) {
             return None;
         }
         let mut state = lock(&self.0);

@@ -35,6 +35,7 @@ impl Sizes {
     }
 
     /// Adds the next entry.
+    #[inline]
     pub(super) fn note(&mut self, index: Index, bytes: u64) {
         self.total += bytes;
         self.entries += 1;

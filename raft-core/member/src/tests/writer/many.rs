@@ -47,6 +47,33 @@ async fn refused_commands_keep_their_places() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn each_result_of_a_large_call_keeps_its_place() {
+    for script in [Script::new, Script::sharing] {
+        let mut commands = vec![Ok(plain()); 200];
+        commands[1] = refused();
+        let script = script(&[NoLeader, Refuse, LoseAnswer]);
+        let results = script.write_each(commands, PATIENCE).await;
+        assert_eq!(show(&results[..5]), "198 Refused Refused 1 2");
+        assert_eq!(show(&results[199..]), "197");
+        assert_eq!(script.sizes(), [199, 2]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_call_that_is_dropped_releases_its_numbers() {
+    let script = Script::new(&[Hang]);
+    let call = begin(script.write_many(MAX_OPEN_WRITES));
+    run_tasks().await;
+    drop(call);
+    let results = script.write_many(MAX_OPEN_WRITES).await;
+    assert!(results.iter().all(Result::is_ok));
+    assert_eq!(
+        script.sizes().len(),
+        1 + MAX_OPEN_WRITES / MAX_BUNDLE_WRITES
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn no_command_runs_unless_all_fit_into_the_limit() {
     let script = Script::new(&[Hang]);
     let _open = begin(script.write_many(2));
