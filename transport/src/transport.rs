@@ -68,6 +68,18 @@ pub trait Transport {
     /// share their connections.
     fn report_new_connections(&mut self) {}
 
+    /// Returns a peer whose process seems to have stopped, for example because its connection has
+    /// ended and its port refuses a new one. If there is none, the next one wakes `cx`.
+    ///
+    /// This is only a hint. A firewall or a proxy also refuses while the peer runs, and a dead
+    /// machine refuses nothing. Receive the messages that have arrived before you poll this.
+    ///
+    /// Never ready by default, and on the ports of a `Mux`.
+    fn poll_stopped(&mut self, cx: &mut Context<'_>) -> Poll<NodeId> {
+        let _ = cx;
+        Poll::Pending
+    }
+
     /// Sends what it still can, then frees its resources, such as a port. Becomes ready within a
     /// bounded time. After the first call, nothing more is accepted, and nothing more arrives.
     ///

@@ -39,6 +39,13 @@ macro_rules! forward_to {
         fn report_new_connections(&mut self) {
             self.$field.report_new_connections();
         }
+
+        fn poll_stopped(
+            &mut self,
+            cx: &mut core::task::Context<'_>,
+        ) -> core::task::Poll<$crate::wrap::NodeId> {
+            self.$field.poll_stopped(cx)
+        }
     };
 }
 
@@ -77,6 +84,7 @@ trait DynTransport<M> {
     fn disconnect(&mut self, peer: NodeId);
     fn accept_strangers(&mut self);
     fn report_new_connections(&mut self);
+    fn poll_stopped(&mut self, cx: &mut Context<'_>) -> Poll<NodeId>;
     fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()>;
 }
 

@@ -16,6 +16,10 @@ use crate::peer::Peer;
 use crate::seldom::seldom;
 use crate::setup::{Setup, closed};
 
+/// How many failed attempts after the end of a connection report that the peer has stopped. The
+/// peer's last messages may be received after the first report, and then cancel it.
+const HINTS: u32 = 3;
+
 /// Keeps a connection to one peer, for the lanes of one group.
 pub(crate) struct Dialer {
     setup: Arc<Setup>,
@@ -66,6 +70,8 @@ impl Dialer {
         let group = self.group;
         let presence = &self.peer.caller.presence;
         let mut closing = self.setup.closing.clone();
+        let mut hints_left = 0;
+        let mut redialled_at: Option<Instant> = None;
         loop {
             // Created before the attempt, so that a peer which starts during it is noticed.
             let mut peer_connected = pin!(presence.connected());
@@ -118,9 +124,22 @@ impl Dialer {
                     if matches!(end, End::Restarted) {
                         continue;
                     }
+                    if group == LaneGroup::Prompt {
+                        hints_left = HINTS;
+                        // Find out at once whether the peer still listens. Connections that keep
+                        // breaking get only one such attempt for each longest delay.
+                        if redialled_at.is_none_or(|at| at.elapsed() >= self.setup.redial_cap) {
+                            redialled_at = Some(Instant::now());
+                            continue;
+                        }
+                    }
                 }
                 Err(error) => {
                     count(&self.setup.counters.connections_failed, 1);
+                    if hints_left > 0 {
+                        hints_left -= 1;
+                        let _ = self.setup.stopped.try_send(peer);
+                    }
                     // Warn once, not for each retry and each group.
                     if !self.peer.has_warned.swap(true, Relaxed) {
                         warn!(%peer, %group, address, %error, "cannot connect, retrying");
@@ -180,6 +199,7 @@ mod tests {
     }
 
     const CONNECTIONS: u32 = 8;
+    const EARLIER_WAITS: u32 = 3;
 
     /// Connects to a peer that closes each connection after the handshake. Returns the number of
     /// delays without a reset.
@@ -191,6 +211,9 @@ mod tests {
         let (other, _) = Setup::of(NodeId(2));
         let peer = Peer::new(&setup, NodeId(2), address, None);
         let mut dialer = Dialer::new(Arc::new(setup), Arc::new(peer), LaneGroup::Prompt);
+        for _ in 0..EARLIER_WAITS {
+            dialer.backoff.next_delay();
+        }
         let answer = async {
             for _ in 0..CONNECTIONS {
                 let (stream, _) = listener.accept().await.unwrap();
@@ -210,11 +233,13 @@ mod tests {
 
     #[tokio::test]
     async fn connections_that_break_at_once_are_dialed_ever_more_slowly() {
-        assert_eq!(waits_drawn(Duration::from_secs(3_600)).await, CONNECTIONS);
+        let waits = waits_drawn(Duration::from_secs(3_600)).await;
+        // Only the first redial has no wait.
+        assert_eq!(waits, EARLIER_WAITS + CONNECTIONS - 1);
     }
 
     #[tokio::test]
     async fn a_connection_that_has_settled_starts_the_waits_over() {
-        assert_eq!(waits_drawn(Duration::ZERO).await, 1);
+        assert_eq!(waits_drawn(Duration::ZERO).await, 0);
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_clocks::NodeId;
 use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use crate::calls::CallListener;
 use crate::counters::Counters;
@@ -30,6 +30,8 @@ pub(crate) struct Setup {
     pub(crate) redial_base: Duration,
     pub(crate) redial_cap: Duration,
     pub(crate) seed: u64,
+    /// Takes the peers that seem to have stopped.
+    pub(crate) stopped: mpsc::Sender<NodeId>,
 }
 
 impl Setup {
@@ -73,6 +75,7 @@ impl Setup {
             redial_base: Duration::from_micros(10),
             redial_cap: Duration::from_millis(1),
             seed: 3,
+            stopped: mpsc::channel(1).0,
         };
         (setup, close)
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use quorate_clocks::NodeId;
 use quorate_transport::{Guarantees, LaneGroup, Received, Refused, Transmit, Transport, Wire};
 use tokio::net::TcpListener;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Sleep, sleep};
 use tracing::warn;
@@ -33,6 +33,8 @@ use crate::{BindError, PeerError, TcpCalls, TcpOptions, TcpPeers, TcpStats};
 
 /// After this many messages of the prompt lanes in a row, a bulk message has its turn.
 const PROMPT_RUN: u32 = 32;
+/// Further hints that a peer has stopped are dropped until these are polled.
+const MAX_HINTS: usize = 64;
 
 /// A [`Transport`] over TCP. The [crate's front page](crate) has an example.
 ///
@@ -64,6 +66,7 @@ pub struct TcpTransport<M> {
     prompt: Inbox<M>,
     bulk: Inbox<M>,
     prompt_run: u32,
+    stopped: mpsc::Receiver<NodeId>,
     reports_new_connections: bool,
     close_timeout: Duration,
     /// The deadline of a close that has begun.
@@ -131,6 +134,7 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
         };
 
         let (closing, watch_closing) = watch::channel(false);
+        let (hints, stopped) = mpsc::channel(MAX_HINTS);
         let setup = Arc::new(Setup {
             identity: Identity {
                 versions: M::OLDEST..=M::VERSION,
@@ -155,6 +159,7 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
             redial_base,
             redial_cap,
             seed,
+            stopped: hints,
         });
         let (prompt_arrivals, prompt) = inbox(receive_frames, Arc::clone(&setup.counters));
         let (bulk_arrivals, bulk) = inbox(receive_frames, Arc::clone(&setup.counters));
@@ -195,6 +200,7 @@ impl<M: Wire + Send + 'static> TcpTransport<M> {
             prompt,
             bulk,
             prompt_run: 0,
+            stopped,
             reports_new_connections: false,
             close_timeout,
             close_by: None,
@@ -342,6 +348,12 @@ impl<M: Wire + Send + 'static> Transport for TcpTransport<M> {
 
     fn report_new_connections(&mut self) {
         self.reports_new_connections = true;
+    }
+
+    /// When a connection to a peer has ended, reports the peer for each of the next three attempts
+    /// to connect that fail.
+    fn poll_stopped(&mut self, cx: &mut Context<'_>) -> Poll<NodeId> {
+        ready!(self.stopped.poll_recv(cx)).map_or(Poll::Pending, Poll::Ready)
     }
 
     #[inline]

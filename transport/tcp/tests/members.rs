@@ -319,3 +319,30 @@ async fn a_protocol_can_hear_of_each_new_connection() {
         assert_eq!(one.send(message.clone()), Ok(()));
     }
 }
+
+#[tokio::test]
+async fn a_peer_is_reported_as_stopped_only_when_its_port_has_closed() {
+    let mut ports = Ports::new(3);
+    // Node 3 never starts.
+    drop(ports.listener(3));
+    let mut one = ports.node(1).await;
+    let two = Puppet::new(ports.listener(2));
+    let stats = one.stats();
+    let mut both = None;
+    // The first two connections break, but the port stays open.
+    for round in 1..=2 {
+        drop(both.take());
+        both = Some((two.accept(1).await, two.accept(1).await));
+        let are_open = || stats.counts().connections_opened == 2 * round;
+        until("new connections", are_open).await;
+    }
+    until("node 3", || stats.counts().connections_failed > 0).await;
+    let cx = &mut std::task::Context::from_waker(std::task::Waker::noop());
+    assert!(one.poll_stopped(cx).is_pending());
+
+    drop((two, both));
+    for _ in 0..3 {
+        let stopped = std::future::poll_fn(|cx| one.poll_stopped(cx));
+        assert_eq!(quorate_test_kit::soon("a hint", stopped).await, NodeId(2));
+    }
+}

@@ -536,6 +536,10 @@ impl Transport for Told {
         self.note("report new connections".to_owned());
     }
 
+    fn poll_stopped(&mut self, _: &mut Context<'_>) -> Poll<NodeId> {
+        Poll::Ready(NodeId(4))
+    }
+
     fn send(&mut self, transmit: Transmit<Tagged<u64>>) -> Result<(), Refused<Tagged<u64>>> {
         Err(Refused::Unsupported(transmit))
     }
@@ -573,6 +577,15 @@ fn every_wrapper_tells_the_transport_where_the_peers_are() {
     let message = to(2, Lane::Log, 7);
     let refused = port.send(message.clone());
     assert_eq!(refused, Err(Refused::Unsupported(message)));
+}
+
+#[test]
+fn every_wrapper_passes_on_that_a_peer_has_stopped() {
+    let counted = Counted::measured_by(Told::default(), |_| 1);
+    let wrapped = Faulty::new(Recorded::new(counted, 1), Faults::NONE, 0);
+    let mut erased = quorate_transport::wrap::AnyTransport::new(wrapped);
+    let cx = &mut Context::from_waker(std::task::Waker::noop());
+    assert_eq!(erased.poll_stopped(cx), Poll::Ready(NodeId(4)));
 }
 
 #[test]
