@@ -58,6 +58,8 @@ pub enum Cause {
     DiskStalled,
     /// This member has learnt that it runs on an older copy of its disk.
     OlderCopy,
+    /// [`Raft::handle_stopped`](crate::Raft::handle_stopped) was called for the leader.
+    LeaderStopped,
 }
 
 crate::saved::saved!(enum Cause {
@@ -78,6 +80,7 @@ crate::saved::saved!(enum Cause {
     14 => Superseded { by },
     15 => DiskStalled,
     16 => OlderCopy,
+    17 => LeaderStopped,
 });
 
 impl fmt::Display for Cause {
@@ -102,6 +105,7 @@ impl fmt::Display for Cause {
             }
             Self::DiskStalled => f.write_str("the disk did not return entries for the followers"),
             Self::OlderCopy => f.write_str("this node runs on an older copy of its disk"),
+            Self::LeaderStopped => f.write_str("the leader's process seems to have stopped"),
         }
     }
 }

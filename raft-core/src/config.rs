@@ -93,7 +93,12 @@ pub struct Config {
     /// Default: true.
     ///
     /// A member then refuses to vote for an election timeout after it has heard from a leader, even
-    /// after a restart.
+    /// after a restart. If all members have this off, they can replace a crashed leader within
+    /// milliseconds: see [`Raft::handle_stopped`](crate::Raft::handle_stopped).
+    ///
+    /// You can change this setting by restarting one member after the other, if each start calls
+    /// [`Raft::withhold_vote`](crate::Raft::withhold_vote), as `quorate-raft-node` does. Call
+    /// neither `campaign` nor `forget_leader` during the change.
     ///
     /// To change `election_timeout` in a running cluster, first restart every member with `leases`
     /// off, and keep each one stopped for an election timeout. Turn `leases` on again once all

@@ -6,6 +6,7 @@ use quorate_clocks::internal::nanos;
 use quorate_clocks::{Instant, NodeId};
 use quorate_transport::{Lane, Transmit};
 
+use crate::stopped::Hints;
 use crate::{
     Cause, HardState, Message, Payload, Position, Raft, Role, Term, TransferError, VoteReply,
     VoteRequest,
@@ -23,6 +24,9 @@ impl Raft {
     /// That wait also follows a restart. A sole voter skips it if its log shows that it was the
     /// only voter throughout its last term. A snapshot of that term shows this only for a member
     /// that calls [`identify`](Self::identify), and has always been alone.
+    ///
+    /// Without leases, this node stands at once, even after [`withhold_vote`](Self::withhold_vote).
+    /// So do not call this while another member may still have leases on.
     ///
     /// # Errors
     ///
@@ -42,9 +46,7 @@ impl Raft {
             return Err(TransferError::CanNotLead { to });
         }
         if self.config.leases && self.is_in_lease() {
-            let heard = self.leader_heard.unwrap_or(Instant::ORIGIN);
-            let free_at = self.no_vote_until.max(heard + self.config.election_timeout);
-            self.election_at = self.election_at.min(free_at);
+            self.election_at = self.election_at.min(self.promise_ends_at());
             return Ok(());
         }
         self.stand_for_election(Cause::Asked);
@@ -53,10 +55,11 @@ impl Raft {
     }
 
     /// Forgets a leader that is known to have stopped, so that this node votes at once instead of
-    /// after an election timeout.
+    /// after an election timeout, even after [`withhold_vote`](Self::withhold_vote).
     ///
     /// Returns false and does nothing if this node leads, or if [leases](crate::Config::leases) are
-    /// enabled: the leader may still rely on its lease.
+    /// enabled: the leader may still rely on its lease. Only this node's setting counts. If you are
+    /// not certain that the leader has stopped, use [`handle_stopped`](Self::handle_stopped).
     pub fn forget_leader(&mut self, now: Instant) -> bool {
         self.advance(now);
         if self.role == Role::Leader || self.config.leases {
@@ -64,6 +67,7 @@ impl Raft {
         }
         self.leader = None;
         self.leader_heard = None;
+        self.no_vote_until = Instant::ORIGIN;
         self.note_role_change(Cause::LeaderForgotten);
         self.report_role();
         true
@@ -186,6 +190,7 @@ impl Raft {
     /// Takes the role of the leader. The caller sets the first entry of the term.
     pub(crate) fn begin_leading(&mut self, cause: Cause) {
         self.role = Role::Leader;
+        self.hints = Hints::settled(false);
         self.next_peer.0 = 0;
         self.leader = Some(self.config.id);
         self.note_role_change(cause);
@@ -268,6 +273,9 @@ impl Raft {
         // The term never goes back, and a vote is final within its term.
         debug_assert!(state.term >= self.hard_state.term);
         debug_assert!(state.term > self.hard_state.term || self.hard_state.vote.is_none());
+        if state.term > self.hard_state.term {
+            self.hints = Hints::new(&self.config);
+        }
         self.hard_state = state;
         self.hard_state_gate = self.gate.write_hard_state(state);
         // Another leader does not continue the snapshot of an earlier one.
@@ -279,7 +287,7 @@ impl Raft {
 impl Raft {
     #[inline(never)]
     pub(crate) fn handle_pre_vote(&mut self, from: NodeId, request: VoteRequest) {
-        // A pre-vote asks "would you vote for me in this term?", and changes no term, vote or timer
+        // A pre-vote asks "would you vote for me in this term?", and changes no term and no vote
         // here. So a node that cannot win never raises the term and never deposes a leader (thesis
         // §9.6). A grant promises nothing, and several nodes can get one.
         let granted = request.term > self.hard_state.term
@@ -297,6 +305,9 @@ impl Raft {
             granted,
         };
         self.reply_after_term(from, Message::PreVoteReply(reply));
+        if granted {
+            self.yield_turns_to(from);
+        }
     }
 
     #[inline(never)]
@@ -360,6 +371,13 @@ impl Raft {
             .leader_heard
             .is_some_and(|heard| self.now.since(heard) < self.config.election_timeout);
         self.role == Role::Leader || heard || self.now < self.no_vote_until
+    }
+
+    /// When a node that does not lead is no longer [in a lease](Self::is_in_lease).
+    pub(crate) fn promise_ends_at(&self) -> Instant {
+        let heard = self.leader_heard;
+        let promised = heard.map(|heard| heard + self.config.election_timeout);
+        self.no_vote_until.max(promised.unwrap_or(Instant::ORIGIN))
     }
 
     /// Whether the recovered state proves that no other node holds a lease.

@@ -153,6 +153,7 @@ impl Raft {
             }
             self.marks.redeem(heartbeat.mark, heartbeat.mark_commit);
             mark = self.make_mark(heartbeat.round);
+            self.ask_about_leases(from);
         }
         let reply = HeartbeatReply {
             term: self.hard_state.term,
@@ -167,8 +168,9 @@ impl Raft {
     #[inline]
     pub(crate) fn follow(&mut self, from: NodeId, term: Term) -> bool {
         let is_followed = self.role == Role::Follower && self.leader == Some(from);
-        // A second message in the same instant changes nothing.
-        (is_followed && term == self.hard_state.term && self.leader_heard == Some(self.now))
+        // A second message in the same instant changes nothing, unless it cancels a hint.
+        let is_repeated = self.leader_heard == Some(self.now) && self.hints.turns_until.is_none();
+        (is_followed && term == self.hard_state.term && is_repeated)
             || self.accept_leader(from, term, is_followed)
     }
 
@@ -184,7 +186,9 @@ impl Raft {
         }
         if term != self.hard_state.term || !is_followed {
             self.become_follower(term, Some(from), Cause::LeaderHeard);
+            self.ask_about_leases(from);
         }
+        self.hints.turns_until = None;
         self.leader_heard = Some(self.now);
         self.reset_election_timer();
         true

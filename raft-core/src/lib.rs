@@ -17,6 +17,7 @@
 //! | go on after most voters are lost for good | [`Raft::recover`] |
 //! | detect split brain, and members whose disk was lost | [`Raft::identify`]; [`admission`] has the rules |
 //! | choose another leader | [`Raft::transfer_leadership`] |
+//! | replace a crashed leader sooner | [`Raft::handle_stopped`] |
 //! | shorten the log | [`Raft::compact`], and answer [`Event::SnapshotWanted`] |
 //! | survive the loss of a data centre | [`Config::zones`] or [`QuorumSet::majority_of`] |
 //! | find out why nothing moves | [`Raft::explain`] |
@@ -54,6 +55,7 @@ mod transfer;
 mod successor;
 
 mod election;
+mod stopped;
 
 pub mod admission;
 mod commit;

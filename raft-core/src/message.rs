@@ -75,6 +75,9 @@ pub enum Message {
     SurveyReply(Box<SurveyReply>),
     /// Any message except a greeting, between two members with an [`Identity`](crate::Identity).
     Tagged(Tagged),
+    /// Asks the leader whether it takes leases, or answers that. A transport may drop it for a
+    /// member of version 0.1.3 or earlier.
+    LeaseSetting(LeaseSetting),
 }
 
 impl Message {
@@ -248,6 +251,14 @@ pub struct HeartbeatReply {
     pub round: u64,
     /// A random number that identifies the current moment on the follower's clock, or zero.
     pub mark: u64,
+}
+
+/// The sender's [`Config::leases`](crate::Config::leases). A follower without leases sends its
+/// setting to each new leader, which answers with its own.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub struct LeaseSetting {
+    pub(crate) term: Term,
+    pub(crate) takes_leases: bool,
 }
 
 /// A piece of a snapshot.

@@ -6,6 +6,7 @@
 //! | Rule | File |
 //! |---|---|
 //! | elections (§5.2), the vote restriction (§5.4.1), pre-votes and check-quorum (thesis §9.6, §6.2) | `election` |
+//! | elections after a hint that the leader has stopped | `stopped` |
 //! | log replication (§5.3) | `replication`, `follower` |
 //! | commitment (§5.4.2) | `commit` |
 //! | persistence before answers (figure 2) | `gate` |
@@ -35,6 +36,7 @@ use crate::propose::Proposals;
 use crate::reads::Reads;
 use crate::snapshot::Incoming;
 use crate::stall::DiskWatch;
+use crate::stopped::Hints;
 use crate::tagged::any;
 use crate::transfer::Transfer;
 use crate::uncompared::Uncompared;
@@ -97,6 +99,7 @@ pub struct Raft {
     /// it.
     pub(crate) no_vote_until: Instant,
     pub(crate) election_at: Instant,
+    pub(crate) hints: Hints,
     /// The answers to a candidate or pre-candidate.
     pub(crate) votes: BTreeMap<NodeId, bool>,
 
@@ -156,7 +159,7 @@ crate::saved::saved!(struct Raft {
     leader, leader_heard, no_vote_until, election_at, votes, peers, term_start, heartbeat_at,
     quorum_check_at, reads, permits_until, transfer, disk_watch, forwarded, proposals, marks,
     incoming, restoring, lost, loading, load_wanted, load_again_at, events, reported, role_changed,
-    cause, admission, is_paused, counters, lent, next_peer, handicaps
+    cause, admission, is_paused, counters, lent, next_peer, handicaps, hints
 });
 
 /// The values that an [`Event::RoleChanged`] reports.
@@ -224,16 +227,28 @@ impl Raft {
         if has_founders && !founders.contains(&config.id) {
             return Err(StartError::NotAMember { id: config.id });
         }
-        // Before the restart, this member may have answered a heartbeat that a leader's lease
-        // relies on.
-        let is_first_start = recovered.hard_state == HardState::default() && last == Position::ZERO;
-        let is_free = is_first_start || !config.leases;
         let mut raft = Self::follower(config, log, recovered.hard_state, applied, seed, now);
-        if !is_free && !raft.was_only_possible_leader() {
-            raft.no_vote_until = now + raft.config.election_timeout;
+        if raft.config.leases {
+            raft.withhold_vote();
         }
         raft.reset_election_timer();
         Ok(raft)
+    }
+
+    /// Lets a restarted member withhold its vote for an election timeout, even if its own
+    /// [`Config::leases`] is off. Call it directly after the start, unless every member of the
+    /// cluster always has the same setting.
+    ///
+    /// Before the restart, the member may have answered a heartbeat on which the leader's lease
+    /// relies. The first start of a member has no such wait, and neither has a sole voter whose log
+    /// shows that no other member can have led: see [`campaign`](Self::campaign).
+    pub fn withhold_vote(&mut self) {
+        let is_first_start =
+            self.hard_state == HardState::default() && self.log.last() == Position::ZERO;
+        if !is_first_start && !self.was_only_possible_leader() {
+            self.no_vote_until = self.now + self.config.election_timeout;
+            self.election_at = self.election_at.max(self.no_vote_until);
+        }
     }
 
     /// A follower without a leader, whose whole log is durable.
@@ -250,6 +265,7 @@ impl Raft {
         let gate = Gate::new(log.last().index, config.max_outbox);
         Self {
             reads: Reads::new(&config),
+            hints: Hints::new(&config),
             others,
             config,
             random: SplitMix64::new(seed),
@@ -355,6 +371,7 @@ impl Raft {
             }
             any!(Survey(survey)) => self.handle_survey(from, survey),
             any!(SurveyReply(reply)) => self.handle_survey_reply(from, *reply),
+            any!(LeaseSetting(setting)) => self.handle_lease_setting(from, setting),
             _ => self.counters.0.dropped_messages += 1,
         }
     }
@@ -389,7 +406,7 @@ impl Raft {
             self.advance_transfer();
             self.demote_regressed();
         } else if self.now >= self.election_at {
-            self.stand_for_election(Cause::Timeout);
+            self.stand_when_due();
         }
         self.report_role();
     }

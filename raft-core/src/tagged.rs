@@ -6,9 +6,9 @@ use quorate_clocks::SplitMix64;
 use quorate_transport::bulk::BulkMessage;
 
 use crate::{
-    Append, AppendReply, Commit, DiskId, Heartbeat, HeartbeatReply, Message, ProposeReply,
-    ProposeRequest, ReadReply, ReadRequest, SnapshotChunk, SnapshotReply, StateDigest, Survey,
-    SurveyReply, TimeoutNow, VoteReply, VoteRequest,
+    Append, AppendReply, Commit, DiskId, Heartbeat, HeartbeatReply, LeaseSetting, Message,
+    ProposeReply, ProposeRequest, ReadReply, ReadRequest, SnapshotChunk, SnapshotReply,
+    StateDigest, Survey, SurveyReply, TimeoutNow, VoteReply, VoteRequest,
 };
 
 /// A message with a hash of the [two disks](crate::admission) between which it goes.
@@ -116,4 +116,5 @@ kinds! {
     Digest(StateDigest) = "digest",
     Survey(Survey) = "survey",
     SurveyReply(Box<SurveyReply>) = "survey_reply",
+    LeaseSetting(LeaseSetting) = "lease_setting",
 }

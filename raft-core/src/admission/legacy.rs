@@ -171,6 +171,9 @@ impl Raft {
     pub fn handle_unsupported(&mut self, peer: NodeId, now: Instant) {
         self.advance(now);
         self.close_proposals();
+        if self.take_refused_question(peer) {
+            return;
+        }
         // A driver can report several tagged messages before the next greeting.
         let may_get_tags = if self.lacks_id() {
             TAGS_SINCE

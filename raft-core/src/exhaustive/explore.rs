@@ -66,6 +66,7 @@ pub(super) enum Step {
     Written,
     Crash(u8),
     Compact,
+    Hint,
 }
 
 /// The result of one step of one member.
@@ -131,7 +132,7 @@ impl World {
             after: Map::default(),
             closed: Map::default(),
             later: Map::default(),
-            names: Names::new(bounds.members),
+            names: Names::new(&bounds),
             first: State::default(),
             explored: Explored::default(),
         };
@@ -179,6 +180,7 @@ impl World {
             Step::Written => Input::Written,
             Step::Crash(written) => Input::Crash(usize::from(written)),
             Step::Compact => Input::Compact,
+            Step::Hint => Input::Hint,
         };
         let (next, mut noticed) = member.after(input, &self.bounds)?;
         let sent = core::mem::take(&mut noticed.sent).into_iter();
@@ -229,7 +231,7 @@ impl World {
             Step::Crash(_) => used.crashes += 1,
             Step::Beat => used.beats += 1,
             Step::Compact => used.compactions += 1,
-            Step::Deliver(_) | Step::Timeout | Step::Written => {}
+            Step::Deliver(_) | Step::Timeout | Step::Written | Step::Hint => {}
         }
         next.cluster.history = self.later(state.cluster.history, at, &after)?;
         next.messages = self.deliver_what_changes_nothing(&next, &after.sent)?;
@@ -355,6 +357,9 @@ impl Model for World {
             let leads = summary.role() == Role::Leader;
             if leads || summary.term().0 < self.bounds.terms {
                 steps.push((at, Step::Timeout));
+            }
+            if self.bounds.has_hints && summary.role() == Role::Follower {
+                steps.push((at, Step::Hint));
             }
             if leads && used.proposals < self.bounds.proposals {
                 steps.push((at, Step::Propose));

@@ -14,6 +14,7 @@ use super::{Bounds, Plant};
 use crate::forward::Forwarded;
 use crate::marks::Marks;
 use crate::reads::{Reads, RestingReads};
+use crate::stopped::Hints;
 use crate::{
     Cause, Config, Entry, Event, HardState, Index, Message, Payload, Persist, Position, Raft,
     ReadTicket, Recovered, Role, Snapshot, Term,
@@ -39,6 +40,8 @@ pub(super) enum Input<'a> {
     Crash(usize),
     /// The application takes a snapshot, and the log is compacted.
     Compact,
+    /// The transport says that the leader has stopped.
+    Hint,
 }
 
 /// The visible outcome of an event.
@@ -203,6 +206,11 @@ impl Member {
                 return Ok((Self::start(raft.config.id, bounds, disk), noticed));
             }
             Input::Compact => next.compact(),
+            Input::Hint => {
+                if let Some(leader) = raft.leader() {
+                    raft.handle_stopped(leader, now);
+                }
+            }
         }
         next.drive(bounds, &mut noticed)?;
         next.forget_what_changes_nothing();
@@ -247,7 +255,10 @@ impl Member {
             }
             while let Some(transmit) = self.raft.poll_transmit() {
                 is_quiet = false;
-                noticed.sent.push(transmit);
+                // The answer would only shorten a wait, and here no follower waits.
+                if !matches!(transmit.message, Message::LeaseSetting(_)) {
+                    noticed.sent.push(transmit);
+                }
             }
             while let Some(event) = self.raft.poll_event() {
                 is_quiet = false;
@@ -311,6 +322,10 @@ impl Member {
         raft.cause = Cause::Started;
         raft.marks = Marks::default();
         raft.forwarded = Forwarded::default();
+        raft.hints = Hints {
+            turns_until: raft.hints.turns_until.map(|_| Instant::MAX),
+            ..Hints::settled(false)
+        };
         // Receipts count the writes since the last restart.
         let durable = raft.gate.renumber();
         let renumbered = |receipt: &mut Receipt| receipt.0 = receipt.0.saturating_sub(durable.0);

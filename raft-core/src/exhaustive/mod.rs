@@ -3,8 +3,8 @@
 //!
 //! At any time, an election timeout ends, a leader loses its quorum, any message that was ever sent
 //! arrives (late or again), a client proposes or reads, a disk completes a write, a member crashes
-//! with some of its writes done and restarts, or a log is compacted. `docs/evidence.md` says what
-//! is left out.
+//! with some of its writes done and restarts, a log is compacted, or a follower gets a hint that its
+//! leader has stopped. `docs/evidence.md` says what is left out.
 //!
 //! The invariants are the safety properties of Raft's figure 3, and three more. A member votes once
 //! in a term. Committed entries are on the disks of a majority. A linearizable read shows
@@ -57,6 +57,9 @@ struct Bounds {
     /// Rounds of heartbeats, besides those for reads.
     beats: u8,
     compactions: u8,
+    /// Whether followers get any number of hints, true or false. Their turns depend on the ids, so
+    /// the search cannot merge states that differ only in those.
+    has_hints: bool,
     /// How many writes of a member may wait for its disk. With `0`, writes complete at once.
     waiting_writes: usize,
     /// Also checks that the behaviour does not depend on the ids of the members.
@@ -88,6 +91,7 @@ const BOUNDS: Bounds = Bounds {
     crashes: 0,
     beats: 0,
     compactions: 0,
+    has_hints: false,
     waiting_writes: 0,
     checks_names: true,
     plant: Plant::Nothing,
@@ -186,6 +190,26 @@ fn three_members_in_two_terms() {
     });
 }
 
+#[test]
+fn two_members_with_false_and_repeated_hints() {
+    no_state_is_wrong(Bounds {
+        reads: 1,
+        crashes: 1,
+        has_hints: true,
+        ..BOUNDS
+    });
+}
+
+#[test]
+fn three_members_with_false_and_repeated_hints() {
+    no_state_is_wrong(Bounds {
+        members: 3,
+        proposals: 0,
+        has_hints: true,
+        ..BOUNDS
+    });
+}
+
 /// Reads the bounds from `QUORATE_RAFT_BOUNDS="members=3 terms=2 crashes=1"`.
 #[test]
 #[ignore = "searches with the bounds in QUORATE_RAFT_BOUNDS"]
@@ -207,6 +231,7 @@ fn as_large_as_one_likes() {
             "crashes" => bounds.crashes = small,
             "beats" => bounds.beats = small,
             "compactions" => bounds.compactions = small,
+            "has_hints" => bounds.has_hints = number > 0,
             "waiting_writes" => bounds.waiting_writes = number,
             "most_states" => bounds.most_states = number,
             _ => panic!("{setting}: no such bound"),

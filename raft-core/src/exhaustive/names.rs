@@ -13,6 +13,7 @@ use quorate_clocks::NodeId;
 use quorate_test_kit::search::Map;
 use quorate_test_kit::search::bits::{add, iter};
 
+use super::Bounds;
 use super::explore::{Cluster, State, Step, World, number_message};
 
 /// A permutation of the ids.
@@ -38,9 +39,13 @@ pub(super) struct Names {
 }
 
 impl Names {
-    pub(super) fn new(members: u64) -> Self {
+    pub(super) fn new(bounds: &Bounds) -> Self {
         Self {
-            all: if members == 2 { &ALL[..2] } else { &ALL },
+            all: match bounds.members {
+                _ if bounds.has_hints => &ALL[..1],
+                2 => &ALL[..2],
+                _ => &ALL,
+            },
             origins: Vec::new(),
             members: Map::default(),
             messages: Map::default(),

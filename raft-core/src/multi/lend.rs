@@ -110,7 +110,7 @@ impl MultiRaft {
         Some(answer)
     }
 
-    fn wake_with_leader(&mut self, place: Place) {
+    pub(super) fn wake_with_leader(&mut self, place: Place) {
         if let Some(slot) = self.groups.slot(place)
             && let State::Asleep(packed) = &slot.state
             && packed.leader() != self.config.groups.id

@@ -448,6 +448,41 @@ impl MultiRaft {
             }
         }
     }
+
+    /// Handles a hint that the process of `node` has stopped, in every group that it leads. See
+    /// [`Raft::handle_stopped`].
+    ///
+    /// These groups wake up. The order of the turns depends on the group's id, so that the new
+    /// leaders spread over the nodes.
+    pub fn handle_stopped(&mut self, node: NodeId, now: Instant) {
+        self.advance(now);
+        if node == self.config.groups.id {
+            return;
+        }
+        for place in self.groups.places() {
+            let Some(slot) = self.groups.slot(place) else {
+                continue;
+            };
+            let group = slot.group;
+            let leader = match &slot.state {
+                State::Awake(awake) => awake.raft.leader,
+                State::DozingFollower(follower) => Some(follower.leader),
+                State::Asleep(packed) => Some(packed.leader()),
+                State::DozingLeader(_) | State::SupportedLeader(_) | State::Empty => None,
+            };
+            if leader != Some(node) {
+                continue;
+            }
+            // Waking withdraws the support, and counts the promise from the last accepted round.
+            // If the hint is wrong, a sleeping leader wakes too, and its heartbeat cancels it.
+            self.wake_with_leader(place);
+            if let Some(awake) = self.groups.awake(place) {
+                awake.note_use(self.now);
+                awake.raft.handle_stopped_rotated(node, group.0, self.now);
+            }
+            self.schedule(place);
+        }
+    }
 }
 
 crate::machine::machine!(MultiRaft, Parcel, GroupPersist, MultiEvent);

@@ -22,6 +22,7 @@ use crate::propose::Proposals;
 use crate::raft::RoleState;
 use crate::reads::{Reads, RestingReads};
 use crate::saved::{Packed, Saved};
+use crate::stopped::Hints;
 use crate::uncompared::Uncompared;
 use crate::{Cause, Config, HardState, Index, Membership, Position, Raft, Role};
 
@@ -101,6 +102,7 @@ impl Raft {
             && self.reads.is_idle()
             && self.forwarded.rest().is_some()
             && self.transfer.is_none()
+            && self.hints.is_settled()
             && self.proposals.is_empty()
             && self.incoming.is_none()
             && self.restoring.is_none()
@@ -205,6 +207,7 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
         leader_heard,
         no_vote_until,
         election_at: _,
+        hints,
         votes: _,
         peers,
         term_start,
@@ -267,6 +270,7 @@ fn encode(raft: &Raft, seed: u64) -> BytesMut {
     gate.dropped().save(out);
     leader_heard.map(since_now).save(out);
     since_now(*no_vote_until).save(out);
+    hints.is_leaseless.save(out);
     term_start.save(out);
     let reads = reads.rest();
     reads.next_ticket.save(out);
@@ -356,6 +360,7 @@ fn decode(bytes: &[u8], template: &Config) -> Raft {
     raft.election_at = now;
     raft.leader_heard = take::<Option<u64>>(from).map(since_now);
     raft.no_vote_until = since_now(take(from));
+    raft.hints = Hints::settled(take(from));
     raft.term_start = take(from);
     let reads = RestingReads {
         next_ticket: take(from),

@@ -50,6 +50,7 @@ pub(super) enum Call {
     ReleaseApplied(usize),
     SetHandicaps(Vec<(NodeId, Handicap)>),
     SetStateAhead(Option<Position>),
+    Stopped(NodeId),
 }
 
 crate::saved::saved!(enum Call {
@@ -87,6 +88,7 @@ crate::saved::saved!(enum Call {
     31 => SetHandicaps(handicaps),
     32 => SetStateAhead(last),
     33 => ProposeInTerm(term, command),
+    34 => Stopped(peer),
 });
 
 impl Call {
@@ -142,6 +144,7 @@ impl Call {
             Self::SetFounding(founding) => raft.set_founding(founding, now),
             Self::SetHandicaps(handicaps) => raft.handicaps = handicaps,
             Self::SetStateAhead(last) => raft.set_state_ahead(last),
+            Self::Stopped(peer) => raft.handle_stopped(peer, now),
             Self::Full(to) => raft.handle_full(to, now),
             Self::Recover(lost, command) => return some(raft.recover(lost, command, now)),
         }

@@ -218,6 +218,7 @@ impl RecordedRaft {
         set_zones(zones: BTreeMap<NodeId, u32>) -> (), Call::SetZones(zones.clone());
         remembered(number: u64) -> (), Call::Remembered(number);
         handle_unsupported(peer: NodeId) -> (), Call::Unsupported(peer);
+        handle_stopped(peer: NodeId) -> (), Call::Stopped(peer);
         handle_full(to: NodeId) -> (), Call::Full(to);
         recover(lost: Option<Vec<NodeId>>, command: Option<Bytes>) -> Result<(), RecoverError>,
             Call::Recover(lost.clone(), command.clone());

@@ -58,9 +58,9 @@ use quorate_transport::{Pieces, standalone};
 use crate::entries::Batch;
 use crate::tagged::{Tag, any};
 use crate::{
-    Append, AppendOutcome, AppendReply, Commit, Entries, Heartbeat, HeartbeatReply, Index, Message,
-    Payload, ProposeReply, ProposeRequest, ReadReply, ReadRequest, SnapshotChunk, SnapshotReply,
-    StateDigest, Term, TimeoutNow, VoteReply, VoteRequest,
+    Append, AppendOutcome, AppendReply, Commit, Entries, Heartbeat, HeartbeatReply, Index,
+    LeaseSetting, Message, Payload, ProposeReply, ProposeRequest, ReadReply, ReadRequest,
+    SnapshotChunk, SnapshotReply, StateDigest, Term, TimeoutNow, VoteReply, VoteRequest,
 };
 
 pub use durable::{decode_hard_state, decode_snapshot, encode_hard_state, encode_snapshot};
@@ -86,8 +86,8 @@ pub(crate) const CHUNK_HEADER_BYTES: usize = 44;
 
 /// Version 2 adds introductions, proposals on any member, transfers, digests, and records in
 /// memberships. Version 3 adds greetings, surveys, and the id of the cluster. Version 4 adds tags,
-/// and charters in greetings.
-const VERSION: u8 = 4;
+/// and charters in greetings. Version 5 adds the setting of leases.
+const VERSION: u8 = 5;
 pub(crate) const GREETINGS_SINCE: u8 = 3;
 pub(crate) const TAGS_SINCE: u8 = 4;
 const OLDEST: u8 = 1;
@@ -163,12 +163,14 @@ impl Wire for Message {
             any!(Digest(_)) => 19,
             any!(Survey(_)) => 20,
             any!(SurveyReply(_)) => 21,
+            any!(LeaseSetting(_)) => 22,
         };
         kind + u8::from(matches!(self, Self::Tagged(_))) * TAGGED
     }
 
     fn since(&self) -> u8 {
         match self {
+            any!(LeaseSetting(_)) => 5,
             Self::Tagged(_) => TAGS_SINCE,
             Self::Introduction(_)
             | Self::Greeting(_)
@@ -207,6 +209,7 @@ impl Wire for Message {
             Self::Greeting(greeting) => greeting_len(greeting),
             any!(Survey(_)) => survey::SURVEY_BYTES,
             any!(SurveyReply(reply)) => survey::reply_len(reply),
+            any!(LeaseSetting(_)) => 9,
         };
         content + usize::from(matches!(self, Self::Tagged(_))) * Tag::BYTES
     }
@@ -317,6 +320,10 @@ impl Wire for Message {
                 out.put_u64_le(state.index.0);
                 out.put_u32_le(state.version);
                 out.put_u64_le(state.digest);
+            }
+            any!(LeaseSetting(setting)) => {
+                out.put_u64_le(setting.term.0);
+                out.put_u8(u8::from(setting.takes_leases));
             }
         }
     }
@@ -494,6 +501,10 @@ fn take_message(
         }),
         20 => Message::Survey(survey::take_survey(from)?),
         21 => Message::SurveyReply(Box::new(survey::take_reply(from)?)),
+        22 => Message::LeaseSetting(LeaseSetting {
+            term: Term(from.u64()?),
+            takes_leases: take_flag(from)?,
+        }),
         _ => {
             return Err(WireError::UnknownKind { kind, version });
         }

@@ -3,4 +3,5 @@
 mod hibernation;
 mod mesh;
 mod node;
+mod stopped;
 mod support;

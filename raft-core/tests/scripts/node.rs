@@ -120,6 +120,8 @@ impl Node {
             let is_hidden = match transmit.message {
                 // It has requested no votes, see `campaign`.
                 Message::PreVote(_) => !self.asks_first,
+                // The other library has no such message.
+                Message::LeaseSetting(_) => true,
                 // In the other library, a node that hears a leader does not answer those who do
                 // not.
                 Message::VoteReply(reply) | Message::PreVoteReply(reply) => {

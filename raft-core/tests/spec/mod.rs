@@ -24,6 +24,7 @@ mod seats;
 mod serde_forms;
 mod snapshots;
 mod stamps;
+mod stopped;
 mod transfer;
 mod wire;
 mod witness;

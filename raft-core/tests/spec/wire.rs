@@ -27,7 +27,7 @@ fn encode(message: &Message) -> Bytes {
     // Older releases read version 4, so this number must stay for the messages that they know.
     assert_eq!(
         message.to_bytes(),
-        [&[4, message.kind()], &out[..]].concat()
+        [&[message.since().max(4), message.kind()], &out[..]].concat()
     );
     assert_eq!(
         Message::from_bytes(message.to_bytes()).as_ref(),
@@ -500,6 +500,26 @@ fn version_4_has_these_bytes() {
     assert!(Message::decode(4, 43, bytes_of(&commit.replace("78563412", "00000000"))).is_err());
 }
 
+/// Version 5 adds the setting of leases, with and without a tag.
+#[test]
+fn version_5_has_these_bytes() {
+    let setting = [3, 0, 0, 0, 0, 0, 0, 0, 1];
+    for (kind, tag) in [(22, &[][..]), (54, &[1, 2, 3, 4])] {
+        let bytes = Bytes::from([tag, &setting].concat());
+        let message = Message::decode(5, kind, bytes.clone()).unwrap();
+        assert_eq!(
+            (message.kind(), message.since(), encode(&message)),
+            (kind, 5, bytes.clone())
+        );
+        assert_eq!(
+            format!("{:?}", message.untagged()),
+            "LeaseSetting(LeaseSetting { term: Term(3), takes_leases: true })"
+        );
+        assert!(Message::decode(4, kind, bytes.clone()).is_err());
+        assert!((0..bytes.len()).all(|end| Message::decode(5, kind, bytes.slice(..end)).is_err()));
+    }
+}
+
 #[test]
 fn a_damaged_introduction_is_an_error() {
     let whole = encode(&Message::Introduction(Box::new(introduction())));
@@ -543,10 +563,10 @@ fn invalid_messages_have_distinct_errors() {
         mark_commit: Index::ZERO,
     }));
     assert_eq!(
-        Message::decode(5, 7, body.clone()),
+        Message::decode(6, 7, body.clone()),
         Err(WireError::UnknownVersion {
-            version: 5,
-            newest: 4
+            version: 6,
+            newest: 5
         })
     );
     assert_eq!(

@@ -1,0 +1,292 @@
+//! Elections after a hint that the leader's process has stopped.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use quorate_clocks::NodeId;
+use quorate_raft_core::{Config, Message, Role, Term};
+
+use crate::common::{Cluster, Disk, HEARTBEAT, TIMEOUT};
+
+const STEP: Duration = Duration::from_millis(1);
+const FIRST_TURN: Duration = Duration::from_millis(5);
+const TURN: Duration = Duration::from_millis(25);
+
+/// n1 leads, and its followers have heard it in this instant. Each member has its own setting.
+fn led_by_n1(leases: &[bool], change: impl Fn(&mut Config)) -> Cluster {
+    let mut cluster = Cluster::with(leases.len() as u64, change);
+    for (id, leases) in (1..).zip(leases) {
+        cluster.config.leases = *leases;
+        cluster.restart(id);
+    }
+    cluster.elect(1);
+    beat(&mut cluster, 1);
+    cluster
+}
+
+fn beat(cluster: &mut Cluster, leader: u64) {
+    cluster.pass(HEARTBEAT);
+    cluster.tick(leader);
+    cluster.settle();
+}
+
+fn hint(cluster: &mut Cluster, followers: &[u64], stopped: u64) {
+    let now = cluster.now;
+    for &id in followers {
+        cluster.raft(id).handle_stopped(NodeId(stopped), now);
+    }
+}
+
+fn tick_all(cluster: &mut Cluster) {
+    cluster.pass(STEP);
+    cluster.ids().into_iter().for_each(|id| cluster.tick(id));
+}
+
+/// Runs until a member other than `old` leads. Returns that member, and how long it took.
+fn successor(cluster: &mut Cluster, old: u64) -> (u64, Duration) {
+    let start = cluster.now;
+    while cluster.now < start + TIMEOUT * 5 {
+        tick_all(cluster);
+        cluster.settle();
+        if let Some(leader) = cluster.leaders().into_iter().find(|id| *id != old) {
+            return (leader, cluster.now.since(start));
+        }
+    }
+    panic!("no member has replaced n{old}");
+}
+
+fn replace_n1(cluster: &mut Cluster) -> (u64, Duration) {
+    cluster.crash(1);
+    let followers = cluster.ids().split_off(1);
+    hint(cluster, &followers, 1);
+    successor(cluster, 1)
+}
+
+#[test]
+fn with_leases_the_first_voter_stands_when_its_promise_ends() {
+    let mut cluster = led_by_n1(&[true; 3], |_| {});
+    assert_eq!(replace_n1(&mut cluster), (2, TIMEOUT + FIRST_TURN));
+}
+
+#[test]
+fn without_leases_the_first_voter_stands_at_once() {
+    for voters in [3, 5] {
+        let mut cluster = led_by_n1(&vec![false; voters], |_| {});
+        assert_eq!(replace_n1(&mut cluster), (2, FIRST_TURN));
+        assert_eq!(cluster.raft(2).term(), Term(2));
+    }
+}
+
+#[test]
+fn followers_without_leases_keep_their_promise_to_a_leader_with_leases() {
+    let mut cluster = led_by_n1(&[true, false, false], |_| {});
+    let now = cluster.now;
+    let lease = cluster.raft(1).lease_read(now).unwrap();
+    assert_eq!(replace_n1(&mut cluster), (2, TIMEOUT + FIRST_TURN));
+    assert!(lease.until < cluster.now);
+}
+
+#[test]
+fn a_follower_with_leases_keeps_its_promise_to_any_leader() {
+    let mut cluster = led_by_n1(&[false, false, true], |_| {});
+    let (_, gap) = replace_n1(&mut cluster);
+    assert!((TIMEOUT..TIMEOUT + HEARTBEAT).contains(&gap), "{gap:?}");
+}
+
+#[test]
+fn a_leader_of_an_earlier_release_counts_as_one_with_leases() {
+    let mut cluster = Cluster::with(3, |config| config.leases = false);
+    cluster.old = vec![1];
+    cluster.old_version = 4;
+    cluster.elect(1);
+    (0..20).for_each(|_| beat(&mut cluster, 1));
+    cluster.pass(HEARTBEAT);
+    cluster.tick(1);
+    let mut questions = 0;
+    while let Some(next) = cluster.network.pop_front() {
+        questions += usize::from(matches!(next.2, Message::LeaseSetting(_)));
+        cluster.deliver(next);
+    }
+    assert_eq!(questions, 0, "the followers have given up asking");
+    assert_eq!(replace_n1(&mut cluster), (2, TIMEOUT + FIRST_TURN));
+}
+
+#[test]
+fn a_refused_question_does_not_look_like_a_rollback() {
+    let mut cluster = Cluster::with_identities(3, |config| config.leases = false);
+    cluster.old = vec![1];
+    cluster.old_version = 4;
+    (1..=3).for_each(|id| cluster.boot(id, Disk::default()));
+    cluster.run(HEARTBEAT * 3);
+    cluster.elect(1);
+    for _ in 0..10 {
+        cluster.pass(HEARTBEAT);
+        cluster.tick(1);
+        while let Some(next) = cluster.network.pop_front() {
+            assert!(matches!(next.2, Message::Tagged(_)), "{next:?}");
+            cluster.deliver(next);
+        }
+    }
+    assert_eq!(cluster.raft(2).counters().dropped_messages, 0);
+}
+
+#[test]
+fn an_answer_counts_only_in_its_term() {
+    let mut cluster = led_by_n1(&[false; 3], |_| {});
+    cluster.restart(2);
+    cluster.pass(HEARTBEAT);
+    cluster.tick(1);
+    let mut answers = Vec::new();
+    while let Some(next) = cluster.network.pop_front() {
+        if let (1, _, answer @ Message::LeaseSetting(_)) = &next {
+            answers.push(answer.clone());
+        }
+        cluster.deliver(next);
+    }
+
+    cluster.config.leases = true;
+    cluster.restart(1);
+    cluster.elect(1);
+    beat(&mut cluster, 1);
+    for to in [2, 3] {
+        cluster.deliver((1, to, answers[0].clone()));
+    }
+    assert_eq!(replace_n1(&mut cluster), (2, TIMEOUT + FIRST_TURN));
+}
+
+#[test]
+fn a_restarted_follower_asks_again() {
+    let mut cluster = led_by_n1(&[false; 3], |_| {});
+    cluster.restart(2);
+    beat(&mut cluster, 1);
+    assert_eq!(replace_n1(&mut cluster), (2, FIRST_TURN));
+}
+
+#[test]
+fn a_hint_does_not_shorten_the_wait_after_a_restart() {
+    let mut cluster = led_by_n1(&[false; 3], |_| {});
+    cluster.restart(3);
+    cluster.raft(3).withhold_vote();
+    let free_at = cluster.now + TIMEOUT;
+    beat(&mut cluster, 1);
+    replace_n1(&mut cluster);
+    assert!((free_at..free_at + HEARTBEAT).contains(&cluster.now));
+}
+
+#[test]
+fn without_leases_an_operator_can_end_the_wait_after_a_restart() {
+    let mut cluster = led_by_n1(&[false; 3], |_| {});
+    cluster.crash(1);
+    for id in [2, 3] {
+        cluster.restart(id);
+        cluster.raft(id).withhold_vote();
+    }
+    let now = cluster.now;
+    cluster.raft(2).campaign(now).unwrap();
+    assert_eq!(cluster.raft(2).role(), Role::PreCandidate);
+    cluster.settle();
+    assert!(cluster.leaders().is_empty());
+
+    assert!(cluster.raft(3).forget_leader(now));
+    cluster.raft(2).campaign(now).unwrap();
+    cluster.settle();
+    assert_eq!(cluster.leaders(), [2]);
+}
+
+#[test]
+fn the_next_voter_stands_in_its_turn() {
+    let mut cluster = led_by_n1(&[false; 5], |_| {});
+    cluster.crash(2);
+    assert_eq!(replace_n1(&mut cluster), (3, FIRST_TURN + TURN));
+}
+
+#[test]
+fn a_voter_with_an_older_log_leaves_the_election_to_the_next_one() {
+    let mut cluster = led_by_n1(&[false; 3], |_| {});
+    cluster.cut.push((1, 2));
+    cluster.propose(1, "x");
+    cluster.settle();
+    assert_eq!(replace_n1(&mut cluster), (3, FIRST_TURN + TURN));
+}
+
+#[test]
+fn a_voter_stands_after_its_election_delay() {
+    let mut cluster = led_by_n1(&[false; 3], |config| config.election_delay = HEARTBEAT * 3);
+    assert_eq!(replace_n1(&mut cluster), (2, HEARTBEAT * 3 + FIRST_TURN));
+}
+
+#[test]
+fn a_voter_stands_again_if_the_other_hint_comes_late() {
+    let mut cluster = led_by_n1(&[false; 3], |_| {});
+    // Only n2 can win.
+    cluster.cut.push((1, 3));
+    cluster.propose(1, "x");
+    cluster.settle();
+    cluster.crash(1);
+    hint(&mut cluster, &[2], 1);
+    cluster.run(HEARTBEAT);
+    assert!(cluster.leaders().is_empty());
+    hint(&mut cluster, &[3], 1);
+    let (leader, gap) = successor(&mut cluster, 1);
+    assert_eq!(leader, 2);
+    assert!(gap <= TURN * 2, "{gap:?}");
+}
+
+#[test]
+fn a_round_trip_that_is_longer_than_a_turn_splits_no_vote() {
+    for voters in [3, 5] {
+        for latency in (0..100).step_by(3).map(Duration::from_millis) {
+            let mut cluster = led_by_n1(&vec![false; voters], |_| {});
+            cluster.crash(1);
+            hint(&mut cluster, &Vec::from_iter(2..=voters as u64), 1);
+            let deadline = cluster.now + FIRST_TURN + (latency + STEP) * 4 + TURN;
+            let mut under_way = VecDeque::new();
+            while cluster.leaders().is_empty() {
+                assert!(cluster.now < deadline, "{voters} voters, {latency:?}");
+                tick_all(&mut cluster);
+                while let Some((_, next)) = under_way.pop_front_if(|(at, _)| *at <= cluster.now) {
+                    cluster.deliver(next);
+                }
+                let arrival = cluster.now + latency;
+                under_way.extend(cluster.network.drain(..).map(|next| (arrival, next)));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_message_of_the_leader_cancels_a_hint() {
+    for wait in [Duration::ZERO, STEP] {
+        let mut cluster = led_by_n1(&[false; 3], |_| {});
+        hint(&mut cluster, &[2, 3], 1);
+        cluster.pass(wait);
+        cluster.propose(1, "x");
+        cluster.settle();
+        cluster.crash(1);
+        assert!(successor(&mut cluster, 1).1 >= TIMEOUT);
+    }
+}
+
+#[test]
+fn a_hint_about_another_follower_changes_nothing() {
+    let mut cluster = led_by_n1(&[false; 5], |_| {});
+    let before = cluster.raft(2).poll_timeout();
+    hint(&mut cluster, &[1, 2, 3, 4], 5);
+    assert_eq!(cluster.raft(2).poll_timeout(), before);
+    cluster.run(TIMEOUT);
+    assert_eq!(cluster.leaders(), [1]);
+}
+
+#[test]
+fn false_hints_in_a_minority_depose_no_leader() {
+    for leases in [false, true] {
+        let mut cluster = led_by_n1(&[leases; 5], |_| {});
+        cluster.cut.extend([(1, 2), (1, 3)]);
+        for _ in 0..100 {
+            hint(&mut cluster, &[2, 3], 1);
+            cluster.run(HEARTBEAT / 2);
+        }
+        assert_eq!(cluster.leaders(), [1]);
+        assert!((1..=5).all(|id| cluster.raft(id).term() == Term(1)));
+    }
+}
