@@ -95,6 +95,13 @@ impl<T: Transport<Message = Message>> Alone<T> {
                     is_due = true;
                     inputs.push(Input::Message(received));
                 }
+                // After the messages, because an earlier message of the leader would cancel a hint.
+                while inputs.len() < MAX_INPUTS
+                    && let Poll::Ready(peer) = transport.poll_stopped(cx)
+                {
+                    is_due = true;
+                    inputs.push(Input::Stopped(peer));
+                }
             }
             if !is_due {
                 return Poll::Pending;

@@ -109,6 +109,8 @@ pub(crate) fn assemble<S: Replicated>(
     }
     recovered.applied = applied.index;
     let mut raft = Raft::new(config, recovered, seed, env.now())?;
+    // The leader may have another setting of leases.
+    raft.withhold_vote();
     // The owner cannot be changed, so claim the log only after all settings are checked. The core
     // sends nothing before the first sync.
     let record = lock(&log).write_claim(id, &raft.config().founders)?;

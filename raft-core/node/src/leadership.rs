@@ -74,8 +74,12 @@ impl<S: Replicated> Node<S> {
     }
 
     /// Tells this node that the leader is certainly gone, for example because its machine was
-    /// turned off, so that it can vote for another one immediately. Returns `false` if
-    /// [leases](quorate_raft_core::Config::leases) are enabled, because then it must wait.
+    /// turned off, so that it can vote for another one immediately, even directly after a
+    /// restart.
+    ///
+    /// Returns `false` if [leases](quorate_raft_core::Config::leases) are enabled, because then the
+    /// node must wait. Call neither this nor [`campaign`](Self::campaign) while that setting differs
+    /// between members.
     pub fn forget_leader(&self) -> impl Future<Output = Result<bool, Stopped>> + Send + use<S> {
         let inbox = self.inbox();
         async move {

@@ -116,6 +116,9 @@
 //! or a panic in the state machine is a [`Fault`], which also ends the node. Then open proposals
 //! fail with `Unknown`, and you can start the node again from its log.
 //!
+//! If the transport [reports](Transport::poll_stopped) that the leader's process has stopped, the
+//! followers [replace it sooner](quorate_raft_core::Raft::handle_stopped). TCP reports that.
+//!
 //! In a partition, the side without a majority cannot commit proposals. Its linearizable and lease
 //! reads fail, and local reads still work, with a bound on their age in [`ReadAt::staleness`].
 //!

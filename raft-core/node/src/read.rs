@@ -58,7 +58,8 @@ pub enum ReadLevel {
     /// Like [`Linearizable`](Self::Linearizable), but without a round trip while the leader holds a
     /// lease. Correct only if the rates of the members' clocks differ by at most
     /// [`Config::clock_drift_ppm`](quorate_raft_core::Config::clock_drift_ppm), and the clock of
-    /// the leader does not stand still while its host pauses or migrates the virtual machine.
+    /// the leader does not stand still while its host pauses or migrates the virtual machine. With
+    /// [`Config::leases`](quorate_raft_core::Config::leases) off, it is a linearizable read.
     Lease,
     /// Like [`Linearizable`](Self::Linearizable), but works on every member that has a state,
     /// including learners. The member asks the leader for the index that it must have applied, and

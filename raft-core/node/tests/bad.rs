@@ -151,6 +151,10 @@ async fn elect_again(cluster: &OnDisk) {
     cluster
         .wait_status(0, "a new term", |it| it.raft.role != Role::Leader)
         .await;
+    for (_, node) in cluster.running() {
+        // A restarted member would withhold its vote.
+        node.forget_leader().await.unwrap();
+    }
     cluster.elect().await;
 }
 

@@ -40,6 +40,7 @@ mod shutdown;
 mod slow_disk;
 mod spares;
 mod status;
+mod stopped;
 mod successors;
 mod tcp;
 // Each run has its own loopback address. Only Linux accepts every address that begins with 127.

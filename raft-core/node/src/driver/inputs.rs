@@ -41,6 +41,7 @@ impl<S: Replicated> Driver<'_, S> {
             match input {
                 Input::Disk(report) => self.take_disk_report(report),
                 Input::Message(received) => self.take_message(received),
+                Input::Stopped(peer) => self.raft.handle_stopped(peer, self.now),
                 Input::Time => self.take_time(),
                 Input::MayLoad | Input::Cut if self.has_to_stop() => {}
                 Input::MayLoad => self.load(),

@@ -82,6 +82,8 @@ pub(crate) trait Outlet {
 pub(crate) enum Input {
     Disk(DiskReport),
     Message(Received<Message>),
+    /// A hint that this peer has stopped. A host handles those of its groups by itself.
+    Stopped(NodeId),
     /// The core's timeout may be due. A host handles those of its groups by itself.
     Time,
     /// The host has room for the load that this group wants.

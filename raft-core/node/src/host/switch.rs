@@ -153,6 +153,10 @@ impl Switch {
         self.transport.poll_recv(cx)
     }
 
+    pub(super) fn poll_stopped(&mut self, cx: &mut Context<'_>) -> Poll<NodeId> {
+        self.transport.poll_stopped(cx)
+    }
+
     pub(super) fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         self.transport.poll_close(cx)
     }

@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 use quorate_clocks::{Instant, TimerId, TimingWheel};
 use quorate_raft_core::multi::{GroupId, MultiRaft, Parcel};
 use quorate_raft_core::recording::RecordedRaft;
-use quorate_raft_core::{Raft, Role};
+use quorate_raft_core::{Message, Raft, Role};
 use quorate_transport::{Received, Refused, Transmit};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::Span;
@@ -154,6 +154,11 @@ impl Task {
             self.add_work(group, None);
         }
         self.give_turns(now);
+        // After the messages, because an earlier message of a leader would cancel a hint.
+        while !has_more && let Poll::Ready(peer) = self.switch.poll_stopped(cx) {
+            self.cores.handle_stopped(peer, now);
+            self.send_for_cores(now);
+        }
         (self.budget).grant(|slot, input| self.work.add(slot, Some(input)));
         if self.requests.is_none() && self.free.len() == self.groups.len() {
             return Poll::Ready(());
@@ -334,6 +339,9 @@ impl Task {
             ) = self.switch.send(transmit, now)
             {
                 match message {
+                    // A leader of 0.1.3 cannot read this question, and the group needs no answer.
+                    Parcel::Group { message, .. }
+                        if matches!(message.clone().untagged(), Message::LeaseSetting(_)) => {}
                     Parcel::Group { group, .. } => self.cores.handle_unsent(group, to, now),
                     _ => self.cores.handle_unreachable(to, now),
                 }

@@ -55,6 +55,10 @@ async fn start(cluster: &Cluster, bytes: fn(u64) -> usize) -> Vec<Vec<Node<Count
     };
     let groups: Vec<_> = (0..GROUPS).map(start).collect();
     for members in &groups {
+        for member in members {
+            // After a restart, it would withhold its vote.
+            member.forget_leader().await.unwrap();
+        }
         eventually("a campaign", async || members[0].campaign().await.ok()).await;
     }
     for members in &groups {
