@@ -28,7 +28,7 @@ pub(crate) const RAISE_VERSION: &str =
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The variables that [`Settings::from_env`] reads.
-const VARIABLES: [&str; 23] = [
+const VARIABLES: [&str; 24] = [
     "QUORATE_ID",
     "QUORATE_INIT",
     "QUORATE_FOUNDERS",
@@ -37,6 +37,7 @@ const VARIABLES: [&str; 23] = [
     "QUORATE_REPLACES",
     "QUORATE_REPLACES_ITSELF",
     "QUORATE_READ_REPLICA",
+    "QUORATE_READ_LEASES",
     "QUORATE_FOUND",
     "QUORATE_DATA",
     "QUORATE_LISTEN",
@@ -192,6 +193,15 @@ pub struct Settings {
     /// to support read replicas. A read replica never bootstraps a cluster, and replaces no other
     /// id.
     pub read_replica: bool,
+    /// Whether a leader serves [`ReadLevel::Lease`](crate::ReadLevel::Lease) without a round trip.
+    /// The default is true.
+    ///
+    /// The other members then wait for an election timeout before they replace a leader. With false
+    /// on all members, they replace a leader whose *process* has crashed within milliseconds, and a
+    /// lease read costs as much as a linearizable one. A dead machine still takes the timeout.
+    ///
+    /// To change it, restart one member after the other. Upgrade all members from 0.1.3 first.
+    pub read_leases: bool,
     /// Streams that your program makes and accepts, so that Raft shares its port, its TLS and its
     /// service discovery. The member then opens no socket: `listen` only names its address, and
     /// `tls` must be `None`. Each seed in `join` stands for one member. The default is `None`.
@@ -300,6 +310,7 @@ impl Settings {
             replaces: None,
             replaces_itself: false,
             read_replica: false,
+            read_leases: true,
             connections: None,
             handles: Handles::default(),
             #[cfg(feature = "tls-no-provider")]
@@ -328,6 +339,7 @@ impl Settings {
     /// | `QUORATE_REPLACES` | `2` | none |
     /// | `QUORATE_REPLACES_ITSELF` | `true` | `false` |
     /// | `QUORATE_READ_REPLICA` | `true` | `false` |
+    /// | `QUORATE_READ_LEASES` | `false` | `true` |
     /// | `QUORATE_FOUND` | `auto`, `all` or `never` | `auto` |
     /// | `QUORATE_DATA` | `/var/lib/bank` | `quorate-data/n2` |
     /// | `QUORATE_LISTEN` | `0.0.0.0:7000` | the address at which others reach this member |
@@ -460,6 +472,7 @@ impl Settings {
             replaces,
             replaces_itself: flag("QUORATE_REPLACES_ITSELF")?,
             read_replica: flag("QUORATE_READ_REPLICA")?,
+            read_leases: parse(text, "QUORATE_READ_LEASES", "true or false")?.unwrap_or(true),
             restore: path("QUORATE_RESTORE"),
             restore_after: parse(text, "QUORATE_RESTORE_AFTER", "a number")?,
             max_read_back_bytes: parse(text, "QUORATE_MAX_READ_BACK_BYTES", "a number")?,
@@ -600,6 +613,7 @@ impl Settings {
 
     /// Completes the options of a node whose application has this version.
     pub(crate) fn fill(&self, options: &mut NodeOptions, version: u32) -> Result<(), Error> {
+        options.raft.leases &= self.read_leases;
         (self.tune.0)(options);
         options.address = self.address()?;
         options.state_version = self.held(version);

@@ -41,6 +41,7 @@ fn each_variable_sets_its_field() {
     all.founding = Founding::All;
     all.replaces_itself = true;
     all.insecure_admin = true;
+    all.read_leases = false;
     all.hold_version = Some(2);
     all.restore = Some("/backup".into());
     all.restore_after = Some(9);
@@ -54,7 +55,8 @@ fn each_variable_sets_its_field() {
     });
     let variables = "ID=my-bank-4;DATA=/data;LISTEN=0.0.0.0:4;JOIN=a:1, b:2;REPLACES=3;ADVERTISE=d:4;CLUSTER=bank;\
                      TLS_DOMAIN=test;TLS_CERT=cert;TLS_KEY=key;TLS_CA=ca;FOUND=all;REPLACES_ITSELF=true;\
-                     INSECURE_ADMIN=true;HOLD_VERSION=2;RESTORE=/backup;RESTORE_AFTER=9;VERIFY_EVERY=30m";
+                     INSECURE_ADMIN=true;HOLD_VERSION=2;RESTORE=/backup;RESTORE_AFTER=9;VERIFY_EVERY=30m;\
+                     READ_LEASES=false";
     assert_reads(variables, &all);
     assert_eq!(read("ID=4;ADVERTISE=d:4").unwrap().listen, "d:4");
 }

@@ -114,3 +114,22 @@ async fn an_unreadable_or_too_large_command_is_refused_before_it_is_proposed() {
     let largest = (1 << 20) - 16;
     assert_eq!(client.write(text(largest)).await.unwrap(), largest as u64);
 }
+
+#[tokio::test]
+async fn without_read_leases_a_lease_read_is_linearizable() {
+    let cluster = Cluster::of(1);
+    for (read_leases, expected) in [(true, ReadLevel::Lease), (false, ReadLevel::Linearizable)] {
+        let mut settings = cluster.settings(1);
+        settings.read_leases = read_leases;
+        let member = Member::<Counter>::start(settings).await.unwrap();
+        let served = async || member.read(ReadLevel::Lease, |_, at| at.level_served).await;
+        let is_expected = async || (served().await.unwrap() == expected).then_some(());
+        eventually("the level", is_expected).await;
+        if !read_leases {
+            for _ in 0..20 {
+                assert_eq!(served().await.unwrap(), expected);
+            }
+        }
+        stop(&member).await;
+    }
+}

@@ -145,6 +145,12 @@ pub struct MemberArgs {
     /// stand still: such reads may be stale for up to an election timeout after the pause.
     #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(..=50))]
     pub clock_drift: Option<u8>,
+    /// Whether the leader serves reads with `consistency=lease` without a round trip. With false on
+    /// all nodes, these reads are linearizable ones, and the nodes replace a leader whose process
+    /// has crashed within milliseconds. A dead machine still takes an election timeout. To change
+    /// it, restart one node after the other. Default: true.
+    #[arg(long, value_name = "true|false")]
+    pub read_leases: Option<bool>,
     /// The maximum size of all keys, counters and values in MiB. At first 512.
     ///
     /// The limits are those of the cluster, and the leader sets them, so give all nodes the same.

@@ -121,6 +121,9 @@ pub struct MemberOptions {
     /// off, lease reads may be stale; the [`api`](crate::api) says when else. Default: 10, as NTP
     /// clients may change the rate by up to 8 %.
     pub clock_drift: u8,
+    /// Whether the leader serves lease reads without a round trip. With false on all nodes, they
+    /// replace a leader whose process has crashed within milliseconds. Default: true.
+    pub read_leases: bool,
     /// The maximum size of all names and values, in bytes, from 1 to 128 GiB.
     ///
     /// The limits are those of the cluster. The leader sets them in the log, so give all nodes the
@@ -170,6 +173,7 @@ impl From<ServeOptions> for MemberOptions {
             replaces_itself: false,
             read_replica: false,
             clock_drift: CLOCK_DRIFT,
+            read_leases: true,
             max_data: None,
             max_leases: None,
             max_idempotency_keys: None,
@@ -196,6 +200,7 @@ impl MemberOptions {
             replaces_itself: member.replaces_itself,
             read_replica: member.read_replica,
             clock_drift: member.clock_drift.unwrap_or(CLOCK_DRIFT),
+            read_leases: member.read_leases.unwrap_or(true),
             max_data: member.max_data.map(|mib| mib << 20),
             max_leases: member.max_leases,
             max_idempotency_keys: member.max_idempotency_keys,

@@ -126,6 +126,7 @@ fn node_options(member: &MemberOptions, own: &Advertised) -> NodeOptions {
     let options = &member.serve;
     let mut raft = Config::joining(options.id);
     raft.clock_drift_ppm = u32::from(member.clock_drift) * 10_000;
+    raft.leases = member.read_leases;
     raft.election_timeout = options.election_timeout;
     raft.heartbeat_interval = options.election_timeout / 5;
     raft.max_command_bytes = MAX_COMMAND_BYTES;
