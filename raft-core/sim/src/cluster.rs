@@ -66,6 +66,8 @@ pub(crate) struct Cluster {
     pub(crate) is_growing: bool,
     /// The probability that a replaced node has lost its disk, in parts per million.
     pub(crate) lost_disks_ppm: u32,
+    /// Whether each start of a node has its own setting of leases.
+    pub(crate) mixes_leases: bool,
     applications: ByNode<Application>,
     codec: Codec,
 }
@@ -83,6 +85,7 @@ impl Cluster {
             identities: None,
             is_growing: false,
             lost_disks_ppm: 0,
+            mixes_leases: false,
             applications: ByNode::default(),
             codec: Codec::new(MAX_BODY_BYTES),
         }
@@ -258,6 +261,13 @@ pub(crate) fn leading(world: &World<Cluster>) -> Option<(NodeId, &Raft)> {
         .max_by_key(|(_, raft)| raft.term())
 }
 
+/// Whether [`Config::leases`] allows `campaign` and `forget_leader` on this node. Without leases,
+/// these calls end its promise to a leader that may have leases.
+pub(crate) fn may_hasten_election(world: &World<Cluster>, id: NodeId) -> bool {
+    let has_leases = world.machine(id).is_some_and(|raft| raft.config().leases);
+    has_leases || !world.process().mixes_leases
+}
+
 /// Calls a node, and adds a note to the ladder. Returns `None`, without a note, if the node is down
 /// or paused.
 pub(crate) fn call_noted<R>(
@@ -317,11 +327,17 @@ impl Process for Cluster {
         if life.variant % 2 == 1 {
             tighten(&mut config);
         }
+        if self.mixes_leases {
+            config.leases = (life.seed >> 8).is_multiple_of(3);
+        }
         let mut recovered = disk.recover((life.seed % 8) as usize);
         if self.plant == Plant::ForgetsVote {
             recovered.hard_state.vote = None;
         }
         let mut raft = Raft::new(config, recovered, life.seed, life.now).unwrap();
+        if self.mixes_leases {
+            raft.withhold_vote();
+        }
         if let Some(identities) = identities {
             raft.identify(identities.start(life), life.now);
         }

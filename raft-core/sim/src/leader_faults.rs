@@ -11,7 +11,7 @@ use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::{Raft, Role};
 use quorate_sim::{Fault, Knob, World};
 
-use crate::cluster::{Cluster, leading};
+use crate::cluster::{Cluster, leading, may_hasten_election};
 use crate::{Plan, client};
 
 /// The name is part of every draw, so another name would change all runs.
@@ -88,7 +88,9 @@ impl LeaderFaults {
                 for id in ids.into_iter().filter(|id| *id != victim) {
                     self.restart(world, id, Duration::ZERO);
                 }
-                world.call(anyone, |raft, now| raft.campaign(now).is_ok());
+                if may_hasten_election(world, anyone) {
+                    world.call(anyone, |raft, now| raft.campaign(now).is_ok());
+                }
             }
             5 if self.operated => {
                 world.call(victim, |raft, now| {

@@ -127,6 +127,7 @@ mod churn;
 mod client;
 mod cluster;
 mod disk;
+mod hints;
 mod identities;
 mod invariants;
 mod label;

@@ -7,7 +7,7 @@ use quorate_clocks::NodeId;
 use quorate_raft_core::{Membership, Raft, Transition};
 use quorate_sim::{Knob, World};
 
-use crate::cluster::{Cluster, call_noted, leading};
+use crate::cluster::{Cluster, call_noted, leading, may_hasten_election};
 use crate::plan::may_lose_disks;
 use crate::record::Ticket;
 use crate::{Plant, client};
@@ -46,11 +46,11 @@ pub(crate) fn act(world: &mut World<Cluster>, ids: &[NodeId], turn: u64) {
                 world.note(|| format!("operator: transfer the leadership to {to}"));
             }
         }
-        (4, _) if has(3) => {
+        (4, _) if has(3) && may_hasten_election(world, any(6)) => {
             let note = format_args!("operator: start an election");
             call_noted(world, any(6), Raft::campaign, note);
         }
-        (5, _) if has(4) => {
+        (5, _) if has(4) && may_hasten_election(world, any(7)) => {
             let note = format_args!("operator: forget the leader");
             call_noted(world, any(7), Raft::forget_leader, note);
         }

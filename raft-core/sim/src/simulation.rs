@@ -15,7 +15,7 @@ use crate::identities::Identities;
 use crate::invariants::{INVARIANTS, Invariants};
 use crate::leader_faults::LeaderFaults;
 use crate::plan::may_lose_disks;
-use crate::{Outcome, Plan, churn, operator, slips};
+use crate::{Outcome, Plan, churn, hints, operator, slips};
 
 const SETTING: Knob = Knob::named("setting");
 
@@ -58,6 +58,7 @@ impl Simulation {
         let mut faults = plan.faults;
         let mut late = Vec::new();
         let mut cluster = Cluster::new(config, plan.plant);
+        cluster.mixes_leases = draws.below(SETTING, 8, 8, 0, 4) == 0;
         if plan.replaces_lost_disks() {
             match draws.below(SETTING, 4, 4, 0, 4) {
                 0 => cluster.config.strict_founding = true,
@@ -165,6 +166,7 @@ impl Simulation {
             self.ids.clear();
             self.ids.extend(world.ids());
             client::act(world, &self.ids, turn, self.has_leases);
+            hints::act(world, &self.ids, turn);
             if self.plan.operated {
                 operator::act(world, &self.ids, turn);
             }

@@ -213,7 +213,7 @@ impl Computer {
         self.request(Request::Retire(id));
     }
 
-    fn request(&self, request: Request) {
+    pub(super) fn request(&self, request: Request) {
         lock(&self.0.shared).requests.push(request);
     }
 

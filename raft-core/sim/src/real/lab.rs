@@ -314,6 +314,13 @@ impl<P: Program> Lab<P> {
                     let most = if self.random.below(4) == 0 { 2_000 } else { 50 };
                     self.plan_chore(Span::millis(1, most), Chore::Restart(id));
                 }
+                // If the whole machine has died, nothing refuses a connection.
+                Request::Stopped(id) if self.random.below(2) == 0 => {
+                    for (_, running) in self.world.machines().filter(|(other, _)| *other != id) {
+                        running.network().report_stopped(id);
+                    }
+                }
+                Request::Stopped(_) => {}
                 Request::Fill(id, free_bytes) => self.fill_disk(id, free_bytes),
                 Request::Add(id) => self.world.join(id),
                 Request::Retire(id) => self.world.leave(id),

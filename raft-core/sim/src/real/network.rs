@@ -1,6 +1,6 @@
 //! The transport of a simulated computer.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
@@ -29,6 +29,8 @@ struct Queues<M> {
     waker: Option<Waker>,
     outbox: VecDeque<Transmit<M>>,
     unreachable_until: BTreeMap<NodeId, Instant>,
+    /// The peers that seem to have stopped.
+    stopped: BTreeSet<NodeId>,
 }
 
 impl<M> Network<M> {
@@ -39,6 +41,7 @@ impl<M> Network<M> {
             waker: None,
             outbox: VecDeque::new(),
             unreachable_until: BTreeMap::new(),
+            stopped: BTreeSet::new(),
         }));
         Self { computer, queues }
     }
@@ -48,6 +51,7 @@ impl<M> Network<M> {
         let mut queues = lock(&self.queues);
         queues.opened += 1;
         queues.inbox = Some(VecDeque::new());
+        queues.stopped.clear();
         Socket {
             network: self.clone(),
             number: queues.opened,
@@ -67,6 +71,18 @@ impl<M> Network<M> {
     pub(super) fn hint(&self, to: NodeId) {
         let until = self.computer.now() + self.computer.up_to(RECONNECT);
         lock(&self.queues).unreachable_until.insert(to, until);
+        // A firewall that refuses connections looks like a peer that has stopped.
+        if self.computer.below(4) == 0 {
+            self.report_stopped(to);
+        }
+    }
+
+    pub(super) fn report_stopped(&self, peer: NodeId) {
+        let mut queues = lock(&self.queues);
+        queues.stopped.insert(peer);
+        if let Some(waker) = queues.waker.take() {
+            waker.wake();
+        }
     }
 
     pub(super) fn next_transmit(&self) -> Option<Transmit<M>> {
@@ -121,6 +137,18 @@ impl<M> Transport for Socket<M> {
         }
         if let Some(received) = queues.inbox.as_mut().and_then(VecDeque::pop_front) {
             return Poll::Ready(received);
+        }
+        queues.waker = Some(cx.waker().clone());
+        Poll::Pending
+    }
+
+    fn poll_stopped(&mut self, cx: &mut Context<'_>) -> Poll<NodeId> {
+        let mut queues = lock(&self.network.queues);
+        if queues.opened != self.number {
+            return Poll::Pending;
+        }
+        if let Some(peer) = queues.stopped.pop_first() {
+            return Poll::Ready(peer);
         }
         queues.waker = Some(cx.waker().clone());
         Poll::Pending

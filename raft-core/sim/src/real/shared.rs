@@ -40,6 +40,8 @@ pub(super) struct LabState {
 pub(super) enum Request {
     /// The process has died or exited.
     Restart(NodeId),
+    /// The port of the process has closed.
+    Stopped(NodeId),
     /// Leave this many bytes free on a disk.
     Fill(NodeId, u64),
     Add(NodeId),

@@ -11,7 +11,7 @@ use quorate_raft_node::env::Limits;
 use quorate_sim::{Codec, Damage, Harm, Life, Process, Recovery};
 use quorate_transport::{FRAME_HEADER_BYTES, Machine, Receipt, Transmit, Wire, Write};
 
-use super::shared::Shared;
+use super::shared::{Request, Shared};
 use super::{Computer, Network, Program, lock};
 
 pub(super) struct Wiring<P> {
@@ -105,12 +105,17 @@ struct Powered<M> {
 impl<M> Drop for Powered<M> {
     fn drop(&mut self) {
         self.computer.halt();
+        self.computer.request(Request::Stopped(self.computer.id()));
     }
 }
 
 impl<M> Running<M> {
     pub(super) fn computer(&self) -> &Computer {
         &self.0.computer
+    }
+
+    pub(super) fn network(&self) -> &Network<M> {
+        &self.0.network
     }
 }
 

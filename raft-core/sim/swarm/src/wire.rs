@@ -121,6 +121,15 @@ impl<M> Transport for Wire<M> {
         }
     }
 
+    fn poll_stopped(&mut self, cx: &mut Context<'_>) -> Poll<NodeId> {
+        loop {
+            let machine = ready!(self.socket.poll_stopped(cx));
+            if let Some(stopped) = self.site.state().machines.get(&machine) {
+                return Poll::Ready(stopped.setup.id);
+            }
+        }
+    }
+
     fn connect(&mut self, peer: NodeId, address: &str) {
         self.computer.note(|| format!("dials {peer} at {address}"));
         self.change_port(|port| {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use quorate_clocks::{Instant, NodeId};
 use quorate_raft_core::Role;
 use quorate_raft_core::multi::{Group, GroupId, MultiRaft};
-use quorate_sim::{Failure, Faults, Knob, Link, Schedule, Span, World};
+use quorate_sim::{Failure, Fault, Faults, Knob, Link, Schedule, Span, World};
 use quorate_test_kit::{bound, is_thorough, seeds};
 use store::{Plant, Store};
 
@@ -45,6 +45,7 @@ fn run(seed: u64, faults: Faults, plant: Plant) -> Result<Outcome, Failure> {
         store.hibernate_after = Duration::from_secs(3);
     }
     store.identifies = seed % 4 >= 2;
+    store.mixes_leases = seed % 3 == 1;
     let mut world = World::new(store, seed, faults, (1..=NODES).map(NodeId));
     let check = |world: &World<Store>| {
         if world.stats().steps > MAX_STEPS {
@@ -60,6 +61,9 @@ fn run(seed: u64, faults: Faults, plant: Plant) -> Result<Outcome, Failure> {
         let wait = world.draws().below(CLIENT, 0, 0, turn, 60);
         world.run_until(world.now() + Duration::from_millis(wait), check)?;
         client(&mut world, turn);
+        if faults.has(Fault::Partitions) || faults.has(Fault::Crashes) {
+            hint(&mut world, turn);
+        }
     }
     for (_, node) in world.machines() {
         let counters = node.counters();
@@ -145,6 +149,19 @@ fn rest(
     }
     let counters: Vec<_> = world.machines().map(|(_, node)| node.counters()).collect();
     Err(world.failure(format!("no rest: groups do not stay asleep: {counters:?}")))
+}
+
+/// Tells the others that a node has stopped. Sometimes that is false.
+fn hint(world: &mut World<Store>, turn: u64) {
+    let draws = world.draws();
+    let stopped = NodeId(1 + draws.below(CLIENT, 10, 0, turn, NODES));
+    let is_down = world.machine(stopped).is_none();
+    let ppm = if is_down { 500_000 } else { 30_000 };
+    for id in (1..=NODES).map(NodeId) {
+        if draws.chance(CLIENT, 11, id.0, turn, ppm) {
+            world.call(id, |node, now| node.handle_stopped(stopped, now));
+        }
+    }
 }
 
 /// Sends a proposal or a read to a random group, mostly to its leader.

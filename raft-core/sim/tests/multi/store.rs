@@ -52,6 +52,8 @@ pub(crate) struct Store {
     pub(crate) hibernate_after: Duration,
     /// Whether the members recognise each other's disks, as those of a host do.
     pub(crate) identifies: bool,
+    /// Whether each start of a node has its own setting of leases.
+    pub(crate) mixes_leases: bool,
     /// The records of these disks. They are durable at once.
     records: BTreeMap<(NodeId, GroupId), DiskRecord>,
     pub(crate) judge: Judge,
@@ -72,6 +74,7 @@ impl Store {
             plant,
             hibernate_after: Duration::from_millis(300),
             identifies: false,
+            mixes_leases: false,
             records: BTreeMap::new(),
             judge: Judge::default(),
             applications: BTreeMap::new(),
@@ -149,6 +152,7 @@ impl Process for Store {
     fn start(&mut self, life: Life, disks: &Self::Disk) -> MultiRaft {
         let mut groups = Config::joining(life.id);
         groups.window_bytes = 64;
+        groups.leases = !self.mixes_leases || life.seed.is_multiple_of(3);
         let mut config = MultiConfig::new(groups);
         config.hibernate_after = Some(self.hibernate_after);
         let mut node = MultiRaft::new(config, life.seed, life.now).unwrap();
@@ -170,6 +174,13 @@ impl Process for Store {
             } else {
                 node.create(group, self.members.clone(), recovered, life.now)
                     .unwrap();
+            }
+            let withhold = |mut raft: Box<Raft>| {
+                raft.withhold_vote();
+                (raft, ())
+            };
+            if self.mixes_leases {
+                node.lend(group, life.now, withhold).unwrap();
             }
         }
         node

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use quorate_clocks::NodeId;
 use quorate_raft_sim::real::{Computer, Network, Socket, lock};
@@ -117,6 +117,12 @@ impl<M> Transport for Dialer<M> {
 
     fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received<M>> {
         self.socket.poll_recv(cx)
+    }
+
+    fn poll_stopped(&mut self, cx: &mut Context<'_>) -> Poll<NodeId> {
+        let peer = ready!(self.socket.poll_stopped(cx));
+        self.computer.count("a peer seems to have stopped");
+        Poll::Ready(peer)
     }
 
     fn connect(&mut self, peer: NodeId, address: &str) {

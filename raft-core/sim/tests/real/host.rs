@@ -66,7 +66,7 @@ async fn main(seats: Vec<Seat>, network: Network<Parcel>) {
     let mut may_be_locked = false;
     loop {
         let mut options = HostOptions::new(computer.id());
-        options.groups = first.settings.options(computer.id());
+        options.groups = first.settings.options_of_start(computer);
         options.log = first.settings.log.clone();
         options.apply_threads = 1 + computer.below(2) as usize;
         let budget = || [None, Some(300), Some(20_000)][computer.below(3) as usize];

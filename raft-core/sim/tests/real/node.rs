@@ -77,7 +77,7 @@ async fn main<S: State>(seat: Seat, network: Network<Message>) {
 fn open<S: State>(seat: &Seat, network: &Network<Message>) -> Result<Node<S>, StartError> {
     let env = seat.computer.env();
     let settings = &seat.settings;
-    let mut options = settings.options(seat.computer.id());
+    let mut options = settings.options_of_start(&seat.computer);
     if seat.member(|member| member.is_founder) == Some(true) {
         options.raft.founders = settings.founders.clone();
     }

@@ -27,6 +27,8 @@ pub(super) struct Settings {
     pub(super) uptime: Duration,
     pub(super) is_operated: bool,
     pub(super) has_steady_clocks: bool,
+    /// Whether each start of a member has its own setting of leases.
+    pub(super) mixes_leases: bool,
     /// A snapshot is due after at most this many entries.
     pub(super) snapshot_entries: u64,
 }
@@ -86,6 +88,7 @@ impl Settings {
             snapshot_entries,
             absent: Some(NodeId(pick(&[1, 2, 3])))
                 .filter(|_| plan.operated && plan.nodes >= 3 && pick(&[0, 0, 0, 0, 1]) == 1),
+            mixes_leases: pick(&[0, 0, 1]) == 1,
             addresses: Addresses::default(),
         }
     }
@@ -96,6 +99,12 @@ impl Settings {
         options.raft.id = id;
         options.seed ^= id.0 << 32;
         options.address = self.addresses.of(id);
+        options
+    }
+
+    pub(super) fn options_of_start(&self, computer: &Computer) -> NodeOptions {
+        let mut options = self.options(computer.id());
+        options.raft.leases = !self.mixes_leases || computer.below(3) == 0;
         options
     }
 

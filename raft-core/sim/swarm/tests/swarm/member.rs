@@ -122,6 +122,7 @@ impl<A: List> Members<A> {
             .collect();
         settings.replaces_itself = true;
         settings.read_replica = setup.is_read_replica;
+        settings.read_leases = computer.below(3) == 0;
         settings.insecure_admin = true;
         settings.timeout = TIMEOUT;
         settings.handles = Handles::default().with(computer.clone());

@@ -322,6 +322,10 @@ impl<M> Transport for Cable<M> {
         self.dialer.poll_recv(cx)
     }
 
+    fn poll_stopped(&mut self, cx: &mut Context<'_>) -> Poll<NodeId> {
+        self.dialer.poll_stopped(cx)
+    }
+
     fn report_new_connections(&mut self) {
         self.dialer.report_new_connections();
     }
