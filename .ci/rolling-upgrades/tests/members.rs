@@ -29,6 +29,18 @@ struct Cluster {
     addresses: [String; 3],
     /// Without groups, the nodes are plain members.
     groups: &'static [u64],
+    leases: bool,
+}
+
+impl Cluster {
+    fn of(groups: &'static [u64]) -> Self {
+        Self {
+            dir: tempfile::tempdir().unwrap(),
+            addresses: [(); 3].map(|()| nowhere()),
+            groups,
+            leases: true,
+        }
+    }
 }
 
 /// The progress of a client.
@@ -80,7 +92,12 @@ macro_rules! program {
                 let mut settings = Settings::new(ids[at], data, &cluster.addresses[at]);
                 settings.founders = ids.into_iter().zip(cluster.addresses.clone()).collect();
                 // A node that was down needs a snapshot, which may be of the other version.
-                settings.tune(|node| (node.snapshot_every, node.keep_entries) = (20, 5));
+                let leases = cluster.leases;
+                settings.tune(move |node| {
+                    node.snapshot_every = 20;
+                    node.keep_entries = 5;
+                    node.raft.leases = leases;
+                });
                 if cluster.groups.is_empty() {
                     let member = Member::<Counter>::start(settings).await.unwrap();
                     member.ready().await.unwrap();
@@ -114,9 +131,11 @@ macro_rules! program {
                     let write = |client: Client<Counter>| async move { client.write(1).await };
                     let writes = JoinSet::from_iter((0..8).map(|_| write(client.clone())));
                     sums.extend(writes.join_all().await.into_iter().map(Result::unwrap));
+                    // The new version applies a batch as one run, and 0.1.3 applies each entry.
                     #[cfg($has_write_many)]
-                    for sum in client.write_many([1; 4]).await {
-                        sums.push(sum.unwrap());
+                    for batch in [4, 256] {
+                        let batch = client.write_many(vec![1; batch]).await;
+                        sums.extend(batch.into_iter().map(Result::unwrap));
                     }
                     load.written.fetch_add(1, SeqCst);
                     tokio::time::sleep(Duration::from_millis(10)).await;
@@ -142,12 +161,7 @@ async fn progress(loads: &[Arc<Load>]) {
 /// The first node begins with the version `first`.
 ///
 /// Only the `busy` groups get commands. The others must answer a read after each start.
-async fn upgrade(first: Version, groups: &'static [u64], busy: &[Option<u64>]) {
-    let cluster = Cluster {
-        dir: tempfile::tempdir().unwrap(),
-        addresses: [(); 3].map(|()| nowhere()),
-        groups,
-    };
+async fn upgrade(cluster: Cluster, first: Version, busy: &[Option<u64>]) {
     let found = async |at| match first {
         New if at == 0 => new::start(&cluster, at, true).await,
         _ => old::start(&cluster, at, at == 0).await,
@@ -186,6 +200,11 @@ async fn upgrade(first: Version, groups: &'static [u64], busy: &[Option<u64>]) {
             New => new::start(&cluster, at, false).await,
         };
         progress(&loads).await;
+        if cfg!(feature = "since-0-1-3") {
+            for member in &nodes[at].members {
+                assert_eq!(member.verify().await.unwrap(), []);
+            }
+        }
         if !OLD_READS_ENCODING_2 && nodes.iter().any(|node| node.members.is_empty()) {
             for member in &nodes[at].members {
                 let refused = member.upgrade_encoding().await.unwrap_err().to_string();
@@ -194,7 +213,7 @@ async fn upgrade(first: Version, groups: &'static [u64], busy: &[Option<u64>]) {
         }
     }
 
-    assert_eq!(nodes[0].members.len(), groups.len().max(1));
+    assert_eq!(nodes[0].members.len(), cluster.groups.len().max(1));
     for member in &nodes[0].members {
         member.upgrade_encoding().await.unwrap();
         progress(&loads).await;
@@ -231,28 +250,34 @@ async fn upgrade(first: Version, groups: &'static [u64], busy: &[Option<u64>]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn members_are_upgraded_under_load() {
-    upgrade(Old, &[], &[None]).await;
+    upgrade(Cluster::of(&[]), Old, &[None]).await;
+}
+
+/// New followers ask their leader about its leases, and an old leader cannot read the question.
+#[tokio::test(flavor = "multi_thread")]
+async fn members_and_hosts_without_leases_are_upgraded_under_load() {
+    for (groups, busy) in [(&[][..], None), (&[7, 8], Some(7))] {
+        let mut cluster = Cluster::of(groups);
+        cluster.leases = false;
+        upgrade(cluster, Old, &[busy]).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hosts_are_upgraded_under_load() {
-    upgrade(Old, &[7, 8, 9], &[Some(7), Some(8)]).await;
+    upgrade(Cluster::of(&[7, 8, 9]), Old, &[Some(7), Some(8)]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_that_a_new_host_creates_beside_old_ones_can_go_back() {
-    upgrade(New, &[7], &[Some(7)]).await;
+    upgrade(Cluster::of(&[7]), New, &[Some(7)]).await;
 }
 
 /// An older copy does not vote, so the last start would find no majority.
 #[cfg(feature = "since-0-1-1")]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rollback_and_an_upgrade_do_not_look_like_an_older_copy() {
-    let cluster = Cluster {
-        dir: tempfile::tempdir().unwrap(),
-        addresses: [(); 3].map(|()| nowhere()),
-        groups: &[],
-    };
+    let cluster = Cluster::of(&[]);
     let start = |at| new::start(&cluster, at, false);
     let (first, second, third) = tokio::join!(start(0), start(1), start(2));
     first.stop.await;
